@@ -35,6 +35,7 @@ impl Dispatcher {
         Ok(())
     }
 
+    /// Returns true only if neither this leader nor an earlier one can have delivered the row.
     pub(super) fn is_undelivered(&self, row: &RowLocation) -> bool {
         // The cluster that a backup came from may have delivered a trigger that fires only now in the restored one.
         let is_restored = self.term.epoch > Meta::first().epoch;
@@ -44,12 +45,14 @@ impl Dispatcher {
             && self.topics.lane(row.lane).is_some_and(|lane| lane.is_first_delivery(row.position))
     }
 
+    /// Keeps a row from being dispatched, with a lease whose executor name is empty.
     pub(super) fn withhold(&mut self, id: &str, row: RowLocation) {
         self.hold_row(row.lane, row.position);
         self.leases.insert(Lease::new(row, id.into(), "".into()));
     }
 
-    /// Notifies the executor that holds a row of its loss. One without a stream finds out at its next extension.
+    /// Notifies the executor of a row that it has lost the lease. An executor without a stream finds out at its next
+    /// extension.
     pub(super) fn revoke(&mut self, lane: LaneId, position: Position) {
         let Some(held) = self.leases.at(lane, position).filter(|held| held.is_working()) else { return };
         let Some(session) = self.sessions.get(held.session).filter(|session| !session.is_poll) else { return };

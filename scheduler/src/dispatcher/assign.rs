@@ -106,7 +106,7 @@ impl ShardAssignment {
         }
         match &mut self.members[..] {
             [] => return,
-            // This is the case of nearly every poll.
+            // A unary poll is nearly always the only member, so skip the hashing.
             [only] => {
                 only.owned = SHARDS.into();
                 return self.owner.resize(SHARDS.into(), 0);

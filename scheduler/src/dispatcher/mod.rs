@@ -14,6 +14,9 @@
 //! - *Credit* is the number of further deliveries that an executor allows.
 //! - The *members* of a topic are the sessions among which its shards are divided.
 //! - An outcome is *undecided* until its command is applied. A *run* is one command with many successes.
+//! - An *offer* is a delivery that uses no attempt until the executor *claims* it, when a handler starts.
+//! - A *suspect* is a job whose expired leases suggest that it crashes executors. It must run alone.
+//! - A *poll* is one call of [`Dispatcher::poll`]. A *unary poll* is a worker's request for work without a stream.
 //!
 //! # Invariants
 //!
@@ -194,7 +197,7 @@ impl TopicState {
     fn record_wait(&mut self, lane_index: usize, cause: WaitCause) {
         let paused = self.info.settings.paused;
         let lane = &mut self.lanes[lane_index];
-        // A backlog that the executors have caused is still theirs while it waits for its next turn.
+        // If missing or busy executors have caused the backlog, they stay its cause while other topics are served.
         lane.cause = lane.has_backlog().then_some(match (lane.cause, cause) {
             (Some(WaitCause::NoCredit | WaitCause::NoExecutor), WaitCause::Queued) => WaitCause::NoCredit,
             _ => cause,
@@ -309,7 +312,8 @@ impl Dispatcher {
         self.reassign_shards(id);
     }
 
-    /// Sets the leases that a topic had before they were lowered. Call it after each [`Self::set_topic`].
+    /// Sets the longer lease durations that a topic had before, which executors may still use. Call it after each
+    /// [`Self::set_topic`].
     pub fn set_lease_history(&mut self, id: TopicId, leases: LeaseDurationHistory) {
         if let Some(topic) = self.topics.get_mut(&id) {
             topic.lease_history = leases;

@@ -1,6 +1,7 @@
 //! Turns reported outcomes into commands. Successes of first attempts without a business command or an output are
 //! merged into runs, and every other outcome gets its own command. The executor receives a verdict when the log has
-//! decided.
+//! decided. A *run* is one command that completes many triggers of a lane. A *verdict* states whether an outcome
+//! counted.
 
 use std::sync::Arc;
 

@@ -14,7 +14,7 @@ pub(super) const LANES_BY_PRIORITY: [&[usize]; 3] = [&[0, 4], &[1, 3], &[2, 5]];
 /// The indexes of the retry lanes that have a lower priority below them, by priority.
 pub(super) const YIELDING_LANES: [usize; 2] = [LANES_BY_PRIORITY[0][1], LANES_BY_PRIORITY[1][1]];
 
-/// The debts of the [`YIELDING_LANES`], in that order.
+/// For each of the [`YIELDING_LANES`], in that order, the deliveries that it owes to lower priorities.
 pub(super) type RetryDebts = [RetryDebt; YIELDING_LANES.len()];
 
 /// Returns the debt of the lane with this index, if it can have one.

@@ -128,7 +128,8 @@ impl LaneState {
 }
 
 impl TopicState {
-    /// Returns this partition's rate, if the topic has a rate limit and is not paused. It is 0 without a share.
+    /// Returns this partition's rate, if the topic has a rate limit and is not paused. It is 0 if the partition's share
+    /// is empty.
     pub(super) fn rate(&self) -> Option<u64> {
         let even_rate = even_rate_milli(&self.info.settings)?;
         Some(self.rate_share().and(self.limit_share.as_ref()).map_or(even_rate, |limit_share| limit_share.rate_milli))

@@ -1,4 +1,4 @@
-//! Estimates whether a poll would receive work, without reading a row.
+//! Estimates whether a worker's unary poll would receive work, without reading a row.
 
 use std::sync::Arc;
 

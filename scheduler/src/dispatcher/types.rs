@@ -431,8 +431,8 @@ pub struct Delivery {
     pub in_doubt: bool,
     /// True if that holds for a delivery that this leader has made or adopted.
     pub in_doubt_from_this_term: bool,
-    /// True if the loss of the lease uses no attempt until the executor [claims](super::Dispatcher::claim) it. So a
-    /// last attempt can wait for a handler, and does not pay for the crash that another job causes.
+    /// True if the loss of the lease uses no attempt until the executor [claims](super::Dispatcher::claim) it. So a job
+    /// that waits for a handler keeps its last attempt if another job crashes the executor.
     pub is_offer: bool,
     /// True for an offer that has waited too long to run alone. Its executor must start no other work before it.
     pub needs_drain: bool,

@@ -52,8 +52,8 @@ impl NamespaceTurns {
     }
 }
 
-/// A round-robin cursor: whose turn it is, and how many rows of the quantum are used. It persists between polls.
-/// Otherwise a small credit would always go to the first candidate.
+/// A round-robin cursor: whose turn it is, and how much of the quantum (the rows of one turn) is used. It persists
+/// between polls. Otherwise a small credit would always go to the first candidate.
 #[derive(Debug, Default)]
 struct RoundRobin {
     index: usize,
@@ -128,7 +128,8 @@ impl Dispatcher {
         actions: &mut Vec<Action>,
     ) -> Result<usize, StoreError> {
         let mut yielded = 0;
-        // The lowest priority comes first, because what a higher one yields may again go to retries.
+        // So that retries cannot starve lower priorities, they regularly let some of those rows go first. Start with
+        // the lowest priority, because rows that a higher one gives up may again go to retries.
         for (priority, lane) in YIELDING_LANES.into_iter().enumerate().rev() {
             let namespace = &mut self.namespaces[namespace_index];
             if namespace.debts[priority].is_due() && namespace.can_deliver(lane, &self.topics, &self.sessions) {

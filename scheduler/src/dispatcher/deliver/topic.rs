@@ -40,7 +40,8 @@ struct VisitProgress {
     waits_for_grace: bool,
     /// The commands that dead-letter rows whose first delivery would be too late.
     too_late: Vec<(Generation, SkipLate)>,
-    /// Suspects to snooze. They do not count as taken, because they use no slot.
+    /// Jobs that must run alone, and are snoozed for now. They do not count as taken, because they use none of the
+    /// concurrency limit.
     suspects: Vec<Generation>,
     /// Executors whose shards must move.
     stalled: Vec<SessionId>,

@@ -14,7 +14,7 @@ use crate::dispatcher::types::RowSource;
 use crate::lane::Position;
 use crate::store::StoreError;
 
-/// A shard is hot if it has at least `1 / PART` of the lane's ready rows.
+/// A shard is hot if it has at least `1 / HOT_SHARE_DIVISOR` of the lane's ready rows.
 const HOT_SHARE_DIVISOR: usize = 8;
 /// Maximum number of reads in one refill.
 const READS_MAX: usize = 4;

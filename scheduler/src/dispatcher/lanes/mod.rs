@@ -67,8 +67,8 @@ pub(super) struct LaneState {
     pub held: BTreeSet<Position>,
     /// The latest reason why delivery had to wait.
     pub cause: Option<WaitCause>,
-    /// Whether the last visit left ready rows because the executors were full. Unlike `cause`, it outlasts a poll's
-    /// session.
+    /// Whether the last visit left ready rows because the executors were full. Unlike `delivery_wait`, it stays
+    /// unchanged when the session of a unary poll closes.
     pub is_saturated: bool,
     /// The latest reason why firing had to wait.
     pub firing_wait: Option<WaitCause>,

@@ -1,8 +1,9 @@
-//! A **suspect** is an offer that runs alone, so it waits until its executor is idle. Under a concurrency limit it
-//! blocks a slot meanwhile.
+//! Schedules **suspects**: jobs whose expired leases suggest that they crash executors. A suspect runs alone, so its
+//! executor claims (starts) it only when idle. Until then, it uses a slot of the topic's concurrency limit.
 //!
-//! So all suspects of a topic wait at the same time. If one is not claimed soon after its due time, the partition
-//! snoozes it and all others until the next **beat**. Beats are the same in all partitions.
+//! To keep those slots free most of the time, all suspects of a topic are offered together. If one is not claimed soon
+//! after its due time, the partition snoozes it and all others until the next multiple of `OFFER_INTERVAL_MS`, which is
+//! the same moment in all partitions.
 
 use crate::command::{Kind, Retry};
 use crate::dispatcher::types::Row;
@@ -25,7 +26,7 @@ pub enum SuspectPlan {
     OfferUntil(Uptime),
     /// It is snoozed without an offer.
     Snooze,
-    /// It is offered, and its executor drains for it.
+    /// It is offered, and its executor starts no other work before it.
     Drain,
 }
 
@@ -48,7 +49,8 @@ impl TopicState {
 }
 
 impl Dispatcher {
-    /// Snoozes a suspect until the next beat. This goes through the log, so that no later leader grants its claim.
+    /// Snoozes a suspect until the next time for offers. This goes through the log, so that no later leader grants its
+    /// claim.
     pub(in crate::dispatcher) fn snooze_suspect(&mut self, now: Now, generation: Generation) {
         let Some(held) = self.leases.get(generation) else { return };
         let until_beat_ms = BEAT_MS - now.time.as_millis() % BEAT_MS;

@@ -1,7 +1,7 @@
 //! Work that was dispatched and never started goes back into its lane. That needs no log entry and uses no attempt.
 //!
-//! Its next delivery is not the first. It is free of doubt only if the holder of the lease has guaranteed that: a
-//! connection that seems to have lost a delivery may still have carried it.
+//! A connection that seems to have lost a delivery may still have carried it. So the next delivery states that an
+//! earlier one may have had an effect, unless the holder of the lease has guaranteed that it had none.
 
 use super::{DeliveryEffect, Dispatcher, Lease};
 use crate::dispatcher::types::{SessionId, WaitCause};

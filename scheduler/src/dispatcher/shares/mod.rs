@@ -1,7 +1,8 @@
 //! Keeps deliveries within this partition's [share](crate::shares) of a topic's limits, and commits the changes that
 //! the coordinator assigns.
 //!
-//! A decrease binds from the moment at which it is proposed, and an increase only when it is committed.
+//! The coordinator is the leader of partition 0. So that the shares never add up to more than the limit, a decrease
+//! applies as soon as it is proposed, and an increase only when it is committed.
 //!
 //! A *slot* is the right to have one delivery in flight, and a *unit* is a fraction of the rate. The coordinator
 //! *grants* both. When a grant is lowered, the partition still *owns* the excess until its work has ended or it has

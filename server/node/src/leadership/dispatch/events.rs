@@ -144,7 +144,8 @@ impl DispatchLoop {
         Ok(())
     }
 
-    /// Decides whether the outcomes that are about to be reported wait for the node's next entry.
+    /// Decides whether the outcomes that are about to be reported wait for the node's next entry. That saves a log
+    /// write. `can_wait` is false if the executor needs its verdicts at once.
     fn plan_deferral(
         &mut self,
         now: Now,
@@ -153,7 +154,7 @@ impl DispatchLoop {
         can_wait: bool,
     ) -> Result<(), StoreError> {
         let DispatchContext { proposer, feed, clock, .. } = &self.context;
-        // A lane has one run in flight, so these outcomes could queue behind a deferred one.
+        // A lane commits one batch of successes at a time, so these outcomes could queue behind a deferred batch.
         if self.driver.dispatcher.has_undecided() {
             proposer.rounds().end_deferral();
         }
@@ -166,7 +167,7 @@ impl DispatchLoop {
         Ok(())
     }
 
-    /// Handles the internal triggers that end the hold of an order: withdraws the order's payment, if no executor has
+    /// Handles the internal triggers that end an order's time to pay: withdraws the order's payment, if no executor has
     /// received it.
     fn withdraw_payments(&mut self, outcomes: &[Outcome]) -> Result<(), StoreError> {
         let snapshot = self.store()?.snapshot();

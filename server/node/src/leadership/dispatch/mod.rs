@@ -98,11 +98,13 @@ struct DispatchLoop {
     /// The origin of the driver's monotonic clock.
     began: Instant,
     sessions: HashMap<SessionId, Outbox>,
-    /// The session that completes canaries. The metrics of other triggers leave it out.
+    /// The session that completes canaries, the triggers with which the cluster tests itself. The metrics of other
+    /// triggers leave it out.
     canary_session: Option<SessionId>,
     calls: HashMap<u64, events::PendingCall>,
     calls_made: u64,
-    /// Whether the latest report may be [deferred](leader::rounds), until the next proposal.
+    /// Whether the latest reported success may [wait](leader::rounds) for the node's next entry. The next proposal
+    /// resets it.
     may_defer: bool,
     lateness: LatenessHistogram,
     targets: LatenessTargets,

@@ -39,7 +39,7 @@ impl Drop for TakenWork {
 }
 
 impl DispatchLoop {
-    /// Dispatches once with a session for the poll. Streams must have had their turn before.
+    /// Opens a session for the poll, dispatches once, and closes it. Dispatch to the streams before calling this.
     pub(super) fn take_work(
         &mut self,
         mut hello: Hello,

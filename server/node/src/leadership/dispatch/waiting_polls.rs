@@ -63,6 +63,7 @@ impl WaitingPolls {
         }
     }
 
+    /// Ends every wait with `None`.
     pub fn wake_all(&self) {
         self.0.lock().polls.clear();
     }
