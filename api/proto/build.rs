@@ -61,6 +61,7 @@ fn collect_files(directory: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<
 fn generate_calls(pool: &DescriptorPool) -> BuildResult<String> {
     let mut table = String::new();
     let mut request_impls = String::new();
+    // For each service: the request types that a leader handles, and those that any node handles.
     let mut services: BTreeMap<String, (String, String)> = BTreeMap::new();
     let mut call_index = 0;
     for method in pool.services().flat_map(|service| service.methods().collect::<Vec<_>>()) {
@@ -83,6 +84,7 @@ fn generate_calls(pool: &DescriptorPool) -> BuildResult<String> {
             (true, false) => "Some(&mut self.request_id)",
             (false, _) => "None",
         };
+        // The option `draws_id` means that an empty id of the created record is generated.
         let generated_id = if bool_field(&call, "draws_id") {
             let id = format!("Some(&mut self.{})", string_field(&call, "creates"));
             if has_field("if_exists") {
@@ -93,6 +95,7 @@ fn generate_calls(pool: &DescriptorPool) -> BuildResult<String> {
         } else {
             "None".to_owned()
         };
+        // The option `once` marks a call that is not safe to retry.
         let repeatable = match (bool_field(&call, "once"), has_field("expected_version") && !has_field("request_id")) {
             (true, _) => "false",
             (false, true) => "self.expected_version == 0",
@@ -145,6 +148,8 @@ fn generate_calls(pool: &DescriptorPool) -> BuildResult<String> {
 
 /// Returns the body of `Request::place`, which selects the node that handles a call.
 fn place_expression(call: &DynamicMessage) -> String {
+    // Each variant of `Place` with the option that names its request field. `Code` routes by a redemption code, and
+    // `Link` by a gift recipient's secret URL.
     let places = [("Record", "record"), ("Code", "code"), ("Link", "link")];
     let routing_option = places.iter().find(|(_, option)| !string_field(call, option).is_empty());
     match routing_option {

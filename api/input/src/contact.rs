@@ -1,4 +1,5 @@
-//! Phone numbers, e-mail addresses and languages. The domain crate decides whether a channel can use the result.
+//! Normalizes phone numbers, e-mail addresses and languages. The domain crate decides whether a message channel, such
+//! as SMS, can use the result.
 
 use crate::text::normalize_ascii;
 
@@ -22,7 +23,7 @@ pub fn phone(input: &str) -> Option<String> {
     digits.bytes().all(|byte| byte.is_ascii_digit()).then(|| format!("+{digits}"))
 }
 
-/// Like [`phone`], for a spreadsheet cell. It restores the leading 0 or + of a Korean mobile number that the
+/// Like [`normalize_phone`], for a spreadsheet cell. It restores the leading 0 or + of a Korean mobile number that the
 /// spreadsheet treated as a numeric value.
 pub fn phone_in_cell(input: &str) -> Option<String> {
     let input = normalize_ascii(input);

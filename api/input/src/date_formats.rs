@@ -19,7 +19,7 @@ const MONTHS: [&str; 12] = [
     "november",
     "december",
 ];
-/// Starts with Monday.
+/// The English and Korean names, starting with Monday.
 const WEEKDAYS: [(&str, &str); 7] = [
     ("monday", "월요일"),
     ("tuesday", "화요일"),
@@ -49,7 +49,7 @@ pub enum Order {
 pub enum Error {
     /// The format is unknown, or the date or time does not exist.
     Unreadable,
-    /// The meaning depends on the [`Order`].
+    /// The meaning depends on the [`DateOrder`].
     Ambiguous,
     /// The weekday does not match the date.
     Weekday,
@@ -62,12 +62,14 @@ pub enum Error {
 pub fn day_and_time(input: &str, order: Option<Order>) -> Result<(Date, Option<SignedDuration>), Error> {
     let text = normalize_lowercase(input);
     if let Some(serial) = parse_decimal(&text).filter(|serial| SPREADSHEET_SERIALS.contains(serial)) {
+        // A serial number counts the days since 1899-12-30.
         let day = date(1899, 12, 30) + SignedDuration::from_hours(24 * serial as i64);
         return Ok((day, (serial.fract() != 0.0).then(|| from_day_fraction(serial.fract()))));
     }
     let mut rest = text.as_str();
     let mut weekday = take_weekday(&mut rest);
     let day = take_day(&mut rest, order)?;
+    // Skip the Korean suffix 일 ("day"), unless it begins 일요일 ("Sunday").
     rest = rest.strip_prefix('일').filter(|after| !after.starts_with('요')).unwrap_or(rest);
     weekday = take_weekday(&mut rest).or(weekday);
     if weekday.is_some_and(|weekday| weekday != day.weekday().to_monday_zero_offset() as usize) {
@@ -192,6 +194,7 @@ fn parse_clock_time(text: &str) -> Option<SignedDuration> {
         |(word, offset_hours)| Some((text.strip_prefix(word).or_else(|| text.strip_suffix(word))?, Some(offset_hours)));
     let (text, offset_hours) = am_pm_markers.into_iter().find_map(strip_marker).unwrap_or((text, None));
     let has_unit = offset_hours.is_some() || text.contains([':', '시']);
+    // 시, 분 and 초 are Korean for hour, minute and second. 반 means "half past".
     let text = text.replace('반', "30").replace(['시', '분', '초'], ":");
     let mut parts = text.trim().trim_end_matches(':').split(':').map(str::trim);
     let number = |text: &str| text.parse::<u8>().ok().filter(|_| !text.starts_with('+')).map(i64::from);

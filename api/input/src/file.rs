@@ -8,7 +8,7 @@ use encoding_rs::{EUC_KR, Encoding, UTF_8};
 
 use crate::text::{is_blank, is_stray_control, normalize_line_endings};
 
-/// Reads a text file and decodes it with [`decode`].
+/// Reads a text file and decodes it with [`decode_text`].
 pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
     decode(&std::fs::read(path)?)
 }

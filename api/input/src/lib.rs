@@ -11,7 +11,7 @@
 //! # Modules, in reading order
 //!
 //! - [`text`]: Unicode normalization and character counts, which most other modules build on.
-//! - [`number`], [`contact`], [`mod@link`]: amounts, phone numbers, e-mail addresses and gift links.
+//! - [`number`], [`contact`], [`mod@link`]: amounts, phone numbers, e-mail addresses and the URLs of gifts.
 //! - [`time`], [`duration`]: the strict time formats of the API.
 //! - [`date_formats`]: the many date formats of spreadsheets, for imports.
 //! - [`lunar`], [`lunar_formats`]: the Korean lunar calendar, and its dates as people type them.

@@ -1,8 +1,8 @@
-//! Links that are copied from a chat message.
+//! Extracts the token from a URL that was copied from a chat message, such as a gift recipient's secret URL.
 
 use crate::text::normalize_ascii;
 
-/// Returns the last path segment of a link, without its query and without surrounding punctuation or Korean words.
+/// Returns the last path segment of a URL, without its query and without surrounding punctuation or Korean words.
 pub fn token(input: &str) -> String {
     let is_outside_token = |c: char| !c.is_ascii_alphanumeric() && !matches!(c, '-' | '_');
     let input = normalize_ascii(input);

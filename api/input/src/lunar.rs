@@ -1,10 +1,10 @@
-//! The Korean lunar calendar (음력), for the lunar years in [`YEARS`].
+//! The Korean lunar calendar (음력), for the lunar years in [`SUPPORTED_YEARS`].
 //!
 //! A month begins on the day of the new moon in Korea, and has 29 or 30 days. About every third year has a leap month
-//! (윤달), which follows the regular month of the same number. A date is in a leap month only if it says so.
+//! (윤달), which follows the regular month of the same number. A solar date is a date of the Gregorian calendar.
 //!
-//! [`Date::to_solar`] rejects a 30th or a leap month that does not exist, and names the nearest date that does. A
-//! recurrence rule chooses for itself, with `SKIP`.
+//! [`Date::to_solar`] rejects a 30th or a leap month that does not exist, and its error names the nearest date that
+//! does. Recurrence rules instead handle such dates as their `SKIP` part (RFC 7529) specifies.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -100,7 +100,8 @@ pub fn months_of_year(year: i16) -> &'static [Month] {
     &MONTHS[MONTHS.partition_point(|month| month.year < year)..MONTHS.partition_point(|month| month.year <= year)]
 }
 
-/// All supported months, in order. Rules test every day of many years, and a search here is faster than a conversion.
+/// All supported months, in order. Recurrence rules test every day of many years, and a search here is faster than a
+/// conversion.
 static MONTHS: LazyLock<Vec<Month>> = LazyLock::new(|| {
     let mut months = Vec::new();
     let mut first = FIRST_DAY;

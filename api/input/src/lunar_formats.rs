@@ -99,6 +99,7 @@ impl<'a> LunarDateReader<'a> {
                 self.skip_separator("년");
                 self.take_markers();
                 let month = self.take_digits();
+                // An `L` after the month, as in `2028-05L-01`, marks a leap month.
                 if self.take_word("l") {
                     self.is_lunar = true;
                     self.is_leap = true;

@@ -13,7 +13,7 @@ pub fn whole(input: &str) -> Option<u64> {
     digits.replace(',', "").parse().ok().filter(|_| has_valid_commas && !digits.starts_with('+'))
 }
 
-/// Like [`whole`], but also accepts the currency: `4,500원`, `₩4,500`, `KRW 4500`.
+/// Like [`parse_whole`], but also accepts the currency: `4,500원`, `₩4,500`, `KRW 4500`.
 pub fn won(input: &str) -> Option<u64> {
     let input = normalize_ascii(input);
     let strip_currency = |unit| input.strip_prefix(unit).or_else(|| input.strip_suffix(unit));

@@ -60,7 +60,7 @@ pub fn characters(text: &str) -> impl Iterator<Item = &str> {
     text.graphemes(true)
 }
 
-/// Returns the number of [`characters`].
+/// Returns the number of [`graphemes`], which users perceive as characters.
 pub fn count(text: &str) -> usize {
     characters(text).count()
 }

@@ -21,8 +21,11 @@ pub fn timestamp(input: &str) -> Option<Timestamp> {
     })
 }
 
-/// Like [`timestamp`], for what a person has typed. Rejects a likely range of times: one that ends later on the same
-/// day, as `2027-02-14 09:00-10:00`, or before 03:00 on the next. `2027-02-14 18:00-05:00` is a time with an offset.
+/// Like [`parse_timestamp`], for text that a person has typed.
+///
+/// A range of times, such as `2027-02-14 09:00-10:00`, has the same syntax as a time with a negative offset. The text
+/// is rejected as a likely range if it would end later on the same day, or before 03:00 on the next. So `2027-02-14
+/// 18:00-05:00` is still a time with an offset.
 pub fn typed_timestamp(input: &str) -> Option<Timestamp> {
     let text = normalize_ascii(input);
     let times = text.split_once(' ').and_then(|(_, times)| times.split_once('-'));
@@ -55,8 +58,8 @@ pub fn date_time(input: &str) -> Option<DateTime> {
     Some(day(date)?.to_datetime(time.parse().ok().filter(|_| is_plain)?))
 }
 
-/// Splits `2027-02-14 09:00 Asia/Seoul` or `2027-02-14T09:00[Asia/Seoul]` into a text for [`date_time`] and a zone,
-/// which may be empty. A date without a time means 00:00.
+/// Splits `2027-02-14 09:00 Asia/Seoul` or `2027-02-14T09:00[Asia/Seoul]` into a text for [`parse_date_time`] and a
+/// zone, which may be empty. A date without a time means 00:00.
 pub fn split_time_and_zone(input: &str) -> Option<(String, String)> {
     let input = normalize_ascii(input);
     let bracketed = input.strip_suffix(']').and_then(|text| text.split_once('['));

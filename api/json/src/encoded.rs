@@ -36,6 +36,7 @@ impl Encoded {
         if writer::message(self.layout, &self.bytes, out).is_some() {
             return Ok(());
         }
+        // The fast writer does not support every value, so fall back to reflection.
         out.truncate(start);
         let message = DynamicMessage::decode(self.layout.descriptor.clone(), self.bytes.as_slice());
         let json = form::dynamic_response(&message.map_err(Error::without_path)?)?;
@@ -62,7 +63,7 @@ impl Encoded {
 
     /// Sets a string field, if the message has it.
     pub fn set_text(&mut self, name: &str, text: &str) {
-        // A later value replaces an earlier one.
+        // Appending is enough: in Protobuf, a later value of a field replaces an earlier one.
         if let Some(field) = self.field(name).filter(|field| matches!(field.kind, ValueKind::String)) {
             wire::put_bytes(&mut self.bytes, field.number, text.as_bytes());
         }

@@ -28,7 +28,8 @@ pub struct Form {
     pub day: bool,
     /// The bytes are usually text, so requests and responses may also have them as a string.
     pub text: bool,
-    /// A 0 or an empty list in JSON becomes [`proto::NONE`].
+    /// Protobuf cannot distinguish 0 or an empty list from "not set", so an explicit one in JSON becomes
+    /// [`proto::NONE`].
     pub none: bool,
 }
 

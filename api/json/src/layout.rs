@@ -31,8 +31,8 @@ pub(crate) struct JsonKey {
     pub spelling: Spelling,
 }
 
-/// The way in which a key gives its field: `payload`, `payloadText` or `payloadJson`. Only a field with [`Form::text`]
-/// has the last two.
+/// The way in which a key gives its field: `payload`, `payloadText` or `payloadJson`. Only a field with
+/// [`JsonOptions::has_text_form`] has the last two.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Spelling {
     Plain,
@@ -64,7 +64,7 @@ pub(crate) struct FieldLayout {
 pub(crate) enum Cardinality {
     Single,
     List,
-    /// A map with string keys. Other maps have the kind [`ValueKind::Other`].
+    /// A map with string keys. Other maps have the kind [`ValueKind::Unsupported`].
     Map,
 }
 
@@ -81,7 +81,7 @@ pub(crate) enum ValueKind {
     Duration,
     /// A message, with the index of its layout for [`by_index`].
     Message(usize),
-    /// The reader rejects a value of this kind, and the writer gives up.
+    /// The reader rejects a value of this kind. The writer returns `None`, and its caller falls back to reflection.
     Other,
 }
 

@@ -1,12 +1,12 @@
 //! Conversion between protocol messages and JSON, for the HTTP API and the command line.
 //!
-//! The output is ProtoJSON, including fields with default values. In HTTP responses, some fields have another [`Form`].
-//! The input may also use local times with a zone, durations such as `5m`, and short enum names.
+//! The output is ProtoJSON, including fields with default values. In HTTP responses, [`JsonOptions`] change the form of
+//! some fields. The input may also use local times with a zone, durations such as `5m`, and short enum names.
 //! `docs/reference/http.md` describes the format for users.
 //!
 //! # Invariants
 //!
-//! - Conversion is driven by the protocol's descriptors ([`POOL`]), so a new message needs no code here.
+//! - Conversion is driven by the protocol's descriptors ([`DESCRIPTOR_POOL`]), so a new message needs no code here.
 //! - Unknown fields are rejected, and so is a field with two different values. An error gives the path of the field and
 //!   the expected value.
 //! - Reading takes memory in proportion to the text. Lists and maps are counted against `proto::limits` before their
@@ -16,9 +16,9 @@
 //!
 //! - `error`: the error type.
 //! - `tokens`, `syntax`, `raw`: check JSON text, and find its values in place.
-//! - `form`, `layout`: the per-field differences from ProtoJSON, and a table of each message's fields.
+//! - `field_options`, `layout`: the per-field differences from ProtoJSON, and a table of each message's fields.
 //! - `reader`, `scalar`: convert JSON to the Protobuf encoding, which `wire` implements.
-//! - `text`, `day`: timestamps, durations, enum names and dates.
+//! - `text`, `date_shorthand`: timestamps, durations, enum names and dates.
 //! - `payload`: the stored form of `payloadJson`.
 //! - `writer`: converts the Protobuf encoding to JSON.
 //! - `encoded`: the public type for both directions.
@@ -59,7 +59,7 @@ pub fn describe(name: &str) -> Result<MessageDescriptor, Error> {
     layout::by_name(name).map(|layout| layout.descriptor.clone())
 }
 
-/// Converts the members of a JSON object into a message. Fails like [`Encoded::read`].
+/// Converts the members of a JSON object into a message. Fails like [`EncodedMessage::from_json_members`].
 pub fn read<'a, M: Name + Default>(members: impl IntoIterator<Item = Member<'a>>) -> Result<M, Error> {
     decode(&Encoded::read(&M::full_name(), members)?.into_bytes())
 }
@@ -79,7 +79,8 @@ pub fn message<M: Name + Default>(object: Map<String, Value>) -> Result<M, Error
     parse(&Value::Object(object).to_string())
 }
 
-/// Converts the `items` of the batch `B`, each like a text of its own. An invalid item does not fail the others.
+/// Parses the JSON of the batch request `B`, and converts each of its `items` separately into an `I`. An invalid item
+/// does not fail the others.
 pub fn items<B: Name, I: Name + Default>(text: &str) -> Result<Vec<Result<I, Error>>, Error> {
     let document = Document::parse(text)?;
     let mut reader = reader::Reader::new();
@@ -107,7 +108,7 @@ pub fn items<B: Name, I: Name + Default>(text: &str) -> Result<Vec<Result<I, Err
     reader.check_total().map(|()| items).map_err(within_items)
 }
 
-/// Appends the text of what [`response`] returns, and is much faster.
+/// Appends the JSON text of an HTTP response. This is much faster than serializing the result of [`to_http_json`].
 pub fn write_response<M: Name>(message: &M, out: &mut Vec<u8>) -> Result<(), Error> {
     Encoded::new(&M::full_name(), message.encode_to_vec())?.write_json(out)
 }

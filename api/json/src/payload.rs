@@ -14,8 +14,8 @@ use crate::wire;
 
 /// The deepest nesting of lists and objects.
 const DEPTH_MAX: usize = 128;
-/// The size from which keys are no longer sorted, because that costs memory. No call accepts half as much, so only the
-/// length of such a payload is used.
+/// The size from which keys are no longer sorted, because sorting costs memory. No call accepts a payload of even half
+/// this size, so only its length matters, not the order of its keys.
 const SORTED_BYTES_MAX: usize = 128 << 10;
 
 /// The treatment of numbers and repeated keys in a payload.
@@ -42,7 +42,7 @@ pub fn rounded_payload(payload: &[u8]) -> Option<Vec<u8>> {
 
 /// Appends the stored form of a value, whose text has passed a syntax check.
 pub(crate) fn write(json: &str, payload_form: PayloadForm, out: &mut Vec<u8>) -> Result<(), Error> {
-    // The spare bytes are for a length that the caller inserts.
+    // Leave room for the Protobuf length prefix that the caller inserts.
     out.reserve(json.len() + 16);
     let mut tokens = Tokens(json);
     let first = tokens.token();

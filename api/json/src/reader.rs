@@ -38,7 +38,7 @@ pub(crate) struct Reader {
 /// A field that has been read.
 struct EncodedField<'l> {
     key: &'l JsonKey,
-    /// The index of the field that was written. It differs from that of the key for a local time.
+    /// For the short form of a local time this is the `_local` field, while `key` names the timestamp field.
     field: usize,
     bytes: Range<usize>,
 }
@@ -63,7 +63,7 @@ impl Reader {
         self.out
     }
 
-    /// Counts a further item of a list or a map, which then has `count`.
+    /// Counts one more item of a list or a map, and checks the limits. `count` is its length including that item.
     pub fn count_item(&mut self, field: &FieldLayout, count: usize) -> Result<(), Error> {
         self.items_total += 1;
         match field.items_max {
@@ -109,7 +109,8 @@ impl Reader {
                 Some(earlier) if earlier.field == field && self.repeats(&earlier.bytes, value_start) => {
                     self.out.truncate(value_start)
                 }
-                // A caller that edits a response may send both forms. Keep the long one, which also has the policy.
+                // A caller that edits a response may send both forms of a local time. Keep the long one, which also has
+                // the policy for daylight saving time.
                 Some(earlier) if self.is_short_form(&current, earlier) => self.out.truncate(value_start),
                 Some(earlier) if self.is_short_form(earlier, &current) => {
                     (*earlier, has_unused_bytes) = (current, true)
@@ -205,6 +206,7 @@ impl Reader {
             let value_start = self.out.len();
             if !value.is_null() {
                 let entry = wire::begin_delimited(&mut self.out, field.number);
+                // In a Protobuf map entry, the key is field 1 and the value is field 2.
                 wire::put_bytes(&mut self.out, 1, key.as_bytes());
                 self.encode_value(field, 2, value).map_err(|error| error.within(&key))?;
                 wire::end_delimited(&mut self.out, entry);

@@ -48,7 +48,8 @@ pub(crate) fn write(field: &FieldLayout, number: u32, value: Json<'_>, out: &mut
     Ok(())
 }
 
-/// Accepts both alphabets, optional padding, and the line breaks that `base64` prints.
+/// Accepts the standard and the URL-safe alphabet, optional padding, and the line breaks that the base64 command
+/// prints.
 fn base64(text: &str) -> Option<Vec<u8>> {
     let decode = |text: &str| BASE64_STANDARD_NO_PAD.decode(text.trim_end_matches('=')).ok();
     decode(text).or_else(|| decode(&text.replace('-', "+").replace('_', "/").replace(['\r', '\n'], "")))
@@ -81,6 +82,7 @@ fn parse_enum(names: &[(String, i32)], value: Json<'_>, text: Option<&str>) -> R
         None => value.0.parse().ok().filter(|parsed| names.iter().any(|(_, number)| number == parsed)),
     };
     enum_number.ok_or_else(|| {
+        // The first name is that of UNSPECIFIED.
         let names: Vec<&str> = names.iter().skip(1).map(|(name, _)| *name).collect();
         value.expected(&format!("one of {}", names.join(", ")))
     })

@@ -1,6 +1,6 @@
-//! Writes an encoded message as the JSON of an HTTP response. It is much faster than [`crate::dynamic_response`], which
-//! defines the format, but handles only the usual values. For any other, its functions return `None`, and the caller
-//! falls back to the slow conversion.
+//! Writes an encoded message as the JSON of an HTTP response. It is much faster than [`crate::dynamic_to_http_json`],
+//! which defines the format, but handles only the usual values. For any other, its functions return `None`, and the
+//! caller falls back to the slow conversion.
 
 use std::io::Write as _;
 
@@ -18,7 +18,7 @@ const TIMESTAMP_SECONDS_MAX: i64 = 253_402_300_799;
 /// The longest duration that ProtoJSON can write.
 const DURATION_SECONDS_MAX: i64 = 315_576_000_000;
 
-/// Appends a message. After `None`, `out` ends with a part of it.
+/// Appends a message. If this returns `None`, `out` may end with incomplete JSON, which the caller must remove.
 pub(crate) fn message(layout: &MessageLayout, bytes: &[u8], out: &mut Vec<u8>) -> Option<()> {
     out.reserve(bytes.len() * 3);
     ResponseWriter { out, values: Vec::new() }.message(layout, bytes)
@@ -115,6 +115,7 @@ impl<'a> ResponseWriter<'a, '_> {
         let mut entries = Vec::new();
         for entry in wire::values(bytes, field.number) {
             let entry = entry.bytes()?;
+            // In a Protobuf map entry, the key is field 1 and the value is field 2.
             let [key, value] = [1, 2].map(|number| wire::values(entry, number).last().unwrap_or(WireValue::Default));
             entries.push((std::str::from_utf8(key.bytes()?).ok()?, value));
         }
@@ -163,7 +164,7 @@ impl<'a> ResponseWriter<'a, '_> {
         }
     }
 
-    /// Writes a 64-bit integer: as a string, unless it is a single amount of money.
+    /// Writes a 64-bit integer as a string, unless the field is singular and its options ask for a number.
     fn write_int64(&mut self, field: &FieldLayout, number: impl Serialize) -> Option<()> {
         if field.form.number && field.cardinality == Cardinality::Single {
             return self.write_json(number);

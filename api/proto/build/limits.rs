@@ -1,4 +1,5 @@
-//! Generates the tables of `src/limits.rs`: every method, and every message that a request can contain.
+//! Generates the tables of `src/limits.rs`: every method, and the fields (the `Shape`) of every message that a request
+//! can contain.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -66,7 +67,8 @@ fn kind(field: &FieldDescriptor, messages: &BTreeMap<String, MessageDescriptor>)
     }
 }
 
-/// Returns the limit of a field, and numbers the lists in `list_count`.
+/// Returns the source code of a field's `Option<List>`. Each list or map takes the next counter index from
+/// `list_count`.
 fn list_limit_source(field: &FieldDescriptor, list_count: &mut usize) -> BuildResult<String> {
     let name = field.full_name();
     if !field.is_list() && !field.is_map() {

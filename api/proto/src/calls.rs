@@ -19,7 +19,8 @@ pub struct Call {
     pub body: &'static str,
     /// The response field that is the HTTP body. Empty means the whole response.
     pub response_body: &'static str,
-    /// The request field that holds the id of the call's record, if it has one.
+    /// The request field with the id of the record that the call is about, such as a gift or a sale. Empty if there is
+    /// none.
     pub record: &'static str,
     /// The request field that holds the id of the created record, if the call creates one.
     pub creates: &'static str,
@@ -40,7 +41,7 @@ pub enum Place<'a> {
     Record(&'a str),
     /// The leader of the partition encoded in this redemption code.
     Code(&'a str),
-    /// The leader of the partition encoded in this gift link.
+    /// The leader of the partition encoded in this secret URL of a gift's recipient.
     Link(&'a str),
     /// The leader of partition 0, which stores the topic settings.
     Settings,
@@ -66,7 +67,8 @@ pub trait Request: prost::Message + Clone + Default + 'static {
     fn is_repeatable(&self) -> bool;
 }
 
-/// Returns the id of the record that stores a payment: the gift, or the sale of the order `SALE=ORDER`.
+/// Returns the id of the record that stores a payment. A gift's payment has the gift's id. An order's payment has the
+/// id `SALE=ORDER`, and is stored with the sale.
 fn record_of_payment(payment: &str) -> &str {
     payment.split_once('=').map_or(payment, |(sale, _)| sale)
 }

@@ -118,8 +118,10 @@ struct List {
     counter: usize,
 }
 
-/// The lengths of the lists of a request or an item, and of its singular messages. Those share the counts of their
-/// parent, because a singular message may be given many times, and its lists are then concatenated.
+/// The number of items seen so far in each list, within a request or within one item of a list.
+///
+/// Protobuf allows a singular message field to occur many times, and then concatenates its lists. So a singular message
+/// uses the counts of its parent instead of starting from 0.
 type ListLengths = [u32; LISTS];
 
 // `METHODS` sorted by path, `SHAPES` sorted by name, and the number of `LISTS`.

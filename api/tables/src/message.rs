@@ -31,7 +31,8 @@ pub enum Audience {
     Cli,
     /// A user of the console. The text names the fields of its import form.
     English,
-    /// The same in Korean. Errors and warnings are complete sentences, because fragments would need particles.
+    /// A user of the console, in Korean. Errors and warnings are complete sentences, because joining Korean fragments
+    /// needs grammatical particles that depend on the preceding word.
     Korean,
 }
 

@@ -1,4 +1,4 @@
-//! The orders of a sale as rows of CSV, without codes.
+//! The orders of a sale as rows of CSV, without the redemption codes of their vouchers.
 
 use proto::sale::v1::{Order, Voucher};
 

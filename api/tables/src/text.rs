@@ -13,7 +13,7 @@ pub fn sanitize(text: &str) -> String {
     text.chars().map(escape).collect()
 }
 
-/// Truncates a text to `columns`, and marks the cut with an ellipsis.
+/// Truncates a text to a width in terminal columns, and marks the cut with an ellipsis.
 pub fn truncate(text: &str, columns: usize) -> String {
     if text.width() <= columns {
         return text.to_owned();

@@ -73,6 +73,7 @@ impl Authority {
     fn ca_params(&self) -> Result<CertificateParams, Error> {
         let name = format!("Bosingak CA {}", &sha256(self.key.public_key_raw())[..16]);
         let mut params = self.params(&name, Vec::new(), CA_YEARS)?;
+        // A path length of 0 allows no intermediate CAs below this one.
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         Ok(params)

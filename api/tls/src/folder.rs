@@ -1,4 +1,5 @@
-//! The folder that holds a cluster's secrets: its CA, a subfolder for each node, and access files.
+//! The folder that holds a cluster's secrets: its CA, a subfolder for each node, and access files. An access file has
+//! everything that a client needs to connect: addresses, certificates and an API key.
 //!
 //! Each file is written atomically. After an interrupted run, the next run writes the missing files.
 //!
@@ -24,9 +25,10 @@ const CERTIFICATE_FILE: &str = "node.pem";
 const PRIVATE_KEY_FILE: &str = "node.key";
 /// The file for `api.keys_file` in the folder of a node.
 pub const KEYS: &str = "keys.toml";
-/// The file for `gift.key_file` in the folder of a node: the cluster's secret that protects links and codes.
+/// The file for `gift.key_file` in the folder of a node: the cluster's secret that protects redemption codes and the
+/// secret URLs of gift recipients.
 pub const GIFT_KEY: &str = "gift.key";
-/// The id and the role of the first key.
+/// The id and the role of the first API key.
 pub const OPERATOR: &str = "operator";
 /// The TLS options of a node, each with the name of its file in the node's folder.
 pub const TLS_FILES: [(&str, &str); 3] =
@@ -62,7 +64,8 @@ impl Folder {
             written.push(ca.clone());
         }
         let ca = read_pem(&ca)?;
-        // Detect a key that belongs to another CA, before any working certificate is replaced.
+        // Detect a key that belongs to another CA before any working certificate is replaced: issue a throwaway
+        // certificate for node 1, and verify it.
         let now = UnixTime::since_unix_epoch(now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
         Pem::new(key.display().to_string(), &authority.node(1, &[])?.certificate).verify_node(1, &ca, now)?;
         Ok(Folder { dir: dir.into(), authority, ca, written, _lock: lock })
@@ -144,7 +147,8 @@ impl Folder {
             let text = input::file::read(&path).map_err(file_error(&path))?;
             files.push((find_key_entry(&key.id, &text, &path)?, path, text));
         }
-        // The draft holds the secret until all nodes have the key's entry.
+        // Nodes store only the secret's hash. So that an interrupted call can resume with the same secret, a draft of
+        // the access file is written first, and is renamed when all nodes have the key's entry.
         let access = self.access(&key.id);
         let draft = self.dir.join(format!("{}.access.part", key.id));
         let is_finished = !draft.exists() && files.iter().all(|(entry, ..)| entry.is_some());

@@ -34,7 +34,8 @@ pub struct Rrule {
     scale: CalendarScale,
     skip: SkipPolicy,
     end: RuleEnd,
-    /// Whether the rule has only the parts that release 0.2.0 accepts. Its description then stays as it was.
+    /// Whether the rule has none of BYSETPOS, RSCALE and SKIP. Release 0.2.0 accepted only such rules, and their
+    /// descriptions must not change.
     has_only_basic_parts: bool,
     /// The period that was listed last, and its dates. Callers test consecutive days.
     cache: Mutex<Option<(DayRange, BTreeSet<Date>)>>,

@@ -119,6 +119,7 @@ impl Rrule {
         if self.weekdays.is_empty() && self.month_days.is_empty() {
             match self.frequency {
                 Frequency::Daily => {}
+                // The ordinal 0 means every such weekday.
                 Frequency::Weekly => self.weekdays.push((0, self.start.weekday())),
                 Frequency::Monthly | Frequency::Yearly => self.month_days.push(month.days.position(self.start.date())),
             }
@@ -175,6 +176,7 @@ fn weekday(text: &str) -> Option<Weekday> {
     WEEKDAYS.iter().find(|(name, _)| *name == text).map(|(_, weekday)| *weekday)
 }
 
+/// Parses an item of BYDAY, such as `2TU`. An item without a number gets the ordinal 0, which means every such weekday.
 fn numbered_weekday(text: &str) -> Option<(i32, Weekday)> {
     let (digits, name) = text.split_at_checked(text.len().checked_sub(2)?)?;
     Some((if digits.is_empty() { 0 } else { number(digits, -53..=53)? }, weekday(name)?))

@@ -1,4 +1,4 @@
-//! Shows the stored texts of gifts and orders, their events and their problems, in plain English or Korean.
+//! Translates the event and error texts that are stored with gifts and orders into plain English or Korean.
 //!
 //! The stored texts cannot change: replicas must write the same bytes, and callers read them in the API.
 
@@ -13,7 +13,7 @@ pub fn english(stored: &str) -> String {
     translate(stored, |[_, english, _]| english)
 }
 
-/// Like [`english`], in Korean.
+/// Like [`to_english`], in Korean.
 pub fn korean(stored: &str) -> String {
     translate(stored, |[_, _, korean]| korean)
 }

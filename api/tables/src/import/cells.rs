@@ -1,4 +1,5 @@
-//! Reads the values of one row. Each reader records its errors, so that all errors of a row are reported together.
+//! Reads the values of one row. Errors are recorded instead of returned, so that all errors of a row are reported
+//! together.
 
 use input::text::{normalize_ascii, normalize_line};
 
@@ -106,6 +107,7 @@ impl<'a> Cells<'a> {
     /// Reads a phone number and returns it in E.164 form. An empty cell gives an empty text.
     pub fn phone(&mut self, field: Field) -> String {
         let text = expand_scientific(self.text(field));
+        // +8210 begins a Korean mobile number, which has 8 more digits.
         let is_complete_number = |phone: &String| match phone.strip_prefix("+8210") {
             Some(rest) => rest.len() == 8,
             None => phone.is_empty() || (9..=16).contains(&phone.len()) && !phone.starts_with("+0"),

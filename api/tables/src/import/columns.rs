@@ -28,9 +28,11 @@ pub enum Field {
     SenderEmail,
     PaymentKey,
     Amount,
-    /// In `--column`: a column that marks the due dates as lunar. No column gets this field.
+    /// A column that marks the due dates as lunar. Only the user's mapping (`--column lunar=HEADER`) has this value: it
+    /// is never assigned to a [`Column`].
     Lunar,
-    /// A column that the user declared as ordinary data, whatever it looks like.
+    /// A column that the user declared as ordinary data (`--column other=HEADER`), even if it looks like a part of the
+    /// due date.
     Other,
 }
 
@@ -57,7 +59,8 @@ const HEADERS: &[(Field, &[&str])] = &[
     (Field::Amount, &["amount", "금액", "결제 금액"]),
 ];
 
-/// The fields that only `--column` can name. Several columns can have one.
+/// The fields that no header selects by itself, with their names in the CLI's `--column FIELD=HEADER`. The user may map
+/// several columns to each of them.
 pub(super) const DECLARABLE_FIELDS: [(Field, &str); 2] = [(Field::Lunar, "lunar"), (Field::Other, "other")];
 
 impl spreadsheet::Field for Field {

@@ -1,5 +1,7 @@
-//! Looks for a time zone and other parts of a due date in the columns that have no field. `time_column` looks for the
-//! time of day, and `lunar` for the calendar.
+//! Finds unmapped columns that hold a time zone or another part of a due date, which the import would otherwise
+//! silently ignore. An unmapped column is one that has no [`Field`].
+//!
+//! The module `time_column` looks for the time of day, and `lunar` for markers of lunar dates.
 
 use input::text::normalize_ascii;
 use input::time::DEFAULT_ZONE;
@@ -48,6 +50,7 @@ pub fn check_zones(table: &Table, rows: &[&Row], date_field: Field, settings: &S
             }
             let is_korean_offset =
                 || matches!(text.trim_start_matches(char::is_alphabetic), "9" | "+9" | "+09:00" | "+0900");
+            // 시차 means "time difference", so 0 there means the default zone.
             let means_default = || {
                 text == "-" || header_key == "시차" && text == "0" || used_zone == DEFAULT_ZONE && is_korean_offset()
             };

@@ -91,7 +91,7 @@ pub fn result_file(entries: &[ReportEntry]) -> std::io::Result<Vec<u8>> {
     translated_result_file(entries, ["row", "id", "result", "due", "detail"], Outcome::word)
 }
 
-/// Works like [`result_file`], with other names for the columns and the outcomes.
+/// Works like [`to_csv`], with other names for the columns and the outcomes.
 pub fn translated_result_file(
     entries: &[ReportEntry],
     header: [&str; 5],

@@ -8,7 +8,8 @@ use super::columns::{Field, Table, advice_to_declare_other};
 use crate::message::Message;
 use crate::spreadsheet::LunarColumns;
 
-/// Finds the columns that mark the dates in `field` as lunar. `chosen` has the indexes of `--column lunar=HEADER`.
+/// Finds the columns that mark the dates in `field` as lunar. `user_mapped_indexes` has the columns that the user named
+/// with `--column lunar=HEADER`.
 pub fn find(table: &Table, field: Field, chosen: &[usize]) -> Result<LunarColumns, Message> {
     LunarColumns::find(table, field, chosen).map_err(|error| {
         let header = &error.header;
@@ -29,8 +30,9 @@ let cause = error.message();
     })
 }
 
-/// Returns the text of a date cell, with a lunar date replaced by its solar date. A date is lunar if its cell, the
-/// header of its column or a marker says so. Records an error and returns `None` if that date is invalid.
+/// Returns the text of a date cell, with a lunar date replaced by its solar date. A date can be marked as lunar in its
+/// own cell, in the header of its column, or in a separate marker column. Records an error and returns `None` if the
+/// lunar date is invalid.
 pub fn to_solar(cells: &mut Cells<'_>, markers: &LunarColumns, field: Field) -> Option<String> {
     let date_text = cells.text(field);
     let (prefix, text) =
@@ -40,7 +42,7 @@ pub fn to_solar(cells: &mut Cells<'_>, markers: &LunarColumns, field: Field) -> 
                 return None;
             }
             Some((_, Ok((prefix, text)))) if !text.is_empty() => (prefix, text),
-            // The header also applies to the date of `--at`.
+            // An empty cell gets the import's default due date (`--at`), and a lunar header applies to that too.
             Some((column, _)) if lunar_formats::is_lunar_header(&column.header) => ("lunar ", date_text),
             _ => ("", date_text),
         };

@@ -11,7 +11,7 @@ use crate::spreadsheet::Choices;
 
 pub struct Settings {
     pub choices: Choices<Field>,
-    /// The values of fields that a row leaves empty. It must have the zone.
+    /// The values of fields that a row leaves empty. It must have a value for [`Field::Zone`].
     pub defaults: BTreeMap<Field, String>,
     pub id_prefix: String,
     pub date_order: Option<Order>,

@@ -205,7 +205,7 @@ impl ImportTable {
         Ok(self.read_rows(kind, settings)?.map(|(entry, _)| entry).collect())
     }
 
-    /// Builds the request for the entry at this index of [`check`](Self::check).
+    /// Builds the request for the entry at this index in the result of [`check_rows`](Self::check_rows).
     pub fn request<K: RowKind>(
         &self,
         kind: &mut K,

@@ -60,7 +60,7 @@ pub fn check_conflicts(table: &Table, date_field: Field, settings: &Settings) ->
     }
 }
 
-/// The dates of the rows, from their column or from `--at`.
+/// The dates of the rows, from their column or else from the import's default due time.
 struct DateSource<'a> {
     column: Option<usize>,
     settings: &'a Settings,

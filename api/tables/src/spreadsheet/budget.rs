@@ -12,7 +12,7 @@ use crate::message::Message;
 pub const FILE_MIB_MAX: u64 = 32;
 /// The limit on whatever is read as a whole: a row, a text, an XML tag, a binary record or the directory of an archive.
 pub const PIECE_BYTES_MAX: usize = 8 << 20;
-/// The memory for each `FILE_MIB_MAX` of a file.
+/// The memory limit for a file of up to `FILE_MIB_MAX`. A larger file gets a multiple of it.
 const MEMORY_MIB: usize = 256;
 
 /// The resources that a file has used so far. Each method fails with a message for the user once its limit is exceeded.
@@ -48,7 +48,7 @@ impl Budget {
         self.held_bytes.set(self.held_bytes.get() - bytes);
     }
 
-    /// Counts the bytes that are parsed. A part that is read twice counts twice.
+    /// Counts the uncompressed bytes that are parsed. Bytes that are read twice count twice.
     pub fn charge_unpacked(&self, bytes: usize) -> Result<(), Message> {
         add_within_limit(&self.unpacked_bytes, bytes, 2 * self.mib).ok_or_else(|| self.too_large_unpacked())
     }
@@ -114,7 +114,7 @@ fn add_within_limit(counter: &Cell<usize>, amount: usize, mib_max: usize) -> Opt
     (counter.get() <= mib_max << 20).then_some(())
 }
 
-/// Fails if `what`, such as "a row", is larger than [`PIECE_BYTES_MAX`].
+/// Fails if `what`, such as "a row", is larger than [`BUFFERED_ITEM_BYTES_MAX`].
 pub fn check_piece_size(bytes: usize, what: &str) -> Result<(), Message> {
     if bytes > PIECE_BYTES_MAX {
         let mib = PIECE_BYTES_MAX >> 20;

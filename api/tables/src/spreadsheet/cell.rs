@@ -56,7 +56,7 @@ pub fn defect(text: &str) -> Option<Message> {
     }
 }
 
-/// Returns the expectation for a number that [`is_rounded`].
+/// Returns the "expected …" part of the error for a number that [`has_lost_digits`].
 pub(crate) fn expected_all_digits() -> Message {
     message!(
         "all digits (the spreadsheet rounded them: format the column as text)",
@@ -93,8 +93,8 @@ pub fn expand_scientific(text: &str) -> Cow<'_, str> {
     }
 }
 
-/// Parses a date with an optional time of day. Accepts the forms of [`date_formats::day_and_time`], and those that
-/// programs export: `20270301090000`, `20270301 0900` and `20270301T0900`.
+/// Parses a date with an optional time of day. Accepts the forms of [`date_formats::parse_date_and_time`], and those
+/// that programs export: `20270301090000`, `20270301 0900` and `20270301T0900`.
 pub fn day_and_time(given: &str, order: Option<Order>) -> Result<(Date, Option<SignedDuration>), Error> {
     let text = normalize_ascii(given);
     let text = expand_scientific(&text);
@@ -106,7 +106,7 @@ pub fn day_and_time(given: &str, order: Option<Order>) -> Result<(Date, Option<S
     }
 }
 
-/// Parses a time of day. Accepts the forms of [`date_formats::time_of_day`], and `0930` and `093000`.
+/// Parses a time of day. Accepts the forms of [`date_formats::parse_time_of_day`], and `0930` and `093000`.
 pub fn time_of_day(given: &str) -> Option<SignedDuration> {
     let text = normalize_ascii(given);
     date_formats::time_of_day(&with_colons(&text).unwrap_or(text))

@@ -23,7 +23,7 @@ pub trait Field: Copy + Ord + 'static {
 
 /// The user's choices of what to read.
 pub struct Choices<F> {
-    /// The value of `--sheet`, which every command that reads a table has.
+    /// The name of the sheet to read (`--sheet`). With `None`, the sheet is chosen by its headers.
     pub sheet: Option<String>,
     /// Fields with the header of their column.
     pub columns: Vec<(F, String)>,

@@ -9,7 +9,8 @@ use workbooks::{ods, xls, xlsb};
 use super::budget::Budget;
 use super::{Choices, Field, Table};
 
-/// The budget is 1 MiB, so that small inputs reach it. A record may still have 8 MiB.
+/// The reader's budget is only 1 MiB, so that small inputs reach it. The allocation limit is higher, because a single
+/// binary record may still have 8 MiB.
 pub const TARGETS: &[Target] = &[Target::new("tables-reader", read).rounds(2_000).allocates(16 << 20)];
 /// It separates the parts of a workbook in an input.
 const SEPARATOR: u8 = b'~';
@@ -26,7 +27,8 @@ impl Field for Column {
     const ROWS_MAX: usize = 100;
 }
 
-/// The first byte selects a container for the rest, so that a mutation gets past its checksums.
+/// Wraps the input in a valid container of the format that its first byte selects. Mutating a whole file would mostly
+/// just break its checksums.
 fn file(input: &[u8]) -> Vec<u8> {
     let Some((kind, content)) = input.split_first() else { return Vec::new() };
     let mut parts = content.splitn(4, |byte| *byte == SEPARATOR);
@@ -41,6 +43,7 @@ fn file(input: &[u8]) -> Vec<u8> {
     }
 }
 
+/// Reads the input as a table, and checks the reader's invariants. Returns whether the input was accepted.
 fn read(input: &[u8]) -> bool {
     let table =
         match Table::<Column>::from_bytes_within(&file(input), &Choices::sheet(None), &Budget::with_memory_mib(1)) {

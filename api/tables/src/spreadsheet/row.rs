@@ -1,4 +1,7 @@
 //! One row of text. Its empty cells take no memory.
+//!
+//! A cell's text is either inline, stored in the row, or shared: stored once in the workbook's [`SharedTexts`], and
+//! referred to by its number.
 
 use std::sync::Arc;
 

@@ -126,7 +126,7 @@ impl<'a> Sheet<'a> {
             let source = std::mem::take(&mut self.rows[first]);
             let content = source.content(column as usize);
             let filled = (first + 1..end).try_for_each(|row_index| {
-                // The search for the column among those that are merged already is work too.
+                // `set_merged` searches the row's list of merged columns, so charge for that search too.
                 self.budget.charge_work(self.rows[row_index].merged.len() / 4)?;
                 self.charge_cell(row_index, content)?;
                 self.update_row(row_index, |row| row.set_merged(column as u16, content))

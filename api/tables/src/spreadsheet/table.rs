@@ -84,7 +84,7 @@ impl<F: Field> Table<F> {
         self.header.number
     }
 
-    /// Returns the warnings that the command must print. `is_used` returns whether it reads a column.
+    /// Returns the warnings that the caller must show. `is_used` returns whether the caller reads a column.
     pub fn warnings(&self, is_used: impl Fn(&Column<F>) -> bool) -> Vec<String> {
         self.warning_messages(is_used).into_iter().map(String::from).collect()
     }
@@ -240,7 +240,8 @@ fn layout_warnings<F: Field>(rows_above: &[Row], header: &Row, rows: &[Row], col
     warnings
 }
 
-/// Counts the work of a command on the rows: it visits every column of each, and labels values by their header.
+/// Charges the budget in advance for the caller's work on the rows: it visits every column of each row, and may copy
+/// the column's header for each value.
 fn charge_row_processing(
     header: &Row,
     rows: &[Row],

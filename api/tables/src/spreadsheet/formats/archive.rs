@@ -42,6 +42,7 @@ impl<'a> Archive<'a> {
         let format = if is_ods { "ods" } else { "xlsx" };
         let bytes_left = Rc::new(Cell::new(PIECE_BYTES_MAX));
         let zip = ZipArchive::new(LimitedSource { bytes: Cursor::new(bytes), bytes_left: bytes_left.clone() });
+        // The read limit is only for the directory, so lift it now. 0 means that the directory used it up.
         if bytes_left.replace(usize::MAX) == 0 {
             return Err(unreadable(format, "the directory of its archive is too large"));
         }

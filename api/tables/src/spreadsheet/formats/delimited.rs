@@ -23,6 +23,7 @@ pub fn read<'a>(
         |separator: u8| rows(text, separator).take(HEADER_SEARCH_ROWS).map_while(Result::ok).collect::<Vec<_>>();
     // In a tie the last one wins, so the comma is preferred.
     let separator = b"|\t;,".iter().copied().max_by_key(|separator| score(&first_rows(*separator))).unwrap_or(b',');
+    // A CSV file is one sheet without a name. The constant header score 1 means that it is always read to its end.
     let mut sheet = Sheet::new("", rows_max, &|_| 1, budget);
     sheet.is_csv = true;
     rows(text, separator).try_for_each(|row| sheet.push(row?))?;

@@ -42,6 +42,7 @@ pub fn read(page: &str, chooser: &mut SheetChooser<'_>) -> Result<(), Message> {
             }
             ("table", None) => {
                 let name = format!("table {}", chooser.count() + 1);
+                // `false`: the sheet is not hidden.
                 open_table = Some((chooser.start(&name, false), OpenTable::default()));
             }
             ("/table", _) => {

@@ -1,8 +1,8 @@
 //! Detects the format of a file, and reads the sheet that holds the table.
 //!
-//! Each reader streams its format into a `Sheet`, and charges the `Budget` for whatever else it keeps or repeats. It
-//! skips what a table does not need, such as formulas, fonts and defined names. That is why no library reads the
-//! workbooks: a library builds all of those, without a limit.
+//! Each reader streams its format into a `Sheet`, and charges the file's `Budget` of memory and work for whatever else
+//! it keeps or repeats. It skips what a table does not need, such as formulas, fonts and defined names. No spreadsheet
+//! library is used, because a library would load all of those without a limit.
 
 mod archive;
 mod chooser;
@@ -27,6 +27,7 @@ pub fn read<'a>(
     budget: &'a Budget,
 ) -> Result<Sheet<'a>, Message> {
     let mut chooser = SheetChooser::new(sheet_name, rows_max, score, budget);
+    // xlsx, xlsb and ods files start with the signature of a zip archive, and xls files with that of a compound file.
     if bytes.starts_with(b"PK\x03\x04") {
         let mut archive = Archive::open(bytes, budget)?;
         if ods::is_encrypted(&mut archive) {

@@ -14,7 +14,8 @@ use crate::spreadsheet::cell::NOT_CALCULATED;
 use crate::spreadsheet::row::trim_visible;
 use crate::spreadsheet::sheet::{COLUMNS_MAX, Sheet};
 
-/// The limit on the text of a cell, far above that of a payload. Runs of spaces are stored as a count.
+/// The limit on the text of a cell, far above that of a payload. The format stores a run of spaces as a count, so a
+/// small file could otherwise expand into a huge cell.
 const CELL_BYTES_MAX: usize = 1 << 20;
 /// The memory of a hidden style, without its name.
 const STYLE_BYTES: usize = 128;

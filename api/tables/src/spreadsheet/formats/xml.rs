@@ -1,4 +1,4 @@
-//! Streams the XML parts of an archive. Entities that a document declares are never expanded.
+//! Streams the XML files (parts) in a workbook's zip archive. Entities that a document declares are never expanded.
 
 use std::borrow::Cow;
 

@@ -104,13 +104,14 @@ pub struct MarkerColumn {
     pub header: String,
     pub subject: MarkerSubject,
     pub fit: HeaderFit,
-    /// The meaning of `-`, which is a lunar date beside `+`, and otherwise stands for an empty cell.
+    /// The meaning of a cell with `-`. In a column that uses `+` for solar dates, it marks a lunar date. Otherwise it
+    /// counts as an empty cell, or is invalid (`None`).
     dash_mark: Option<CalendarMark>,
 }
 
 impl MarkerColumn {
-    /// Returns the marker if the column is one. `date_header` is the header of the dates. `is_chosen` means that the
-    /// user named the column as a marker.
+    /// Returns the marker if the column is one. `date_header` is the header of the dates. `is_user_mapped` means that
+    /// the user named the column as a marker.
     pub fn find(index: usize, header: &str, date_header: &str, rows: &[Row], is_chosen: bool) -> Option<MarkerColumn> {
         let values = || rows.iter().map(|row| row.cell(index)).filter(|text| !text.is_empty());
         let is_sign = |text: &str| text.len() <= 3 && matches!(normalize_ascii(text).as_str(), "+" | "-");
@@ -304,6 +305,7 @@ fn mark_of_words(text: &str) -> Option<CalendarMark> {
 
 /// Reads a lunar date, with or without its year.
 fn mark_of_date(text: &str) -> Option<CalendarMark> {
+    // The second prefix supplies an arbitrary year for a date that has none.
     let date = ["lunar ", "lunar 2000-"].iter().find_map(|start| lunar_formats::marked(&format!("{start}{text}")))?;
     let is_day = (1..=12).contains(&date.month) && (1..=30).contains(&date.day);
     is_day.then_some(CalendarMark { day: Some((date.month, date.day)), ..CalendarMark::default() })

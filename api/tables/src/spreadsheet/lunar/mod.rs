@@ -1,4 +1,5 @@
-//! The columns that make a table's dates lunar, such as 음력, 양/음 and 윤달. `marker` recognizes and reads each.
+//! Applies marker columns, which state for each row whether its date is in the Korean lunar calendar. Typical headers
+//! are 음력 (lunar), 양/음 (solar or lunar) and 윤달 (leap month). The module `marker` recognizes and reads one such column.
 //!
 //! A list may have a birthday beside the date that a command reads, so a marker is applied only if it clearly belongs
 //! to that date. If it clearly belongs to another column, there is a warning. Otherwise the table is rejected.
@@ -74,8 +75,8 @@ enum MarkerTarget {
 }
 
 impl LunarColumns {
-    /// Finds the markers of the dates in `field`, among the columns that have no field. `chosen` has the indexes of
-    /// the columns that the user named as markers.
+    /// Finds the markers of the dates in `field`, among the columns that have no field. `user_mapped_indexes` has the
+    /// columns that the user named as markers.
     pub fn find<F: Field>(table: &Table<F>, field: F, chosen: &[usize]) -> Result<LunarColumns, MarkerError> {
         let Some(date) = table.columns.for_field(field) else { return Ok(LunarColumns::default()) };
         let mut lunar_columns =
@@ -154,7 +155,7 @@ impl LunarColumns {
             };
             let marks = rows.iter().map(read_mark).collect::<Result<Vec<CalendarMark>, _>>()?;
             let has_mark = |is_lunar| marks.iter().any(|mark| mark.is_lunar == is_lunar);
-            // Ticks under 양력 leave open whether the other rows are lunar.
+            // If a column 양력 (solar) has ticks in only some rows, it is unclear whether the other rows are lunar.
             if marker.subject == MarkerSubject::Solar
                 && self.markers.len() == 1
                 && has_mark(Some(false))
@@ -202,13 +203,14 @@ impl LunarColumns {
     }
 
     /// Returns the prefix that [`lunar_formats`] needs to read a date in the right calendar, and the text of the date.
+    /// The prefix is empty for a solar date, and both are empty if there is no date.
     pub fn read<'a, F: Field>(&self, record: &Record<'a, F>, field: F) -> Result<(&'static str, &'a str), String> {
         record.text(field)?;
         let Some(column) = record.table.columns.for_field(field) else { return Ok(("", "")) };
         Ok(self.read_cell(record.row, column)?)
     }
 
-    /// Does the same as [`read`](Self::read) for a row and a column.
+    /// Does the same as [`prefix_and_date`](Self::prefix_and_date) for a row and a column.
     pub fn read_cell<'a, F>(&self, row: &'a Row, column: &Column<F>) -> Result<(&'static str, &'a str), MarkerError> {
         let mut marks =
             self.markers.iter().map(|marker| (marker, marker.read(row.cell(marker.index)).unwrap_or_default()));
@@ -257,8 +259,9 @@ fn merge_answer(known: &mut Option<bool>, answer: Option<bool>) -> bool {
     answer.is_none_or(|answer| *known.get_or_insert(answer) == answer)
 }
 
-/// Returns whether a date has this lunar month and day, in any year, since the other may be a date of birth. The last
-/// day of a short month counts as the 30th. An unreadable date is left to the caller.
+/// Returns whether the date in `text` has this lunar month and day. Years are not compared, because the marker may hold
+/// a date of birth. The last day of a short month counts as the 30th. Returns `true` for an unreadable date, which is
+/// rejected later, when it is parsed.
 fn falls_on(text: &str, (month, day): (i8, i8)) -> bool {
     if let Some(date) = lunar_formats::marked(text) {
         return date.month == month && (date.day == day || (date.day, day) == (29, 30));
@@ -293,7 +296,8 @@ fn marker_target<F>(marker: &MarkerColumn, date: &Column<F>, others: &[&Column<F
         && !["음", "lunar"].iter().any(|word| date_name.contains(word));
     let is_date_personal = is_personal_date(&date.header);
     let names_other_date = is_personal_date(&marker.header) && !is_date_personal;
-    // Beside a birthday, a date of sending is the result of a conversion, not its input.
+    // In a table that also has birthdays, the lunar date is the birthday. The date of sending was calculated from it,
+    // and is already solar.
     let is_send_date = ["due", "send", "발송", "예약", "전송"].iter().any(|word| date_name.contains(word));
 
     // Dates that are declared as solar have been converted already.

@@ -33,7 +33,8 @@ struct Workbook {
 struct SheetEntry {
     name: String,
     is_hidden: bool,
-    /// The index of its part, or its offset in an xls file. `None` if the part is missing.
+    /// The index of its file in the zip archive, or its byte offset in an xls file. `None` if the archive lacks the
+    /// file.
     location: Option<usize>,
 }
 

@@ -1,4 +1,5 @@
-//! The relationships of an xlsx or xlsb file, which name the parts of its workbook and its sheets.
+//! Reads the relationships (`.rels`) of an xlsx or xlsb file. Such a file is a zip archive, whose files are called
+//! parts. The relationships name the parts that hold the workbook and each of its sheets.
 
 use std::collections::BTreeMap;
 

@@ -87,7 +87,7 @@ impl Styles {
     fn date_text(&self, days: f64) -> Option<String> {
         let epoch = match self.counts_from_1904 {
             true => date(1904, 1, 1),
-            // Excel counts a 29 February 1900.
+            // Excel wrongly treats 1900 as a leap year, so the days before its 29 February (day 60) have another epoch.
             false if days < 60.0 => date(1899, 12, 31),
             false => date(1899, 12, 30),
         };

@@ -1,4 +1,5 @@
-//! Reads xls: one stream of binary records (MS-XLS) in a compound file. Excel 5 and 95 differ only in their texts.
+//! Reads xls: one stream of binary records (MS-XLS) in a compound file. Files of Excel 5 and 95 differ only in how
+//! their texts are encoded.
 
 use std::io::{self, Cursor, Read};
 use std::sync::Arc;
@@ -236,6 +237,8 @@ fn put_cells(
             [value, 0] => boolean_text(value != 0).to_owned(),
             [code, _] => error_text(code).to_owned(),
         },
+        // A result that ends with 0xffff is not a number. Its first byte is then its type: 1 for a boolean, and 2 for
+        // an error.
         FORMULA => match fields.array::<8>()? {
             [1, _, value, .., 0xff, 0xff] => boolean_text(value != 0).to_owned(),
             [2, _, code, .., 0xff, 0xff] => error_text(code).to_owned(),

@@ -1,4 +1,4 @@
-//! Reads xlsb, whose parts are sequences of binary records (MS-XLSB).
+//! Reads xlsb: a zip archive whose files, called parts, are sequences of binary records (MS-XLSB).
 
 use std::io::{self, BufRead, Read};
 use std::sync::Arc;
@@ -55,7 +55,8 @@ pub fn read(archive: &mut Archive<'_>, chooser: &mut SheetChooser<'_>) -> Result
         } else if kind == SHEET {
             let visibility = fields.u32()?;
             let _tab = fields.u32()?;
-            // A sheet of macros may have no part.
+            // The id of the sheet's relationship and the sheet's name follow. A sheet of macros may have no part: its
+            // id is then null, written as the length 0xffffffff.
             if !fields.0.starts_with(&[0xff; 4]) {
                 relations.add_sheet(
                     &mut workbook,

@@ -1,4 +1,4 @@
-//! Reads xlsx, whose parts are XML (ECMA-376).
+//! Reads xlsx: a zip archive whose files, called parts, are XML (ECMA-376).
 
 use std::sync::Arc;
 
