@@ -186,8 +186,8 @@ pub fn unused_namespace_warning(matches: &ArgMatches) -> Option<String> {
 
 /// Describes the objects that a command line names, as in `sale "noon", order "o-1"`, for "not found" errors.
 ///
-/// Returns `None` for commands that do not work in a namespace. Codes, links and tokens are secret, and are never
-/// included.
+/// Returns `None` for commands that do not work in a namespace. Redemption codes, gift URLs and tokens are secret, and
+/// are never included.
 pub fn describe_target(matches: &ArgMatches) -> Option<String> {
     let (command_name, mut leaf) = matches.subcommand()?;
     if matches!(command_name, "cluster" | "namespace" | "clock" | "alert" | "audit") {

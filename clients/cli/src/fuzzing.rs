@@ -1,5 +1,7 @@
 //! Feeds random input to the parsers of durations, times and JSON messages. These run only as tests, because libFuzzer
 //! needs a library crate.
+//!
+//! Each `check_` function returns whether the parser accepted the input, and panics if it finds a bug.
 
 use fuzz::Target;
 use fuzz::allocations::Counted;

@@ -159,6 +159,7 @@ async fn run_with_server(context: &mut Context, command: Command) -> Result<u8, 
         Command::Audit(subcommand) => audit::run(context, subcommand).await,
         Command::Wallet(subcommand) => wallet::run(context, subcommand).await,
         Command::Clock(subcommand) => clock::run(context, subcommand).await,
+        // `run` handles these commands itself.
         Command::ApiKey(_) | Command::Setup(_) | Command::Completion { .. } | Command::Version | Command::Top(_) => {
             Ok(0)
         }

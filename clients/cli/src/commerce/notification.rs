@@ -79,6 +79,7 @@ fn table(notifications: &[Notification]) -> Table {
 }
 
 fn detail(notification: &Notification) -> Vec<(&'static str, String)> {
+    // A `Way` is a route for the message: a channel, such as SMS, and an address on it.
     let describe_route =
         |route: &Way| format!("{} {}", channel_name(route.channel().as_str_name()), route.address).trim().to_owned();
     let routes: Vec<String> = notification.ways.iter().map(describe_route).collect();

@@ -128,7 +128,8 @@ async fn put(context: &mut Context, options: PutOptions) -> Result<(), Failure> 
 
 /// Returns the settings of `stored` that `request` resets.
 fn omitted_settings(mut stored: Product, request: &Product) -> Result<Vec<Omission>, Failure> {
-    // An empty list means no reminders in a response, and the default in a request.
+    // An empty list means no reminders in a response, but the default in a request: 3 days and 1 day before expiry.
+    // Convert the stored list to the form of a request, in which `[proto::NONE]` means no reminders.
     if [3, 1].iter().filter(|days| **days < stored.valid_days).eq(&stored.remind_days) {
         stored.remind_days.clear();
     } else if stored.remind_days.is_empty() {

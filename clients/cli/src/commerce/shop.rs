@@ -1,4 +1,4 @@
-//! `bosingak shop`: manages the shops and terminals that redeem gifts.
+//! `bosingak shop`: manages the shops and their point-of-sale terminals, which redeem gifts.
 
 use clap::{Args, Subcommand};
 use proto::shop::v1::{
@@ -99,6 +99,7 @@ pub async fn run(context: &mut Context, subcommand: ShopSubcommand) -> Result<u8
             let terminal_id = key.terminal.clone();
             let request = UnlockTerminalRequest { shop_id, terminal_id, ..Default::default() };
             let response = context.client.unlock_terminal(request).await?;
+            // `replayed` means that the call changed nothing.
             let state = if response.replayed { "was not locked" } else { "is unlocked" };
             context.out.print(&response, &format!("{} {state}", key.describe()))?;
         }

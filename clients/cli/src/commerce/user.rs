@@ -73,6 +73,7 @@ pub struct Credentials {
 
 pub async fn run(context: &mut Context, subcommand: UserSubcommand) -> Result<u8, Failure> {
     let client = context.client.clone();
+    // The client replaces an empty namespace with its own.
     let namespace = String::new();
     let read_password =
         |file: Option<PathBuf>| file.map_or(Ok(String::new()), |file| read_secret("--password-file", &file));

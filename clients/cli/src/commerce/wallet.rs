@@ -1,4 +1,5 @@
-//! `bosingak wallet`: manages the prepaid balances of users.
+//! `bosingak wallet`: manages the prepaid balances of users. A charge is a top-up, and a movement is any change of a
+//! balance.
 
 use clap::{Args, Subcommand};
 use proto::wallet::v1::{

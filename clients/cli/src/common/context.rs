@@ -21,7 +21,7 @@ pub struct Context {
     pub client: Client,
     /// The addresses as the user gave them, separated by commas.
     pub addresses: String,
-    /// The path of the access file.
+    /// The path of the file with the cluster's addresses and this client's credentials.
     pub access: Option<std::path::PathBuf>,
     pub namespace: String,
     pub out: Output,

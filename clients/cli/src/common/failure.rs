@@ -35,7 +35,9 @@ pub struct Failure {
     message: String,
     reason: Option<Reason>,
     fields: Vec<FieldViolation>,
+    /// The partition, log index and outcome of the command that the cluster rejected.
     receipt: Option<Box<Receipt>>,
+    /// The suggested next step. It is printed after `try:`.
     hint: Option<String>,
 }
 
@@ -74,7 +76,8 @@ impl Failure {
         self
     }
 
-    /// Replaces the hints about triggers. `list` is a command that lists the right kind of object, and `get` shows one.
+    /// Replaces the default hints, which name commands for triggers, with hints for another kind of object. `list` is
+    /// the command that lists such objects, and `get` the one that shows one.
     pub fn with_lookup_hints(mut self, list: &str, get: &str) -> Self {
         match self.reason {
             Some(Reason::NotFound) => self.hint = Some(format!("{list}, with the right -n NAMESPACE")),
@@ -93,7 +96,7 @@ impl Failure {
         self
     }
 
-    /// Prefixes the message with its subject.
+    /// Prefixes the message with `subject: `, which is usually the id of the object concerned.
     pub fn with_subject(mut self, subject: &str) -> Self {
         self.message = format!("{subject}: {}", self.message);
         self

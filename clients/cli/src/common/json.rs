@@ -16,7 +16,7 @@ pub fn value<M: Name>(message: &M) -> Result<Value, Failure> {
     Ok(value)
 }
 
-/// Converts each message as [`value`] does.
+/// Converts each message as [`to_value`] does.
 pub fn values<M: Name>(messages: &[M]) -> Result<Vec<Value>, Failure> {
     messages.iter().map(value).collect()
 }

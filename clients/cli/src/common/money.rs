@@ -7,7 +7,7 @@ pub fn won(amount: i64) -> String {
     format!("{} won", grouped(amount))
 }
 
-/// Formats an unsigned amount, as [`won`] does.
+/// Formats an unsigned amount: `4,500 won`.
 pub fn price(amount: u64) -> String {
     won(i64::try_from(amount).unwrap_or(i64::MAX))
 }

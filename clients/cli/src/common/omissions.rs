@@ -81,7 +81,8 @@ pub fn confirm_dropping(
 }
 
 impl DroppedSettings {
-    /// Returns the version that the put must expect. A confirmation holds only for the version that was shown.
+    /// Returns the version that the put must expect, or 0 for any version. `requested` is the user's `--expected`,
+    /// which is 0 if not given. A confirmation holds only for the version that was shown.
     pub fn expected_version(&self, requested: u64, shown: u64) -> u64 {
         if self.is_confirmed && requested == 0 { shown } else { requested }
     }
@@ -113,7 +114,7 @@ impl OmissionRules {
         for field in descriptor.fields() {
             let name = field.json_name();
             let path = format!("{prefix}{}", field.json_name());
-            // A local time is another form of the field before it.
+            // A field such as `opensAtLocal` is only another form of `opensAt`, which is compared instead.
             if self.ignored.contains(&name) || name.ends_with("Local") || self.is_default(old, &old_json, &field) {
                 continue;
             }

@@ -10,7 +10,7 @@ use crate::common::table::sanitize;
 #[derive(clap::Args, Debug)]
 pub struct OperationId {
     /// Your id for this operation, such as a case number. A retry with the same id moves no more money.
-    // The client would replace an empty id with a new one.
+    // An empty id is rejected: the client would replace it with a new one, and a retry would move the money again.
     #[arg(long = "id", alias = "request-id", value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
     pub request_id: String,
 }

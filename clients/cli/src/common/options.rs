@@ -30,7 +30,8 @@ impl<'a> InvokedCommand<'a> {
     pub fn describe(&self, FieldViolation { field, description }: &FieldViolation) -> String {
         let is_given = |arg: &&Arg| self.matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine);
         let name = self.find(field).filter(is_given).map_or_else(|| field.clone(), label);
-        // The expectation may name another field. What follows it, or stands in quotes, is the user's own text.
+        // A description has the form `expected X, got Y`. X may name other fields, which are translated too. Y and
+        // anything in quotes are the user's own text, and must not change.
         let end = [", got ", "\""].iter().filter_map(|start| description.find(start)).min();
         let (expected, rest) = description.split_at(end.unwrap_or(description.len()));
         if !expected.starts_with("expected") || expected.contains("--") {

@@ -73,7 +73,7 @@ pub fn korean(time: Option<Timestamp>) -> String {
         .unwrap_or_default()
 }
 
-/// Formats a timestamp as [`with_relative`] does, and adds Korean time unless the user chose a zone.
+/// Formats a timestamp as [`format_with_relative`] does, and adds Korean time unless the user chose a zone.
 pub fn with_korean(time: Option<Timestamp>) -> String {
     if ZONE.get().is_some() {
         return with_relative(time);

@@ -1,4 +1,4 @@
-//! Parses due times and other time arguments.
+//! Parses due times and other time arguments. A parameter `argument` is the option's name, for error messages.
 
 use std::time::Duration;
 

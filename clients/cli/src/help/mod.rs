@@ -41,7 +41,7 @@ const GROUPS: &[(&str, &[&str])] = &[
 /// One example per line. An example belongs to the last command of its pipeline.
 const EXAMPLES: &str = include_str!("examples.txt");
 
-/// The number of examples for a command with subcommands. It shows its first ones.
+/// A command with subcommands shows only this many of their examples, in the order of the file.
 const PARENT_EXAMPLES_MAX: usize = 3;
 
 /// Returns the definition of the command line with its complete help.

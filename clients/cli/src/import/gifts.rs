@@ -57,7 +57,8 @@ impl RowKind for Gifts {
             language: read_language(cells),
             ..Party::default()
         };
-        // The link of a gift without an address goes to its sender. In a list, that is most likely a mistake.
+        // If a recipient has no address, the gift's secret URL goes to the sender to forward. In a spreadsheet, a
+        // missing address is most likely a mistake.
         let has_address = !recipient.phone.is_empty() || !cells.text(Field::Email).is_empty();
         cells.require(has_address, Field::Phone, Message::verbatim("a phone number, or an e-mail address beside it"));
         let payment_key = cells.identifier(Field::PaymentKey, 200);
@@ -127,6 +128,7 @@ impl ImportTarget for Gifts {
         let Some(product) = &self.products[id] else {
             return Ok(Some(format!("no product has the id {id:?}: see `bosingak product list`")));
         };
+        // A row without an amount has 0 here. The request always carries the product's price.
         let paid_won = std::mem::replace(&mut request.payment.get_or_insert_default().amount_won, product.price_won);
         Ok(if !product.on_sale {
             Some(format!("the product {id} is not on sale"))

@@ -45,7 +45,7 @@ trait ImportTarget: RowKind {
     async fn compare_with_existing(client: &Client, request: &Self::Request, due: &DueTime)
     -> Result<RowResult, Error>;
 
-    /// Completes a request whose id is unused, or returns the reason why it cannot be sent.
+    /// Completes a request whose id is unused. Returns the reason why it cannot be sent, or `None` if it can.
     async fn check_new(
         &mut self,
         client: &Client,
@@ -197,7 +197,7 @@ async fn check_against_cluster<K: ImportTarget>(
 /// Returns the reason why the API key may not schedule in a topic. It probes with the preview of a bulk cancel, which
 /// needs the same right and changes nothing.
 async fn topic_denial(client: &Client, topic: &str) -> Result<Option<String>, Error> {
-    // No trigger is due in the year 3000.
+    // No trigger is due in the year 3000, so the preview has nothing to count.
     let due_from = Some(prost_types::Timestamp { seconds: 32_503_680_000, nanos: 0 });
     let filter = Some(TriggerFilter { topic: topic.to_owned(), due_from, ..Default::default() });
     let change = Some(BulkChange { action: BulkAction::Cancel.into(), filter, ..Default::default() });

@@ -31,6 +31,7 @@ pub async fn run(context: &mut Context, AlertSubcommand::Test: AlertSubcommand) 
         tokio::time::sleep(POLL_INTERVAL).await;
     };
     let delivered = trigger.state() == TriggerState::Completed;
+    // The receipt records how the trigger ended, and which executor completed it.
     let text = match &trigger.receipt {
         Some(receipt) if delivered => format!("the alert was delivered by {}", receipt.executor),
         _ => format!("the alert was not delivered: bosingak -n {} trigger explain {}", request.namespace, request.id),

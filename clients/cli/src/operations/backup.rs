@@ -28,6 +28,7 @@ pub async fn run(context: &mut Context, dir: &Path) -> Result<u8, Failure> {
         let _ = remove_received_files(dir).and_then(|()| fs::remove_dir_all(dir.join(PARTITIONS_DIR)));
     })?;
     commit_manifest(dir, locked_draft, &manifest.json).map_err(failure_at(&dir.join(MANIFEST_FILE)))?;
+    // The cluster remembers the time of its latest backup.
     let recorded = context.client.send(RecordBackupRequest { time: manifest.time }).await;
 
     if context.out.is_json() {
@@ -62,7 +63,7 @@ fn claim_directory(dir: &Path) -> io::Result<File> {
     {
         return Err(not_empty());
     }
-    // The rows hold personal data.
+    // A backup contains personal data, so only the owner may read it.
     DirBuilder::new().recursive(true).mode(0o700).create(&partitions)?;
     let file = File::options().write(true).create_new(!is_interrupted).open(&draft)?;
     match file.try_lock() {
@@ -125,6 +126,7 @@ fn store_chunk(dir: &Path, open_file: &mut Option<File>, chunk: &BackupChunk) ->
         None => fs::create_dir_all(folder).and_then(|()| File::create_new(&path))?,
     };
     file.write_all(&chunk.data)?;
+    // Only the last chunk of a file has a checksum.
     if chunk.sha256.is_empty() {
         *open_file = Some(file);
         return Ok(());

@@ -1,4 +1,6 @@
 //! `bosingak cluster`: shows the health of the cluster, and manages its nodes and leaders.
+//!
+//! Node numbers start at 1, so a `leader` or `pinned_to` of 0 means none.
 
 use std::time::Duration;
 
@@ -17,7 +19,7 @@ use crate::operations::rebalance;
 use crate::scheduling::backlog;
 use crate::scheduling::executor;
 
-/// How long `status` waits for the other addresses.
+/// How long `cluster status` waits for each of the client's addresses, when it checks that all reach the same cluster.
 const OTHER_ADDRESSES_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Subcommand)]
@@ -164,6 +166,7 @@ pub async fn run(context: &mut Context, subcommand: ClusterSubcommand) -> Result
             context.out.print(&response, &format!("node {node} may lead again"))?;
         }
         ClusterSubcommand::AcceptClock { partition, confirm } => {
+            // The prompt continues with "cannot be undone".
             confirm.ask(&format!(
                 "accepting the clock of partition {partition} fires all triggers that are due by that clock, which"
             ))?;
@@ -187,8 +190,11 @@ async fn status(context: &mut Context) -> Result<u8, Failure> {
     if is_brief {
         status.alarms = merge_partition_alarms(&status.alarms);
     }
-    // Scripts use the exit code to check the health of the nodes, so neither a backlog nor a manual review affects it.
+    // Scripts use the exit code to check the health of the nodes. So it ignores a backlog of triggers, and
+    // `review_alarms`, which are about gifts and orders that need manual review.
     let code = if problem_summary(&status).is_empty() { 0 } else { PARTIAL };
+    // The verdict predicts whether the work of the next 24 hours will be on time. A node that is not a member has none,
+    // and `print_status` then prints no findings, so the error needs no text.
     let (verdict, findings) = if status.not_member {
         (Err(String::new()), Vec::new())
     } else {
@@ -284,7 +290,8 @@ async fn status_at_each_address(client: &Client) -> Vec<(String, StatusResponse)
     futures::future::join_all(calls).await.into_iter().flatten().collect()
 }
 
-/// Returns an alarm if the addresses lead to more than one cluster. Neither of them can know that.
+/// Returns an alarm if the client's addresses lead to more than one cluster. Only the client can detect this, because
+/// the clusters do not know each other.
 fn second_cluster_alarm(status: &StatusResponse, others: &[(String, StatusResponse)]) -> Option<String> {
     let differs = |other: &StatusResponse| !other.cluster_id.is_empty() && other.cluster_id != status.cluster_id;
     let foreign: Vec<&str> =
@@ -376,6 +383,7 @@ fn partition_table(status: &StatusResponse) -> Table {
         };
         let lagging: Vec<String> =
             partition.lag.iter().filter(|(_, lag)| **lag > 0).map(|(node, lag)| format!("{node}:{lag}")).collect();
+        // `clock_hold` is the reason why the partition's time does not advance.
         let clock = if partition.clock_hold.is_empty() { "ok".to_owned() } else { partition.clock_hold.clone() };
         let if_known = |field: &str, value: String| match partition.unknown.iter().any(|unknown| unknown == field) {
             true => "?".to_owned(),
@@ -400,7 +408,7 @@ fn partition_table(status: &StatusResponse) -> Table {
     table
 }
 
-/// Returns the leader of a partition, with its pin.
+/// Formats the leader of a partition, and the node to which `transfer-leader` has pinned the leadership.
 fn leader_cell(partition: &PartitionStatus) -> String {
     let leader = if partition.leader == 0 { "NONE".to_owned() } else { partition.leader.to_string() };
     match partition.pinned_to {
@@ -442,7 +450,7 @@ async fn list_late(context: &mut Context, node: u64, limit: u32) -> Result<u8, F
     Ok(if response.missing.is_empty() { 0 } else { PARTIAL })
 }
 
-/// Formats the age of a partition's canary.
+/// Formats the age of the newest completed canary, which is the end-to-end test trigger of a partition.
 fn canary_cell(partition: &PartitionStatus) -> String {
     let age = partition.canary_age.as_ref().map(|age| format!("{}s", age.seconds));
     match (age, partition.canary_overdue) {

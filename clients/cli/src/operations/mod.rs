@@ -1,4 +1,4 @@
-//! Commands that set up and operate a cluster. Each module is one command; `backup`, `copies`, `rebalance` and
+//! Commands that set up and operate a cluster. Each module is one command; `backup`, `replica_copies`, `rebalance` and
 //! `scrub` have parts of `cluster`.
 
 pub mod alert;

@@ -1,4 +1,7 @@
 //! The subcommands of `bosingak cluster` that move replicas: `rebalance`, `add-node`, `remove-node` and `replace-node`.
+//!
+//! `replicas` is the number of nodes that store each partition. In a request, 0 keeps the cluster's count. In a status,
+//! 0 means that the cluster has no count yet, and every node stores every partition.
 
 use std::time::Duration;
 
@@ -95,6 +98,7 @@ pub async fn run(context: &mut Context, options: RebalanceOptions) -> Result<(),
     if options.confirm.is_interactive(context.out.format)
         && let Some(lowering) = describe_count_reduction(context, options.replicas).await?
     {
+        // The prompt continues with "cannot be undone".
         options.confirm.ask(&format!("{lowering} deletes copies of the data, which"))?;
     }
     let request = RebalanceRequest { replicas, force: options.force, ..Default::default() };
@@ -164,7 +168,8 @@ pub async fn remove(context: &mut Context, options: RemoveNodeOptions) -> Result
     let reduction = if replicas.is_some() { describe_count_reduction(context, replicas).await? } else { None };
     confirm
         .ask(&format!("removing node {node}{}", reduction.map(|text| format!(" and {text}")).unwrap_or_default()))?;
-    // RemoveNode would make the moves too, but without progress.
+    // RemoveNode would move the replicas too, but it reports no progress. So a rebalance moves them first: `without`
+    // names the node to empty, and `repair_only` skips moves that only improve the balance.
     let mut target_count = context.member_status().await?.replicas;
     if target_count != 0 || replicas.is_some() {
         let request = RebalanceRequest { replicas: replicas.unwrap_or(0), without: node, repair_only: true, force };
@@ -289,6 +294,7 @@ async fn move_all(context: &Context, mut request: RebalanceRequest) -> Result<(u
     }
 }
 
+/// Describes a move. `from` is 0 if it only adds a replica, and `to` is 0 if it only removes one.
 fn describe(replica_move: &ReplicaMove) -> String {
     match (replica_move.partition, replica_move.from, replica_move.to) {
         (partition, 0, to) => format!("copy partition {partition} to node {to}"),

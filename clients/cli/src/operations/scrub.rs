@@ -13,6 +13,8 @@ pub async fn run(context: &mut Context) -> Result<u8, Failure> {
     let mut last_reported = Vec::new();
     let response = loop {
         let response = client.send(request).await?;
+        // `erased_at` is set while a node still has erased data. The other remaining nodes are in an unknown state, and
+        // the command does not wait for them.
         if response.remaining.iter().all(|node| node.erased_at.is_none()) {
             break response;
         }
@@ -22,9 +24,11 @@ pub async fn run(context: &mut Context) -> Result<u8, Failure> {
             .iter()
             .filter(|line| !last_reported.contains(*line))
             .for_each(|line| print_note(context.out.format, line));
+        // Keep the cutoff of the first call, so that later erasures do not prolong the wait.
         request.erased_until = response.erased_until;
         last_reported = lines;
     };
+    // Only nodes in an unknown state remain, so there is no activity to describe.
     let mut lines: Vec<String> = response.remaining.iter().flat_map(|node| describe(node, "")).collect();
     lines.push(match lines.is_empty() {
         true => format!("no data erased until {} is in a file of any node", timestamp::show(response.erased_until)),

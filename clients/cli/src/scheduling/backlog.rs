@@ -41,8 +41,8 @@ impl Finding {
     }
 }
 
-/// Returns the verdict on all namespaces, and the state of their work. Instead of a verdict, it may return the reason
-/// why there is none. With `is_brief`, the two do not repeat each other.
+/// Returns the verdict on all namespaces, or the reason why there is none, and the findings about their backlog. With
+/// `omits_duplicates`, a problem that both have appears in only one of them.
 pub async fn fetch_verdict_and_findings(
     client: &Client,
     is_brief: bool,
@@ -62,7 +62,8 @@ pub async fn fetch_verdict_and_findings(
         Err(error) if pause::is_unsupported_by_node(&error) => Vec::new(),
         Err(error) => vec![note(format!("the state of the work is unknown: {error}"))],
     };
-    // The state of a pause also has its author and its reason, so it replaces the problem.
+    // The backlog's finding about a pause also names its author and its reason, so it replaces the verdict's problem
+    // about the same pause. Both have the same resume command.
     problems.retain(|problem| {
         problem.kind() != FindingKind::Paused || findings.iter().all(|state| state.command != remedy_command(problem))
     });
@@ -97,6 +98,7 @@ pub fn verdict_findings(verdict: Result<GetVerdictResponse, String>) -> Vec<Find
         .problems
         .iter()
         .map(|finding| Finding { text: format!("problem: {}", finding.text), command: remedy_command(finding) });
+    // Doubts may go wrong. Unjudged work is blocked, so its start cannot be predicted.
     let doubts = verdict.doubts.iter().map(|finding| note(format!("doubt: {}", finding.text)));
     let unjudged = verdict.unjudged.iter().map(|finding| note(format!("not judged: {}", finding.text)));
     let peaks = verdict.peaks.iter().map(|peak| {
@@ -135,14 +137,16 @@ fn remedy_command(problem: &v1::Finding) -> String {
     }
 }
 
-/// Describes the pauses, and the work that is due or has failed unless one of `problems` does.
+/// Describes the pauses, and the work that is due or has failed. Leaves out the work that the verdict's `problems`
+/// already describe.
 async fn backlog_findings(
     client: &Client,
     backlog: &v1::ListBacklogResponse,
     problems: &[v1::Finding],
 ) -> Vec<Finding> {
-    // Report a namespace's pause once, even if it has no topics yet.
+    // Report a namespace's pause once, with its number of due triggers, even if it has no topics yet.
     let mut pauses: BTreeMap<String, (Pause, u64)> = BTreeMap::new();
+    // `unconfirmed` has the partitions with no leader, or a very new one. Partition 0 stores the namespaces.
     if !backlog.unconfirmed.contains(&0) {
         let namespaces = client.send(ListNamespacesRequest {}).await.unwrap_or_default().namespaces;
         pauses.extend(
@@ -159,6 +163,7 @@ async fn backlog_findings(
     }
     let paused = pauses.into_values().map(|(pause, waiting)| Finding {
         text: format!("{waiting} due, {}", pause::describe(&pause)),
+        // The empty namespace and topic are needed only for the pause of a single topic.
         command: pause::resume_command(&pause, "", ""),
     });
     let mut findings: Vec<_> =
@@ -179,6 +184,7 @@ fn topic_findings(backlog: &TopicBacklog, problems: &[v1::Finding]) -> Vec<Findi
     };
     let error = truncate(&backlog.last_error, 120);
     match (&backlog.pause, duration::from_proto(backlog.past_target)) {
+        // A pause without a namespace is that of this topic alone.
         (Some(pause), _) if pause.namespace.is_empty() => {
             add(format!("{waiting} due, {}", pause::describe(pause)), pause::resume_command(pause, namespace, topic))
         }

@@ -111,7 +111,8 @@ pub async fn run(context: &mut Context, subcommand: BulkSubcommand) -> Result<u8
     };
     let BulkOptions { topic, labels, due_from, due_to, dry_run, token, reason, confirm } = options;
     let mut filter = FilterOptions { topic, labels, due_from, due_to, states: Vec::new() }.to_proto()?;
-    // A server of release 0.3.0 would ignore these conditions, but it rejects a state.
+    // A server of release 0.3.0 would ignore the conditions on dead letters, and so change too many. It rejects a
+    // filter with a state, so adding one makes the call fail there instead.
     filter.states.extend(dead_letters.is_some().then_some(TriggerState::DeadLettered as i32));
     filter.dead_letters = dead_letters;
     let change = BulkChange {
@@ -267,6 +268,8 @@ fn print_preview(
 /// Returns a line for each kind of matching trigger that the change leaves alone, with the way to change it.
 fn left_alone_lines(action: BulkAction, preview: &PreviewBulkResponse) -> Vec<String> {
     const ABORT_ADVICE: &str = "; to stop such work, use `bosingak bulk abort` with the same filter";
+    // `kept` counts the triggers that are excluded because of their kind. `left_pending` counts those that are excluded
+    // because of their state, and will still run.
     let debounced = preview.kept_debounced;
     let series = preview.kept_series;
     let others = preview.kept.saturating_sub(debounced + series);

@@ -88,6 +88,7 @@ async fn run_executor(context: &mut Context, options: WorkerOptions, print: bool
     let durable_results = Arc::new(AtomicU64::new(0));
     let stop_signal = Arc::new(Notify::new());
     let stop_at_count = stop_signal.clone();
+    // The problem, if any, that currently keeps the executor from getting work.
     let trouble = Arc::new(Mutex::new(None));
     let trouble_writer = trouble.clone();
     let mut builder = options
@@ -153,6 +154,7 @@ async fn run_executor(context: &mut Context, options: WorkerOptions, print: bool
     output?;
     let trouble = trouble.lock().take();
     let code = print_summary(context, summary, print)?;
+    // An executor that never connected to any partition exits with the reason.
     match trouble {
         Some(Trouble { error: Some(error), .. }) if summary.partitions == 0 => Err(error.into()),
         Some(Trouble { error: None, .. }) if summary.partitions == 0 => Ok(UNAVAILABLE),

@@ -66,6 +66,7 @@ pub async fn run(context: &mut Context, subcommand: NamespaceSubcommand) -> Resu
             let mut progress =
                 PauseProgress { outstanding: Some(response.outstanding), unconfirmed: response.unconfirmed };
             if options.wait {
+                // The empty topic name selects all topics of the namespace.
                 progress.wait(context, &name, "").await?;
             }
             let namespace = response.namespace.unwrap_or_default();
@@ -154,6 +155,7 @@ fn state(namespace: &Namespace) -> String {
     match namespace.pause.clone() {
         None => "running".to_owned(),
         Some(own_pause) if own_pause.namespace == namespace.name => {
+            // The empty name leaves out "with namespace NAME", which the output already shows.
             pause::describe(&Pause { namespace: String::new(), ..own_pause })
         }
         Some(global_pause) => pause::describe(&global_pause),

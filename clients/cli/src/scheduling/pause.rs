@@ -31,7 +31,8 @@ pub struct PauseProgress {
 }
 
 impl PauseProgress {
-    /// Waits until executors hold no paused work. An empty `topic` means all topics.
+    /// Waits until executors hold no paused work. An empty `topic` means all topics. Returns at once if a partition has
+    /// not confirmed the pause.
     pub async fn wait(&mut self, context: &Context, namespace: &str, topic: &str) -> Result<(), Failure> {
         if !self.unconfirmed.is_empty() {
             return Ok(());
@@ -56,7 +57,8 @@ impl PauseProgress {
         Ok(())
     }
 
-    /// Prints `paused` with the progress as JSON, or only the progress as text. Returns the exit code.
+    /// Prints the paused topic or namespace with the progress as JSON, or only the progress as text. Returns the exit
+    /// code.
     pub fn print(self, context: &mut Context, paused: &impl prost::Name) -> Result<u8, Failure> {
         if context.out.is_json() {
             let mut value = json::value(paused)?;
@@ -115,7 +117,7 @@ pub fn describe(pause: &Pause) -> String {
     )
 }
 
-/// Returns the command that ends this pause.
+/// Returns the command that ends this pause. `pause.namespace` is empty if the topic itself was paused.
 pub fn resume_command(pause: &Pause, namespace: &str, topic: &str) -> String {
     sanitize(&match pause.namespace.as_str() {
         "" => format!("bosingak -n {namespace} topic resume {topic}"),

@@ -123,6 +123,8 @@ fn show(context: &mut Context, topic: &Topic) -> Result<(), Failure> {
     if context.out.is_json() { context.out.message(topic) } else { context.out.fields(16, &detail(topic)) }
 }
 
+/// Pauses a topic with `PauseDelivery`. On nodes of an older release it falls back to `PauseTopic`, which does not hold
+/// back triggers that have already fired.
 async fn pause_topic(context: &mut Context, name: String, options: pause::PauseOptions) -> Result<u8, Failure> {
     let request = PauseDeliveryRequest { name: name.clone(), reason: options.reason, ..Default::default() };
     let (topic, mut progress) = match context.client.send(request).await {
@@ -206,6 +208,7 @@ impl UpdateOptions {
         let changes_retry = backoff.is_some() || self.multiplier.is_some() || self.jitter.is_some();
         let retry = changes_retry.then(|| RetryPolicy {
             multiplier_percent: self.multiplier.unwrap_or(0),
+            // In the request, 0 means "not set", so an explicit zero is sent as `proto::NONE`.
             jitter_percent: self.jitter.map_or(0, |percent| if percent == 0 { proto::NONE } else { percent }),
             ..backoff.unwrap_or_default()
         });
@@ -267,7 +270,7 @@ fn table(topics: &[Topic]) -> Table {
     table
 }
 
-/// Formats a count, with a plus sign if it is partial.
+/// Formats a count, with a plus sign if it is incomplete because some partitions did not respond.
 fn format_count(topic: &Topic, count: u64) -> String {
     format!("{count}{}", if topic.unconfirmed.is_empty() { "" } else { "+" })
 }

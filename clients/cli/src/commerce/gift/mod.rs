@@ -1,4 +1,7 @@
 //! `bosingak gift`: commands for senders, shops and operators.
+//!
+//! A gift's link is the recipient's secret URL, and its code is what a shop redeems. Each command returns the exit code
+//! of the process.
 
 mod people;
 mod privacy;
@@ -173,7 +176,7 @@ pub async fn run(context: &mut Context, subcommand: GiftSubcommand) -> Result<u8
             print_with_history(context, &gift)
         }
         GiftSubcommand::Summary { due } => summary::run(context, due).await,
-        // Nodes of release 0.1.0 support this call too.
+        // Prefer ListGifts to SearchGifts here, because nodes of release 0.1.0 support it too.
         GiftSubcommand::List { sender: Some(sender_id), shop: None, day: None, limit } => {
             let request = ListGiftsRequest { sender_id, page_size: paging::page_size(limit), ..Default::default() };
             let gifts = context.client.list_all_gifts(request);

@@ -74,6 +74,7 @@ pub async fn retention(context: &mut Context, options: RetentionOptions) -> Resu
         let namespace = &context.namespace;
         options.confirm.ask(&format!("deleting the gifts of {namespace} that ended more than {days} days ago"))?;
     }
+    // In the API, 0 days means forever.
     if let Some(keep_days) = options.keep_days.or(options.forever.then_some(0)) {
         let response = context.client.send(SetGiftRetentionRequest { keep_days, ..Default::default() }).await?;
         context.out.print(&response, &describe_retention(keep_days))?;

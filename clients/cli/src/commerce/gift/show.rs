@@ -31,7 +31,7 @@ pub fn table(gifts: &[Gift]) -> Table {
     table
 }
 
-/// Returns a table of gifts that need manual review, with the reason.
+/// Returns a table of gifts that need manual review, with the reason, which the protocol calls `trouble`.
 pub fn review_table(gifts: &[Gift]) -> Table {
     let mut table = Table::new(&["ID", "STATE", "PRICE", "CHANNEL", "TROUBLE"]);
     for gift in gifts {
@@ -72,7 +72,8 @@ pub fn detail(gift: &Gift) -> Vec<(&'static str, String)> {
     ]
 }
 
-/// Returns a gift's history as a table. The last column has the API's text, which scripts may search for.
+/// Returns a gift's history as a table. The last column has each event's untranslated text, as the API returns it,
+/// because scripts may search for it.
 pub fn history_table(events: &[GiftEvent]) -> Table {
     let mut table = Table::new(&["AT", "STATE", "WHAT", "LOG INDEX", "STORED AS"]);
     for event in events {

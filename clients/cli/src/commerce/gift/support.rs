@@ -1,4 +1,5 @@
-//! `bosingak gift find`, `resend` and `refund`: the commands of customer support.
+//! `bosingak gift find`, `resend` and `refund`: the commands of customer support. A gift's link is the recipient's
+//! secret URL.
 
 use clap::Args;
 use proto::gift::v1::{FindGiftsRequest, RefundGiftRequest, ResendGiftRequest};
@@ -63,6 +64,7 @@ pub async fn resend(context: &mut Context, options: ResendOptions) -> Result<u8,
         let failure = Failure::error("the server ignored --phone, and resent the link to the old number");
         return Err(failure.or_hint(UPGRADE_HINT));
     }
+    // `replayed` means that an earlier call had the same request id, so this one changed nothing.
     let outcome = match (corrects_phone, response.replayed) {
         (true, true) => "was already directed to this number by this request",
         (true, false) => "will be sent to the new number",

@@ -29,6 +29,7 @@ type Difference = (&'static str, &'static str);
 
 const CAPTURE_MISSING: Difference = ("CAPTURE_MISSING", "refund it at the provider");
 const SALE_MISSING: Difference = ("SALE_MISSING", "refund it, unless the sale is in another namespace");
+/// The order id is not recognized as that of a gift or an order, or the payment is in another currency.
 const FOREIGN_ORDER_ID: Difference = ("FOREIGN_ORDER_ID", "find out what it paid for; do not refund a wallet charge");
 /// Its advice depends on the gift or order, and comes from [`repair`].
 const REFUND_MISSING: Difference = ("REFUND_MISSING", "");
@@ -173,7 +174,8 @@ async fn load_statement(options: &CompareOptions) -> Result<Statement, Failure> 
 
 /// Decides by its order id whether a payment that is missing from the ledger belongs to this namespace.
 struct OrderIdOwnership<'a> {
-    /// Whether every listed payment belongs to the namespace. This is the default for a file of payments.
+    /// Whether every listed payment belongs to the namespace. This is assumed unless the statement covers the whole
+    /// merchant account, or `--gift-prefix` is given.
     owns_all: bool,
     gift_prefixes: &'a [String],
     /// The listed sales that exist in the namespace.
@@ -254,7 +256,8 @@ fn compare(at_provider: ListedPayment, in_ledger: &Payment, if_missing: Differen
         .map(|kind| (at_provider, if kind == CAPTURE_MISSING { if_missing } else { kind }))
 }
 
-/// A capture that the cluster is still working on is no difference: executors learn its result from the provider.
+/// Compares the amounts of one payment. A capture that is still in progress or unknown in the ledger is not reported,
+/// because executors will get its result from the provider.
 fn difference(at_provider: Amounts, in_ledger: &Payment) -> Option<Difference> {
     if matches!(in_ledger.state(), PaymentState::InProgress | PaymentState::Unknown) {
         (at_provider.refunded > 0).then_some(REFUND_MISSING)

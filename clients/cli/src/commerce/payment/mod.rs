@@ -184,6 +184,8 @@ async fn reconcile(context: &mut Context, as_of: Option<String>, shows_days: boo
     Ok(if report.difference_won == 0 { 0 } else { failure::PARTIAL })
 }
 
+/// Returns a table of the ledger's accounts. Money is held for gifts that are not sent yet, in transit while a gift is
+/// being sent or a refund is in progress, and delivered once a gift or an order has been received.
 fn balance_table(report: &ReconcileResponse) -> Table {
     let mut table = Table::new(&["DAY", "CAPTURED", "HELD", "IN TRANSIT", "DELIVERED", "REFUNDED", "IN WALLETS"]);
     let mut add_row = |label: String, balance: &Balance| {
@@ -219,6 +221,7 @@ fn detail(payment: &Payment) -> Vec<(&'static str, String)> {
         ("REFUNDABLE", if payment.whole_refund_only { "only as a whole" } else { "" }.to_owned()),
         ("REFUND BY", timestamp::with_relative(payment.refundable_until)),
         ("REFUND", refund_state(payment).unwrap_or_default().to_owned()),
+        // `owed_won` is the refund that is in progress or has failed. `owed_next_won` is refunded after it.
         ("OWED", price_unless_zero(payment.owed_won)),
         ("OWED NEXT", price_unless_zero(payment.owed_next_won)),
         ("REFUNDED AT", timestamp::with_relative(payment.refunded_at)),

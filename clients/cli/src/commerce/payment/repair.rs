@@ -1,8 +1,9 @@
 //! Chooses the command that records a refund which the provider has made and the ledger lacks.
 //!
-//! The ledger learns of a refund only by making it. So the advice is a command that is allowed in the state of the gift
-//! or order, and refunds exactly the missing amount. The executor then finds the provider's balance already reduced,
-//! and completes the refund without paying twice.
+//! This happens after a restore from backup, or after a manual refund at the provider. The ledger records only refunds
+//! that the cluster requests itself. So the advice is a command that is allowed in the state of the gift or order, and
+//! refunds exactly the missing amount. The executor then finds the provider's balance already reduced, and completes
+//! the refund without paying twice.
 
 use client::Client;
 use proto::gift::v1::{GetGiftRequest, Gift, GiftState};
@@ -62,6 +63,7 @@ enum PaymentOwner {
 }
 
 async fn find_owner(client: &Client, id: &str) -> Result<PaymentOwner, Failure> {
+    // The id of an order's payment is `SALE=ORDER`. A gift's payment has the id of the gift.
     let result = if let Some((sale, order)) = id.split_once('=') {
         let request = GetOrderRequest { sale_id: sale.into(), order_id: order.into(), ..Default::default() };
         client.send(request).await.map(|result| PaymentOwner::Order(Box::new(result.order.unwrap_or_default())))
@@ -148,7 +150,8 @@ impl MissingRefund<'_> {
 
     /// Returns the sum of an order's refunds, including those that are not complete.
     fn owed_won(&self, order: &Order) -> u64 {
-        // A capture that came too late, or with the wrong amount, is refunded without the order.
+        // An order without vouchers was never completed. If its money was captured anyway, too late or with the wrong
+        // amount, all of it is refunded, and `order.refund_won` does not count that.
         if order.vouchers.is_empty() { self.payment.captured_won } else { order.refund_won }
     }
 

@@ -97,6 +97,7 @@ pub fn parse(bytes: &[u8], sheet: Option<&str>) -> Result<Statement, String> {
         table.require(&[StatementField::Captured, refund_field])?;
         (vec![StatementField::Captured, refund_field], Vec::new(), read_payments(&table, refund_field)?)
     };
+    // A remark in a header may name another unit, as in `amount (USD)`.
     for column in
         amount_fields.iter().filter_map(|field| table.columns.for_field(*field)).filter(|column| column.has_note)
     {
@@ -145,7 +146,8 @@ fn read_payments(table: &Table<StatementField>, refund_field: StatementField) ->
     Ok(Statement { payments, ..Statement::default() })
 }
 
-/// Returns the text of a field. A line that was cut off must not look like one without a refund.
+/// Returns the text of a field. Fails if the row ends before it, because a truncated row would otherwise look like a
+/// payment without a refund.
 fn text<'a>(row: &Record<'a, StatementField>, field: StatementField) -> Result<&'a str, String> {
     if row.ends_before(field) { Err("it has fewer cells than the header".to_owned()) } else { row.text(field) }
 }

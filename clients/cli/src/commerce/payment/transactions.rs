@@ -11,7 +11,7 @@ const PAGE_SIZES: [usize; 2] = [100, 5_000];
 
 /// One transaction.
 pub struct TransactionRow {
-    /// The transaction key, or empty if the list has none.
+    /// Empty if the list has no such column.
     pub key: String,
     pub order_id: String,
     pub status: String,

@@ -1,4 +1,4 @@
-//! `bosingak order export`: the orders of a sale as CSV for Excel, without codes.
+//! `bosingak order export`: the orders of a sale as CSV for Excel, without the codes of their vouchers.
 
 use futures::TryStreamExt;
 use tables::csv_file::{self, lines};

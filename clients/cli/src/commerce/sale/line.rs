@@ -61,6 +61,7 @@ pub async fn run(context: &mut Context, subcommand: LineSubcommand) -> Result<u8
     Ok(0)
 }
 
+/// Describes a user's entry in the line, and the sale's stock. Held units are reserved for pending orders.
 fn describe(entry: &Place) -> String {
     let status = match entry.state() {
         PlaceState::Completed => "has bought, and is out of the line".to_owned(),

@@ -1,4 +1,7 @@
 //! `bosingak sale`: creates, changes and shows sales.
+//!
+//! A sale offers items, and an order of an item yields vouchers: coupons, tickets or gift cards. A show is one date of
+//! a concert, and has an item for each price class.
 
 mod export;
 pub mod line;

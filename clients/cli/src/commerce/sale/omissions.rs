@@ -58,8 +58,8 @@ const OPTIONS_BY_PATH: &[(&str, &str)] = &[
     ("cancelTerms.notCancellable", "--not-cancellable"),
 ];
 
-/// The settings that protect money or stock. Dropping one from a sale in use needs a confirmation. Do not add a setting
-/// that is already released, because a put that worked before would then fail.
+/// The settings that protect money or stock. Dropping one from a sale that has orders or waiting users needs a
+/// confirmation. Do not add a setting that is already released, because a put that worked before would then fail.
 const SAFEGUARDS: &[&str] = &[
     "line",
     "line.restrictReads",
@@ -138,7 +138,8 @@ impl ExplicitSettings {
     /// Returns whether the user wrote this setting explicitly, even if with its default value.
     fn mentions(&self, item: Option<&str>, path: &str) -> bool {
         match self {
-            // These two are compared only if their options were given.
+            // The stock and the line's size cannot be left out by accident: `--stock` is required without seats, and a
+            // missing `--line` is reported as the omission of the whole `line`.
             ExplicitSettings::Options(_) if matches!(path, "stock" | "line.activeMax") => true,
             ExplicitSettings::Options(options) => {
                 option_for(path).is_some_and(|option| options.contains(&option.as_str()))

@@ -165,6 +165,7 @@ pub async fn run(context: &mut Context, subcommand: OrderSubcommand) -> Result<u
         }
         OrderSubcommand::Watch { sale, id } => watch(context, sale, id).await?,
         OrderSubcommand::Export { sale } if context.out.is_json() => {
+            // All orders of the sale: of any user, not only those that need manual review, and without a limit.
             return list(context, String::new(), sale, false, 0).await;
         }
         OrderSubcommand::Export { sale } => return export::run(context, &sale).await,

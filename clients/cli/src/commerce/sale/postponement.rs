@@ -48,6 +48,7 @@ fn describe_postponements(before: &Sale, after: &Sale) -> Vec<String> {
 /// Returns `None` for a local time that cannot be resolved, which the server rejects.
 fn resolved(at: Option<Timestamp>, local: Option<&LocalTime>) -> Option<Timestamp> {
     at.or_else(|| {
+        // The option name is empty, because it appears only in the error, which is discarded.
         local.and_then(|time| when::resolve_timestamp("", &format!("{} {}", time.date_time, time.time_zone)).ok())
     })
 }

@@ -38,8 +38,8 @@ pub struct PutOptions {
     #[arg(long, conflicts_with = "expected")]
     create_only: bool,
     /// Removes the settings that are left out without asking, even if the sale has orders.
-    // This is not `Confirm`, which the variable CI answers with yes. A deployment script that omits the price would
-    // then give tickets away.
+    // This is not a `Confirm`, which assumes yes if the environment variable `CI` is set. A deployment script that
+    // omits the price would then give tickets away.
     #[arg(short, long)]
     yes: bool,
 }

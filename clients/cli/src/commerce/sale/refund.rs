@@ -122,7 +122,7 @@ fn warn_of_obstacle(context: &Context, obstacle: RefundObstacle) {
 /// Returns the reason why the provider would reject a refund of a chosen amount, for which there is no quote.
 async fn refund_obstacle(context: &Context, order: &Order, won: u64) -> RefundObstacle {
     let request = GetPaymentRequest { id: order.payment_order_id.clone(), ..Default::default() };
-    // The refund itself reports an order without a payment.
+    // An error is ignored here: if the order has no payment, the refund call fails and reports that.
     let payment = context.client.get_payment(request).await.unwrap_or_default();
     let deadline = payment.refundable_until.and_then(|until| SystemTime::try_from(until).ok());
     let owed_won = won.saturating_add(payment.owed_won + payment.owed_next_won);

@@ -161,7 +161,7 @@ async fn cancel(
                 total.orders += 1;
                 total.refund_won += won;
             }
-            // It is being paid, has just failed, or its gift card was just used. The next round reads it again.
+            // The order is being paid, has just failed, or its gift card was just used. `cancel_all` lists it again.
             Err(error)
                 if matches!(error.reason().map(|code| code.as_str()), Some("WRONG_STATE" | "REFUND_CHANGED")) => {}
             Err(error) => return Err(error),
@@ -186,6 +186,7 @@ fn valid_vouchers(order: &Order) -> impl Iterator<Item = &Voucher> {
 /// Returns the refund of a cancellation in full. Computing it here avoids one QuoteCancel call per order.
 fn full_refund(order: &Order) -> u64 {
     let unit_won = order.price_won / u64::from(order.units.max(1));
+    // Only a gift card has a `value_won`. It refunds no more than its balance.
     let unit_refund =
         |voucher: &Voucher| if voucher.value_won > 0 { voucher.balance_won.min(unit_won) } else { unit_won };
     valid_vouchers(order).map(unit_refund).sum::<u64>().min(order.price_won.saturating_sub(order.refund_won))

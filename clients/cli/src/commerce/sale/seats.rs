@@ -1,4 +1,4 @@
-//! Seats: blocks from an option, and the plan that `bosingak sale seats` shows.
+//! Parses the blocks of `--seats`, and prints the seat map for `bosingak sale seats`.
 
 use proto::sale::v1::{ListSeatsRequest, SeatBlock};
 
@@ -6,7 +6,7 @@ use crate::common::Context;
 use crate::common::failure::Failure;
 use crate::common::table::Table;
 
-/// Parses a block of seats: `50`, `A:50` or `A:10x20`.
+/// Parses a block of seats: `50`, `A:50` or `A:10x20`. The first two have no rows, so their `rows` is 0.
 pub(super) fn parse_block(text: &str) -> Result<SeatBlock, String> {
     let (section, size) = text.split_once(':').unwrap_or(("", text));
     let (rows, seats) = size.split_once(['x', 'X', '×', '*']).unwrap_or(("0", size));
@@ -32,6 +32,7 @@ pub(super) async fn run(
     if seat_map.blocks.is_empty() {
         return context.out.line("the item has no named seats: `bosingak sale get` shows its stock").map(|()| 0);
     }
+    // `seats` has one character per seat, and `.` is a free one.
     let obstacle = super::view::unavailable_reason(seat_map.availability()).filter(|_| seat_map.seats.contains('.'));
     if lists_names {
         // Uses the separator that `order place --seat` accepts.

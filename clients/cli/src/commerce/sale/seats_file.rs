@@ -54,6 +54,7 @@ fn parse_blocks(table: &Table<SeatField>) -> Result<(Vec<SeatBlock>, Vec<String>
             continue;
         }
         let number = table.rows[index].number;
+        // The Korean labels mean "all" and "total".
         let name = normalize_header(&block.section);
         let is_labeled = name == "all" || ["전체", "총", "allseats"].iter().any(|word| name.starts_with(word));
         if is_labeled || name.is_empty() && others.len() > 1 {

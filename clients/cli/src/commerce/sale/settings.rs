@@ -151,7 +151,8 @@ impl SaleOptions {
         Ok(())
     }
 
-    /// Returns the given options that can set a default value on purpose.
+    /// Returns the names of the options that were given, among those whose value may equal the default. The request
+    /// alone cannot show whether such a setting was chosen or left out.
     pub(super) fn explicit_options(&self) -> Vec<&'static str> {
         let options = [
             ("--title", self.title.is_some()),
@@ -163,7 +164,8 @@ impl SaleOptions {
 }
 
 impl ItemOptions {
-    /// Reads `--seats-file`. Call it once before `apply`: the file may be standard input.
+    /// Reads `--seats-file`. Call it once before `apply`, which may run several times: standard input can be read only
+    /// once.
     pub(super) fn read_files(&mut self, format: Format) -> Result<(), Failure> {
         if let Some(path) = self.seats_file.take() {
             self.seats = seats_file::read(&path, self.sheet.take().as_deref(), format)?;
@@ -171,7 +173,7 @@ impl ItemOptions {
         Ok(())
     }
 
-    /// Returns whether the options give an item its units. Call `read_files` first.
+    /// Returns whether the options give an item its units. Call `load_seats_file` first.
     pub(super) fn has_stock(&self) -> bool {
         self.stock.is_some() || !self.seats.is_empty()
     }
@@ -235,7 +237,8 @@ impl ItemOptions {
             item.valid_days = self.valid_days.unwrap_or_default();
             (item.valid_until, item.valid_until_local) = parse_time("--valid-until", self.valid_until.as_deref())?;
         }
-        // The server rejects a hold time that does not apply, so drop the old one with the price or the approval.
+        // The server accepts `pay_within` only with a price, and `approve_within` only with an approval topic and no
+        // price. So a stored timeout is dropped when it no longer applies.
         let is_paid = item.price_won > 0;
         let needs_only_approval = !is_paid && !item.approval_topic.is_empty();
         item.pay_within = self.pay_within.map(duration::to_proto).or(item.pay_within.filter(|_| is_paid));
@@ -244,7 +247,7 @@ impl ItemOptions {
         Ok(())
     }
 
-    /// Returns the given options that can set a default value on purpose.
+    /// Like [`SaleOptions::explicit_options`], for the options of an item.
     pub(super) fn explicit_options(&self) -> Vec<&'static str> {
         let options = [
             ("--name", self.name.is_some()),

@@ -120,6 +120,7 @@ pub(super) fn warn_about_change(context: &Context, before: &Sale, after: &Sale) 
 
 impl UpdateOptions {
     fn changes_items(&self) -> bool {
+        // The empty sale is a dummy: `remove_from_sale` returns false for a setting of items.
         let is_item_setting = |setting: &OptionalSetting| !setting.remove_from_sale(&mut Sale::default());
         self.item_options != ItemOptions::default() || self.remove.iter().any(is_item_setting)
     }

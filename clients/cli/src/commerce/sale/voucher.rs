@@ -1,4 +1,5 @@
-//! `bosingak voucher`: checks, uses, returns, lists, extends and reissues vouchers.
+//! `bosingak voucher`: checks, uses, lists, extends and reissues vouchers, which are the coupons, tickets and gift
+//! cards of orders. To return a voucher means to undo one use of it.
 
 use std::io::{BufRead, IsTerminal, Write};
 
@@ -163,7 +164,8 @@ async fn use_voucher(context: &mut Context, code: String, options: UseOptions) -
     // The caller needs the id to retry or undo the use of a gift card.
     let response =
         response.map_err(|failure| if amount.is_some() { failure.with_subject(&use_label) } else { failure })?;
-    // The JSON output has the field `replayed`.
+    // `replayed` means that the id was used before, and nothing changed. JSON output has that field, so it needs no
+    // warning.
     if response.replayed && !context.out.is_json() {
         warn_of_reused_id(context.out.format, &id, "used");
     }

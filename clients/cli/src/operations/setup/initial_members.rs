@@ -1,7 +1,8 @@
 //! Turns the initial members in a folder of `setup` into joining nodes, once their cluster has grown.
 //!
-//! An initial member with an empty disk asks only the nodes in its `cluster.members`, so it could bootstrap a second
-//! cluster. `setup` cannot make this change when it adds a node, because the first cluster may not have started yet.
+//! An initial member that starts with an empty disk looks for its cluster only at the nodes in its `cluster.members`.
+//! If those have left or are empty too, it could bootstrap a second cluster. A node with `cluster.join` never
+//! bootstraps. `setup` cannot make this change when it adds a node, because the first cluster may not have started yet.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -52,7 +53,7 @@ fn update_folder(dir: &Path, report: impl Fn(&Path)) -> Result<(), Failure> {
 /// Replaces the list of members in a configuration. Returns `None` if it has none, or an edit has made that unsafe.
 fn with_join_option(config: &str) -> Option<String> {
     let start = config.find("\nmembers = [")? + 1;
-    // An IPv6 address has brackets too.
+    // An IPv6 address has brackets too, so try each `]` as the end of the list, until the result is valid TOML.
     config[start..].match_indices(']').find_map(|(end, _)| {
         let text = format!("{}join = \"true\"{}", &config[..start], &config[start + end + 1..]);
         text.parse::<toml::Table>().is_ok().then_some(text)

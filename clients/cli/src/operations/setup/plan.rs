@@ -21,6 +21,7 @@ const DEFAULT_PARTITIONS: u32 = 16;
 #[serde(deny_unknown_fields)]
 pub struct SetupPlan {
     cluster: String,
+    /// The prefix of the URLs at which recipients open their gifts.
     link_base: String,
     /// Absent in a folder of release 0.2.0, whose nodes all have every partition.
     #[serde(default, skip_serializing_if = "Option::is_none")]

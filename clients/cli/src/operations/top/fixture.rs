@@ -83,7 +83,7 @@ pub fn lateness(counts: [u64; 4]) -> LatenessCounts {
     LatenessCounts { bounds_ms: vec![1, 5, 100], counts: counts.into() }
 }
 
-/// Returns a round in which all three nodes respond.
+/// Returns a poll in which all three nodes respond.
 pub fn round() -> PollRound {
     PollRound {
         at: Duration::from_secs(10),
@@ -94,7 +94,7 @@ pub fn round() -> PollRound {
     }
 }
 
-/// Returns the round two seconds later, after more triggers have fired and completed.
+/// Returns the poll two seconds later, after more triggers have fired and completed.
 pub fn next_round() -> PollRound {
     let mut round = round();
     round.at = Duration::from_secs(12);
@@ -112,6 +112,7 @@ pub fn next_round() -> PollRound {
     round
 }
 
+/// `counts` has pairs of a cell's index and the number of triggers that are due in it.
 fn forecast<const N: usize>(width_s: i64, counts: [(i64, u64); N]) -> ForecastResponse {
     let first_s = NOW_S - NOW_S.rem_euclid(width_s);
     let cells = counts.map(|(at, count)| ForecastCell {

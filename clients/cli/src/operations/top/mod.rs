@@ -1,7 +1,7 @@
 //! `bosingak top`: a live view of the cluster, or snapshots of it as text or JSON.
 //!
-//! `poll` queries every node through the public protocol, and `round` merges the responses. `view` holds the state of
-//! the screen, `draw` renders it, and `screen` owns the terminal. `report` prints snapshots.
+//! `poll` queries every node through the public protocol, once per polling round, and `snapshot` merges the responses.
+//! `view` holds the state of the screen, `draw` renders it, and `screen` owns the terminal. `report` prints snapshots.
 
 mod draw;
 #[cfg(test)]

@@ -13,7 +13,8 @@ use crate::common::failure::Failure;
 
 /// The timeout for a node's response, unless the interval is longer.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// The minimum time between forecasts, which are costly: they count the rows of the next minutes.
+/// The minimum time between forecasts. They are costly, because the nodes read the triggers of the next minutes to
+/// count them.
 const FORECAST_INTERVAL: Duration = Duration::from_secs(5);
 
 const MINUTE: Duration = Duration::from_secs(60);

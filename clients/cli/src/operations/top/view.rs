@@ -60,7 +60,6 @@ pub struct View {
     pub poll_error: String,
     /// Whether polling is paused.
     pub paused: bool,
-    /// Whether the help is shown.
     pub help: bool,
     pub sort: SortOrder,
     /// Whether the sort order is reversed.
@@ -144,6 +143,7 @@ impl View {
         let before = self.snapshot.as_ref().map(|snapshot| (self.snapshot_at, snapshot));
         self.snapshot = Some(round.snapshot(before));
         self.snapshot_at = round.at;
+        // Keep the scroll offset within the new list of partitions.
         self.scroll(0);
     }
 

@@ -12,7 +12,8 @@ const DAYS_MAX: usize = 2_000;
 pub const YEARS: RangeInclusive<i16> = 1900..=2199;
 const NAME_CHARS_MAX: usize = 50;
 const NAME_CODE_POINTS_MAX: usize = 200;
-/// The names of a day are joined and cut to [`NAME_CHARS_MAX`]. This many always exceed it, so no more are kept.
+/// The names of a day are joined and cut to [`NAME_CHARS_MAX`]. A name and its separator take at least 3 characters, so
+/// this many names always exceed that limit, and no more are kept.
 const NAMES_PER_DAY_MAX: usize = NAME_CHARS_MAX / 3 + 2;
 /// The maximum number of days that the periods and rules of one file may cover, counting overlaps.
 const EXAMINED_DAYS_MAX: usize = 2_000_000;

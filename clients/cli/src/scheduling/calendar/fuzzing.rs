@@ -6,10 +6,11 @@ use super::days::DayCollector;
 use super::notation::DateNotation;
 use super::{ics, table};
 
-/// A rule or a period of a few bytes can have the 2,000 days of a calendar, and each has a name.
+/// The memory that one input may allocate. It is large, because a rule or a period of a few bytes can expand to 2,000
+/// days with their names.
 const ALLOCATED_MAX: usize = 4 << 20;
 
-/// Checks that the server would accept the days, or that the error is short.
+/// Checks that the server would accept the days, or that the error is short. Returns whether the input was accepted.
 fn check(read: Result<DayCollector, String>) -> bool {
     let days = match read {
         Ok(days) => days.finish().0,
@@ -26,7 +27,8 @@ fn check(read: Result<DayCollector, String>) -> bool {
     true
 }
 
-/// Reads the input as a file, and as the lines of an event. Few mutations of a whole file would keep its frame.
+/// Reads the input as a file, and as the lines of an event. Few mutations of a whole file would keep its BEGIN and END
+/// lines intact.
 fn check_event(input: &[u8]) -> bool {
     let file = [b"BEGIN:VCALENDAR\r\nBEGIN:VEVENT\r\n", input, b"\r\nEND:VEVENT\r\nEND:VCALENDAR\r\n"].concat();
     check(ics::read(input, 2027));

@@ -6,7 +6,7 @@ use input::{lunar, lunar_formats};
 use jiff::SignedDuration;
 use jiff::civil::Date;
 
-/// The words between the two ends of a period, besides a hyphen.
+/// The words between the two ends of a period, besides a hyphen. `A부터 B까지` is Korean for "from A to B".
 const SEPARATORS: [&str; 7] = ["~", "∼", "〜", "부터", "..", " to ", " - "];
 /// In `12/30~1/2`, the end is taken to be in the next year. If the period would then be longer than this, it is more
 /// likely a mistake.
@@ -47,7 +47,7 @@ impl DateNotation {
     /// Parses a period or a single day, and returns its first and its last day.
     pub fn period(self, text: &str) -> Result<(Date, Date), Error> {
         let Some((first, last)) = split_period(text) else { return self.day(text).map(|day| (day, day)) };
-        // A marker anywhere makes both ends lunar.
+        // If either end is marked as lunar, both are. `Ok(None)` means that the text has no such mark.
         let lunar_prefix = if lunar_formats::to_solar(text) == Ok(None) { "" } else { "lunar " };
         let day = self.day(&format!("{lunar_prefix}{first}"))?;
         let matches_order = |order| parse_with_year(&first, Some(order)).is_ok_and(|(parsed, _)| parsed == day);
@@ -88,6 +88,8 @@ impl DateNotation {
             Err(Error::Unreadable) => {}
             parsed => return parsed,
         }
+        // The end is not a complete date. Try it with the start's year, then with the next year, and then with the
+        // start's year and month. A year can be put in front only if the month comes before the day.
         match if is_day_first { Err(Error::Unreadable) } else { parse_with_prefix(format!("{year}-")) } {
             Ok(last) if last >= first => Ok(last),
             parsed => match parse_with_prefix(format!("{}-", year + 1)) {
@@ -109,7 +111,7 @@ fn split_period(given: &str) -> Option<(String, String)> {
     if parse_with_year(given, None).is_ok() {
         return None;
     }
-    // `plain` would make a dash look like the hyphens of the dates.
+    // `normalize_ascii` turns a dash into a hyphen, like those within the dates. So a single dash becomes `~` first.
     let has_one_dash = given.matches(['–', '—']).count() == 1;
     let text =
         normalize_ascii(&to_nfc(&if has_one_dash { given.replace(['–', '—'], "~") } else { given.to_owned() }));

@@ -80,7 +80,8 @@ fn from_arguments(arguments: &[String], notation: DateNotation) -> Result<DayCol
     let mut days = DayCollector::default();
     for argument in arguments {
         let (text, name) = argument.split_once('=').unwrap_or((argument, ""));
-        // Each of two complete dates around ".." is lunar only if it has a marker of its own.
+        // `parse_period` makes both ends lunar if one is marked so. Two complete dates around ".." are parsed
+        // separately instead, so each is lunar only if it has its own mark.
         let day = |text| DateNotation { year: None, ..notation }.day(text).ok();
         let two_full_dates = text.split_once("..").and_then(|(first, last)| day(first).zip(day(last)));
         let period = two_full_dates.map_or_else(|| notation.period(text), Ok);

@@ -1,4 +1,4 @@
-//! `bosingak series`: manages recurring work.
+//! `bosingak series`: manages recurring work. A series schedules one trigger for each occurrence of its rule.
 
 mod omitted;
 mod options;
@@ -105,6 +105,7 @@ pub async fn run(context: &mut Context, subcommand: SeriesSubcommand) -> Result<
         SeriesSubcommand::Put(options) => {
             let confirm = options.confirm;
             let mut request = options.request()?;
+            // A put replaces the whole series, so confirm before it drops stored settings that the options leave out.
             let (omitted, version) = omitted::find(&client, request.series.clone().unwrap_or_default()).await?;
             let dropped = omissions::confirm_dropping(
                 confirm,

@@ -18,7 +18,8 @@ const OMISSION_RULES: OmissionRules = OmissionRules {
     groups: &["retry"],
 };
 
-/// Returns the settings of the stored series that `request` leaves out, and its version.
+/// Returns the settings of the stored series that `request` leaves out, and its version (0 if there is no stored
+/// series).
 pub(super) async fn find(client: &Client, request: Series) -> Result<(Vec<Omission>, u64), Failure> {
     let result = client.send(GetSeriesRequest { id: request.id.clone(), ..Default::default() }).await;
     match omissions::stored_record(result)?.and_then(|response| response.series) {
@@ -31,6 +32,7 @@ pub(super) async fn find(client: &Client, request: Series) -> Result<(Vec<Omissi
 }
 
 fn compare(mut stored: Series, request: &Series) -> Result<Vec<Omission>, Failure> {
+    // Omitting a default value loses nothing. This default depends on `day_off`, so `OMISSION_RULES` cannot list it.
     let default_weekend = if stored.day_off() == DayOff::Skip { "NONE" } else { "SAT,SUN" };
     if stored.weekend == default_weekend {
         stored.weekend.clear();

@@ -23,7 +23,8 @@ pub fn describe_state(series: &Series) -> String {
     format!("{} {state}, version {}", series.id, status.version)
 }
 
-/// Prints the rule in words, its next dates and its warnings. In JSON, the series already has all of them.
+/// Prints the rule in words, its next occurrences and its warnings. Prints nothing for JSON output, where they are
+/// fields of the series.
 pub fn print_schedule(out: &mut Output, status: &SeriesStatus) -> Result<(), Failure> {
     if out.is_json() {
         return Ok(());
@@ -37,7 +38,8 @@ pub fn print_schedule(out: &mut Output, status: &SeriesStatus) -> Result<(), Fai
     print_warnings(out, &status.warnings)
 }
 
-/// Prints the first warnings of the series of a list. In JSON, the series already have them.
+/// Prints the first warnings of the listed series. Prints nothing for JSON output, where they are fields of each
+/// series.
 pub fn print_list_warnings(out: &mut Output, series_list: &[Series]) -> Result<(), Failure> {
     const SHOWN_MAX: usize = 20;
     if out.is_json() {

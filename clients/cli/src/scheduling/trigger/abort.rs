@@ -35,7 +35,8 @@ fn describe_outcome(id: &str, receipt: &Receipt) -> String {
     }
 }
 
-/// Describes whether the work of an aborted trigger has reached an executor. Empty for other receipts.
+/// Describes whether the work of an aborted trigger has reached an executor. `receipt` records how the trigger ended;
+/// the text is empty if it was not aborted.
 pub(super) fn describe_execution(receipt: &Receipt) -> &'static str {
     match (receipt.outcome(), receipt.execution()) {
         (Outcome::Aborted, Execution::NeverDelivered) => "its work was never delivered",

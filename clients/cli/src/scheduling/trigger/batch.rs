@@ -58,7 +58,8 @@ pub async fn cancel(context: &mut Context, options: TriggerIds) -> Result<u8, Fa
         };
         let mut responses = context.client.batch_cancel(chunk.iter().map(cancel_request).collect()).await;
         if responses.as_ref().is_ok_and(|responses| responses.iter().all(is_too_old)) {
-            // Nothing was done. The client has now learned the server's time from this first response, so try again.
+            // Request ids carry the client's time, and the server rejected all of them because this clock is behind.
+            // The client has learned the server's time from that response, so try again with new ids.
             responses = context.client.batch_cancel(chunk.iter().map(cancel_request).collect()).await;
         }
         match responses {

@@ -53,7 +53,7 @@ pub async fn run(context: &mut Context, id: String) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// Returns a trigger that a blocked one waits for: a dependency, a holder of its key, or a child.
+/// Returns a trigger that a blocked one waits for: a dependency, a holder of its concurrency key, or a child.
 async fn first_blocker(client: &Client, trigger: &Trigger) -> Result<Option<Trigger>, client::Error> {
     let mut blocker_ids =
         trigger.blocked.iter().flat_map(|blocked| blocked.dependencies.iter().chain(&blocked.key_holders));
@@ -112,7 +112,8 @@ async fn explain_unblocked(client: &Client, trigger: &Trigger) -> Result<Vec<Fin
     Ok(findings)
 }
 
-/// Returns the findings for a key that may read a trigger and its topic's campaigns, but not the backlog.
+/// Returns the findings when the caller's API key may not read the backlog. The state of the topic then comes from
+/// `ListCampaigns`, whose response includes it.
 async fn explain_without_backlog(client: &Client, trigger: &Trigger) -> Vec<Finding> {
     let has_fired = trigger.state() == TriggerState::Fired && trigger.retry_at.is_none();
     let mut findings =
@@ -165,7 +166,7 @@ fn describe_state(trigger: &Trigger, is_due: bool) -> Finding {
             format!("{id} is with an executor, in attempt {}{}", attempt + 1, progress.unwrap_or_default())
         }
         _ if *attempt > 0 || trigger.retry_at.is_some() => {
-            // A snooze uses no attempt.
+            // A snooze, with which the handler postpones the work, does not count as an attempt.
             let cause = if *attempt > 0 { format!("attempt {attempt} failed") } else { "it was snoozed".to_owned() };
             let text = format!("{id} is retried from {}; {cause}: {last_error}", timestamp::show(trigger.retry_at));
             return Finding {

@@ -95,7 +95,8 @@ pub fn describe_blockers(trigger: &Trigger) -> Option<String> {
     if let Some(concurrency) = trigger.concurrency.as_ref().filter(|_| !key_holders.is_empty()) {
         parts.push(format!("a slot of the key {}, held by {}", concurrency.key, key_holders.join(", ")));
     }
-    // A log entry moves a limited number of triggers, and leaves the others to the next.
+    // A trigger can still be blocked after its last obstacle has ended, because one log entry unblocks only a limited
+    // number of triggers.
     Some(if parts.is_empty() { "its turn to be unblocked".to_owned() } else { parts.join(" and ") })
 }
 

@@ -157,7 +157,8 @@ pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Fail
             limit => limit.saturating_sub(received).clamp(1, PAGE_SIZE_MAX),
         };
         let mut page = context.client.list(request.clone()).await?;
-        // Releases before 0.4.0 ignore this filter, and the ids may be piped into `trigger cancel`.
+        // Releases before 0.4.0 ignore the `blocked` filter. Apply it here too, because the ids may be piped into
+        // `trigger cancel`.
         page.triggers.retain(|trigger| !options.blocked || trigger.blocked.is_some());
         received = received.saturating_add(u32::try_from(page.triggers.len()).unwrap_or(u32::MAX));
         triggers.extend(page.triggers);

@@ -140,7 +140,8 @@ pub async fn run(context: &mut Context, subcommand: TriggerSubcommand) -> Result
         TriggerSubcommand::RunNow { id, expected } => {
             let request = RunNowRequest { id: id.clone(), expected_generation: expected, ..RunNowRequest::default() };
             let response = context.client.run_now(request).await?;
-            // The response does not show obstacles. The call has succeeded even if this read fails.
+            // The response does not show whether other triggers block this one, so read it. `RunNow` has succeeded even
+            // if the read fails.
             let trigger = context.client.get(GetRequest { id: id.clone(), ..GetRequest::default() }).await;
             let text = match trigger.ok().as_ref().and_then(links::describe_blockers) {
                 Some(obstacles) => {
@@ -180,7 +181,7 @@ pub fn format_payload(bytes: &[u8]) -> String {
 /// The placeholder for a payload that the server could not decrypt.
 pub const UNREADABLE: &str = "(sealed, and the key is missing)";
 
-/// Formats the payload of a trigger on one line, or returns [`UNREADABLE`].
+/// Formats the payload of a trigger on one line, or returns [`UNDECRYPTABLE_PLACEHOLDER`].
 fn format_payload_of(trigger: &Trigger) -> String {
     if trigger.unreadable { UNREADABLE.to_owned() } else { format_payload(&trigger.payload) }
 }

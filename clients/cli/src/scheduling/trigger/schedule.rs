@@ -131,6 +131,8 @@ pub async fn run(context: &mut Context, options: ScheduleOptions) -> Result<u8, 
         return schedule_batch(context, file, if_exists).await;
     }
     let content = options.links.added_to(options.content.request()?);
+    // A restart needs the caller's own id, so a missing id stays empty and the request is rejected. `id_for` adds the
+    // `{tag}` that linked triggers must share.
     let generate_id = || if if_exists == IfExists::Restart { String::new() } else { id_for(&content, new_id()) };
     let request = ScheduleRequest {
         topic: options.topic.unwrap_or_default(),

@@ -100,6 +100,7 @@ fn split_operations(text: &str) -> Result<(TransactRequest, Vec<Json<'_>>), Json
 fn parse_operation(value: Json<'_>) -> Result<Operation, String> {
     let json_message = |error: JsonError| error.to_string();
     let failure_message = |failure: Failure| failure.message().to_owned();
+    // `schedule` and `reschedule` are parsed separately, because they may have `at` or `in`, which the protocol lacks.
     let untimed_members = value.without(&["schedule", "reschedule"]).map_err(json_message)?;
     let untimed: Operation = protojson::read(untimed_members).map_err(json_message)?;
     let mut kinds = Vec::from_iter(untimed.operation);

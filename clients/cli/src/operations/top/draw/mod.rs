@@ -15,7 +15,7 @@ use super::view::{ForecastSpan, View};
 use crate::common::table::{sanitize, truncate};
 use crate::common::{duration, fit, timestamp};
 
-/// The maximum number of notes on the screen. Further notes are only counted.
+/// The maximum number of notes (alarms and polling errors) on the screen. Further notes are only counted.
 const NOTES_MAX: usize = 4;
 /// The maximum number of lines of one note.
 const NOTE_LINES_MAX: usize = 2;
@@ -77,6 +77,7 @@ pub fn draw(view: &View, colour: bool, frame: &mut Frame<'_>) {
     };
     let header = header_lines(view, snapshot, &style, width);
     let height = |lines: usize| u16::try_from(lines).unwrap_or(u16::MAX);
+    // The 2 lines are the header of the partition table and the footer.
     let reserved_lines = header.len() + notes.len() + snapshot.partitions.len().min(PARTITIONS_MIN) + 2;
     let spare_lines = area.height.saturating_sub(height(reserved_lines));
     let executors_height = height(snapshot.executors.len() + 2).min(EXECUTORS_MAX).min(spare_lines);
@@ -220,7 +221,8 @@ fn draw_forecast(view: &View, snapshot: &ClusterSnapshot, style: &Styles, frame:
     );
 }
 
-/// Fits the cells to `columns`: widens each cell, or sums several cells into one column.
+/// Fits the forecast's cells, which are counts per time span, to `columns`: widens each cell, or sums several cells
+/// into one column.
 fn resample(cells: &[u64], columns: usize) -> Vec<u64> {
     if cells.is_empty() || columns == 0 {
         return Vec::new();
@@ -397,7 +399,7 @@ fn draw_help(frame: &mut Frame<'_>, area: Rect) {
     frame.render_widget(Paragraph::new(HELP).block(Block::bordered().title(" keys and terms ")), popup);
 }
 
-/// Formats an upper bound of lateness.
+/// Formats an upper bound of lateness. `None` means above the histogram's last bucket.
 fn format_upper_bound(bound: Option<Duration>) -> String {
     bound.map_or_else(|| "> 10m".into(), |bound| format!("≤ {}", duration::show(bound)))
 }

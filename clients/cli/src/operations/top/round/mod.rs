@@ -9,7 +9,7 @@ use proto::v1::ForecastResponse;
 
 use crate::common::duration;
 
-/// The state of a node that was discovered in this round. It is not a problem.
+/// The `poll_error` of a node that was only discovered in this round. It is not reported as a problem.
 const NOT_ASKED: &str = "not asked yet";
 
 /// The responses of one polling round.
@@ -84,7 +84,6 @@ pub struct PartitionSummary {
     pub oldest: Option<Duration>,
     /// Triggers that were dispatched and have not ended.
     pub in_flight: u64,
-    /// Dead letters.
     pub dead: u64,
     /// The rate since the previous round.
     pub fired_per_s: Option<f64>,
@@ -230,7 +229,8 @@ impl PollRound {
                     halted.insert(partition.partition);
                 }
                 let best_so_far = best.entry(partition.partition).or_insert((status.node, partition));
-                // A deposed leader may still claim to lead, in an older term.
+                // A deposed leader may still claim to lead, in an older term. So if a report claims leadership (the
+                // rank's first field), the terms (its second field) decide.
                 let is_better = match (rank(best_so_far.0, best_so_far.1), rank(status.node, partition)) {
                     ((true, best_so_far, _), (true, new, _)) => new > best_so_far,
                     ((true, best_so_far, _), (false, new, _)) => new > best_so_far && partition.leader != 0,
@@ -319,7 +319,7 @@ impl PollRound {
 
 /// Summarizes the status that `node` reported. `halted` means that any replica of the partition has halted.
 fn summarize_partition(status: &PartitionStatus, node: u64, halted: bool) -> PartitionSummary {
-    // A node without a replica passes on the leader's counts, or marks them as unknown.
+    // A node without a replica (`Vacant`) forwards the leader's counts, or marks them as unknown.
     let is_running =
         matches!(status.health(), ReplicaHealth::Running | ReplicaHealth::Unspecified | ReplicaHealth::Vacant);
     let is_reported = |field: &str| !status.unknown.iter().any(|unknown| unknown == field);

@@ -50,6 +50,7 @@ pub fn read(bytes: &[u8], this_year: i16) -> Result<DayCollector, String> {
 struct CalendarFile<'a> {
     /// By UID.
     recurring: BTreeMap<&'a str, RecurringEvent>,
+    /// Whether any event has Google's description of a public holiday.
     is_holiday_feed: bool,
     is_from_google: bool,
     this_year: i16,

@@ -91,6 +91,7 @@ pub fn read_table(bytes: &[u8], sheet: Option<&str>, ignored: &[String]) -> Resu
             .map_err(String::from)
     };
     let has_date = |table: &Table<DayField>| table.columns.for_field(DayField::Date).is_some();
+    // Try only the standard headers first, and then the further headers of the date column.
     let mut table = match read("").and_then(|table| table.require(&[DayField::Date]).map(|()| table)) {
         Ok(table) => table,
         Err(error) => [START_HEADERS, VAGUE_START_HEADERS]
@@ -164,7 +165,7 @@ pub fn parse_flag(text: &str) -> Option<bool> {
     (contains_word(YES, &text) || contains_word(NO, &text)).then(|| contains_word(YES, &text))
 }
 
-/// Parses yes or no, which a column may also say in words of its own.
+/// Parses yes or no, or a word that means one of them in this field's column, such as "closed" or "open".
 pub fn parse_field_flag(field: DayField, text: &str) -> Option<bool> {
     const OFF: &str = "휴일 공휴일 대체공휴일 임시공휴일 법정공휴일 대체휴일 임시휴일 휴무 휴무일 대체휴무 임시휴무 \
                        정기휴무 휴업 휴장 closed holiday publicholiday";

@@ -1,4 +1,5 @@
-//! Reads days from a spreadsheet: a list that people keep, Outlook's CSV, or the public data portal's 특일 정보.
+//! Reads days from a spreadsheet: a hand-written list, Outlook's CSV, or the holiday list (특일 정보) of Korea's public
+//! data portal.
 
 mod columns;
 #[cfg(test)]
@@ -130,6 +131,7 @@ impl DayReader<'_> {
     }
 
     fn read_dates(&self, row: &Row<'_>) -> Result<RowDates, String> {
+        // 년 and 년도 are Korean for "year".
         let year = row.text(DayField::Year)?.trim_end_matches(['년', '도', ' ']).parse().ok();
         let notation =
             DateNotation { year: year.filter(|year| YEARS.contains(year)).or(self.notation.year), ..self.notation };
@@ -191,6 +193,7 @@ impl DayReader<'_> {
     }
 
     fn is_day_off(&self, row: &Row<'_>) -> Result<bool, String> {
+        // "Weekday" counts as a working day here.
         let mut is_off = !columns::is_working_kind(row.text(DayField::Kind)?, true);
         for field in [DayField::IsDayOff, DayField::IsInUse].into_iter().filter(|field| self.has_column(*field)) {
             let if_empty = (!self.fields_with_explicit_no.contains(&field)).then_some(false);
@@ -211,6 +214,7 @@ fn optional_flag(row: &Row<'_>, field: DayField) -> Result<Option<bool>, String>
 }
 
 fn read_time(row: &Row<'_>, field: DayField) -> Result<Option<SignedDuration>, String> {
+    // The Korean words all mean "all day".
     if ["", "종일", "하루종일", "전일", "allday"].contains(&normalize_header(row.text(field)?).as_str()) {
         return Ok(None);
     }

@@ -10,16 +10,17 @@ use tables::text::truncate;
 use super::super::notation::DateNotation;
 use super::columns::{DayField, parse_flag};
 
-/// How far before and after the date of its row an end or a substitute day can be.
+/// A date that is at most this far before or after the date of its row may be the row's end, or a substitute holiday.
 const BEFORE_MAX: SignedDuration = SignedDuration::from_hours(7 * 24);
 const AFTER_MAX: SignedDuration = SignedDuration::from_hours(62 * 24);
 /// A table that lists this many consecutive days is a calendar of all days, not a list of days off.
 const EVERY_DAY_ROWS_MIN: usize = 28;
-/// Parts of the headers of dates that describe the row or the return to work.
+/// Header fragments of date columns that do not affect the days off, such as the date of creation or of reopening.
 const UNRELATED_DATE_WORDS: &str = "remind creat updat modif regist approv request reopen return next \
                            알림 등록 작성 수정 생성 기준 공지 승인 신청 재개 복귀 다음";
-/// Parts of the headers of flags about days off, and of those that only classify a day off.
+/// Header fragments of yes/no columns that may decide whether a row is a day off.
 const DAY_OFF_WORDS: &str = "holi hldy open opnd clos work biz bzdy busi trad dayoff 휴 영업 개장 근무 거래 운영";
+/// Header fragments of yes/no columns that only classify a day off, for example as paid.
 const CLASSIFYING_WORDS: &str = "paid substitut legal national statut 유급 대체 법정 임시 연휴";
 
 /// Fails if a column that is not read may end, move or cancel the days of its rows.
