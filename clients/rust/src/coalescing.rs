@@ -171,9 +171,9 @@ async fn send(outbox: Arc<Outbox>, mut write: OwnedWriteHalf) {
     outbox.end(outcome.map_err(|error: io::Error| error.kind()));
 }
 
-/// Returns `delay` after the stream began to close.
+/// Waits until the stream begins to close, and then for `delay`.
 async fn wait_after_close(outbox: &Outbox, delay: Duration) {
-    // Consuming notifications here is safe: `send` checks the outbox again before it waits for one.
+    // Consuming notifications here is safe: `send_until_closed` checks the outbox again before it waits for one.
     while !outbox.state.lock().closing {
         outbox.wake.notified().await;
     }

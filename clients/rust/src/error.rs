@@ -194,7 +194,7 @@ impl Error {
         }
     }
 
-    /// Returns whether this error only shows that the last attempt had no effect. An earlier attempt may have had one.
+    /// Returns whether the error shows that its own attempt had no effect. An earlier attempt may have had one.
     pub(crate) fn had_no_effect(&self) -> bool {
         // These may persist, which makes a retry useless, but the attempt still had no effect.
         let needs_operator =
@@ -339,7 +339,7 @@ impl Refusal {
             | Reason::Unauthenticated
             | Reason::PermissionDenied
             | Reason::NotConfigured => Repeat::Never,
-            // Only the rate quota frees up at a known time.
+            // A rate quota frees up by itself, and its error has a retry delay. Other quotas free up at no known time.
             Reason::Other(text) if text == "QUOTA_EXCEEDED" && self.retry_after.is_none() => Repeat::Never,
             Reason::Other(_) => match self.code {
                 Code::Unavailable | Code::DeadlineExceeded => Repeat::MaybeExecuted,

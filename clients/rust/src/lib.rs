@@ -15,8 +15,9 @@
 //! ```
 //!
 //! The client finds the leader of each partition, fails over to other nodes, retries safely, and backs off when a
-//! server is overloaded. [`Client::send`] makes any declared call, including those without a method of their own. For
-//! high rates, [`StreamScheduler`] multiplexes concurrent `schedule` calls over a few streams.
+//! server is overloaded. [`Client::send`] makes the unary calls that the .proto files declare, including those without
+//! a method of their own. For high rates, [`StreamScheduler`] multiplexes concurrent `schedule` calls over a few
+//! streams.
 //!
 //! # Invariants
 //!

@@ -11,7 +11,7 @@ use crate::error::{Error, Reason, Repeat};
 pub struct Backoff {
     /// The delay before the second attempt.
     pub initial: Duration,
-    /// The maximum delay. The default does not shorten a longer `initial`.
+    /// The maximum delay. If it has its default value and `initial` is longer, `initial` is the maximum.
     pub max: Duration,
     /// The growth per attempt, in percent: 200 doubles the delay.
     pub multiplier_percent: u32,
@@ -96,7 +96,7 @@ pub enum Next {
 pub struct Attempts {
     policy: Policy,
     deadline: Duration,
-    /// Whether the call is idempotent.
+    /// Whether the call may be retried after an unknown outcome.
     repeatable: bool,
     attempt_count: u32,
     /// The time from the start of the call to its latest failure.

@@ -45,6 +45,7 @@ struct Item<T> {
 enum ItemState {
     Unsent,
     InFlight,
+    /// Waiting until this time before it is sent again.
     BackingOff(Duration),
 }
 
@@ -90,6 +91,7 @@ impl<T> Window<T> {
     pub fn offered(&mut self, now: Duration, value: T) -> u64 {
         let sequence = self.next_sequence;
         self.next_sequence += 1;
+        // `true`: every item is idempotent.
         let attempts = Attempts::new(self.policy, now, true);
         self.items.insert(sequence, Item { value, attempts, state: ItemState::Unsent, last_error: None });
         self.unsent.insert(sequence);
@@ -157,6 +159,7 @@ impl<T> Window<T> {
             if item.state == ItemState::InFlight {
                 item.state = ItemState::Unsent;
                 item.last_error = Some(error.clone());
+                // The interrupted attempt may have taken effect.
                 item.attempts.broken_off(error);
                 self.unsent.insert(*sequence);
             }

@@ -30,7 +30,8 @@ pub fn local_time(date_time: NaiveDateTime, zone: Tz) -> LocalTime {
     LocalTime { date_time, time_zone: zone.name().to_owned(), ..LocalTime::default() }
 }
 
-/// Returns the local time of an instant. In an hour that a clock change repeats, its policy selects the same pass.
+/// Returns the local time of an instant. If a clock change makes that local time occur twice, the returned policy
+/// selects the occurrence that `instant` is.
 pub fn local_time_of(instant: DateTime<Tz>) -> LocalTime {
     let date_time = instant.naive_local();
     let zone = instant.timezone();

@@ -43,6 +43,7 @@ impl Client {
 
     /// Moves the leadership of a partition and pins it there. The call is retried only if it names the target.
     pub async fn transfer_leader(&self, request: TransferLeaderRequest) -> Result<TransferLeaderResponse, Error> {
+        // With `to` = 0 the server picks the new leader, so a retry could move the leadership twice.
         let options =
             CallOptions { partition: Some(request.partition), repeatable: request.to != 0, ..CallOptions::default() };
         self.call(options, request, |channel, request| async move { service(channel).transfer_leader(request).await })

@@ -53,7 +53,7 @@ impl Clone for Request {
     }
 }
 
-/// Has the same bytes and errors as [`proto::Codec`].
+/// A codec for erased messages, with the same bytes and errors as [`proto::Codec`]. It holds the response's decoder.
 #[derive(Clone, Copy)]
 pub(crate) struct Codec(fn(Bytes) -> Result<Response, DecodeError>);
 

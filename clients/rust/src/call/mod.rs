@@ -54,7 +54,7 @@ pub(crate) struct SharedState {
 pub(crate) struct CallOptions {
     /// The partition that the call is for, if known.
     pub partition: Option<u32>,
-    /// Whether the call is idempotent.
+    /// Whether the call may be retried after an unknown outcome.
     pub repeatable: bool,
     /// The time that the server may wait in a long poll. It is added to the call's time limits.
     pub long_poll_wait: Duration,
@@ -120,6 +120,7 @@ impl Client {
             .iter()
             .map(|leader| (leader.partition, valid_endpoint(&leader.endpoint).unwrap_or_default(), leader.term));
         let mut leaders = self.inner.leaders.lock();
+        // Record each partition's leader, and remember all nodes of the cluster as endpoints to fall back to.
         leaders.learned(self.now(), reported);
         response.endpoints.iter().filter_map(valid_endpoint).for_each(|endpoint| leaders.met(&endpoint));
         drop(leaders);
@@ -184,6 +185,7 @@ impl Client {
         let mut suspect: Option<String> = None;
         loop {
             let Some(timeout) = attempts.begin(self.now()) else {
+                // The deadline has passed. `verdict` chooses the call's error from the errors of all its attempts.
                 return Err(attempts.verdict(last_error.unwrap_or(Error::TimedOut { after: policy.total })));
             };
             let endpoint = next_endpoint.take().unwrap_or_else(|| self.inner.pick(self.now(), options.partition));
@@ -198,7 +200,8 @@ impl Client {
             };
             match attempts.failed(self.now(), &error, rand::random()) {
                 Next::GiveUp => {
-                    // A call that cannot be retried, such as a poll, must not meet the same node the next time.
+                    // A call that cannot be retried, such as a poll, still marks the node as failed, so that the next
+                    // call goes to another one.
                     if !options.repeatable && error.is_retryable() {
                         self.record_failure(options.partition, &endpoint, Target::Other);
                     }

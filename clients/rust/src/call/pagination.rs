@@ -10,7 +10,7 @@ use super::Client;
 use crate::error::Error;
 
 impl Client {
-    /// Streams the items of all pages of a declared list. `set_token` stores a page token in the request, and `split`
+    /// Streams the items of all pages of a list call. `set_token` stores a page token in the request, and `split`
     /// returns the items of a response and the token of the next page.
     pub(crate) fn all_pages<R: Request, Item>(
         &self,
@@ -23,7 +23,7 @@ impl Client {
         })
     }
 
-    /// Like [`all_pages`](Self::all_pages). `page` makes the call, and returns the items and the next token.
+    /// Like [`all_pages`](Self::all_pages). `fetch_page` makes the call, and returns the items and the next token.
     pub(crate) fn all_pages_of<R: Clone, Item, Fut>(
         &self,
         first_request: R,
@@ -46,8 +46,8 @@ impl Client {
     }
 }
 
-/// Streams the items of all pages in order, and ends after the first error. `page` returns a page, which may be empty,
-/// and the request for the next page if there is one.
+/// Streams the items of all pages in order, and ends after the first error. `fetch_page` returns a page, which may be
+/// empty, and the request for the next page if there is one.
 fn stream_items<Req, Item, F, Fut>(first_request: Req, fetch_page: F) -> impl Stream<Item = Result<Item, Error>>
 where
     F: Fn(Req) -> Fut,

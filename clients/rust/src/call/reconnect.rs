@@ -12,7 +12,7 @@ pub(crate) struct Reconnect {
     pub client: Client,
     /// The endpoint for the next connection, if the last error determined one.
     next_endpoint: Option<String>,
-    /// The connection attempts since the last [`reset`](Self::reset).
+    /// The connection attempts since the last [`reset_attempts`](Self::reset_attempts).
     attempts: Option<Attempts>,
 }
 
@@ -21,7 +21,7 @@ impl Reconnect {
         Reconnect { client: client.clone(), next_endpoint: None, attempts: None }
     }
 
-    /// Gives the next failure the client's whole timeout again.
+    /// Forgets the earlier attempts, so that the next reconnection has the client's whole timeout.
     pub fn reset(&mut self) {
         self.attempts = None;
     }
@@ -60,6 +60,7 @@ impl Reconnect {
     }
 
     fn attempts(&mut self) -> &mut Attempts {
+        // `true`: opening a watch is idempotent.
         self.attempts.get_or_insert_with(|| Attempts::new(self.client.policy, self.client.now(), true))
     }
 }

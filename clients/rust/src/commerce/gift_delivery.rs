@@ -20,7 +20,8 @@ impl Client {
     /// to send.
     ///
     /// With a [`nonce`](BeginSendRequest::nonce), a retry after an unknown outcome returns the same response. Without
-    /// one, it gets a new turn, and `resumed` is true although nothing was sent.
+    /// one, it gets a new turn, and the response reports an interrupted earlier attempt (`resumed`) although nothing
+    /// was sent.
     pub async fn begin_send(&self, request: BeginSendRequest) -> Result<BeginSendResponse, Error> {
         self.send(request).await
     }
@@ -50,7 +51,7 @@ impl Client {
         Ok(results.chain(std::iter::repeat_with(|| Err(no_response()))).take(item_count).collect())
     }
 
-    /// Returns the link of a gift, and the details of a message that may have been sent.
+    /// Returns the link of a gift (the recipient's secret URL), and the details of a message that may have been sent.
     pub async fn get_link(&self, request: GetLinkRequest) -> Result<GetLinkResponse, Error> {
         self.send(request).await
     }

@@ -1,4 +1,7 @@
 //! Gift calls for senders, recipients, shops and operators.
+//!
+//! A gift's **link** is the secret URL of its page. Its **holder** is its current recipient, who changes with a
+//! transfer.
 
 use futures::Stream;
 use proto::gift::v1::{

@@ -132,7 +132,8 @@ impl<R: WatchRecord> RecordWatch<R> {
         let stream = &mut self.stream.insert((endpoint.clone(), stream)).1;
         match stream.message().await {
             Ok(message) => {
-                // Every stream begins with the current state, so one that fails before it counts as a failed attempt.
+                // Reset only after a message, not when the stream opens. Every stream begins with the current state, so
+                // one that fails before its first message counts as a failed attempt.
                 self.reconnect.reset();
                 Ok(message.map(R::record))
             }

@@ -1,4 +1,4 @@
-//! Calls for shops and their terminals.
+//! Calls for shops and their terminals, the devices that redeem codes.
 
 use futures::Stream;
 use proto::shop::v1::{
@@ -42,7 +42,7 @@ impl Client {
         self.send(request).await
     }
 
-    /// Unlocks a locked terminal.
+    /// Unlocks a terminal that was locked after too many failed attempts.
     pub async fn unlock_terminal(&self, request: UnlockTerminalRequest) -> Result<UnlockTerminalResponse, Error> {
         self.send(request).await
     }

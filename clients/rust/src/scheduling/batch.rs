@@ -79,8 +79,8 @@ impl Client {
     /// reports [`Repeat::NotExecuted`] only if no attempt can have taken effect. An outer error means that no item has
     /// a known outcome.
     ///
-    /// Linked items of one tag take effect in their order, also through retries. So an item can depend on an earlier
-    /// one, or be its child.
+    /// Linked items, whose ids have the same `{tag}`, take effect in request order, also through retries. So an item
+    /// can depend on an earlier one, or be its child.
     pub async fn batch_schedule(
         &self,
         mut items: Vec<ScheduleRequest>,

@@ -18,6 +18,8 @@ impl Client {
         loop {
             let page = self.send(request.clone()).await?;
             page.topics.into_iter().for_each(|(topic, count)| *total.topics.entry(topic).or_default() += count);
+            // The `kept` fields count matching triggers that the change leaves alone, and `first` holds the earliest
+            // samples.
             total.kept += page.kept;
             total.kept_debounced += page.kept_debounced;
             total.kept_series += page.kept_series;

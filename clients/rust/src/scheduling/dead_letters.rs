@@ -14,6 +14,7 @@ impl Client {
     /// node of an older release has ignored the order, or a condition on the error or the time.
     pub async fn list_dead_letters(&self, request: ListDeadLettersRequest) -> Result<ListDeadLettersResponse, Error> {
         let filters_by_error = !request.error_contains.is_empty() || !request.error_group.is_empty();
+        // An `order` of 0 is the default, one partition after another.
         let has_options = request.order != 0 || filters_by_error || request.died_from.or(request.died_to).is_some();
         let page = self.send(request).await?;
         Error::check_options_applied(has_options, page.options_applied).map(|()| page)

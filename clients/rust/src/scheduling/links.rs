@@ -17,7 +17,9 @@ const WAIT_MAX: Duration = Duration::from_secs(5);
 /// The shortest wait of one call.
 const WAIT_MIN: Duration = Duration::from_millis(1);
 
-/// Returns `{TAG}-UNIQUE` with the tag of the request's links, or just `unique` if they require no tag.
+/// Returns an id for the trigger of `request`. Linked triggers must have the same [tag](route::tag), which puts them in
+/// one partition. So the id is `{TAG}-UNIQUE` with the tag of the request's links, or just `unique` if they require no
+/// tag.
 ///
 /// Returns an empty id if the tag is too long for that, or contains `}`. The server then asks for an id.
 pub fn id_for(request: &ScheduleRequest, unique: String) -> String {
@@ -30,7 +32,7 @@ pub fn id_for(request: &ScheduleRequest, unique: String) -> String {
     }
 }
 
-/// Returns an id or a key whose tag the trigger must have.
+/// Returns the parent id, dependency id or concurrency key whose tag the trigger's own id must have.
 fn linked_id(request: &ScheduleRequest) -> Option<&String> {
     let parent = Some(&request.parent).filter(|id| !id.is_empty());
     parent.or(request.depends_on.first()).or(request.concurrency.as_ref().map(|concurrency| &concurrency.key))
@@ -91,7 +93,8 @@ impl Client {
         }
     }
 
-    /// Generates the missing ids of the linked triggers in a Schedule or Transact request.
+    /// Generates an id, with the tag that its links require, for each trigger in a Schedule or Transact request that
+    /// has links and no id. Other requests are left unchanged.
     pub(crate) fn fill_linked_ids(&self, request: &mut dyn Any) {
         if let Some(request) = request.downcast_mut::<ScheduleRequest>() {
             if request.id.is_empty() && !request.restarts() && request.has_links() {

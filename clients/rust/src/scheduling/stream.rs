@@ -103,12 +103,14 @@ impl StreamScheduler {
         let (reply, response) = oneshot::channel();
         let pending = PendingRequest { request, reply, _permit: permit };
         stream.queue.send(pending).map_err(|_| Error::Closed)?;
-        // The stream's task was dropped with its runtime. It may already have sent this item.
+        // The channel closes only if the stream's task was dropped with its runtime. It may already have sent this
+        // item.
         response.await.unwrap_or_else(|_| Err(no_response()))
     }
 }
 
-/// The task that drives one stream. It performs the I/O for the decisions of its [`Window`].
+/// The task that drives one stream. Its [`Window`] holds the items without a result and decides when to send or fail
+/// them; the driver performs the I/O.
 struct StreamDriver {
     client: Client,
     partition: Option<u32>,

@@ -23,8 +23,8 @@ impl Client {
         self.send(request).await
     }
 
-    /// Cancels a trigger that has not fired. ALREADY_FIRED comes with the receipt of what happened instead;
-    /// [`abort`](Client::abort) can still stop such a trigger.
+    /// Cancels a trigger that has not fired. The error ALREADY_FIRED has a [receipt](Error::receipt), the record of
+    /// what happened to the trigger instead; [`abort`](Client::abort) can still stop such a trigger.
     pub async fn cancel(&self, request: CancelRequest) -> Result<CancelResponse, Error> {
         self.send(request).await
     }
@@ -95,6 +95,7 @@ impl Client {
     /// Returns one page of triggers. See also [`Client::list_all`]. Fails with NO_SUCH_CALL if a node of an older
     /// release has ignored the order, or the conditions on dead letters.
     pub async fn list(&self, request: ListRequest) -> Result<ListResponse, Error> {
+        // An `order` of 0 is the default, one partition after another.
         let has_options =
             request.order != 0 || request.filter.as_ref().is_some_and(|filter| filter.dead_letters.is_some());
         let page = self.send(request).await?;
