@@ -41,7 +41,7 @@ pub struct Calendar {
     /// The built-in days that do not count, in order.
     #[prost(string, repeated, tag = "4")]
     pub removed: Vec<String>,
-    /// A deleted calendar keeps an empty row, so that its version orders the copies.
+    /// A deleted calendar keeps an empty row with its version, so that an older copy cannot bring it back.
     #[prost(bool, tag = "5")]
     pub is_deleted: bool,
 }
@@ -131,7 +131,8 @@ impl Business for Calendars {
     }
 }
 
-/// Returns the row of a calendar. One that never existed is deleted, or unchanged if it is built in, and has version 0.
+/// Returns a calendar. If it has no row, the result is empty and has version 0, and is marked as deleted unless it is
+/// the built-in calendar.
 pub fn row(rows: &dyn Read, namespace: &str, id: &str) -> Result<Calendar, StoreError> {
     let calendar = stored::read(rows, "calendar", &keys::calendar(namespace, id))?;
     Ok(calendar.unwrap_or_else(|| Calendar { id: id.to_owned(), is_deleted: id != KOREAN, ..Calendar::default() }))
@@ -148,7 +149,7 @@ pub fn changes(rows: &dyn Read, namespace: &str) -> Result<u64, StoreError> {
     Ok(stored::read(rows, "calendar changes", &keys::calendar_changes(namespace))?.unwrap_or(0))
 }
 
-/// Returns [`changes`] for every namespace that has had a calendar.
+/// Returns [`change_count`] for every namespace that has had a calendar.
 pub fn all_changes(rows: &dyn Read) -> Result<BTreeMap<String, u64>, StoreError> {
     let mut counts = Vec::new();
     rows.scan(&[keys::CALENDAR_CHANGES], &[keys::CALENDAR_CHANGES + 1], &mut |key, value| {

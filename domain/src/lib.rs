@@ -6,7 +6,7 @@
 //! # Invariants
 //!
 //! - Apply is deterministic: no I/O, asynchrony, clock, randomness or hash-map order. Random and looked-up values
-//!   (codes, links, local times) are produced before proposing and travel in the command.
+//!   (codes, secret URLs, local times) are produced before proposing and travel in the command.
 //! - A command and the triggers that it schedules or cancels are atomic, so "reserve the gift" and "send it at 00:00"
 //!   cannot come apart. A rejected command changes nothing.
 //! - Stored bytes keep their meaning: field numbers, table tags, and the texts of events and replies. A rule changes
@@ -99,7 +99,8 @@ impl Domain for Domains {
         let kind = decode_command(namespace, body)?;
         let cx = &mut Context::new(cx, namespace);
         match kind {
-            // A `Reply` takes kilobytes, because it has room for every record. These commands do not need one.
+            // A `Reply` takes kilobytes, because it has room for every record. The commands of a `Business` do not need
+            // one.
             Kind::Own(envelope) => Ok(reply::encode_business_reply(registry::apply(cx, envelope)?).into()),
             kind => Ok(command::apply(cx, kind)?.encode_to_vec().into()),
         }
@@ -115,7 +116,7 @@ impl Domain for Domains {
     }
 
     fn reads(&self, namespace: &str, body: &Bytes, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
-        // Apply reports a command that cannot be decoded.
+        // A command that cannot be decoded is ignored here, because `apply` returns the error.
         if let Ok(Command { kind: Some(kind) }) = Command::decode(body.clone()) {
             prefetch::list_keys(&kind, namespace, prefetch_key);
         }
@@ -128,7 +129,8 @@ impl Domain for Domains {
             (Some(triggers::TriggerOwner::Order), Some(trigger)) => sale::dead_lettered(&mut cx, id, &trigger),
             (Some(triggers::TriggerOwner::Sale), Some(trigger)) => sale::timer_dead_lettered(&mut cx, id, &trigger),
             (None, _) => series::dead_lettered(&mut cx, id),
-            // If the alert about a locked terminal is lost, operators still see the lock in the list of terminals.
+            // A shop's trigger is the alert that one of its terminals was locked. If that is lost, operators still see
+            // the lock in the list of terminals.
             (
                 Some(
                     triggers::TriggerOwner::Gift

@@ -1,7 +1,7 @@
 //! The commands and queries that backups and restores need from the businesses.
 //!
 //! The *lost cluster* is the one that was backed up. It ran on after the backup, so it may have sent or redeemed gifts
-//! that the restored cluster does not know about.
+//! that the restored cluster does not know about. A gift's *link* is the recipient's secret URL.
 
 use std::ops::ControlFlow;
 
@@ -37,7 +37,7 @@ pub struct Command {
     /// Ignored below feature level 4.
     #[prost(message, optional, tag = "4")]
     pub former: Option<GiftSecrets>,
-    /// With a gift: true if the gift key is lost. Ignored below feature level 4.
+    /// With a gift: true if the key that encrypts and hashes links and codes is lost. Ignored below feature level 4.
     #[prost(bool, tag = "5")]
     pub is_key_lost: bool,
     /// With a gift: its redemption after the backup. Ignored below feature level 4.
@@ -111,7 +111,8 @@ pub fn unsent_gifts(rows: &dyn Read, now: Timestamp) -> Result<Vec<(String, Stri
     Ok(unsent)
 }
 
-/// Returns the namespace and id of every gift whose link a recipient has or may have, except for the [`unsent_gifts`].
+/// Returns the namespace and id of every gift whose link a recipient has or may have, except for the
+/// [`due_unsent_gifts`].
 pub fn sent_gifts(rows: &dyn Read) -> Result<Vec<(String, String)>, StoreError> {
     let mut gifts = Vec::new();
     for_each_record(rows, keys::GIFT, |namespace, gift: Gift| {
@@ -120,6 +121,7 @@ pub fn sent_gifts(rows: &dyn Read) -> Result<Vec<(String, String)>, StoreError> 
         }
         ControlFlow::Continue(())
     })?;
+    // Add the prepared gifts that were sent, but whose main row does not show it yet.
     gifts.extend(prepared::unsettled(rows, 0, usize::MAX)?.into_iter().map(|(_, sent)| (sent.namespace, sent.gift)));
     Ok(gifts)
 }

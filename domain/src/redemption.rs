@@ -22,7 +22,7 @@ use crate::base::refusal::{Detail, Refusal};
 
 /// The number of returns, of known and unknown uses together, after which a shop can no longer use a code.
 const RETURNS_MAX: u32 = 100;
-/// The most uses. Only a gift card that is spent in tiny parts has that many.
+/// The most uses of one code by one shop. Only a gift card that is spent in tiny parts has that many.
 const USES_MAX: u32 = 10_000;
 
 /// An API key of the role `shop`.
@@ -37,7 +37,8 @@ pub struct ShopKey {
 }
 
 impl ShopKey {
-    /// Returns whether a use by this key id and shop is that of this key, or of the shop that it is bound to.
+    /// Returns whether a use that is recorded with `key_id` and `shop` was made by this key, or by the shop that this
+    /// key is bound to.
     pub(crate) fn owns(&self, key_id: &str, shop: &str) -> bool {
         key_id == self.id || (!self.shop.is_empty() && self.shop == shop)
     }
@@ -69,7 +70,8 @@ struct CallCounts {
 }
 
 impl ShopAllowance {
-    /// Reads the counts for the hash of a code. `request_key` returns the key of a request id of the code's record.
+    /// Reads the caller's counts for a code. They are stored among the idempotency records of the code's gift or order:
+    /// `idempotency_row_key` turns a request id into the key of such a row.
     pub fn load(
         cx: &Context,
         code: &[u8],
@@ -81,7 +83,7 @@ impl ShopAllowance {
         };
         let id = if caller.shop.is_empty() { caller.id.clone() } else { String::new() };
         let shop = ShopKey { id, shop: caller.shop.clone() }.encode_to_vec();
-        // The digest is longer than a request id, so both fit into one table.
+        // The digest is longer than a request id, so the two cannot collide in their shared table.
         let digest = Sha256::new().chain_update(code).chain_update(shop).finalize();
         let key = request_key(&digest);
         Ok(ShopAllowance { calls: cx.get("calls of a shop", &key)?.unwrap_or_default(), key: Some(key) })
@@ -104,7 +106,7 @@ impl ShopAllowance {
         self.save(cx)
     }
 
-    /// Counts a return. None is rejected, because a shop must always be able to undo a use.
+    /// Counts a return. A return is never rejected, because a shop must always be able to undo a use.
     pub fn count_return(mut self, cx: &mut Context) -> Result<(), DomainError> {
         self.calls.returns += 1;
         self.save(cx)

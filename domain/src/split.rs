@@ -1,7 +1,8 @@
 //! The rules by which the businesses' tables are divided when a restore splits a partition ([`scheduler::split`]).
 //!
-//! All rows of a gift, a sale, a shop, a wallet, a user, a series or a debounce id have that record's slot, and so do
-//! its triggers. Links, codes and session tokens contain the slot. So they stay together in any number of partitions.
+//! All rows of a gift, a sale, a shop, a wallet, a user, a series or a debounce id have that record's hash slot, and so
+//! do its triggers. Recipients' gift URLs, redemption codes and session tokens contain the slot. So they stay together
+//! in any number of partitions.
 //!
 //! The partition that is split is the *parent*, and the new partitions are its *children*.
 
@@ -36,7 +37,8 @@ enum SplitRule {
 enum IdLocation {
     /// The first field of the key is the record's id.
     Key,
-    /// The first field of the key is a [`subject`]. An order belongs to its sale.
+    /// The first field of the key is a [`subject`]: the id of a gift, or the ids of a sale and an order. An order
+    /// belongs to its sale.
     SubjectInKey,
     /// The key has a day or a digest, and then the id of a gift.
     GiftInIndex,
@@ -50,7 +52,7 @@ enum IdLocation {
     UserInValue,
     /// The value is an [`Erasure`].
     ErasedUser,
-    /// The value is an [`UnsettledGift`].
+    /// The value is an [`UnsettledGift`], which names a prepared gift.
     UnsettledGift,
 }
 
@@ -80,11 +82,13 @@ fn rule(tag: u8) -> Option<SplitRule> {
         ERASURE => SplitRule::BySlot(IdLocation::ErasedUser),
         UNSETTLED => SplitRule::BySlot(IdLocation::UnsettledGift),
         CALENDAR | CALENDAR_CHANGES | GIFT_BACKFILL => SplitRule::Copied,
-        // These are only read as sums over all partitions. The movement of a wallet does not name its user.
+        // These are only read as sums over all partitions. The journal could not be divided anyway: its entry for a
+        // wallet does not name the user.
         JOURNAL | DAY | SEND_OUTCOMES | PAYMENT_OUTCOMES | SERIES_NOT_RUN => SplitRule::LeftWithParent,
         // These belong to partition 0.
         AUDIT | LAST_BACKUP | GIFT_RETENTION => SplitRule::LeftWithParent,
-        // Their tokens are for the former number of partitions, so previews ignore them.
+        // The preview tokens of recorded bulk shifts are for the former number of partitions, so new previews ignore
+        // those shifts.
         SHIFTS => SplitRule::LeftWithParent,
         WALLET_TOTAL => SplitRule::WalletTotal,
         _ => return None,

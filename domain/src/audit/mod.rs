@@ -29,7 +29,7 @@ pub struct Entry {
     /// The generation of the command that added the entry; 0 for an entry that is not stored yet.
     #[prost(uint64, tag = "2")]
     pub number: u64,
-    /// The caller's API key.
+    /// The id of the caller's API key.
     #[prost(string, tag = "3")]
     pub key_id: String,
     /// The caller's network address.

@@ -63,7 +63,7 @@ impl<A> CommandOutcome<A> {
         CommandOutcome { replayed: true, ..CommandOutcome::applied(answer) }
     }
 
-    /// Converts the answer and keeps the receipt.
+    /// Converts the answer and keeps the other fields.
     pub(crate) fn map<B>(self, convert: impl FnOnce(A) -> B) -> CommandOutcome<B> {
         CommandOutcome {
             answer: convert(self.answer),
@@ -93,7 +93,7 @@ impl BusinessCommand {
 
     /// Returns the encoded [`Command`](crate::Command) that holds this one.
     pub(crate) fn to_log_command(&self) -> Vec<u8> {
-        // 28 is the field number of `Kind::Own`.
+        // 28 is the field number of the variant of the domain's `Command` that holds a `BusinessCommand`.
         stored::encode_command(28, self)
     }
 }

@@ -34,8 +34,8 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         Context { cx, namespace, ledger_movements: 0, cannot_reject: false, skipped_triggers: 0 }
     }
 
-    /// Creates a context that skips triggers for which there is no room. [`Context::take_has_skipped_trigger`] reports
-    /// them.
+    /// Creates the context for handling a dead letter. That cannot be rejected, so a trigger that cannot be scheduled
+    /// is skipped. [`Context::take_has_skipped_trigger`] reports this.
     pub(crate) fn for_dead_letter(cx: &'a mut DomainContext<'c, 's, 'o>, namespace: &'a str) -> Self {
         Context { cannot_reject: true, ..Context::new(cx, namespace) }
     }
@@ -94,7 +94,8 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         self.level() >= LEVEL_0_5
     }
 
-    /// Cuts a name or note to its stored length. A text that passed the server's limit of `chars_max` stays whole.
+    /// Cuts a name or note to its stored length. The server's limit `chars_max` counts visible characters, which can
+    /// have several code points. From feature level 2, a text within that limit stays whole.
     pub(crate) fn truncate(&self, text: String, chars_max: usize) -> String {
         let code_points_per_char = if self.has_level_2() { text::CODE_POINTS_PER_CHAR } else { 1 };
         text::truncate(text, chars_max * code_points_per_char)
@@ -162,7 +163,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     }
 
     /// Schedules a trigger of a business. Its id must contain the generation of the command ([`Context::generation`]).
-    /// Such triggers are always valid, but may need a topic for which there is no room.
+    /// Such triggers are always valid, but are rejected if they need a new topic and the limit of topics is reached.
     pub(crate) fn schedule(&mut self, schedule: Schedule) -> Result<(), DomainError> {
         match self.cx.schedule_numbered(schedule)? {
             Ok(_) => Ok(()),
@@ -206,7 +207,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         self.cx.has_ended(self.namespace, id)
     }
 
-    /// See [`DomainContext::is_dead_letter`].
+    /// Returns whether a trigger is a dead letter that can still be requeued.
     pub(crate) fn is_dead_letter(&self, id: &str) -> Result<bool, DomainError> {
         self.cx.is_dead_letter(self.namespace, id)
     }
@@ -218,7 +219,8 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         Ok(())
     }
 
-    /// Cancels a trigger and returns its receipt. If it is too late, the inner error holds the receipt that shows why.
+    /// Cancels a trigger and returns its receipt: the outcome, and the log entry that decided it. If the trigger has
+    /// fired or ended, the inner error holds the receipt of that.
     pub(crate) fn cancel(&mut self, id: &str) -> Result<Result<Receipt, Box<Receipt>>, DomainError> {
         let cancel = Cancel { namespace: self.namespace.to_owned(), id: id.to_owned(), ..Cancel::default() };
         receipt_or_too_late(self.cx.cancel(cancel)?)
@@ -238,12 +240,13 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         Ok(())
     }
 
-    /// See [`DomainContext::payload`].
+    /// Returns the payload of a trigger, for as long as it is stored.
     pub(crate) fn payload(&self, id: &str) -> Result<Option<Bytes>, DomainError> {
         self.cx.payload(self.namespace, id)
     }
 
-    /// See [`DomainContext::redact`]. Needs feature level 4.
+    /// Replaces the stored payload of a trigger and clears its last error. Returns whether that changed anything. Needs
+    /// feature level 4.
     pub(crate) fn redact(&mut self, id: &str, payload: Bytes) -> Result<bool, DomainError> {
         self.cx.redact(self.namespace, id, payload)
     }
@@ -300,7 +303,8 @@ fn caller_scheduling_error(refusal: &SchedulerRefusal) -> DomainError {
     }
 }
 
-/// Converts the rejection of a trigger. A business's own trigger can only lack room, in the entry or among the topics.
+/// Converts the rejection of a trigger. A business's own trigger is always valid, so it can only exceed a limit: the
+/// triggers of one log entry, or the number of topics or namespaces.
 fn scheduling_error(refusal: &SchedulerRefusal) -> DomainError {
     let lacks_topic =
         matches!(refusal, SchedulerRefusal::TooManyTopics { .. } | SchedulerRefusal::TooManyNamespaces { .. });

@@ -1,4 +1,5 @@
-//! Events: triggers with a JSON payload that report a change of a gift or an order, in a topic of the seller.
+//! Events for the seller, the company that offers the gifts and sales. An event is a trigger whose JSON payload reports
+//! a change of a gift or an order, in a topic that the seller has chosen.
 
 use scheduler::command::Label;
 use scheduler::domain::DomainError;
@@ -22,7 +23,7 @@ pub(crate) struct SellerEvent<'a> {
 /// Schedules an event that is due at once. It has its label from feature level 3 on.
 pub(crate) fn schedule(cx: &mut Context, event: SellerEvent<'_>) -> Result<(), DomainError> {
     let SellerEvent { name, subject, purpose, topic, payload } = event;
-    // With pauses that grow to an hour, this covers a day in which the seller's handler fails.
+    // 36 attempts, with delays that grow from a second to an hour, cover a day in which the seller's handler fails.
     let retry = triggers::retry_policy(36, 1_000, 3_600_000);
     let plan =
         TriggerPlan { subject, purpose, topic, due: cx.now(), local: None, payload, class: Class::Normal, retry };

@@ -11,7 +11,8 @@ pub enum State {
     PendingPayment = 1,
     /// Paid, and waiting for its time.
     Reserved = 2,
-    /// The link and code are generated, and an executor is sending it.
+    /// The link (the recipient's secret URL) and the redemption code are generated, and an executor is sending the
+    /// link.
     Sending = 3,
     /// The recipient has the link.
     Sent = 4,

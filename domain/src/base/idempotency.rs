@@ -1,14 +1,14 @@
-//! Recognizes duplicate requests by their request id. A duplicate changes nothing, and gets the receipt of the
-//! original.
+//! Recognizes duplicate requests by their request id. A duplicate changes nothing, and its answer has the log index and
+//! time of the original.
 //!
-//! A gift or an order remembers a request in one of two ways:
+//! A gift or an order, identified by its [`subject`](crate::subject), remembers a request in one of two ways:
 //!
-//! - In a *request row*, which has a digest of the request's content, and lasts as long as the record. This is the rule
-//!   from feature level 3 on.
-//! - In the record's *inline list*, which keeps only the newest ids and no content. This is the older way.
+//! - In an *idempotency record*: a separate row that has a digest of the request's content, and lasts as long as the
+//!   gift or order. This is the rule from feature level 3 on.
+//! - In an *inline list* in its own row, which keeps only the newest ids and no content. This is the older way.
 //!
-//! A sender can edit a gift any number of times. So once a gift has many request rows, its edits and cancellations go
-//! to the inline list. A duplicate of one that was forgotten moves no money.
+//! A sender can edit a gift any number of times. So once a gift has many idempotency records, its edits and
+//! cancellations go to the inline list. If that has forgotten one, applying its duplicate again moves no money.
 
 use bytes::Bytes;
 use prost::Message;
@@ -20,9 +20,9 @@ use crate::base::context::Context;
 use crate::base::keys;
 use crate::base::refusal::Refusal;
 
-/// The most requests that a record lists itself. When the list is full, the oldest is dropped.
+/// The most requests in an inline list. When the list is full, the oldest is dropped.
 const INLINE_REQUESTS_MAX: usize = 8;
-/// The number of a record's request rows from which a sender's requests get no row.
+/// Once a gift has this many idempotency records, its edits and cancellations go to the inline list.
 const ROWS_MAX: usize = 100;
 /// The length of a request id.
 const REQUEST_ID_BYTES: usize = 16;
@@ -59,7 +59,7 @@ impl OriginalReceipt {
         OriginalReceipt { log_index, time }
     }
 
-    /// Returns the answer to a duplicate: the current record with the receipt of the first request.
+    /// Returns the outcome of a duplicate: `answer`, with the log index and time of the original request.
     pub fn replay<A>(self, answer: A) -> CommandOutcome<A> {
         CommandOutcome { answer, replayed: true, log_index: self.log_index, time: self.time }
     }
@@ -72,7 +72,7 @@ pub(crate) struct Request {
     digest: Bytes,
 }
 
-/// The row of a [`Request`].
+/// The stored form of an [`IdempotentRequest`], with the log entry that applied it.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 struct RequestRow {
     #[prost(bytes = "bytes", tag = "1")]
@@ -130,14 +130,14 @@ impl Request {
     }
 }
 
-/// Deletes up to `max` of a record's request rows, and returns their number. `max` must not be 0.
+/// Deletes up to `max` idempotency records of a gift or an order, and returns their number. `max` must not be 0.
 pub(crate) fn delete_rows(cx: &mut Context, subject: &str, max: usize) -> Result<usize, DomainError> {
     let keys = row_keys(cx, subject, max)?;
     keys.iter().try_for_each(|key| cx.delete(key))?;
     Ok(keys.len())
 }
 
-/// Returns the keys of up to `max` of a record's request rows.
+/// Returns the keys of up to `max` idempotency records of a gift or an order.
 fn row_keys(cx: &Context, subject: &str, max: usize) -> Result<Vec<Vec<u8>>, DomainError> {
     cx.first_keys(keys::first_field_range(keys::REQUEST, cx.namespace(), subject), max)
 }

@@ -5,6 +5,10 @@
 //!
 //! Each tag is documented as "(fields of the key) → value". In a "newest first" field, the generation of the creating
 //! command is stored with its bits inverted, so that higher numbers sort first.
+//!
+//! A gift's *link* is the recipient's secret URL, and a *code* is what a shop redeems. A sale's *line* is its waiting
+//! room. An unpaid order *holds* its units until a deadline. A [*subject*](crate::subject) identifies a gift or an
+//! order.
 
 use scheduler::lane::Generation;
 use scheduler::time::Timestamp;
@@ -24,7 +28,7 @@ pub const CODE: u8 = 0x85;
 pub const PAYMENT: u8 = 0x86;
 /// (namespace, time, generation, number) → movement of money.
 pub const JOURNAL: u8 = 0x87;
-/// (namespace, day, account) → counter of won.
+/// (namespace, day, account) → counter of the account's net change on that day, in won.
 pub const DAY: u8 = 0x88;
 /// (namespace, gift) → nothing: gifts that need manual review.
 pub const ATTENTION: u8 = 0x89;
@@ -38,7 +42,8 @@ pub const TERMINAL: u8 = 0x8c;
 pub const SALE: u8 = 0x8d;
 /// (namespace, sale, item) → item.
 pub const ITEM: u8 = 0x8e;
-/// (namespace, sale, item) → the item's counters. With an empty item: the sale's newest tally.
+/// (namespace, sale, item) → the item's counters. With an empty item: the sale's newest tally, which is a leader's
+/// report of the orders that it answered without a log entry.
 pub const COUNTS: u8 = 0x8f;
 /// (namespace, sale, order) → order.
 pub const ORDER: u8 = 0x90;
@@ -89,22 +94,23 @@ pub const SERIES_NOT_RUN: u8 = 0xa9;
 pub const CALENDAR: u8 = 0xc0;
 /// (namespace) → the number of changes of its calendars in this partition.
 pub const CALENDAR_CHANGES: u8 = 0xc1;
-/// (namespace, id) → the newest round of debounced calls.
+/// (namespace, debounce id) → the state of the newest calls that were merged into one trigger.
 pub const DEBOUNCE: u8 = 0xab;
 /// (namespace, series) → series id: series that keep skipping occurrences because their work does not end.
 pub const SERIES_SKIPPING: u8 = 0xac;
 /// (namespace, subject, request) → a request that has changed a gift or an order.
 pub const REQUEST: u8 = 0xad;
-/// (namespace, order's subject, voucher, number) → a use that the order's own row no longer holds.
+/// (namespace, order's subject, voucher, number) → an older use of the voucher, moved out of the order's own row.
 pub const VOUCHER_USE: u8 = 0xae;
-/// (namespace, order's subject, voucher, request) → the number of such a use, or a return that preceded its use.
-/// With the digest of a code and a shop in place of the request: the number of that shop's calls.
+/// (namespace, order's subject, voucher, request id) → the number of a use in [`VOUCHER_USE`], or a request to undo a
+/// use that arrived before the use itself. With the digest of a code and a shop in place of the request id: the number
+/// of that shop's calls.
 pub const VOUCHER_REQUEST: u8 = 0xaf;
 /// (namespace, user, newest first) → a change of a wallet's balance. From feature level 3 on.
 pub const WALLET_HISTORY: u8 = 0xb0;
 /// (namespace, gift) → nothing: gifts whose payment is UNKNOWN. From feature level 3 on.
 pub const GIFT_UNKNOWN: u8 = 0xb1;
-/// (namespace, sale, queue, block) → the numbers of users who left the line before their turn.
+/// (namespace, sale, queue, block) → the queue numbers of users who left the line before they were admitted.
 pub const LEAVERS: u8 = 0xb4;
 /// (namespace) → the days that ended gifts are kept. In partition 0.
 pub const GIFT_RETENTION: u8 = 0xb8;
@@ -115,14 +121,15 @@ pub const GIFT_OF_DAY: u8 = 0xba;
 /// () → how far older gifts have been added to [`GIFT_OF_DAY`] and [`GIFT_OF_PHONE`]. With the byte 1: how far they
 /// have been cleaned of erased people.
 pub const GIFT_BACKFILL: u8 = 0xbb;
-/// (namespace, gift) → the preparation of a gift that is not settled. From feature level 3 on.
+/// (namespace, gift) → the second, small row of a prepared gift, until it is settled (merged into the gift's row). From
+/// feature level 3 on.
 pub const PREPARED: u8 = 0xbc;
 /// (version), for all namespaces → a prepared gift that was sent and waits to be settled.
 pub const UNSETTLED: u8 = 0xbd;
 /// (namespace, digest of a phone number, gift) → nothing: gifts by sender and recipient. From feature level 3 on.
 /// From level 4 on, the digest may also be that of a recipient's id.
 pub const GIFT_OF_PHONE: u8 = 0xc2;
-/// (namespace) → its recent bulk shifts. In the first and the last partition, from feature level 4 on.
+/// (namespace) → its recent bulk shifts of due times. In the first and the last partition, from feature level 4 on.
 pub const SHIFTS: u8 = 0xd0;
 
 fn table_prefix(tag: u8, namespace: &str) -> Vec<u8> {
@@ -265,7 +272,7 @@ pub fn day_from(namespace: &str, day: u32) -> Vec<u8> {
     one_field_key(DAY, namespace, &day.to_be_bytes())
 }
 
-/// Returns the day and the account number in a key of [`day`].
+/// Returns the day and the account number in a key of [`ledger_day`].
 pub fn day_fields(key: &[u8]) -> Option<(u32, u8)> {
     let (rest, account) = key.split_last_chunk::<1>()?;
     let (_, day) = rest.split_last_chunk::<4>()?;
@@ -309,7 +316,7 @@ fn two_field_key(tag: u8, namespace: &str, owner: &str, name: &str) -> Vec<u8> {
     key
 }
 
-/// Returns the half-open range of the keys in a table whose first field is `owner`: a sale, or a subject.
+/// Returns the half-open range of the keys in a table with this first field: a sale, or a subject.
 pub fn first_field_range(tag: u8, namespace: &str, owner: &str) -> (Vec<u8>, Vec<u8>) {
     prefix_range(two_field_key(tag, namespace, owner, ""))
 }
@@ -342,7 +349,8 @@ pub fn unpaid_from(namespace: &str, sale: &str, item: &str, end: Timestamp) -> V
     key
 }
 
-/// Returns the end of the hold in a key of [`unpaid`]. `from` is a key of [`unpaid_from`] for the same item.
+/// Returns the end of the hold in a key of [`unpaid_order`]. `from` is a key of [`unpaid_orders_from`] for the same
+/// item.
 pub fn end_of_unpaid(key: &[u8], from: &[u8]) -> Option<Timestamp> {
     let end = key.get(from.len().checked_sub(8)?..from.len())?;
     Some(Timestamp::from_millis(u64::from_be_bytes(end.try_into().ok()?)))
@@ -354,7 +362,7 @@ pub fn order_attention(namespace: &str, sale: &str, id: &str) -> Vec<u8> {
 }
 
 /// Returns the first two texts after the namespace in a key, such as the sale and the order in one of
-/// [`order_attention`]. A missing text is empty.
+/// [`order_needing_review`]. A missing text is empty.
 pub fn text_fields(key: &[u8]) -> (String, String) {
     let mut parts = key.get(1..).unwrap_or_default().split(|byte| *byte == 0).skip(1);
     // Neither text contains an escaped byte.
@@ -438,7 +446,8 @@ pub fn place(namespace: &str, sale: &str, user: &str) -> Vec<u8> {
     two_field_key(PLACE, namespace, sale, user)
 }
 
-/// Returns the key of a block of the numbers that have left one queue of a line.
+/// Returns the key of one block of the queue numbers whose users have left a line. `priority` selects the priority
+/// queue.
 pub fn leavers(namespace: &str, sale: &str, priority: bool, block: u64) -> Vec<u8> {
     [&two_field_key(LEAVERS, namespace, sale, "")[..], &[u8::from(priority)], &block.to_be_bytes()].concat()
 }
@@ -499,7 +508,7 @@ pub fn audit(time: u64, number: u64) -> Vec<u8> {
     [&[AUDIT][..], &time.to_be_bytes(), &number.to_be_bytes()].concat()
 }
 
-/// Returns the key of the newest round of the calls with this id.
+/// Returns the key of a debounce id's row.
 pub fn debounce(namespace: &str, id: &str) -> Vec<u8> {
     one_field_key(DEBOUNCE, namespace, id.as_bytes())
 }

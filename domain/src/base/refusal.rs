@@ -1,4 +1,7 @@
 //! The rejection of a command. It is the same on every replica, and the command changes nothing.
+//!
+//! A gift's *link* is the secret URL of its *holder*, the current recipient. A *terminal* is a shop's device that
+//! redeems codes.
 
 use prost::Message;
 use scheduler::domain::DomainError;
@@ -19,7 +22,7 @@ pub enum Reason {
     NotFound = 2,
     /// A record with this id and different content exists.
     AlreadyExists = 3,
-    /// The record cannot go from its `state` to the `wanted` one.
+    /// The record cannot go from its `state` to the `target_state`.
     WrongState = 4,
     /// The deadline has passed. `expected` describes it.
     TooLate = 5,
@@ -33,9 +36,9 @@ pub enum Reason {
     NoRoom = 9,
     /// The terminal is missing, unknown or revoked, or its secret is wrong.
     NotAuthenticated = 10,
-    /// The terminal is locked until `until`.
+    /// The terminal is locked until `locked_until`.
     Locked = 11,
-    /// The public reason in `name`. Businesses use this for everything that the other variants do not cover.
+    /// The public reason in `reason_name`. Businesses use this for everything that the other variants do not cover.
     Named = 12,
 }
 
@@ -156,7 +159,7 @@ impl Refusal {
         Refusal { log_index, decided: at.as_millis(), ..self }
     }
 
-    /// Rejects an unexpected version. `current_version` is the current one.
+    /// Rejects a command whose expected version is not the current one.
     pub fn version(current_version: u64) -> Refusal {
         Refusal { version: current_version, ..Refusal::new(Reason::VersionMismatch) }
     }
@@ -197,7 +200,7 @@ impl Refusal {
         Refusal { field: name.to_owned(), ..Refusal::new(Reason::Stale) }
     }
 
-    /// Returns the names of the current and the wanted state.
+    /// Returns the names of the current and the target state.
     pub fn states(&self) -> (&str, &str) {
         let name = |number| State::try_from(number).map_or("UNKNOWN", |state| state.name());
         if self.found.is_empty() { (name(self.state), name(self.wanted)) } else { (&self.found, &self.sought) }

@@ -1,4 +1,4 @@
-//! The stored form of secrets, such as codes and link tokens.
+//! The stored form of secrets, such as redemption codes and the tokens in the URLs of gifts.
 
 use bytes::Bytes;
 

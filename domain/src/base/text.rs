@@ -9,7 +9,7 @@ pub(crate) fn fits_code_point_limit(text: &str, chars_max: usize) -> bool {
     text.chars().count() <= chars_max * CODE_POINTS_PER_CHAR
 }
 
-/// Cuts a text to at most `chars_max` code points.
+/// Cuts a text to at most `code_points_max` code points.
 pub(crate) fn truncate(mut text: String, chars_max: usize) -> String {
     if let Some((end, _)) = text.char_indices().nth(chars_max) {
         text.truncate(end);

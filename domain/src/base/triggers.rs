@@ -1,7 +1,9 @@
 //! The ids, topics and retry policies of the businesses' triggers.
 //!
-//! Executors run external triggers, and report a result with the completion. Internal triggers are in the topic
-//! [`INTERNAL`]. Their payload is a [`Command`](crate::Command), with which the leader completes them.
+//! Executors run external triggers, and report a result with the completion. Internal triggers are in
+//! [`INTERNAL_TOPIC`]. Their payload is a [`Command`](crate::Command), with which the leader completes them.
+//!
+//! A trigger's [`subject`] is the text that identifies its gift, order or sale. A sale's *line* is its waiting room.
 
 use scheduler::command::{Label, LocalTime, RetryPolicy, Schedule, When};
 use scheduler::domain::DomainError;
@@ -28,8 +30,8 @@ pub const GIFT_SEND: &str = "gift.send";
 /// The topic for checking whether a gift's message was sent or delivered.
 pub const GIFT_FIND: &str = "gift.find";
 
-/// The owner of a trigger. Clients cannot create these ids. The part in braces puts the trigger into the partition of
-/// its subject.
+/// The kind of record that a trigger belongs to, as its id shows. Clients cannot create these ids. The part in braces
+/// puts the trigger into the partition of that record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TriggerOwner {
     /// `bosingak.gift.{GIFT}.PURPOSE.NUMBER`.
@@ -81,11 +83,11 @@ pub enum Purpose {
     Expire,
     /// Send a notification.
     Notify,
-    /// End the hold of an order.
+    /// End the time for which an unpaid order reserves its units.
     End,
     /// Run a sale's housekeeping: admit the first users of its line, or delete its old rows.
     Housekeeping,
-    /// Expire unused offers to enter.
+    /// Expire the offers to enter a sale that users in its line have not taken up.
     Offer,
     /// End a place in a line.
     EndPlace,
@@ -287,6 +289,7 @@ pub(crate) fn retry_policy(max_attempts: u32, initial_backoff_ms: u64, max_backo
         initial_backoff_ms,
         max_backoff_ms,
         multiplier_percent: 200,
+        // Stored plus one, so that 0 can mean "not set".
         jitter_percent_plus_one: 21,
     }
 }

@@ -14,9 +14,9 @@
 //! ```
 //!
 //! A separate row has the round and the last 32 request ids. The trigger cannot hold them, for two reasons. A retry
-//! must be recognized after its round has fired. And a trigger that has forgotten a request rejects older ones, which
-//! would affect the callers of a busy id. The row stays for a minute after `max_wait`, so that a retry does not start
-//! another round. One timer per id then deletes it.
+//! must be recognized after its round has fired. And a trigger remembers only a few request ids, and rejects ids older
+//! than one that it has forgotten, which would fail valid calls of a busy debounce id. The row stays for a minute after
+//! `max_wait`, so that a retry does not start another round.
 
 mod record;
 mod timer;

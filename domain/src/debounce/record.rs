@@ -9,7 +9,7 @@ use scheduler::record::StoredReceipt;
 /// A command about the calls with one id.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Command {
-    /// A valid [tag](crate::tag).
+    /// The debounce id. See [`tag_id`](crate::tag_id) for the valid ones.
     #[prost(string, tag = "1")]
     pub id: String,
     /// `None` after decoding means a kind this build does not know.
@@ -57,13 +57,14 @@ pub struct Round {
     /// The number of calls so far.
     #[prost(uint32, tag = "3")]
     pub calls: u32,
-    /// The receipt of the newest version of its trigger.
+    /// The log entry, generation and due time of the newest version of its trigger.
     #[prost(message, required, tag = "4")]
     pub receipt: StoredReceipt,
     /// The number of the earlier round whose trigger must end first; else 0. Since feature level 3.
     #[prost(uint64, tag = "5")]
     pub awaited_round: u64,
-    /// While it waits: when its trigger would be due, in milliseconds. Since feature level 3.
+    /// While `awaited_round` is set, the trigger is parked with a due time far ahead. This is its real due time, in
+    /// milliseconds. Since feature level 3.
     #[prost(uint64, tag = "6")]
     pub wanted_due: u64,
 }

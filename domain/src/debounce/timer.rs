@@ -78,6 +78,7 @@ fn unpark(cx: &mut Context, id: &str, round: &mut Round) -> Result<(), DomainErr
 fn next_check_at(cx: &Context, round: &Round) -> u64 {
     let now = cx.now().as_millis();
     let remove_at = round.deadline + ROW_RETENTION_MS;
+    // A round that is not parked (`awaited_round` is 0) is checked to remove its row, and a parked one to unpark it.
     match round.awaited_round {
         0 if remove_at > now || !cx.has_level_3() => remove_at,
         0 => now + ((now - remove_at) / 2).clamp(ROW_RETENTION_MS, 86_400_000),

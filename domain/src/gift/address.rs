@@ -1,5 +1,5 @@
-//! Validation of addresses. It is as strict as the channels are, because a transferred gift is lost if they reject the
-//! address later.
+//! Validation of addresses. It is as strict as the executors' message channels (such as SMS and e-mail) are, because a
+//! transferred gift is lost if they reject the address later.
 //!
 //! The server applies these checks at every feature level; stored addresses may predate them. `tests/sim` checks that
 //! the channels agree.

@@ -1,6 +1,7 @@
 //! The commands about gifts.
 //!
-//! The [parent module](super) defines links, codes, turns and rounds. A field `gift` of a command is the gift's id.
+//! A gift's *link* is the recipient's secret URL, and its *code* is what a shop redeems. A *turn* is an executor's
+//! permission to send the link on one channel, such as SMS. A *round* is the turns of one send trigger.
 
 use bytes::Bytes;
 use scheduler::command::LocalTime;
@@ -71,8 +72,8 @@ pub struct Edit {
     /// The new link and code, for a new recipient of an undelivered gift.
     #[prost(message, optional, tag = "9")]
     pub secrets: Option<GiftSecrets>,
-    /// A checksum of the changes as the caller sent them, which a repeat must match. The other fields cannot serve for
-    /// that: the server completes them from the gift, the directory and the clock.
+    /// A checksum of the changes as the caller sent them, which a duplicate request must match. The other fields cannot
+    /// serve for that: the server completes them from the stored gift, from address lookups and from the clock.
     #[prost(uint32, tag = "10")]
     pub checksum: u32,
 }
@@ -156,6 +157,7 @@ pub struct Turn {
 /// Reports that a provider accepted the gift's message.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Sent {
+    /// The gift's id.
     #[prost(string, tag = "1")]
     pub gift: String,
     /// The round in the trigger's payload.
@@ -171,6 +173,7 @@ pub struct Sent {
 /// Reports that the gift was certainly not sent, and asks for a retry.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct SendLater {
+    /// The gift's id.
     #[prost(string, tag = "1")]
     pub gift: String,
     /// The round in the trigger's payload.
@@ -193,6 +196,7 @@ pub struct SendLater {
 /// Reports that the gift may or may not have been sent.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct SendUnknown {
+    /// The gift's id.
     #[prost(string, tag = "1")]
     pub gift: String,
     /// The round in the trigger's payload.
@@ -209,6 +213,7 @@ pub struct SendUnknown {
 /// Reports what a provider, an executor or an operator found out about a gift's message.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ResolveSend {
+    /// The gift's id.
     #[prost(string, tag = "1")]
     pub gift: String,
     #[prost(enumeration = "SendCheckResult", tag = "2")]
@@ -260,6 +265,7 @@ pub struct Transfer {
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "2")]
     pub request: Bytes,
+    /// The new recipient.
     #[prost(message, optional, tag = "3")]
     pub to: Option<Party>,
     /// A new link, and a new code because the old one may have been seen.
@@ -282,7 +288,7 @@ pub struct Redeem {
     /// The shop's authenticated terminal, or empty.
     #[prost(string, tag = "4")]
     pub terminal: String,
-    /// Present if the caller has a shop key. Used from feature level 5 on.
+    /// Present if the caller's API key is that of a shop. Used from feature level 5 on.
     #[prost(message, optional, tag = "5")]
     pub shop_key: Option<ShopKey>,
 }
@@ -308,6 +314,7 @@ pub struct Expire {
 /// encoding as `bosingak.gift.v1.SendWork`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct SendWork {
+    /// The gift's id.
     #[prost(string, tag = "1")]
     pub gift: String,
     /// Counted from 1.

@@ -16,10 +16,11 @@ pub(crate) fn dead_lettered(cx: &mut Context, trigger_id: &str, trigger: &Parsed
     scrub::after_dead_letter(cx, &trigger.subject)
 }
 
-/// Moves the gift on, or puts it up for review. A trigger that the gift no longer waits for changes nothing.
+/// Passes the failure to the payment, sending or notification that the trigger belonged to, or marks the gift for
+/// manual review. A trigger that the gift no longer waits for changes nothing.
 fn update_gift(cx: &mut Context, trigger_id: &str, trigger: &ParsedTriggerId) -> Result<(), DomainError> {
     if trigger.purpose == Purpose::Notify {
-        // A notification changes the gift only if it was to deliver the link.
+        // A notification changes the gift only if it was to deliver the gift's secret URL.
         return match notification::dead_lettered(cx, &trigger.subject, trigger.number)? {
             Some(notification) if notification.news().delivers_gift() => {
                 undelivered::dead_lettered(cx, &trigger.subject, &notification)
@@ -44,7 +45,7 @@ fn update_gift(cx: &mut Context, trigger_id: &str, trigger: &ParsedTriggerId) ->
         }
         _ => {}
     }
-    // There was no room for the follow-up trigger, so the gift would be stuck.
+    // The gift's next trigger could not be scheduled, so the gift would be stuck.
     if cx.take_has_skipped_trigger() {
         request_review(cx, &trigger.subject, "what comes next could not be scheduled")?;
     }

@@ -32,6 +32,7 @@ pub(crate) fn remind(cx: &mut Context, command: &Remind) -> Result<CommandOutcom
         };
         add_event(cx, &mut gift, description);
     }
+    // End a manual review, such as one for a dead-lettered reminder, unless it is about an undelivered link.
     undelivered::clear_other_review_reasons(cx, &mut gift)?;
     schedule_lifetime_timer(cx, &mut gift, command.number.saturating_add(1))?;
     save(cx, &mut gift)?;
@@ -50,6 +51,7 @@ pub(crate) fn expire(cx: &mut Context, command: &Expire) -> Result<CommandOutcom
     change_state(cx, &mut gift, State::Expired, "not used in time")?;
     triggers::cancel_and_clear(cx, &mut gift.lifetime_timer)?;
     end_review(cx, &mut gift)?;
+    // `Delivered` is the ledger account that has the money of sent gifts.
     start_refund(cx, &gift, Account::Delivered, "the gift was not used in time")?;
     save(cx, &mut gift)?;
     Ok(CommandOutcome::applied(gift))

@@ -27,6 +27,7 @@ pub(crate) fn edit(cx: &mut Context, command: Edit) -> Result<CommandOutcome<Gif
         return Ok(original.replay(gift));
     }
     expect_version(&gift, command.expected_version)?;
+    // A gift whose link (the recipient's secret URL) could not be delivered can still get another recipient.
     if cx.has_level_2() && gift.state().is_held() && undelivered::is_marked(&gift) {
         redirect::edit(cx, &mut gift, command)?;
         request.remember(cx, &gift.id, &mut gift.requests)?;
@@ -102,6 +103,8 @@ pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<CommandOutcome
         save(cx, &mut gift)?;
         return Ok(CommandOutcome::applied(gift));
     }
+    // After a restore from backup, the lost cluster may already have sent the gift. Only a caller who does not act for
+    // a sender may cancel it then.
     if command.sender.is_empty() && super::restored::is_in_doubt(cx, &gift) {
         request.remember(cx, &gift.id, &mut gift.requests)?;
         super::restored::cancel(cx, &mut gift)?;
@@ -129,7 +132,7 @@ pub(super) fn finish_cancellation(cx: &mut Context, gift: &mut Gift) -> Result<P
     cancel_paid(cx, gift, by_seller)
 }
 
-/// Cancels a paid gift and starts the refund.
+/// Cancels a paid gift and starts the refund, from the ledger account of gifts that are paid and not yet sent.
 fn cancel_paid(cx: &mut Context, gift: &mut Gift, by_seller: bool) -> Result<Payment, DomainError> {
     if by_seller {
         change_state(cx, gift, State::Cancelled, "cancelled by the seller")?;
@@ -140,7 +143,7 @@ fn cancel_paid(cx: &mut Context, gift: &mut Gift, by_seller: bool) -> Result<Pay
     }
 }
 
-/// Returns the gift, or NOT_FOUND if it belongs to another sender.
+/// Returns the gift, or NOT_FOUND if it belongs to another sender. An empty `sender` matches any.
 fn require_sender(gift: Gift, sender: &str) -> Result<Gift, Refusal> {
     let is_allowed = sender.is_empty() || gift.sender.as_ref().is_some_and(|party| party.id == sender);
     if is_allowed { Ok(gift) } else { Err(Refusal::not_found("gift")) }

@@ -1,7 +1,8 @@
 //! Gifts: reserved and paid, sent at a chosen time, accepted, and then used or refunded.
 //!
 //! A gift, its payment and its triggers are in the partition of the gift's id. A command whose preconditions do not
-//! hold is rejected and changes nothing. [`State::next`] lists all transitions except that of a [`Return`].
+//! hold is rejected and changes nothing. [`State::next_states`] lists all transitions except that of an undone
+//! redemption.
 //!
 //! # Terms
 //!
@@ -9,7 +10,7 @@
 //!   they are the gift's *secrets*.
 //! - The *holder* is the person who has the current link. Holders are numbered from 1.
 //! - A *turn* is an executor's permission to send the link on one channel. A *round* is the turns of one send trigger.
-//! - `attention` marks a gift that needs manual review, and `trouble` is the reason.
+//! - A gift that needs manual review has `attention` set in the API, and `trouble` is the reason.
 //!
 //! # Layers
 //!
@@ -18,8 +19,8 @@
 //! ```text
 //! records        record, command, validate, prepared/record
 //! reads          lists/read and the indexes
-//! effects        timers, notify, personal_data/scrub, store/save, store/secrets, sending/outcomes
-//! loading        prepared/steps, store/load, store/review
+//! effects        timers, notify, personal_data/redaction, store/save, store/secrets, sending/outcomes
+//! loading        prepared/transitions, store/load, store/review
 //! commands       reserve, manage, sending/send, receive, redeem, lifetime, support, ...
 //! ```
 

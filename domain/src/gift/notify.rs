@@ -23,7 +23,7 @@ pub(super) fn send_except(
     send_on(cx, gift, kind, |channels| channels.retain(|channel| !excluded.contains(channel)))
 }
 
-/// Works like [`send`], after `arrange` has changed the addressee's channels or their order.
+/// Works like [`send`], after `adjust_channels` has changed the addressee's channels or their order.
 pub(super) fn send_on(
     cx: &mut Context,
     gift: &Gift,
@@ -40,6 +40,7 @@ pub(super) fn send_on(
         copy
     });
     let gift = erased_copy.as_deref().unwrap_or(gift);
+    // `None` means that the notification goes to the operators.
     let addressee = match kind {
         NotificationKind::Arrived | NotificationKind::ExpiresSoon | NotificationKind::Withdrawn => {
             Some(gift.recipient().clone())
@@ -63,6 +64,8 @@ pub(super) fn send_on(
         send_at: gift.send_at,
         expires_at: gift.expires_at,
         reason: gift.trouble.clone(),
+        // A gift's successive recipients are numbered from 1. Only a notification about one recipient's secret URL has
+        // that number.
         holder: if kind.has_link() || kind == NotificationKind::Withdrawn { gift.holder } else { 0 },
         ..Notice::default()
     };

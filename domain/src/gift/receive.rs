@@ -1,4 +1,5 @@
-//! Accepts and transfers gifts.
+//! Accepts and transfers gifts. Both commands find the gift by the hash of its *link*, the recipient's secret URL. The
+//! *holder* is the person who has the current link.
 
 use scheduler::domain::DomainError;
 use scheduler::planted::{self, Bug};
@@ -37,7 +38,7 @@ pub(crate) fn accept(cx: &mut Context, command: Accept) -> Result<CommandOutcome
 
 pub(crate) fn transfer(cx: &mut Context, command: Transfer) -> Result<CommandOutcome<Gift>, DomainError> {
     let mut gift = find_by_current_link(cx, &command.link, State::Sent)?;
-    // The digest outlives an erasure, so it leaves out the new recipient.
+    // The request's digest is kept after personal data is erased, so it must not include the new recipient.
     let request = Request::new(RequestKind::Transfer, &command.request, &command.link);
     if let Some(original) = request.find_original(cx, &gift.id, &gift.requests)? {
         return Ok(original.replay(gift));
@@ -59,6 +60,7 @@ pub(crate) fn transfer(cx: &mut Context, command: Transfer) -> Result<CommandOut
     gift.transferred = true;
     request.remember(cx, &gift.id, &mut gift.requests)?;
     add_event(cx, &mut gift, arrival::TRANSFERRED_EVENT);
+    // `Arrived` is the notification that brings a recipient the link.
     notify::send(cx, &gift, NotificationKind::Arrived)?;
     save(cx, &mut gift)?;
     Ok(CommandOutcome::applied(gift))
@@ -95,7 +97,8 @@ pub(super) fn change_holder(
     Ok(())
 }
 
-/// Returns the gift of a link that its holder uses. Rejects the link of an earlier holder.
+/// Returns the gift with this link hash, and rejects the link of an earlier holder. Using the link proves that it was
+/// sent, so a gift in SEND_UNKNOWN becomes SENT.
 fn find_by_current_link(cx: &mut Context, link: &[u8], wanted: State) -> Result<Gift, DomainError> {
     let mut gift = find_by_secret(cx, &keys::link(cx.namespace(), link), "link")?;
     if !gift.is_current_link(link) {

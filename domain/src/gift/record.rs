@@ -1,8 +1,8 @@
 //! The stored record of a gift.
 //!
-//! The *link* opens the gift's page, the *code* is what a shop redeems, and the *holder* is the person who has the
-//! current link. A *turn* is an executor's numbered permission to send the link on one channel. A turn that is granted
-//! while an earlier attempt on that channel has no result is *resumed*: it continues that attempt.
+//! The *link* is the secret URL of the gift's page, the *code* is what a shop redeems, and the *holder* is the person
+//! who has the current link. A *turn* is an executor's numbered permission to send the link on one channel. A turn that
+//! is granted while an earlier attempt on that channel has no result is *resumed*: it continues that attempt.
 
 use crate::base::secret::Secret;
 use std::sync::LazyLock;
@@ -132,22 +132,21 @@ pub struct RestoreMarks {
     /// True while the stored link and code do not work, because the restore lacked the cluster's key for them.
     #[prost(bool, tag = "3")]
     pub is_link_lost: bool,
-    /// The time at which a gift that the lost cluster may have sent was set to be sent anew, with another link; 0: it
-    /// was not.
+    /// The time of the decision to send the gift with a new link, although the lost cluster may have sent it; 0: none.
     #[prost(uint64, tag = "4")]
     pub sent_anew_at: u64,
-    /// The value of [`Gift::holder`] after a lost link was replaced; 0: none was.
+    /// The value of [`Gift::holder_number`] after a lost link was replaced; 0: none was.
     #[prost(uint32, tag = "5")]
     pub renewed_holder: u32,
 }
 
-/// The data that a return of a gift needs.
+/// The data that is needed to undo a gift's redemption, which is called a *return*.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct Redemption {
     /// The request id of the redemption that is in effect, or empty.
     #[prost(bytes = "bytes", tag = "1")]
     pub request: Bytes,
-    /// The shop key that made the newest redemption, or empty.
+    /// The id of the shop's API key that made the newest redemption, or empty.
     #[prost(string, tag = "2")]
     pub key_id: String,
     /// The time of the newest return; 0: there was none.
@@ -309,7 +308,8 @@ impl Gift {
         now.as_millis() < self.expires_at
     }
 
-    /// Returns whether the gift is final, unless a shop returns it. A FAILED gift that was paid must be refunded first.
+    /// Returns whether the gift is final, unless a shop undoes its redemption. A FAILED gift that was paid must be
+    /// refunded first.
     pub fn has_ended(&self) -> bool {
         matches!(self.state(), State::Used | State::Refunded) || self.state() == State::Failed && self.unpaid
     }
@@ -337,7 +337,7 @@ impl Gift {
     }
 }
 
-/// The event of the first turn.
+/// The event of the first turn. Its text means that the link and the code were generated.
 pub(crate) const BEGUN_EVENT: &str = "a gifticon was drawn, it is being sent";
 
 /// Returns the event of a message that a provider has accepted.

@@ -18,7 +18,7 @@ use crate::base::{keys, triggers};
 use crate::product::{CodeForm, Product};
 use crate::redemption::{ShopAllowance, ShopKey, foreign_use_error, use_returned_error};
 
-/// The business of [`Return`].
+/// The [`Business`] that applies [`UndoRedemption`].
 #[derive(Clone, Copy, Debug)]
 pub struct Returns;
 
@@ -31,15 +31,16 @@ pub struct Return {
     /// The request id of the redemption; empty: the newest one.
     #[prost(bytes = "bytes", tag = "2")]
     pub request: Bytes,
-    /// Present if the caller has a shop key.
+    /// Present if the caller authenticated with a shop's API key.
     #[prost(message, optional, tag = "3")]
     pub shop_key: Option<ShopKey>,
 }
 
-/// The answer to a [`Return`]: the part of the gift that a shop may see.
+/// The answer to an [`UndoRedemption`]: the part of the gift that a shop may see.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ReturnAnswer {
-    /// True if the gift has no such redemption. This is no rejection, because the request id must be stored.
+    /// True if the gift has no such redemption. This is not an error, because a failed command stores nothing, and an
+    /// early return must be stored.
     #[prost(bool, tag = "1")]
     pub is_use_unknown: bool,
     #[prost(enumeration = "State", tag = "2")]
@@ -52,11 +53,12 @@ pub struct ReturnAnswer {
 
 pub(crate) fn redeem(cx: &mut Context, mut command: Redeem) -> Result<CommandOutcome<Gift>, DomainError> {
     let mut gift = find_by_secret(cx, &keys::code(cx.namespace(), &command.code), "code")?;
-    // This is a second line of defence: the server requires a terminal before it looks such a code up.
+    // A code of digits is easier to guess, so only a shop's registered terminal may redeem it. The server has already
+    // checked this; here is the second line of defence.
     if gift.product().code_form() == CodeForm::Digits && command.terminal.is_empty() {
         return Err(Refusal::not_authenticated().into());
     }
-    // The key is no part of a request's content, because earlier releases do not know it.
+    // Leave the shop key out of the digest that identifies duplicates, because earlier releases lack that field.
     let shop_key = command.shop_key.take();
     if let Some(at) = early_return_request(&command.request).applied_at(cx, &gift.id)? {
         return Err(use_returned_error(at).into());
@@ -101,6 +103,7 @@ impl Business for Returns {
         }
         let has_request_id = !command.request.is_empty();
         if has_request_id && !early_return.is_id_known(cx, &gift.id, &gift.requests)? {
+            // This is an early return. Remember it, unless the shop has reached its limit for this code.
             if !allowance.is_spent() {
                 allowance.count_return(cx)?;
                 early_return.remember(cx, &gift.id, &mut gift.requests)?;
@@ -109,7 +112,7 @@ impl Business for Returns {
         }
         let redemption = gift.redemption.clone().unwrap_or_default();
         let is_callers_use = command.shop_key.is_none_or(|key| key.owns(&redemption.key_id, &gift.shop));
-        // A gift without that record had its only redemption before feature level 5.
+        // A gift without a `Redemption` record had its only redemption before feature level 5.
         let is_newest = !has_request_id || gift.redemption.is_none() || redemption.request == command.request;
         if gift.state() != State::Used || !is_newest {
             let is_repeat = redemption.returned_at != 0 && (has_request_id || is_callers_use);
@@ -126,7 +129,8 @@ impl Business for Returns {
 
 /// Makes a used gift ACCEPTED again. If its validity has ended meanwhile, its timer expires it at once.
 fn undo_redemption(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
-    // `State::next` lacks this transition, so that an acceptance cannot make it.
+    // `State::next` lacks USED to ACCEPTED, so that the recipient cannot revive a used gift by accepting it. The state
+    // is therefore set directly.
     gift.state = State::Accepted.into();
     add_event(cx, gift, "its use was returned");
     gift.shop.clear();
@@ -141,7 +145,7 @@ fn undo_redemption(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError>
     save(cx, gift)
 }
 
-/// Returns the request under which a return is remembered that has overtaken the redemption with this id.
+/// Returns the idempotency request that records an early return of the redemption with this request id.
 fn early_return_request(id: &Bytes) -> Request {
     Request::new(RequestKind::ReturnGift, id, &())
 }

@@ -29,7 +29,7 @@ use super::{
 /// A sender is notified of a declined payment only after this time. Before it, the reply to the reservation can report
 /// the result.
 const DECLINE_NOTICE_AFTER: Delay = Delay::from_secs(10);
-/// A gift is still sent if its payment succeeds at most this long after its time. Later it is refunded.
+/// A gift is still sent if its payment succeeds at most this long after `send_at`. Later it is refunded.
 const PAID_LATE_MAX: Delay = Delay::from_secs(3_600);
 
 pub(crate) fn reserve(cx: &mut Context, command: Reserve) -> Result<CommandOutcome<Gift>, DomainError> {
@@ -37,14 +37,15 @@ pub(crate) fn reserve(cx: &mut Context, command: Reserve) -> Result<CommandOutco
         if existing.fingerprint != command.fingerprint {
             return Err(Refusal::already_exists("gift").into());
         }
-        // This is a duplicate. The first event, which is never dropped, has the receipt of the original.
+        // This is a duplicate. The first event, which is never dropped, has the log index and time of the original.
         let original = existing
             .events
             .first()
             .map_or(OriginalReceipt::default(), |event| OriginalReceipt::new(event.log_index, event.at));
         return Ok(original.replay(existing));
     }
-    // The provider would confirm a deleted gift's payment again, and the new gift would cost nothing.
+    // The id of a deleted gift cannot be reused: the provider would confirm the old payment again, and the new gift
+    // would cost nothing.
     if cx.has_level_3() && payment::archived(cx, cx.namespace(), &command.gift)?.is_some() {
         return Err(Refusal::already_exists("gift").into());
     }
@@ -79,7 +80,8 @@ pub(crate) fn reserve(cx: &mut Context, command: Reserve) -> Result<CommandOutco
     Ok(CommandOutcome::applied(gift))
 }
 
-/// Schedules a gift whose payment was captured, or refunds it if it can no longer be sent.
+/// Schedules a gift whose payment was captured, or refunds it if it can no longer be sent. `refundable_until` is the
+/// provider's deadline for refunds; 0: none.
 pub(crate) fn handle_paid(cx: &mut Context, payment: &mut Payment, refundable_until: u64) -> Result<Gift, DomainError> {
     let mut gift = find(cx, &payment.id)?;
     if gift.is_cancel_requested {
@@ -94,13 +96,14 @@ pub(crate) fn handle_paid(cx: &mut Context, payment: &mut Payment, refundable_un
         change_state(cx, &mut gift, State::Failed, "paid more than an hour after its moment")?;
         return refund_failed_gift(cx, gift, payment, "the gift could not be sent in time");
     }
-    // If sending failed on that day, the provider would no longer accept a refund.
+    // If sending failed after the provider's refund deadline, the sender could not be refunded. So refund now.
     if refundable_until != 0 && gift.send_at >= refundable_until {
         gift.trouble = format!("{} is not given back as late as on the day of this gift", payment.method);
         change_state(cx, &mut gift, State::Failed, "paid in a way that cannot be given back on its day")?;
         return refund_failed_gift(cx, gift, payment, "a gift so far ahead has to be paid in another way");
     }
     change_state(cx, &mut gift, State::Reserved, "paid")?;
+    // Send rounds count from 1.
     schedule_send(cx, &mut gift, send_at, 1)?;
     end_review(cx, &mut gift)?;
     notify::send(cx, &gift, NotificationKind::Reserved)?;
@@ -154,7 +157,8 @@ pub(crate) fn awaits_payment_since(cx: &Context, id: &str) -> Result<Option<Time
     Ok(get(cx, cx.namespace(), id)?.filter(is_wanted).map(|gift| Timestamp::from_millis(gift.created)))
 }
 
-/// Returns false for a cancelled gift. If it were deleted, a retry of its reservation would charge for it and send it.
+/// Returns whether [`delete_reservation`] is allowed. A cancelled gift must stay: otherwise a retry of its reservation
+/// would charge for it and send it.
 pub(crate) fn may_withdraw(cx: &Context, id: &str) -> Result<bool, DomainError> {
     if !cx.has_level_3() || planted::is(Bug::WithdrawsCancelledGift) {
         return Ok(true);

@@ -1,8 +1,8 @@
 //! Repairs gifts after a restore from a backup.
 //!
 //! The *lost cluster* is the one that was backed up. It ran on after the backup, so it may have sent, refunded or
-//! redeemed a gift that looks unsent here. Such a gift is *in doubt*. Its *former* link and code are those that the
-//! lost cluster may have sent.
+//! redeemed a gift that looks unsent here. Such a gift is *in doubt*. Its *pre-restore* secrets are the link (the
+//! recipient's secret URL) and the code that the lost cluster may have sent.
 //!
 //! The *gift key* encrypts and hashes links and codes. After a restore without it, the stored ones are *lost*: they no
 //! longer work, and must be replaced.
@@ -18,8 +18,8 @@ use crate::base::refusal::Refusal;
 use crate::base::{keys, triggers};
 use crate::ledger::{self, Account};
 
-/// Marks a gift so that executors check with the providers before they send it. `former` is a second link and code that
-/// the lost cluster may have sent.
+/// Marks a gift so that executors check with the providers before they send it. `pre_restore_secrets` are a second link
+/// and code that the lost cluster may have sent.
 pub(crate) fn mark_restored(
     cx: &mut Context,
     id: &str,
@@ -34,7 +34,7 @@ pub(crate) fn mark_restored(
             && let Some((link, code)) = former.link_and_code()
             && secrets::claim(cx, id, &former)?
         {
-            // The ciphertexts are left out, because each node of a placed restore has its own.
+            // Store only the hashes. When several nodes restore the same partition, their ciphertexts differ.
             restored.former_link = link.hash.clone();
             restored.former_code = code.hash.clone();
         }
@@ -55,6 +55,7 @@ pub(crate) fn mark_key_lost(cx: &mut Context, id: &str, restored_at: u64) -> Res
         send_anew(cx, &mut gift, restored_at)?;
     }
     if gift.state().is_held() {
+        // For a gift whose link is lost, this starts a review instead of ending one.
         end_review(cx, &mut gift)?;
     }
     add_event(cx, &mut gift, "the cluster was restored without the gift key");
@@ -81,7 +82,8 @@ pub(super) fn replace_lost_secrets(
 ) -> Result<(), DomainError> {
     secrets::release(cx, gift.secrets.as_ref().unwrap_or(&GiftSecrets::default()))?;
     release_former_secrets(cx, gift)?;
-    // Without new secrets, the server has read an older version of the gift. A collision makes it retry.
+    // If `secrets` is `None`, the server built the command from an older version of the gift. It retries after the
+    // collision error.
     if !secrets::claim(cx, &gift.id, secrets.unwrap_or(&GiftSecrets::default()))? {
         return Err(Refusal::collision("the code or link").into());
     }
@@ -104,7 +106,7 @@ pub(super) fn renew_lost_link(
     super::sending::undelivered::clear_mark(cx, gift).map(drop)
 }
 
-/// Invalidates the former code of a gift that has got a new link and code, and ends its review for a lost link.
+/// Invalidates the pre-restore code of a gift that has got a new link and code, and ends its review for a lost link.
 pub(super) fn after_secrets_replaced(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     let Some(restored) = &mut gift.restored else { return Ok(()) };
     release_hash(cx, &mut restored.former_code, keys::code)?;
@@ -115,7 +117,7 @@ pub(super) fn after_secrets_replaced(cx: &mut Context, gift: &mut Gift) -> Resul
     Ok(())
 }
 
-/// Removes the former link and code from the indexes.
+/// Removes the pre-restore link and code from the indexes.
 pub(super) fn release_former_secrets(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     let Some(restored) = &mut gift.restored else { return Ok(()) };
     release_hash(cx, &mut restored.former_link, keys::link)?;

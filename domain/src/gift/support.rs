@@ -1,4 +1,5 @@
-//! The commands of customer support for a gift: resend its link, correct its recipient's number, or refund it.
+//! The commands of customer support for a gift: resend its link (the secret URL), correct its recipient's number, or
+//! refund it. The *holder* is the current recipient.
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;
@@ -39,7 +40,7 @@ pub struct SupportCommand {
     pub expected_version: u64,
     #[prost(oneof = "SupportKind", tags = "4, 5, 6")]
     pub kind: Option<SupportKind>,
-    /// The new link and code for a resend, if the gift has a lost link.
+    /// The new link and code for a resend, if a restore from a backup has made the stored ones unusable.
     #[prost(message, optional, tag = "10")]
     pub secrets: Option<super::GiftSecrets>,
 }
@@ -109,7 +110,8 @@ fn resend(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
         let text = format!("the link was resent {RESENDS_MAX} times in the last 24 hours, which is the limit");
         return Err(Refusal::named("LIMIT_REACHED", text, [Detail::at("retryAt", gift.resent_at[0] + window)]).into());
     }
-    // The link takes the same way as the first time: to the recipient without push, or to the sender to forward.
+    // The link takes the same way as the first time: to the recipient without push (`Arrived`), or to the sender to
+    // forward (`PassOn`).
     let is_scheduled = if gift.recipient().gift_channels().is_empty() {
         notify::send(cx, gift, NotificationKind::PassOn)?
     } else {
@@ -125,7 +127,8 @@ fn resend(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
 
 fn correct(cx: &mut Context, gift: &mut Gift, correction: Correction) -> Result<(), DomainError> {
     let explanation = match gift.state() {
-        // The lost cluster may have sent the link to the old number, so the new number needs another one.
+        // Before the restore, the old cluster may have sent the link to the old number. So the new number needs another
+        // link.
         State::Reserved if gift.restored_at != 0 => {
             super::restored::send_anew(cx, gift, cx.now().as_millis())?;
             return redirect::correct(cx, gift, correction);

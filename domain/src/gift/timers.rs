@@ -21,7 +21,7 @@ use crate::notification::Channel;
 /// The delay before the first delivery check. Most messages have arrived or failed by then.
 const DELIVERY_CHECK_DELAY: Delay = Delay::from_secs(300);
 
-/// Schedules the trigger that sends the gift in this round.
+/// Schedules the trigger that sends the gift. `round` is 1 for the first one, and grows with every retry.
 pub(super) fn schedule_send(cx: &mut Context, gift: &mut Gift, due: Timestamp, round: u32) -> Result<(), DomainError> {
     let local = gift.local.clone().filter(|_| round == 1);
     // The previous round's trigger is being completed, or is obsolete.
@@ -41,7 +41,7 @@ pub(super) fn schedule_send(cx: &mut Context, gift: &mut Gift, due: Timestamp, r
     Ok(())
 }
 
-/// Schedules a delivery check for a message with the gift's link, if its channel has delivery reports.
+/// Schedules a delivery check for a message with the gift's secret URL, if its channel has delivery reports.
 pub(crate) fn schedule_delivery_check(
     cx: &mut Context,
     gift: &Gift,
@@ -83,6 +83,7 @@ pub(super) fn schedule_lifetime_timer(cx: &mut Context, gift: &mut Gift, first_i
             stored::encode_command(Expire::NUMBER, &Expire { gift: gift.id.clone() }),
         ),
     };
+    // `u32::MAX` means that no reminder is left.
     gift.next_reminder = upcoming.map_or(u32::MAX, |(number, _)| number);
     triggers::cancel_and_clear(cx, &mut gift.lifetime_timer)?;
     gift.lifetime_timer = triggers::schedule_internal(cx, &gift.id, purpose, Timestamp::from_millis(due), command)?;

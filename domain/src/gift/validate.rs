@@ -44,7 +44,7 @@ pub(super) fn check_reservation(command: &Reserve, now: Timestamp) -> Result<(),
     check_send_time(command.send_at, now)
 }
 
-/// Requires that the link can reach the recipient, or the sender who then forwards it.
+/// Requires that the gift's secret URL can reach the recipient, or the sender who then forwards it.
 pub(super) fn check_reachable(recipient: &Party, sender: &Party) -> Result<(), Refusal> {
     require(
         !recipient.gift_channels().is_empty() || !sender.news_channels().is_empty(),

@@ -11,7 +11,7 @@ use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::{keys, stored};
 
-/// The business of [`ZoneMove`]. It answers whether the gift has moved.
+/// The [`Business`] that applies [`TimeZoneMove`]. It answers whether the gift has moved.
 #[derive(Clone, Copy, Debug)]
 pub struct ZoneMoves;
 

@@ -1,5 +1,5 @@
-//! Codes of 15 characters of Crockford's base32 and a check character. They hold 63 random bits and the masked slot in
-//! 12 bits.
+//! Gift codes of 15 characters of Crockford's base32 and a check character. They hold 63 random bits, and 12 bits for
+//! the gift's hash slot, masked with a hash of the random bits.
 //!
 //! <https://www.crockford.com/base32.html> defines the check symbol as the number modulo 37.
 

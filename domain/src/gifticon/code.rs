@@ -1,4 +1,4 @@
-//! A parsed code and the masking of its slot.
+//! A parsed gift code and the masking of its hash slot.
 //!
 //! A code contains the hash slot of its gift, so that a lookup goes to one partition. The slot is XORed with a hash of
 //! the code's random bits, so that the codes of one slot do not look alike.

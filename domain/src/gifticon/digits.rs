@@ -1,7 +1,8 @@
-//! Codes of 19 digits and a check digit. They hold 51 random bits and the masked slot in 12 bits.
+//! Gift codes of 19 digits and a check digit. They hold 51 random bits, and 12 bits for the gift's hash slot, masked
+//! with a hash of the random bits.
 //!
-//! They are easier to guess than codes with letters, so terminals must authenticate to redeem them and are locked after
-//! repeated failures.
+//! They are easier to guess than codes with letters, so shops' terminals must authenticate to redeem them and are
+//! locked after repeated failures.
 
 use super::check_digit::damm;
 use super::code::{Code, CodeError, SLOTS, slot_mask};

@@ -1,4 +1,5 @@
-//! Gifticon codes, which a recipient shows and a shop types or scans.
+//! The codes of gifts and vouchers, which a recipient shows and a shop types or scans. *Gifticon* is the Korean term
+//! for such a mobile voucher.
 
 mod base32;
 mod check_digit;

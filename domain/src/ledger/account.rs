@@ -18,7 +18,7 @@ pub enum Account {
     Held = 2,
     /// The gift is being sent, or a refund is in flight.
     InTransit = 3,
-    /// The recipient has the gift.
+    /// The recipient has the gift, or the buyer has the order's vouchers.
     Delivered = 4,
     /// Refunded to the payer.
     Refunded = 5,

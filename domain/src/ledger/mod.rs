@@ -38,7 +38,8 @@ pub struct Movement {
     pub won: u64,
 }
 
-/// Posts a movement. An amount is at most [`WON_MAX`], so sums stay far from overflow.
+/// Stores a movement, and updates the day's totals of both accounts. An amount is at most [`PAYMENT_WON_MAX`], so sums
+/// stay far from overflow.
 pub(crate) fn post(cx: &mut Context, payment: &str, from: Account, to: Account, won: u64) -> Result<(), DomainError> {
     let now = cx.now();
     let day = Day::of(cx.now());

@@ -55,7 +55,7 @@ impl DayReport {
     }
 
     fn add(&mut self, account: Account, won: i64) {
-        // A capture lowers the payer account.
+        // A capture lowers the payer account, but the report shows it as the positive sum `captured`.
         let won = if account == Account::Payer { -won } else { won };
         if let Some(sum) = self.account(account) {
             *sum = sum.saturating_add(won);

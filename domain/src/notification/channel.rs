@@ -4,7 +4,7 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum Channel {
-    /// No channel: the sender forwards the link.
+    /// No channel: the recipient has no address, so the sender forwards the gift's secret URL.
     Unspecified = 0,
     /// KakaoTalk.
     Kakao = 1,

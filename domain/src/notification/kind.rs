@@ -1,4 +1,4 @@
-//! The kinds of notification.
+//! The kinds of notification. Their names are those of `News` in the public API. A gift's *link* is its secret URL.
 
 use scheduler::command::RetryPolicy;
 

@@ -1,12 +1,12 @@
 //! Notifications to senders, recipients and operators. As in the protocol, a field `news` holds the kind of one.
 //!
 //! Each is a trigger with its own retries and dead letter. A notification never changes a gift, with one exception: a
-//! gift whose link is not delivered needs manual review until it is. Notifications and their results are stored beside
-//! the gift ([`list`]).
+//! gift whose *link* (its secret URL) is not delivered needs manual review until it is. Notifications and their results
+//! are stored beside the gift ([`list`]).
 //!
-//! Only outcomes are stored. The completion (`Told`) gives the channel and the provider's id, or reports that the
-//! notification is no longer needed. Exhausted retries are stored too. Attempts, errors and the next retry are read
-//! from the trigger while it exists. A completion without a result counts as notified.
+//! Only outcomes are stored. The executor's result ([`NotificationReport`]) gives the channel and the provider's id, or
+//! reports that the notification is no longer needed. Exhausted retries are stored too. Attempts, errors and the next
+//! retry are read from the trigger while it exists. A completion without a result counts as notified.
 //!
 //! A retry requeues the dead letter, through a call of the notification service.
 //!
@@ -70,7 +70,7 @@ pub struct Notice {
     /// The cause, if the notification is about a failure.
     #[prost(string, tag = "12")]
     pub reason: String,
-    /// For a locked terminal: its shop.
+    /// For a shop's terminal that was locked after too many failed attempts: its shop.
     #[prost(string, tag = "13")]
     pub shop: String,
     /// For a locked terminal: its id.
@@ -79,8 +79,8 @@ pub struct Notice {
     /// For a locked terminal: the end of the lock.
     #[prost(uint64, tag = "15")]
     pub until: u64,
-    /// For a notification with a link: the [`Gift::holder`](crate::gift::Gift) that it is for. It is obsolete once the
-    /// gift has another holder.
+    /// For a notification with a link: the [`Gift::holder_number`](crate::gift::Gift) that it is for. It is obsolete
+    /// once the gift has another holder, for example after a transfer.
     #[prost(uint32, tag = "16")]
     pub holder: u32,
     /// True in the payload of [`NotificationKind::Withdrawn`], whose `news` is [`NotificationKind::ExpiresSoon`].

@@ -1,5 +1,7 @@
 //! The stored notifications of a gift: addressee, channels and result. They have their own row, so they change neither
 //! the gift nor its version.
+//!
+//! A gift's *link* is its secret URL. Its *holders* are its successive recipients, numbered from 1.
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;
@@ -45,6 +47,7 @@ pub struct Notification {
     /// The number in its trigger's id ([`crate::triggers::id`]).
     #[prost(uint64, tag = "1")]
     pub number: u64,
+    /// The kind of notification, named as in the public API.
     #[prost(enumeration = "NotificationKind", tag = "2")]
     pub news: i32,
     /// The time at which it was scheduled, in replicated time.
@@ -67,7 +70,8 @@ pub struct Notification {
     /// The provider's id of the message; empty if there is none or it was not reported.
     #[prost(string, tag = "9")]
     pub provider_id: String,
-    /// For a notification with a link: the [`Gift::holder`](crate::gift::Gift) that it is for; 0: unknown, or no link.
+    /// For a notification with a link: the [`Gift::holder_number`](crate::gift::Gift) that it is for; 0: unknown, or no
+    /// link.
     #[prost(uint32, tag = "10")]
     pub holder: u32,
     /// True if the provider accepted it and later reported that it was not delivered.
@@ -113,7 +117,8 @@ pub struct NotificationReport {
 pub(super) fn append(cx: &mut Context, gift_id: &str, notification: Notification) -> Result<(), DomainError> {
     let key = keys::notifications(cx.namespace(), gift_id);
     let mut row: NotificationsRow = cx.get("notifications", &key)?.unwrap_or_default();
-    // An erasure finds only the triggers of stored notifications.
+    // A trigger's payload holds personal data, and an erasure finds triggers only through this row. So a notification
+    // that is dropped from the row loses its trigger.
     if let Some(dropped) = row.push(notification).filter(|_| cx.has_level_4()) {
         end_trigger(cx, &triggers::id(gift_id, Purpose::Notify, dropped.number))?;
     }
@@ -156,7 +161,8 @@ pub(crate) fn apply_report(cx: &mut Context, command: NotificationReport) -> Res
         notification.channel = channel.into();
         notification.provider_id = provider_id;
     })?;
-    // An erased sender is still asked to forward the link. That trigger's payload was the last copy of the address.
+    // A sender whose data was erased is still asked to forward the link (`PassOn`). That trigger's payload was the last
+    // copy of the address, so the files need a scrub now.
     let is_erased = |notification: &Notification| {
         notification.to.is_empty() && notification.addresses.iter().all(|masked| masked.address.is_empty())
     };
@@ -249,13 +255,13 @@ pub(super) fn end_trigger(cx: &mut Context, trigger: &str) -> Result<(), DomainE
     cx.drop_dead_letter(trigger)?;
     cx.abort_trigger(trigger)?;
     if cx.has_level_4() {
-        // One that was completed without a result may still have its row.
+        // A trigger that was completed without a result may still have its row, and so its payload.
         cx.redact(trigger, Bytes::new())?;
     }
     Ok(())
 }
 
-/// Returns the newest [`KEPT_MAX`] notifications of a gift, in order.
+/// Returns the newest [`NOTIFICATIONS_PER_GIFT_MAX`] notifications of a gift, in order.
 pub fn list(rows: &dyn Read, namespace: &str, gift_id: &str) -> Result<Vec<Notification>, StoreError> {
     let row: Option<NotificationsRow> = stored::read(rows, "notifications", &keys::notifications(namespace, gift_id))?;
     Ok(row.unwrap_or_default().notifications)

@@ -1,5 +1,7 @@
-//! Removes from a gift's notifications the names, addresses and errors that the gift itself no longer has. Needs
-//! feature level 4.
+//! Removes from a gift's notifications the names, addresses and errors that the gift itself no longer has, for example
+//! after an erasure. Needs feature level 4.
+//!
+//! The field `news` is the kind of a notification, and a [`Notice`] is the payload of its trigger.
 
 use bytes::Bytes;
 use prost::Message;
@@ -16,6 +18,7 @@ pub(crate) struct CurrentPersonalData<'a> {
     pub gift: &'a str,
     pub sender: &'a Party,
     pub recipient: &'a Party,
+    /// The gift's reason for a failure or review. It may be a provider's error, which can contain personal data.
     pub trouble: &'a str,
 }
 
@@ -78,6 +81,7 @@ pub(crate) fn redact(
 }
 
 fn redact_masked_fields(notification: &mut Notification, addressee: &Party) {
+    // Naming every field makes a new one a compile error, so that it cannot be overlooked.
     #[rustfmt::skip]
     let Notification {
         to, addresses: ways,
@@ -108,7 +112,8 @@ fn redact_notice(mut notice: Notice, current: &CurrentPersonalData<'_>) -> Notic
     if *recipient_name != current.recipient.name {
         recipient_name.clear();
     }
-    // A reason for manual review is never a provider's error.
+    // A provider's error can contain personal data. Operators get only reasons for manual review, which never are such
+    // errors.
     if !is_for_operators && reason != current.trouble {
         reason.clear();
     }

@@ -1,4 +1,4 @@
-//! The ledger's summary of a captured payment whose owner was deleted: its id, amounts and times.
+//! The ledger's summary of a captured payment whose gift or order was deleted: its id, amounts and times.
 //!
 //! Without it, a comparison with the provider would advise a refund of the payment, and the same payment could pay for
 //! a new gift with the same id.
@@ -19,8 +19,8 @@ pub(crate) fn is_settled(cx: &Context, id: &str) -> Result<bool, DomainError> {
     Ok(!payment.is_open() && !payment.is_refunding() && !is_queried)
 }
 
-/// Deletes a payment. From feature level 3 on, a captured one leaves its summary. `events` are the texts of its owner's
-/// history, which are the only record of a refund by other means before level 4.
+/// Deletes a payment. From feature level 3 on, a captured one leaves its summary. `events` are the texts in the history
+/// of its gift or order, which are the only record of a manual refund before level 4.
 pub(crate) fn archive<'a>(
     cx: &mut Context,
     id: &str,

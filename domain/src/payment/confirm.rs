@@ -1,6 +1,7 @@
 //! Schedules the confirmation of a payment, and repeats it if a query shows that it had no effect.
 //!
 //! The payer first authorizes a payment with the provider. The *confirmation* is the call that then captures the money.
+//! A *query* asks the provider for the payment's status.
 
 use prost::Message;
 use scheduler::domain::DomainError;
@@ -42,11 +43,13 @@ pub(super) fn may_repeat(cx: &Context, owner: &impl Owner, payment: &Payment) ->
     Ok(owner.awaits_payment_since(cx, &payment.id)?.is_some_and(|since| cx.now() < since.after(AUTHORIZATION_LIFETIME)))
 }
 
-/// Replaces the query with a confirmation. The payment stays UNKNOWN, because an earlier one may still be in flight.
+/// Replaces the query with a confirmation. The payment stays UNKNOWN, because an earlier confirmation may still be in
+/// flight.
 pub(super) fn repeat(cx: &mut Context, payment: &mut Payment) -> Result<(), DomainError> {
     triggers::cancel_if_possible(cx, &payment.trigger)?;
     payment.is_confirmed_again = true;
-    // The pause before a query doubles with this count. After six failures it would outlast the authorization.
+    // Reset the count, because the pause before a query doubles with it. After six failures, the pause would outlast
+    // the authorization.
     payment.queries = 1;
     let mut work = pay_work(cx.namespace(), payment);
     // The provider would replay its error for the earlier key. It captures a payment only once, whatever the key.

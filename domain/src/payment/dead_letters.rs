@@ -1,4 +1,5 @@
-//! Handles the dead letters of payments.
+//! Handles the dead letters of a payment's triggers, which capture the money (`Pay`), ask the provider for the status
+//! (`Query`), or refund.
 
 use scheduler::domain::DomainError;
 

@@ -16,6 +16,7 @@ pub fn list(
     after: &str,
     max: usize,
 ) -> Result<Vec<Payment>, StoreError> {
+    // The id of an order's payment starts with the id of its sale.
     let prefix = keys::payment(namespace, &sale.map(subject::of_sale).unwrap_or_default());
     // UTF-8 never contains this byte.
     let to = [&prefix[..], &[0xff]].concat();
@@ -25,8 +26,8 @@ pub fn list(
 
 /// Like [`list`], but reads only the payments that an index names as possibly UNKNOWN. The caller checks their state.
 ///
-/// The index of gifts begins with feature level 3. A gift's payment that became UNKNOWN earlier enters it with its
-/// next query, or waits for an operator and is found in that list.
+/// The index of gifts' UNKNOWN payments begins with feature level 3. A payment that became UNKNOWN earlier enters it
+/// when the provider is next queried. If no query is left, its gift is found in the index for manual review.
 pub fn list_possibly_unknown(
     rows: &dyn Read,
     namespace: &str,
@@ -52,7 +53,7 @@ pub fn list_possibly_unknown(
             ControlFlow::Continue(())
         })?;
     }
-    // The caller takes a short page for the last one, so a missing payment is replaced by an empty one.
+    // The caller treats a short page as the last one, so a missing payment is replaced by an empty one.
     let read_payment = |id: String| Ok(get(rows, namespace, &id)?.unwrap_or(Payment { id, ..Payment::default() }));
     ids.into_iter().map(read_payment).collect()
 }

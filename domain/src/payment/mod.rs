@@ -1,8 +1,9 @@
-//! Payments: confirmation (which captures the money), queries while the result is unknown, and refunds.
+//! Payments: confirmation (which captures the money), status queries to the provider while the result is unknown, and
+//! refunds.
 //!
-//! A payment belongs to a record of a business (`Owner`), and shares its partition and its id. Executors call the
-//! provider, and the result arrives here as a command with the completion of their trigger. If that gives no result, an
-//! operator decides.
+//! A payment belongs to a gift or an order, and shares its partition and its id. That business reacts through
+//! `PaymentHooks`. Executors call the provider, and the result arrives here as a command with the completion of their
+//! trigger. If that gives no result, an operator decides.
 //!
 //! ```text
 //! IN_PROGRESS --captured--> DONE
@@ -10,8 +11,8 @@
 //!     `--no result--> UNKNOWN --queries, and at last an operator--> DONE or FAIL
 //! ```
 //!
-//! To *settle* a payment is to apply such a result. A payment that never reached the provider is *withdrawn*: deleted,
-//! as if it had not begun.
+//! To *settle* a payment is to apply such a result. A payment that never reached the provider is deleted, as if it had
+//! not begun.
 
 mod archive;
 mod confirm;
@@ -59,7 +60,8 @@ pub(crate) fn begin(
     if !is_printable(&authorization.payment_key, 200) {
         return Err(Refusal::invalid("payment.payment_key", "1..200 printable ASCII characters").into());
     }
-    // A provider accepts each order id once. So one payment cannot pay for two subjects, even in different partitions.
+    // A provider accepts each order id once. So one payment cannot pay for two gifts or orders, even in different
+    // partitions.
     if authorization.order_id != subject {
         return Err(Refusal::invalid("payment.order_id", "the id of the gift").into());
     }
@@ -110,7 +112,8 @@ pub(crate) fn find(cx: &Context, id: &str) -> Result<Payment, DomainError> {
 }
 
 pub(crate) fn save(cx: &mut Context, payment: &Payment) -> Result<(), DomainError> {
-    // Only a payment with queries has ever been UNKNOWN. Orders keep an index of their own.
+    // Update the index of gifts' UNKNOWN payments; orders keep their own. Only a payment with queries has ever been
+    // UNKNOWN.
     if payment.queries > 0 && cx.has_level_3() && subject::parse_order(&payment.id).is_none() {
         let key = keys::gift_unknown(cx.namespace(), &payment.id);
         if payment.state() == PaymentState::Unknown { cx.put_raw(&key, &[]) } else { cx.delete(&key) }?;

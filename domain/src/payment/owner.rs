@@ -1,4 +1,4 @@
-//! The interface between a payment and the business that owns it.
+//! The callbacks from a payment to the business whose record, a gift or an order, it pays for.
 
 use scheduler::domain::DomainError;
 use scheduler::time::Timestamp;
@@ -11,9 +11,9 @@ use super::record::Payment;
 
 /// The answer to a payment command.
 pub(crate) struct PaymentAnswer<R> {
-    /// `None` if the payment had been withdrawn before.
+    /// `None` if the payment was already deleted, because it never reached the provider.
     pub payment: Option<Payment>,
-    /// The owner's record, if the command reached it.
+    /// The gift or order, if the command reached it.
     pub record: Option<R>,
 }
 
@@ -37,14 +37,14 @@ pub(crate) trait Owner {
         refundable_until: u64,
     ) -> Result<Self::Record, DomainError>;
 
-    /// Handles a failed payment. If `captured` is true, the wrong amount was captured, or it came too late, and it is
-    /// being refunded.
+    /// Handles a failed payment. If `was_captured` is true, the wrong amount was captured, or it came too late, and it
+    /// is being refunded.
     fn handle_unpaid(&self, cx: &mut Context, payment: &Payment, captured: bool) -> Result<Self::Record, DomainError>;
 
-    /// Returns the time at which an open payment began, or `None` if a capture now would only be refunded.
+    /// Returns the time at which a payment without a result began, or `None` if a capture now would only be refunded.
     fn awaits_payment_since(&self, cx: &Context, id: &str) -> Result<Option<Timestamp>, DomainError>;
 
-    /// Returns whether a payment that never reached the provider may be withdrawn. Otherwise it fails.
+    /// Returns whether a payment that never reached the provider may be undone. Otherwise it fails.
     fn may_withdraw(&self, _cx: &Context, _id: &str) -> Result<bool, DomainError> {
         Ok(true)
     }

@@ -1,11 +1,12 @@
-//! The stored record of a payment, and the payloads of its triggers.
+//! The stored record of a payment, and the payloads of its triggers. A *confirmation* is the call to the provider that
+//! captures the money, and a *query* asks the provider for the payment's status.
 
 use scheduler::time::Timestamp;
 
 use crate::base::{subject, triggers};
 use crate::ledger::Account;
 
-/// The provider that takes money from a user's wallet. Its payment key is the user.
+/// The provider that takes money from a user's wallet. Its payment key is the user's id.
 pub const WALLET: &str = "wallet";
 
 /// The start of the error with which Toss Payments rejects every partial refund of a payment.
@@ -78,7 +79,7 @@ pub enum RefundObstacle {
 /// A payment.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Payment {
-    /// The id of the gift, or the [`subject`](crate::subject) of the order.
+    /// The id of the gift, or the ids of the sale and the order, [combined](crate::subject).
     #[prost(string, tag = "1")]
     pub id: String,
     #[prost(string, tag = "2")]
@@ -194,8 +195,8 @@ impl Payment {
 
     /// Returns whether a partial refund has failed, and one full refund can replace it and those that wait behind it.
     ///
-    /// A full refund takes only the provider's balance, so it is safe even if the failed one did move money. A wallet
-    /// would pay both.
+    /// At a provider, a full refund returns only the remaining balance, so it is safe even if the failed one did move
+    /// money. A wallet would pay out both refunds.
     pub fn can_merge_refunds(&self) -> bool {
         let has_failed_part = self.refund() == RefundState::Failed && self.part != 0;
         has_failed_part && self.refunding_won() == self.captured_won && !self.is_from_wallet()

@@ -46,14 +46,14 @@ pub struct SettleRefund {
     pub part: u32,
 }
 
-/// Requests a refund of the whole captured amount. The money must be in the account in transit already.
+/// Requests a refund of the whole captured amount. The ledger must already have the money in [`Account::InTransit`].
 pub(crate) fn refund(cx: &mut Context, payment: &mut Payment, reason: &str) -> Result<(), DomainError> {
     payment.refund_reason = reason.to_owned();
     let key = idempotency_key(cx, payment);
     schedule_refund(cx, payment, key)
 }
 
-/// Requests a partial refund. The money must be in the account in transit already.
+/// Requests a partial refund. The ledger must already have the money in [`Account::InTransit`].
 ///
 /// Only one refund is in flight at a time, because each states the balance that it expects. Amounts that become due in
 /// the meantime are added up for the next one.
@@ -70,7 +70,7 @@ pub(crate) fn refund_part(cx: &mut Context, payment: &mut Payment, won: u64, rea
 }
 
 /// Turns the partial refunds that are owed into one full refund, if [that is possible](Payment::can_merge_refunds).
-/// Some payments allow no other. If it returns true, the caller must request that refund.
+/// Some payments can only be refunded in full. If it returns true, the caller must request that refund.
 fn merge_parts(cx: &Context, payment: &mut Payment) -> bool {
     let can_merge = cx.has_level_4() && payment.can_merge_refunds();
     if can_merge {

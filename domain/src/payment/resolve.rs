@@ -22,7 +22,7 @@ pub const NOTE_CHARS_MAX: usize = 200;
 /// The text that follows the operator's name in the event of a refund by other means.
 pub(super) const REFUNDED_MANUALLY: &str = " gave the money back: ";
 
-/// Records what an operator found out about a payment whose queries gave no result.
+/// Records what an operator found out about a payment for which the status queries to the provider gave no result.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Resolve {
     #[prost(string, tag = "1")]

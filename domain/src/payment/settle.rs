@@ -1,4 +1,5 @@
-//! Applies a provider's result for the confirmation or a query of a payment.
+//! Applies a provider's result for a payment. It comes from the *confirmation*, the call that captures the money, or
+//! from a later *query* of the payment's status.
 
 use prost::Message;
 use scheduler::domain::DomainError;
@@ -65,15 +66,15 @@ impl SettlePayment {
     pub(crate) const NUMBER: u32 = 3;
 }
 
-/// Applies a provider's result, and passes it on to the owner. A payment is *open* until it is DONE or FAIL.
+/// Applies a provider's result, and passes it on to the gift or order. A payment is *open* until it is DONE or FAIL.
 pub(crate) fn settle<O: Owner>(
     cx: &mut Context,
     owner: &O,
     command: SettlePayment,
 ) -> Result<CommandOutcome<PaymentAnswer<O::Record>>, DomainError> {
     let mut payment = match find(cx, &command.payment) {
-        // The payment was withdrawn, so this report is a duplicate. A capture is still an error, because money has
-        // moved.
+        // The payment never reached the provider and was deleted, so this report is a duplicate. A capture is still an
+        // error, because money has moved.
         Err(DomainError::Refused(_)) if command.outcome() != Outcome::Captured => {
             return Ok(CommandOutcome::replayed(PaymentAnswer { payment: None, record: None }));
         }
@@ -188,8 +189,8 @@ fn record_capture(
     ledger::post(cx, &payment.id, payment.account(Account::Payer), to, won)
 }
 
-/// Makes a payment UNKNOWN and schedules a query. After the last query it asks for manual review, and returns the
-/// owner's record.
+/// Makes a payment UNKNOWN and schedules a query. After the last query it asks for manual review, and returns the gift
+/// or order.
 fn query_or_escalate<O: Owner>(
     cx: &mut Context,
     owner: &O,

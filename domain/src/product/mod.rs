@@ -13,8 +13,8 @@ pub const NAME_CHARS_MAX: usize = 100;
 /// The maximum length of a brand, in characters.
 pub const BRAND_CHARS_MAX: usize = 60;
 
-/// The longest validity of a gift's code: ten years. Together with the rest of the day of sending, it fits within
-/// [`scheduler::machine::HORIZON`].
+/// The longest validity of a gift's code: ten years. Together with the rest of the day of sending, it is within the
+/// limit on how far ahead a trigger can be due.
 pub const VALID_DAYS_MAX: u32 = 3_650;
 
 /// The format of a product's codes.

@@ -79,13 +79,13 @@ pub enum Kind {
     /// Creates a shop or changes its name.
     #[prost(message, tag = "19")]
     PutShop(shop::PutShop),
-    /// Registers a terminal.
+    /// Registers a terminal, the device with which a shop redeems codes.
     #[prost(message, tag = "20")]
     AddTerminal(shop::AddTerminal),
     /// Revokes a terminal.
     #[prost(message, tag = "21")]
     RevokeTerminal(shop::RevokeTerminal),
-    /// Counts an attempt against a terminal.
+    /// Counts a wrong secret or a code lookup against a terminal. Too many lock it.
     #[prost(message, tag = "22")]
     Count(shop::CountAttempt),
     /// Removes a counted attempt that was not a failure.
@@ -108,7 +108,8 @@ pub enum Kind {
     Own(business::BusinessCommand),
 }
 
-/// Applies a payment command with the business that owns the payment.
+/// Applies a payment command with the hooks of orders or of gifts. The form of the payment's id shows which it pays
+/// for.
 macro_rules! with_owner {
     ($apply:path, $cx:ident, $command:ident) => {
         match subject::parse_order(&$command.payment) {
@@ -154,7 +155,7 @@ pub(crate) fn apply(cx: &mut Context, kind: Kind) -> Result<Reply, DomainError> 
     if !cx.has_level_2() {
         check_level_1_lengths(&kind)?;
     }
-    // Only the executor that sends the link and the holder of the gift may see its secrets.
+    // Only the executor that sends the gift and its current recipient may see its secret URL and code.
     let shows_secrets = matches!(kind, Kind::BeginSend(_) | Kind::Accept(_) | Kind::Transfer(_));
     let log_index = cx.index();
     let time = cx.now().as_millis();
@@ -188,6 +189,7 @@ pub(crate) fn apply(cx: &mut Context, kind: Kind) -> Result<Reply, DomainError> 
         Kind::RetryRefund(command) => with_owner!(payment::retry_refund, cx, command),
         Kind::Own(command) => registry::apply(cx, command)?.map(|own| Reply { own, ..Reply::default() }).into(),
     };
+    // The reply to a duplicate request may already name the log entry of the original.
     if reply.log_index == 0 {
         reply.log_index = log_index;
         reply.time = time;

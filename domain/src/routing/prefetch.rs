@@ -1,7 +1,7 @@
 //! Lists the rows that a command will read, so that those of a whole log entry are fetched in one batch.
 //!
-//! This pays only for commands that come by the hundred thousand, such as those that reserve and send gifts. A row that
-//! is missing here is read on demand.
+//! This is worthwhile only for commands that come by the hundred thousand, such as those that reserve and send gifts. A
+//! row that is missing here is read on demand.
 
 use crate::base::{keys, subject};
 use crate::routing::command::Kind;
@@ -30,7 +30,7 @@ pub(crate) fn list_keys(kind: &Kind, namespace: &str, mut prefetch_key: impl FnM
                 prefetch_key(keys::code(namespace, &code.hash));
             }
         }
-        // The gifts of a burst are prepared, and then this is the only row that the report reads.
+        // Gifts that are sent in a burst were prepared in advance, so the report reads only their small second row.
         Kind::Sent(command) => prefetch_key(keys::prepared(namespace, &command.gift)),
         Kind::Told(command) => prefetch_key(keys::notifications(namespace, &command.gift)),
         Kind::Own(command) => registry::reads(command, namespace, &mut prefetch_key),

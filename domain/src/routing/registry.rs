@@ -8,7 +8,8 @@ use crate::base::business::{Business, BusinessCommand, CommandOutcome};
 use crate::base::context::Context;
 use crate::{audit, calendar, debounce, gift, recovery, sale, series, shifts, users, wallet};
 
-/// Defines `apply` and `reads`, which dispatch a command by the number of its business.
+/// Defines the functions that apply a command and list its keys to prefetch. They dispatch by the number of its
+/// business.
 macro_rules! businesses {
     ($($business:ty),+ $(,)?) => {
         pub(crate) fn apply(cx: &mut Context, envelope: BusinessCommand) -> Result<CommandOutcome<Bytes>, DomainError> {
@@ -57,6 +58,7 @@ fn apply_to<B: Business>(cx: &mut Context, command: Bytes) -> Result<CommandOutc
         DomainError::Halt(format!("a command of business {} cannot be decoded: {error}", B::NUMBER))
     })?;
     let mut outcome = B::apply(cx, command)?.map(|answer| answer.encode_to_vec().into());
+    // The answer to a duplicate request may already name the log entry of the original.
     if outcome.log_index == 0 {
         outcome.log_index = cx.index();
         outcome.time = cx.now().as_millis();
@@ -65,7 +67,7 @@ fn apply_to<B: Business>(cx: &mut Context, command: Bytes) -> Result<CommandOutc
 }
 
 fn reads_of<B: Business>(envelope: &BusinessCommand, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
-    // Apply reports a command that cannot be decoded.
+    // A command that cannot be decoded is ignored here, because `apply` returns the error.
     if let Ok(command) = B::Command::decode(envelope.command.clone()) {
         B::reads(&command, namespace, prefetch_key);
     }

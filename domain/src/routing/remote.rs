@@ -14,7 +14,7 @@ use crate::routing::command::Kind;
 use crate::routing::reply::Reply;
 use crate::wallet::{self, Wallets};
 
-/// A request to another partition. At present it is always a wallet movement.
+/// A request to another partition. At present it always debits or refunds a user's wallet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step(wallet::Command);
 
@@ -22,11 +22,12 @@ impl Step {
     /// Returns the step that a trigger stands for, if any.
     pub fn of(trigger: &str, payload: &[u8]) -> Option<Step> {
         let command = match triggers::parse(trigger)?.purpose {
-            // A query repeats the debit, which is idempotent.
+            // A query of the payment's status repeats the debit, which is idempotent.
             Purpose::Pay | Purpose::Query => {
                 let work = PayWork::decode(payload).ok()?;
                 wallet::Command {
                     kind: wallet::Kind::Debit.into(),
+                    // The payment key of a wallet payment is the user's id.
                     user: work.payment_key,
                     id: payment::idempotency_prefix(&work.idempotency_key).to_owned(),
                     part: 0,

@@ -16,8 +16,9 @@ use crate::shop::{Shop, Terminal, Verdict};
 pub struct Reply {
     #[prost(message, optional, tag = "1")]
     pub product: Option<Product>,
-    /// Absent if the gift was withdrawn. It includes `secrets` and `requests` only for `BeginSend`, `Accept` and
-    /// `Transfer`, whose callers hold or send the link.
+    /// Absent if the gift was deleted because its payment never reached the provider. It includes `secrets` and
+    /// `recent_requests` only for `BeginSend`, `Accept` and `Transfer`, whose callers have or send the gift's secret
+    /// URL.
     #[prost(message, optional, tag = "2")]
     pub gift: Option<Gift>,
     #[prost(message, optional, tag = "3")]
@@ -28,7 +29,7 @@ pub struct Reply {
     /// The instructions for an executor that begins to send.
     #[prost(message, optional, tag = "5")]
     pub turn: Option<Turn>,
-    /// The log entry that decided the request, for receipts.
+    /// The log entry that decided the request.
     #[prost(uint64, tag = "6")]
     pub log_index: u64,
     /// The time of that entry.
@@ -39,7 +40,7 @@ pub struct Reply {
     /// The terminal, without secrets.
     #[prost(message, optional, tag = "9")]
     pub terminal: Option<Terminal>,
-    /// The decision about a terminal's attempt.
+    /// The decision whether a shop's terminal may go on with its attempt.
     #[prost(message, optional, tag = "10")]
     pub verdict: Option<Verdict>,
     /// The answer of a [`Business`], in its own schema.

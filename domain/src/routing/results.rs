@@ -40,7 +40,7 @@ pub fn of_trigger(trigger: &str, result: Kind) -> Result<Kind, String> {
     }
 }
 
-/// Validates a result like [`of_trigger`], and converts it into the outcome of the delivery.
+/// Validates a result like [`validate_for_trigger`], and converts it into the outcome of the delivery.
 ///
 /// A payment whose provider was not reached is deleted, and is never queried again. So that result counts only if no
 /// other executor has received the trigger, since that one may have reached the provider.
@@ -69,7 +69,7 @@ pub fn to_approval_decision(trigger: &str, done: WorkResult) -> WorkResult {
 }
 
 /// Returns whether a trigger must be completed with a result, because its gift or order would otherwise wait forever. A
-/// send trigger needs none: sending may turn out to be over.
+/// send trigger needs none: its executor may find that nothing is left to send.
 pub fn is_needed(trigger: &str) -> bool {
     let needs_result = [Purpose::Pay, Purpose::Query, Purpose::Refund, Purpose::Find];
     triggers::parse(trigger).is_some_and(|parsed_id| needs_result.contains(&parsed_id.purpose))

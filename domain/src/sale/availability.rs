@@ -10,17 +10,17 @@ use super::record::{Sale, State};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Availability {
     OnSale,
-    /// No unit is free, but held ones may return.
+    /// No unit is free, but those that pending orders hold may become free again.
     SoldOut,
     NotOpen,
     OffSale,
-    /// Its show has begun.
+    /// The performance that the item is a ticket for has begun.
     Begun,
     Closed,
 }
 
 impl ItemStock {
-    /// Returns whether a user who is admitted and within the limit can order a unit at `now`.
+    /// Returns whether a unit can be ordered at `now`. The waiting line and the limit per user are not considered.
     pub fn availability(&self, sale: &Sale, now: Timestamp) -> Availability {
         match (sale.state(now), &self.item) {
             (State::Closed, _) | (_, None) => Availability::Closed,

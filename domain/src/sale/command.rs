@@ -1,4 +1,8 @@
 //! The commands and answers of sales, as the log stores them. This format is separate from the public protocol.
+//!
+//! An order takes *units* of an item, and gets a *voucher* (a code) for each. Until it is paid or approved, it only
+//! *holds* them. The *line* is the sale's waiting room, and a *place* is a user's entry in it. A user at its front gets
+//! an *offer* to enter the sale.
 
 use bytes::Bytes;
 use scheduler::command::LocalTime;
@@ -231,7 +235,7 @@ pub struct EndOffers {
     pub sale: String,
 }
 
-/// Runs one step of a sale's housekeeping.
+/// Runs one batch of a sale's housekeeping, which admits the first users at the opening and later deletes old rows.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Housekeeping {
     #[prost(string, tag = "1")]
@@ -262,7 +266,7 @@ pub struct UseVoucher {
     /// For a gift card, the amount to spend.
     #[prost(uint64, tag = "4")]
     pub amount_won: u64,
-    /// The caller's API key; empty: none.
+    /// The id of the caller's API key; empty: none.
     #[prost(string, tag = "5")]
     pub key_id: String,
     /// Present if that is a shop key.
@@ -291,7 +295,7 @@ pub struct ReturnVoucher {
     /// Present if the caller has a shop key.
     #[prost(message, optional, tag = "3")]
     pub shop_key: Option<ShopKey>,
-    /// The number of the use, instead of `request`; 0: none.
+    /// The number of the use, instead of `use_request_id`; 0: none.
     #[prost(uint32, tag = "4")]
     pub number: u32,
 }
@@ -385,7 +389,7 @@ pub struct Answer {
     /// The user's place in the line.
     #[prost(message, optional, tag = "7")]
     pub place: Option<Place>,
-    /// The use to be returned has not arrived. It will be rejected if it does.
+    /// True if the use that was to be undone has not arrived. It will be rejected if it does.
     #[prost(bool, tag = "8")]
     pub is_use_unknown: bool,
 }

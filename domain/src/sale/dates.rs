@@ -1,4 +1,4 @@
-//! Changes of the start or the validity of an item that has orders.
+//! Changes of the dates of an item that has orders: the start of its show, or the validity of its vouchers.
 //!
 //! One command cannot rewrite all orders of an item. So the item remembers its former dates, and each order takes its
 //! dates from the item when it is read. From feature level 4 on, an order keeps the latest expiry and the latest
@@ -46,13 +46,14 @@ pub struct FormerDates {
     /// The expiry of a voucher that was issued early enough for `valid_days` not to matter.
     #[prost(uint64, tag = "4")]
     pub ends_at: u64,
-    /// As in [`Item`].
+    /// The days for which a voucher was valid after its day of issue; 0: only `fixed_expiry` applies.
     #[prost(uint32, tag = "5")]
     pub valid_days: u32,
     /// The time at which they were replaced; 0: before feature level 5.
     #[prost(uint64, tag = "6")]
     pub replaced_at: u64,
-    /// If they were a mistake, the number of the newest order that was placed before it. Otherwise 0.
+    /// If these dates were a mistake, orders up to this number were placed before it, and do not keep them. Otherwise
+    /// 0.
     #[prost(uint64, tag = "7")]
     pub last_excluded_order: u64,
 }
@@ -73,7 +74,8 @@ impl Item {
         self.former_dates.last().filter(|former| self.dates_changed && former.version == version)
     }
 
-    /// Returns the latest expiry that any of its dates since an order give a voucher that is issued at this time.
+    /// Returns the expiry of a voucher that is issued at this time: the latest under all dates that the item has had
+    /// since the order was placed.
     pub(super) fn best_expiry(&self, order: &Order, issued_at: Timestamp) -> u64 {
         let former = self.former_dates_of(order).map(|former| former.voucher_expiry(issued_at));
         former.fold(self.voucher_expiry(issued_at), u64::max)
@@ -105,7 +107,8 @@ pub(super) fn record_change(cx: &Context, old: Option<&ItemStock>, new: &mut Ite
     let has_tickets = counts.orders > 0 && (old.is_ticket() || new.is_ticket());
     new.dates_changed = cx.has_level_3() && (old.dates_changed || has_tickets && have_dates_changed);
     new.former_dates.clone_from(&old.former_dates);
-    // Coupons and gift cards take their expiry from the item only once, when their hold ends.
+    // Coupons and gift cards take their expiry from the item only once, when their order completes. So a change affects
+    // only the units that pending orders hold.
     let affected_units = if new.dates_changed { counts.taken() } else { counts.held };
     if !cx.has_level_4() || !have_dates_changed || affected_units == 0 {
         return;
@@ -138,7 +141,7 @@ fn merge_oldest_two(former: &mut Vec<FormerDates>) {
     next.last_excluded_order = next.last_excluded_order.min(oldest.last_excluded_order);
 }
 
-/// Gives tickets the dates of their item: refunds count back from its start, and it decides their expiry.
+/// Gives an order of tickets the dates of their item. The start decides the refund deadlines and the expiry.
 pub(super) fn apply_item_dates(item: &Item, order: &mut Order) {
     let stored_start = order.terms.as_ref().map_or(0, |terms| terms.starts_at);
     // Before feature level 3, tickets followed only a move of the start, and their validity never shrank.

@@ -1,7 +1,7 @@
 //! The housekeeping of a sale, which one trigger at a time drives.
 //!
-//! At the opening it admits the first users of the waiting line. From a day after closing it deletes the users' places
-//! in that line, and later the orders that are past their retention, a few in each step.
+//! At the opening it admits the first users of the waiting line. From a day after closing it deletes the users' entries
+//! (*places*) in that line, and later the orders that are past their retention, in small batches.
 
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
@@ -22,12 +22,12 @@ use crate::payment;
 /// The default retention of orders: five years.
 pub const KEEP_DAYS: u32 = 1_827;
 const DAY_MS: u64 = 86_400_000;
-/// The longest pause between steps. A sale may close later than a trigger can be scheduled.
+/// The longest pause between batches. A sale may close later than a trigger can be scheduled.
 const YEAR_MS: u64 = 365 * DAY_MS;
 const PLACES_PER_STEP: usize = 100;
 /// Each order has up to 14 rows.
 const ORDERS_PER_STEP: usize = 10;
-/// The most rows that one step deletes from each table of an order's history.
+/// The most rows that one batch deletes from each table of an order's history.
 const HISTORY_PER_STEP: usize = 50;
 
 /// Writes a changed sale, admits users if there is room, and reschedules its housekeeping.
@@ -52,7 +52,7 @@ fn schedule_next(cx: &mut Context, sale: &mut Sale, due: u64, progress: Housekee
     cx.put(&keys::sale(cx.namespace(), &sale.id), sale)
 }
 
-/// Runs one step, and schedules the next.
+/// Runs one batch, and schedules the next.
 pub(super) fn run(cx: &mut Context, mut sale: Sale, mut progress: Housekeeping) -> Result<(), DomainError> {
     let now = cx.now().as_millis();
     if progress.version != sale.version {
@@ -107,7 +107,7 @@ fn delete_some_places(cx: &mut Context, sale: &Sale, progress: &mut Housekeeping
 }
 
 /// Deletes an order that is old enough and settled. Its units and seats stay sold. Returns false if its history needs
-/// another step.
+/// another batch, and true if the order was deleted or is kept.
 fn delete_order_if_old(cx: &mut Context, mut order: Order, keep_ms: u64) -> Result<bool, DomainError> {
     let namespace = cx.namespace();
     let last_valid_at = order.vouchers.iter().map(|voucher| voucher.expires_at).fold(order.placed, u64::max);
@@ -137,7 +137,7 @@ fn delete_order_if_old(cx: &mut Context, mut order: Order, keep_ms: u64) -> Resu
     Ok(true)
 }
 
-/// Deletes some of an order's requests and archived uses. Returns whether none is left.
+/// Deletes some of an order's idempotency records and archived voucher uses. Returns whether none is left.
 fn delete_some_history(cx: &mut Context, order: &Order) -> Result<bool, DomainError> {
     for table in [keys::REQUEST, keys::VOUCHER_REQUEST, keys::VOUCHER_USE] {
         let row_keys =
@@ -150,8 +150,9 @@ fn delete_some_history(cx: &mut Context, order: &Order) -> Result<bool, DomainEr
     Ok(true)
 }
 
-/// Handles the dead letter of a sale's trigger. Work that the whole line depends on is done at once. The end of a
-/// single place is left for an operator to requeue, because only its payload names the user.
+/// Handles the dead letter of a sale's trigger. Work that the whole line depends on is done at once: the expiry of
+/// offers to enter, and housekeeping. The expiry of a single place is left for an operator to requeue, because only its
+/// payload names the user.
 pub(crate) fn timer_dead_lettered(cx: &mut Context, id: &str, trigger: &ParsedTriggerId) -> Result<(), DomainError> {
     let Some((sale, _)) = subject::parse_order(&trigger.subject) else { return Ok(()) };
     let Some(sale) = cx.get::<Sale>("sale", &keys::sale(cx.namespace(), sale))? else { return Ok(()) };

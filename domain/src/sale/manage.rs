@@ -78,6 +78,8 @@ fn reconcile_stored_items(
     for old in stored_items {
         let item = old.item.clone().unwrap_or_default();
         let counts = old.counts.clone().unwrap_or_default();
+        // Items that are price classes of one performance name the same *show*. Once an item has orders, it can still
+        // get a show, from feature level 4 on, but cannot change it.
         let is_show_fixed = counts.orders > 0 && !(cx.has_level_4() && item.show.is_empty());
         match items.iter().find(|new| new.id == item.id) {
             Some(new) if new.stock < counts.taken() => return Err(stock_too_small_error(&item.id, &counts).into()),

@@ -107,7 +107,7 @@ impl Business for Sales {
     }
 
     fn reads(command: &Command, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
-        // Only these commands are frequent enough for prefetching to pay.
+        // Only these commands are frequent enough to make prefetching worthwhile.
         match &command.kind {
             Some(Kind::PlaceOrder(command)) => ordering::order::reads(command, namespace, prefetch_key),
             Some(Kind::MoveInLine(command)) => prefetch_key(keys::place(namespace, &command.sale, &command.user)),

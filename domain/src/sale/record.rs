@@ -1,4 +1,5 @@
-//! The stored records of sales and their items.
+//! The stored records of sales and their items. An order gets a *voucher*, which is a code, for each unit. Items that
+//! are the price classes of one performance form a *show*.
 
 use std::borrow::Cow;
 
@@ -170,11 +171,11 @@ pub struct Item {
     /// The running time of the show; 0: unknown.
     #[prost(uint64, tag = "24")]
     pub duration_ms: u64,
-    /// The name under which its seats and its users' units are stored (its *pool*), if that dates from before it joined
-    /// its show; otherwise empty. Set by apply.
+    /// The name under which its seats and its users' units are stored, if that dates from before it joined its show;
+    /// otherwise empty. Set by apply.
     #[prost(string, tag = "25")]
     pub kept_pool: String,
-    /// The other pools of its show, whose units count toward the user limit too. Set by apply.
+    /// The other storage names in its show, whose units count toward the user limit too. Set by apply.
     #[prost(string, repeated, tag = "26")]
     pub other_pools: Vec<String>,
     /// The dates that its tickets had before, oldest first. Set by apply, from feature level 4 on.
@@ -225,7 +226,7 @@ impl Item {
 }
 
 /// Returns the name under which an item's seats and its users' units are stored. The items of a show share `@SHOW`,
-/// which cannot be an item id, unless they have kept an older pool.
+/// which cannot be an item id, unless they have kept an older name.
 pub(super) fn pool<'a>(item: &'a str, show: &str, kept_pool: &'a str) -> Cow<'a, str> {
     match (show, kept_pool) {
         ("", _) => item.into(),
@@ -305,7 +306,8 @@ pub struct RejectionCount {
     pub count: u64,
 }
 
-/// The newest tally that a sale has counted, so that none counts twice.
+/// The id of the newest [`Tally`](super::Tally) that a sale has counted, so that none counts twice. A tally is the
+/// leader's count of the orders that it answered without the log.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
 pub(super) struct TallyId {
     /// The term of the leader that sent it.

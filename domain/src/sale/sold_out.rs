@@ -1,5 +1,5 @@
-//! Closes a sale with `close_when_sold_out` in the command that leaves no unit free or held. Its settings and its
-//! version stay the same, so a repeated put does not reopen it.
+//! Closes a sale with `close_when_sold_out` in the command that leaves no unit free, or held by a pending order. Its
+//! settings and its version stay the same, so a repeated `PutSale` does not reopen it.
 
 use scheduler::domain::DomainError;
 
@@ -34,7 +34,8 @@ pub(super) fn close_if_last_order(cx: &mut Context, order: &Order) -> Result<(),
     if !sale.close_when_sold_out {
         return Ok(());
     }
-    // Most orders need no look at the other items. The seats of a show may be sold through another price class.
+    // If this item still has units, the other items need not be read. For an item of a show, its own counters cannot
+    // prove that: its seats may have been sold through another price class.
     let key = keys::counts_of_sale(cx.namespace(), &order.sale, &order.item);
     let item = transition::item_of(cx, order)?;
     let counts = cx.get::<Counts>("counts", &key)?.unwrap_or_default();

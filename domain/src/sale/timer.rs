@@ -9,7 +9,8 @@ use crate::base::business::BusinessCommand;
 use crate::base::context::Context;
 use crate::base::triggers::{self, Purpose};
 
-/// Schedules a command, and returns the id of its trigger.
+/// Schedules a command, and returns the id of its trigger. `subject` is the part of that id that names the sale or
+/// order.
 pub(super) fn schedule(
     cx: &mut Context,
     subject: &str,

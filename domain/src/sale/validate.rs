@@ -21,7 +21,7 @@ const USER_LIMIT_MAX: u32 = 100;
 const UNITS_MAX: u32 = 10;
 /// The highest price of a unit, in won.
 const PRICE_MAX: u64 = 10_000_000;
-/// The bounds of a hold, in milliseconds.
+/// The bounds of a user's time to pay or to order, and of the wait for approval, in milliseconds.
 const HOLD_RANGE_MS: RangeInclusive<u64> = 10_000..=86_400_000;
 /// The most blocks of seats in an item.
 const BLOCKS_MAX: usize = 500;
@@ -29,7 +29,7 @@ const BLOCKS_MAX: usize = 500;
 const SEATS_MAX: u32 = 100_000;
 /// The longest validity of a voucher.
 const VALID_DAYS_MAX: u32 = 3_650;
-/// The highest `rejoin_max` of a line.
+/// The highest `rejoin_max`, which is how often a user whose time is up goes back to the end of the waiting line.
 const REJOINS_MAX: u32 = 10;
 
 /// Returns whether a sale has settings that feature level 4 introduces.
@@ -111,6 +111,7 @@ fn check_approval(item: &Item, prefix: &str) -> Result<(), Refusal> {
     require(topic.is_empty() || *topic != item.topic, &field("approval_topic"), || {
         "another one than topic: accepting a notification would approve the order".into()
     })?;
+    // With a price, `pay_within` covers the approval too.
     let has_own_hold = !topic.is_empty() && item.price_won == 0;
     let is_valid = if has_own_hold { HOLD_RANGE_MS.contains(&item.approve_within) } else { item.approve_within == 0 };
     require(is_valid, &field("approve_within"), || {

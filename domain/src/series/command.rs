@@ -1,4 +1,7 @@
 //! The commands of series, as the log stores them. Fields keep their numbers and meanings.
+//!
+//! A *date* is one occurrence of the series' rule, named by its local time, such as `2027-02-14T09:00`. Its *work* is
+//! the trigger that executors run.
 
 use bytes::Bytes;
 
@@ -62,7 +65,7 @@ pub struct Put {
     /// The leader's time. Dates of a new rule count from then on.
     #[prost(uint64, tag = "3")]
     pub since: u64,
-    /// The first date after `since`; absent if there is none within ten years.
+    /// The first date after `effective_since`; absent if there is none within ten years.
     #[prost(message, optional, tag = "4")]
     pub next: Option<Date>,
     /// The W3C trace context of the call, or empty. It is not part of the settings, so a new one alone changes nothing.
@@ -73,7 +76,8 @@ pub struct Put {
     pub calendar_changes: u64,
 }
 
-/// The dates that the leader calculated when a timer fired. In time order: those in `not_run`, then `run`, then `next`.
+/// The dates that the leader calculated when a timer fired. In time order: those in `not_run`, then `date_to_run`, then
+/// `next`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Occur {
     /// The id of the timer.
@@ -91,7 +95,8 @@ pub struct Occur {
     /// The date to run, subject to the overlap policy.
     #[prost(message, optional, tag = "5")]
     pub run: Option<Date>,
-    /// True if `run` is a missed date that must run. It waits for the previous work, and later dates wait for it.
+    /// True if `date_to_run` is a missed date that must run. It waits for the previous work, and later dates wait for
+    /// it.
     #[prost(bool, tag = "6")]
     pub catches_up: bool,
     /// The next date; absent if there is none within ten years.
@@ -141,7 +146,7 @@ pub struct Move {
 /// The answer to a command.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Answer {
-    /// The series after the command. Absent after [`Occur`], [`Move`], [`RunNow`] and a deletion.
+    /// The series after the command. Absent after [`Advance`], [`MoveNextDate`], [`RunNow`] and a deletion.
     #[prost(message, optional, tag = "1")]
     pub series: Option<Series>,
     /// The result of [`RunNow`].

@@ -1,7 +1,7 @@
 //! Puts, pauses, resumes, excludes dates from and deletes a series, and moves its next date.
 //!
-//! A *date* is one occurrence. The leader calculates dates before it proposes, so a command checks that they still
-//! apply.
+//! A *date* is one occurrence, named by its local time. The leader calculates dates before it proposes, so a command
+//! checks that they still apply.
 
 use scheduler::domain::DomainError;
 
@@ -41,7 +41,8 @@ pub(super) fn put(cx: &mut Context, id: &str, put: Put) -> CommandResult {
         let field = format!("series.{}", put.settings.rule.field());
         let next = put.next.ok_or_else(|| Refusal::invalid(field, "a rule with a date in the next ten years"))?;
         let keeps_dates = cx.has_level_3() && has_same_dates(&series.settings.rule, &put.settings.rule);
-        // The leader calculated `next` without knowing which dates are handled.
+        // If only the days off have changed, `next` may be a date that was already handled: the leader calculated it
+        // without knowing the progress of the series.
         let is_next_usable = !keeps_dates && !have_calendars_changed(cx, &put.settings.rule, put.calendar_changes)?;
         begin_rule(cx, &mut series, put.since, is_next_usable.then_some(next), keeps_dates)?;
     }

@@ -1,23 +1,24 @@
 //! Series: recurring work.
 //!
-//! A series that is not paused has one trigger of its own, its timer. The leader completes the timer with [`Occur`],
+//! A series that is not paused has one trigger of its own, its timer. The leader completes the timer with [`Advance`],
 //! and that one command schedules both the work of an occurrence and the next timer. The leader calculates the dates
 //! and puts them in the command, so replicas with different time zone data stay identical.
 //!
 //! A *date* is one occurrence of the rule, with its time of day. Its *work* is the trigger that executors run.
 //!
 //! ```text
-//! timer fires --> leader calculates the dates --> Occur --> work of the due date
+//! timer fires --> leader calculates the dates --> Advance --> work of the due date
 //!      ^                                            |
 //!      `------------- timer for the next date ------'
 //! ```
 //!
-//! A revision guards the calculation. Each change of a series raises its revision. An `Occur` for another revision only
-//! schedules a timer that is due now. Resume uses the same path, so it carries no date.
+//! The series may change while the leader calculates. So each change raises its *revision*, and an `Advance` for
+//! another revision only schedules a timer that is due now, which makes the leader calculate again. `Resume` schedules
+//! such a timer too, so it carries no date.
 //!
-//! The row stores the progress of the series. Its next date is only a cache, so a timer that fires too early after a
-//! zone update corrects itself. The row also stores the name of the newest date, so that it does not run again at a
-//! later timestamp. `Move` brings a timer forward.
+//! New time zone data can give a date another timestamp. The stored next date is only a cache, so a timer that now
+//! fires too early is simply scheduled again. `MoveNextDate` corrects one that would fire too late. The row also stores
+//! the local time of the newest handled date, so that this date does not run again at a later timestamp.
 
 mod command;
 mod manage;

@@ -82,7 +82,8 @@ fn advance(cx: &mut Context, series: &mut Series, mut occur: Occur) -> Result<u6
 fn finish(series: &mut Series, now: u64) -> u64 {
     let next = series.next.as_ref().map(|next| next.at);
     let done_until = series.done_until;
-    // Days off can move the dates of an excluded day far beyond its timestamp. Only feature level 3 has days off.
+    // Keep an exclusion until its date can no longer come. Days off, which exist from feature level 3 on, can postpone
+    // a date far beyond its timestamp.
     let has_days_off = series.settings.rule.days_off.is_some();
     let last_day = series.last_date.get(..DAY_CHARS);
     let may_move = |date: &Date| has_days_off && date.name.get(..DAY_CHARS) >= last_day;
@@ -120,6 +121,7 @@ fn next_check_at(series: &mut Series, now: u64) -> u64 {
 /// Records that a date is handled and must not be considered again.
 fn mark_handled(series: &mut Series, date: &Date) {
     series.done_until = series.done_until.max(date.at);
+    // A date that was carried over from the previous rule is no progress under the current one.
     if series.carried.take().as_ref() != Some(date) {
         series.last_date.clone_from(&date.name);
     }
@@ -128,7 +130,8 @@ fn mark_handled(series: &mut Series, date: &Date) {
 fn start_work(cx: &mut Context, series: &mut Series, date: Date) -> Result<(), DomainError> {
     series.waiting_since = 0;
     let mut work = work(cx.namespace(), series, &date);
-    // After a change of the zone, a local time can come a second time.
+    // The work's id contains the local time, which can come a second time after a change of the zone. Make the id
+    // unique then.
     if cx.has_ended(&work.id)?.is_some() {
         work.id = format!("{}~{}", work.id, cx.generation().number());
     }

@@ -15,6 +15,7 @@ pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Series>,
 pub fn list(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result<Vec<Series>, StoreError> {
     let mut from = keys::series(namespace, after);
     let (_, to) = keys::namespace_range(keys::SERIES, namespace);
+    // A zero byte gives the smallest key after that of `after`.
     from.push(0);
     stored::scan(rows, "series", &from, &to, max)
 }

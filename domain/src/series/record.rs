@@ -28,7 +28,7 @@ pub struct Series {
     /// timestamp.
     #[prost(string, tag = "7")]
     pub last_date: String,
-    /// The first date after `done_until`. Absent if there is none, or until a pending timer calculates it.
+    /// The first date after `handled_until`. Absent if there is none, or until a pending timer calculates it.
     #[prost(message, optional, tag = "8")]
     pub next: Option<Date>,
     /// A date of the previous rule that was due when the rule changed. It comes before all others.
@@ -40,10 +40,10 @@ pub struct Series {
     /// The id of its newest work.
     #[prost(string, tag = "11")]
     pub work: String,
-    /// The date that waits for that work to end.
+    /// The date that waits for the latest work to end, under [`Overlap::BufferOne`].
     #[prost(message, optional, tag = "12")]
     pub waiting: Option<Date>,
-    /// The time since which a date, buffered or missed, waits for that work; 0: none does.
+    /// The time since which a buffered or missed date waits for the latest work to end; 0: no date waits.
     #[prost(uint64, tag = "13")]
     pub waiting_since: u64,
     /// Missed dates that have run in a row under [`Missed::All`].
@@ -77,7 +77,6 @@ pub struct Series {
 /// A request to run a series now, and its result.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct ManualRun {
-    /// The request id.
     #[prost(bytes = "bytes", tag = "1")]
     pub request: Bytes,
     #[prost(enumeration = "RunResult", tag = "2")]
@@ -177,7 +176,7 @@ impl Rule {
         self.days_off.as_ref().map_or(&[], |days_off| &days_off.calendars)
     }
 
-    /// Returns the name of the field that is set.
+    /// Returns the API's name of the one field among `cron`, `every_s` and `rrule` that is set.
     pub fn field(&self) -> &'static str {
         match self {
             _ if self.every_s > 0 => "every",
@@ -241,7 +240,7 @@ pub struct Date {
     /// The timestamp.
     #[prost(uint64, tag = "2")]
     pub at: u64,
-    /// A clock change skips or repeats it, and the rule rejects such dates.
+    /// True if a clock change skips or repeats its local time, and the rule rejects such dates.
     #[prost(bool, tag = "3")]
     pub is_rejected: bool,
     /// It does not run because of a day off. Since feature level 3.

@@ -1,5 +1,5 @@
-//! Tracks the series that keep skipping occurrences because their previous work does not end. They are listed in a
-//! table of their own, so that the warning about them does not have to read every series.
+//! Tracks the series that keep skipping occurrences because their previous *work*, the trigger that executors run, does
+//! not end. They are listed in a table of their own, so that the warning about them does not have to read every series.
 
 use std::ops::ControlFlow;
 

@@ -32,7 +32,8 @@ pub(super) fn schedule(cx: &mut Context, series: &mut Series, due: u64) -> Resul
     })
 }
 
-/// Replaces the timer with one for the next date, or with an immediate one if the leader has other dates to handle.
+/// Replaces the timer with one for the next occurrence. The new timer is due at once if that occurrence is not
+/// calculated yet, or if another one is buffered or left from the previous rule.
 pub(super) fn replace(cx: &mut Context, series: &mut Series) -> Result<(), DomainError> {
     remove(cx, series)?;
     let has_no_pending_date = series.carried.is_none() && series.waiting.is_none();

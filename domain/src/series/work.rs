@@ -9,7 +9,7 @@ pub const WORK_PREFIX: &str = "bosingak.series.";
 /// The key of the label that names the series.
 pub const LABEL: &str = "series";
 
-/// Returns the command that schedules the work of a date.
+/// Returns the command that schedules the work of the occurrence `date`.
 pub fn work(namespace: &str, series: &Series, date: &Date) -> Schedule {
     let template = series.settings.template.clone();
     let mut labels = template.labels;

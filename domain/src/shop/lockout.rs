@@ -1,4 +1,8 @@
-//! Counts the failed attempts of a terminal, locks it, and alerts the operators.
+//! Counts a shop terminal's failed attempts to redeem a code, locks the terminal after too many, and alerts the
+//! operators.
+//!
+//! Every attempt is counted before its code is looked up, and removed if the code is valid. So parallel guesses cannot
+//! exceed the limit.
 
 use bytes::Bytes;
 use prost::Message;
@@ -44,7 +48,7 @@ pub struct ForgetAttempt {
     pub shop: String,
     #[prost(string, tag = "2")]
     pub terminal: String,
-    /// The attempt's [`Verdict::number`].
+    /// See [`AttemptDecision::attempt_number`].
     #[prost(uint64, tag = "3")]
     pub number: u64,
 }
@@ -58,6 +62,7 @@ pub struct UnlockTerminal {
     pub terminal: String,
 }
 
+/// Returns the decision and the updated terminal. The terminal is `None` for a duplicate request.
 pub(crate) fn count_attempt(
     cx: &mut Context,
     command: CountAttempt,

@@ -1,13 +1,14 @@
 //! Shops, and the terminals at which they redeem codes.
 //!
 //! Numeric codes are short enough to be guessed with many attempts. So only authenticated terminals can redeem them,
-//! and a terminal is locked after [`FAILURES_MAX`] failures within [`WINDOW`].
+//! and a terminal is locked after [`FAILURES_MAX`] failures within [`LOCKOUT_WINDOW`].
 //!
 //! The failures are stored in the shop's partition, and codes in those of their gifts. An attempt is therefore counted
 //! before the code is looked up ([`CountAttempt`]), and removed if the code matched a gift ([`ForgetAttempt`]).
 //! Parallel guesses cannot get ahead of the count.
 //!
-//! A wrong secret is a normal reply of apply. A rejected command writes nothing, and this attempt must be counted.
+//! An attempt with a wrong secret must be counted, but a rejected command writes nothing. So apply accepts that
+//! command, and reports the wrong secret in its reply.
 //!
 //! Apply also rejects a numeric code without a terminal, in case a handler omits the check.
 

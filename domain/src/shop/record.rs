@@ -1,9 +1,9 @@
-//! The stored record of a terminal, and the decisions about its attempts.
+//! The stored record of a shop's terminal, and the decisions about its attempts to redeem codes.
 
 use bytes::Bytes;
 use scheduler::time::{Delay, Timestamp};
 
-/// The number of counted attempts within [`WINDOW`] that locks a terminal.
+/// The number of counted attempts within [`LOCKOUT_WINDOW`] that locks a terminal.
 pub const FAILURES_MAX: usize = 10;
 /// How long an attempt counts, and how long a lock lasts after the attempt that caused it.
 pub const WINDOW: Delay = Delay::from_secs(3_600);
@@ -27,7 +27,8 @@ pub struct Terminal {
     /// The id of the request that registered it: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "6")]
     pub request: Bytes,
-    /// The counted attempts, in order. They may include expired ones; see [`Terminal::failures`].
+    /// The attempts that count towards a lock, in order. They may include expired ones; see
+    /// [`Terminal::failure_count`].
     #[prost(message, repeated, tag = "7")]
     pub counted: Vec<CountedAttempt>,
     /// The id of the trigger that alerts operators to the lock, or empty.

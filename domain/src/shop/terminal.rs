@@ -1,4 +1,5 @@
-//! Registers and revokes terminals. A terminal's secret is shown only once, at its registration.
+//! Registers and revokes the terminals at which a shop redeems codes. A terminal's secret is shown only once, at its
+//! registration.
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;
@@ -64,7 +65,8 @@ pub(crate) fn add_terminal(cx: &mut Context, command: AddTerminal) -> Result<Com
         shop.terminals += 1;
         cx.put(&shop_key, &shop)?;
     }
-    // Keep the counted attempts, so that registering again does not lift a lock.
+    // Too many wrong secrets or codes lock a terminal. The remaining fields keep those failed attempts, so that
+    // registering again does not unlock it.
     let terminal = Terminal {
         shop: command.shop,
         id: command.terminal,

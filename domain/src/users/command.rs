@@ -23,7 +23,7 @@ pub enum Kind {
     /// Opens a session.
     #[prost(message, tag = "3")]
     LogIn(LogIn),
-    /// Ends the session with this hash.
+    /// Ends the session whose token has this hash.
     #[prost(bytes = "bytes", tag = "4")]
     LogOut(Bytes),
     /// Replaces the password and ends all sessions.
@@ -38,7 +38,7 @@ pub enum Kind {
     /// Erases the user from gifts that were created before the command with this generation; 0: from the newest on.
     #[prost(uint64, tag = "8")]
     EraseGifts(u64),
-    /// Records that the erasure pass that was due at this time has covered every partition.
+    /// Records that a pass over the erased user's gifts has covered every partition. The value is the pass's due time.
     #[prost(uint64, tag = "9")]
     EndPass(u64),
 }
@@ -63,7 +63,7 @@ pub struct LogIn {
     /// The new session.
     #[prost(message, required, tag = "1")]
     pub session: Session,
-    /// The hash that the password was compared with; absent: a service vouches for the user.
+    /// The stored hash that the password was compared with. Absent if a service opens the session without a password.
     #[prost(message, optional, tag = "2")]
     pub verified: Option<Password>,
 }
@@ -83,7 +83,7 @@ pub struct Answer {
     /// The user after the command.
     #[prost(message, required, tag = "1")]
     pub user: User,
-    /// The number at which `EraseGifts` continues; 0: no gifts are left.
+    /// The generation for the next `EraseGifts`; 0: no gifts are left.
     #[prost(uint64, tag = "2")]
     pub next: u64,
 }

@@ -25,7 +25,8 @@ use crate::gift;
 
 const SESSION_LIFETIME_MS: u64 = 30 * 86_400_000;
 const SESSIONS_MAX: usize = 32;
-/// The delay of an erasure's second pass. By then, any reservation that was in flight during the first pass has ended.
+/// The delay of an erasure's second pass. By then, any request to reserve a gift that was in flight during the first
+/// pass has ended.
 const SECOND_PASS_DELAY_MS: u64 = 3_600_000;
 
 /// The business of users.

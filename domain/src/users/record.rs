@@ -6,7 +6,7 @@ use scheduler::time::Timestamp;
 /// A user.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct User {
-    /// `u_`, then 32 hexadecimal digits. The first three are its slot.
+    /// `u_`, then 32 hexadecimal digits. The first three are its hash slot.
     #[prost(string, tag = "1")]
     pub id: String,
     /// The keyed hash of the login.
@@ -36,7 +36,7 @@ impl User {
     }
 }
 
-/// An Argon2id hash (version 1.3, one lane).
+/// An Argon2id hash (version 1.3, parallelism 1).
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Password {
     #[prost(bytes = "bytes", tag = "1")]

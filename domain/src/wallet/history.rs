@@ -1,4 +1,4 @@
-//! Lists all changes of a wallet's balance, the newest first.
+//! Lists the *movements* of a wallet, which are the changes of its balance, the newest first.
 //!
 //! From feature level 3 on, each has a row in [`keys::WALLET_HISTORY`], in order. Earlier ones have only their rows in
 //! [`keys::WALLET_MOVEMENT`], which are keyed by id, so the list sorts them when it reaches them.
@@ -74,7 +74,8 @@ pub fn history(
 
 /// Returns the movements from before feature level 3, the oldest first.
 fn unindexed_movements(rows: &dyn Read, namespace: &str, user: &str) -> Result<Vec<Movement>, StoreError> {
-    // A log entry has one level, so the index holds all movements from its oldest entry on.
+    // All commands of a log entry have the same feature level. So the history table holds every movement from the log
+    // entry of its oldest row on. That row is the last one of the scan.
     let mut indexed_from = u64::MAX;
     let (from, to) = keys::within_wallet(keys::WALLET_HISTORY, namespace, user);
     rows.scan(&from, &to, &mut |key, _| {
@@ -108,6 +109,7 @@ fn balance_before(movement: &Movement) -> u64 {
     }
 }
 
+/// Returns the generation at the end of a history key. Its bits are inverted there, so that the newest sorts first.
 fn generation_of(key: &[u8]) -> u64 {
     key.last_chunk().map_or(0, |generation| !u64::from_be_bytes(*generation))
 }

@@ -45,13 +45,14 @@ impl Business for Wallets {
         check(&command)?;
         let namespace = cx.namespace();
         let mut wallet = get(cx, namespace, &command.user)?;
-        // Corrections and payouts are one call, so they share their request ids.
+        // The same API call makes corrections and payouts, so a request id must have the same key for both kinds.
         let key = movement_key(
             namespace,
             &command,
             if is_operator_debit { Kind::Correction } else { command.kind() },
             command.part,
         );
+        // Only tests inject this bug, to check that they detect a double debit.
         let ignores_duplicate = planted::is(Bug::MovesMoneyEveryTime) && command.kind() == Kind::Debit;
         if let Some(movement) = cx.get::<Movement>("movement", &key)?.filter(|_| !ignores_duplicate) {
             if (movement.kind, movement.won) != (command.kind, command.won) {
@@ -63,6 +64,7 @@ impl Business for Wallets {
                 ..CommandOutcome::replayed(Answer { wallet, movement })
             });
         }
+        // `None`: the balance is too low for the debit.
         let balance_won = match command.kind() {
             Kind::Charge => Some(charge(cx, &wallet, &command)?),
             Kind::Debit => wallet.balance_won.checked_sub(command.won),
@@ -122,7 +124,8 @@ fn charge(cx: &mut Context, wallet: &Wallet, command: &Command) -> Result<u64, D
     Ok(wallet.balance_won + command.won)
 }
 
-/// Posts an operator's debit and returns the new balance. A correction undoes a capture, and a payout is a refund.
+/// Posts an operator's debit and returns the new balance. In the ledger, a correction reverses a top-up, and a payout
+/// counts as a refund.
 fn operator_debit(cx: &mut Context, wallet: &Wallet, command: &Command, to: Account) -> Result<u64, DomainError> {
     let Some(balance_won) = wallet.balance_won.checked_sub(command.won) else {
         let text = format!("the wallet has {} of {} won", wallet.balance_won, command.won);

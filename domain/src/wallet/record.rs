@@ -30,7 +30,7 @@ pub enum Kind {
     Payout = 5,
 }
 
-/// The stored result of a command, which duplicates get too.
+/// A change of a balance, or a rejected debit. It is stored, so that a duplicate command gets the same result.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Movement {
     #[prost(enumeration = "Kind", tag = "1")]
@@ -67,7 +67,7 @@ pub struct Command {
     /// The id that identifies a duplicate request. A refund has the id of its debit.
     #[prost(string, tag = "3")]
     pub id: String,
-    /// The number of a partial refund.
+    /// The number of a partial refund; 0 for a debit.
     #[prost(uint32, tag = "4")]
     pub part: u32,
     /// The id that people see: that of the charge, or of the payment.

@@ -1,4 +1,4 @@
-//! The list of gifts that need manual review ("attention").
+//! The list of gifts that need manual review ("attention" in the API).
 
 use scheduler::domain::DomainError;
 
@@ -9,7 +9,8 @@ use crate::payment::REFUND_REVIEW_REASONS;
 use crate::gift::State;
 use crate::gift::record::Gift;
 
-/// The review reason of a gift whose holder has no working link.
+/// The review reason of a gift whose link (the recipient's secret URL) no longer works, because a backup was restored
+/// without the key that protects links.
 pub(crate) const LINK_LOST_REASON: &str =
     "its link was lost with the gift key: resend it to send a new one, or refund it";
 
@@ -27,8 +28,8 @@ impl Gift {
     }
 }
 
-/// Removes a gift from the review list, unless its holder has a lost link. Such a gift is put on the list instead,
-/// without a notification, because a restore can leave thousands of them.
+/// Removes a gift from the review list, unless its recipient's link was lost in a restore from backup. Such a gift is
+/// put on the list instead, without a notification, because a restore can leave thousands of them.
 pub(crate) fn end_review(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     if gift.has_lost_link() && gift.state().is_held() {
         gift.attention = true;

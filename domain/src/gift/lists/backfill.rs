@@ -26,8 +26,8 @@ pub struct Backfill;
 
 /// Brings the partition's next gifts up to feature level 4, and answers whether all gifts are done. For each gift, it:
 ///
-/// - indexes the Kakao numbers and the recipient's id;
-/// - clears the mark "undelivered" if the link has arrived;
+/// - indexes the phone numbers of Kakao messenger accounts, and the recipient's id;
+/// - clears the mark "undelivered" if the recipient has received the gift's URL;
 /// - removes the erased people and former recipients that earlier levels left.
 #[derive(Clone, Copy, Debug)]
 pub struct Cleanup;
@@ -61,7 +61,8 @@ impl Business for Cleanup {
 
 fn clean_gift(cx: &mut Context, mut gift: Gift) -> Result<(), DomainError> {
     phone_index::add_level_4_terms(cx, &gift)?;
-    // The row of a RESERVED gift does not change here, so a prepared one need not be settled.
+    // A prepared gift's second row must be merged before its main row is written. That is not needed here: its main row
+    // is RESERVED, and such a row does not change below.
     let has_cleared_mark = undelivered::clear_mark_if_arrived(cx, &mut gift)?;
     if scrub::upgrade_to_level_4(cx, &mut gift)? || has_cleared_mark { save(cx, &mut gift) } else { Ok(()) }
 }

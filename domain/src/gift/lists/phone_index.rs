@@ -97,7 +97,7 @@ pub fn list_of_phone(
     list_of_term(rows, namespace, phone, &has_phone, after, max)
 }
 
-/// Like [`list_of_phone`], for the gifts whose recipient has this id.
+/// Like [`list_by_phone`], for the gifts whose recipient has this id.
 pub(crate) fn list_of_recipient(
     rows: &dyn Read,
     namespace: &str,
@@ -130,7 +130,7 @@ fn list_of_term(
         stored::continue_if(ids.len() < max)
     })?;
     let examine = |id: String| {
-        // Another term may have the same digest.
+        // The key has only a short hash of the term, which another term may share.
         let gift = get(rows, namespace, &id)?.filter(has_term);
         Ok((id, gift))
     };

@@ -6,10 +6,10 @@ use scheduler::store::{Read, StoreError};
 
 use crate::base::{keys, stored};
 
-/// The key of the progress of [`Backfill`](crate::gift::Backfill).
+/// The key of the progress of [`IndexBackfill`](crate::gift::IndexBackfill).
 pub(super) const BACKFILL_KEY: &[u8] = &[keys::GIFT_BACKFILL];
 
-/// The key of the progress of [`Cleanup`](crate::gift::Cleanup).
+/// The key of the progress of [`Level4Cleanup`](crate::gift::Level4Cleanup).
 pub(super) const CLEANUP_KEY: &[u8] = &[keys::GIFT_BACKFILL, 1];
 
 /// The stored progress of a pass.
@@ -31,7 +31,7 @@ pub fn is_indexed(rows: &dyn Read) -> Result<bool, StoreError> {
     Ok(read_progress(rows, BACKFILL_KEY)?.is_complete)
 }
 
-/// Returns whether [`Cleanup`](crate::gift::Cleanup) has finished in the partition.
+/// Returns whether [`Level4Cleanup`](crate::gift::Level4Cleanup) has finished in the partition.
 pub fn is_cleaned(rows: &dyn Read) -> Result<bool, StoreError> {
     Ok(read_progress(rows, CLEANUP_KEY)?.is_complete)
 }

@@ -1,4 +1,4 @@
-//! Queries for gifts.
+//! Queries for gifts. A gift's *secrets* are its link (the recipient's secret URL) and its redemption code.
 
 use scheduler::lane::Generation;
 use scheduler::store::{Read, StoreError};
@@ -13,7 +13,8 @@ pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Gift>, S
     Ok(get_with_preparation(rows, namespace, id)?.map(|(gift, _)| gift))
 }
 
-/// Like [`get`]. For a prepared gift that has had no turn, it also returns the link and the code that it will get.
+/// Like [`get`]. For a prepared gift whose sending has not begun, it also returns the link and the code that it will
+/// get.
 pub fn get_with_preparation(
     rows: &dyn Read,
     namespace: &str,
@@ -24,8 +25,8 @@ pub fn get_with_preparation(
     Ok(Some((gift, secrets)))
 }
 
-/// Adds the steps that a prepared gift has taken since its row was written. If it has taken none, returns the link and
-/// code that it will get.
+/// Updates `gift` with the progress of sending that only its prepared row records. If sending has not begun, returns
+/// the link and code that the gift will get.
 fn add_prepared_steps(rows: &dyn Read, namespace: &str, gift: &mut Gift) -> Result<Option<GiftSecrets>, StoreError> {
     let prepared = if gift.state() == State::Reserved { PreparedGift::get(rows, namespace, &gift.id)? } else { None };
     match prepared {
@@ -36,7 +37,7 @@ fn add_prepared_steps(rows: &dyn Read, namespace: &str, gift: &mut Gift) -> Resu
     Ok(None)
 }
 
-/// Returns the gift of a link, by the hash of its token. The link may be an earlier holder's.
+/// Returns the gift of a link, by the hash of its token. The link may be an earlier recipient's.
 pub fn by_link(rows: &dyn Read, namespace: &str, hash: &[u8]) -> Result<Option<Gift>, StoreError> {
     by_index_key(rows, namespace, &keys::link(namespace, hash))
 }
@@ -48,7 +49,7 @@ pub fn by_code(rows: &dyn Read, namespace: &str, hash: &[u8]) -> Result<Option<G
 
 fn by_index_key(rows: &dyn Read, namespace: &str, key: &[u8]) -> Result<Option<Gift>, StoreError> {
     match rows.get(key)? {
-        // The link and code of a prepared gift do not work before its first turn.
+        // The link and code of a prepared gift are already indexed, but must not work before sending begins.
         Some(id) => Ok(get(rows, namespace, decode_id(&id)?)?.filter(|gift| gift.secrets.is_some())),
         None => Ok(None),
     }
@@ -73,6 +74,7 @@ pub fn list_of_sender(
 ) -> Result<Vec<Gift>, StoreError> {
     let start = keys::gifts_of_sender(namespace, sender);
     let mut end = start.clone();
+    // Nine bytes sort after every eight-byte generation.
     end.extend_from_slice(&[0xff; 9]);
     let from = match before {
         0 => start,

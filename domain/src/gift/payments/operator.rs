@@ -11,7 +11,8 @@ use crate::base::refusal::Refusal;
 
 use crate::gift::{Gift, add_event, end_review, find, get, save};
 
-/// The age from which an open payment counts as stalled. By then, an executor would have used up its queries.
+/// The age from which a payment without a result counts as stalled. By then, executors would have used up their
+/// attempts to ask the provider for the result.
 const STALLED_AFTER: Delay = Delay::from_secs(86_400);
 
 fn get_gift(cx: &Context, id: &str) -> Result<Gift, DomainError> {

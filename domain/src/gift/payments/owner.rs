@@ -1,4 +1,4 @@
-//! The implementation of [`payment::Owner`] for gifts.
+//! The callbacks through which the shared [`payment`] module reads and updates the gift that a payment is for.
 
 use scheduler::domain::DomainError;
 use scheduler::time::Timestamp;

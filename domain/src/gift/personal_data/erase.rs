@@ -1,5 +1,6 @@
 //! Erases a sender or a recipient from gifts. The gifts are paid for, so they are still delivered and can be used: an
-//! erasure marks them, and every write of a marked gift overwrites what it no longer needs ([`scrub`](super::scrub)).
+//! erasure marks them, and every write of a marked gift overwrites what it no longer needs
+//! ([`redaction`](super::redaction)).
 
 use scheduler::domain::DomainError;
 
@@ -56,8 +57,8 @@ pub(crate) fn erase(cx: &mut Context, command: &Erase) -> Result<bool, DomainErr
     Ok(true)
 }
 
-/// Marks an erased user's gifts that were made before the command with this generation (0: the newest). Returns the
-/// number at which to continue, or 0 if none are left.
+/// Marks up to [`ERASE_GIFTS_MAX`] of an erased user's gifts, newest first. Unless `before` is 0, they were created
+/// before the command with that generation. Returns the `before` of the next call, or 0 if no gifts are left.
 pub(crate) fn erase_of_sender(cx: &mut Context, sender: &str, before: u64) -> Result<u64, DomainError> {
     let gifts = list_of_sender(cx, cx.namespace(), sender, before, ERASE_GIFTS_MAX)?;
     let continue_before = gifts.last().map_or(0, |last| last.created_generation);

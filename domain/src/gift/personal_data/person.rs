@@ -1,4 +1,4 @@
-//! The person of an erasure, and the search for their gifts. The leader runs it outside the log.
+//! Identifies a person whose data is to be erased, and searches for their gifts. The leader searches outside the log.
 
 use scheduler::store::{Read, StoreError};
 
@@ -7,8 +7,8 @@ use crate::gift::{ERASE_GIFTS_MAX, Erase, Gift, GiftVersion, Party, get, list, l
 
 /// The number of gifts that one search by address examines.
 const GIFTS_PER_SEARCH: usize = 1_000;
-/// A search by id lists the gifts that the person sent, and then those that the person received. Positions in the
-/// second list have this prefix.
+/// A search by id lists the gifts that the person sent, and then those that the person received. A cursor in the first
+/// list is a generation; in the second it is this prefix and a gift id.
 const RECEIVED_PREFIX: &str = "to:";
 
 /// A person to erase. An id or an address matches senders and recipients alike.
@@ -41,8 +41,8 @@ impl Person {
         }
     }
 
-    /// Returns up to [`ERASE_GIFTS_MAX`] of the person's gifts, and the position at which to continue. `after` is empty
-    /// at first.
+    /// Returns up to [`ERASE_GIFTS_MAX`] of the person's gifts, and the cursor to pass as `after` if there may be more.
+    /// `after` is empty at first.
     pub fn gifts(
         &self,
         rows: &dyn Read,

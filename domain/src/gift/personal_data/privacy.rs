@@ -53,6 +53,7 @@ impl Business for Privacy {
 
     fn triggers(command: &PrivacyCommand) -> usize {
         match &command.kind {
+            // Erasing from a prepared gift first merges its second row, which may schedule triggers.
             Some(PrivacyKind::Erase(erase)) => erase.gifts.len() * crate::gift::prepared::SETTLE_TRIGGERS,
             _ => 0,
         }

@@ -1,7 +1,8 @@
 //! Deletes gifts that ended longer ago than their namespace's retention.
 //!
-//! A deletion must also remove the index row of every link. A transferred gift no longer stores its first link, so the
-//! leader finds that one by scanning the index ([`first_links`]).
+//! A *link* is a recipient's secret URL, and an index maps its hash to the gift. A deletion must remove the index row
+//! of every link. A gift that was transferred to another recipient no longer stores its first link, so the leader finds
+//! that one by scanning the index ([`scan_pre_transfer_links`]).
 
 use std::collections::BTreeSet;
 use std::ops::{ControlFlow, RangeInclusive};
@@ -21,13 +22,14 @@ use crate::{notification, payment};
 
 /// The bounds of a retention. Within the shortest, the last notifications and provider checks of a gift have ended.
 pub const KEEP_DAYS: RangeInclusive<u32> = 7..=36_500;
-/// The most gifts that one command deletes. Each has up to 12 rows and 32 notifications, beside its requests.
+/// The most gifts that one command deletes. Each has up to 12 rows and 32 notifications, besides its idempotency
+/// records.
 pub const DELETE_GIFTS_MAX: usize = 20;
-/// The most request rows that one command deletes.
+/// The most idempotency records that one command deletes.
 const REQUEST_ROWS_MAX: usize = 100;
 const DAY_MS: u64 = 86_400_000;
 
-/// Deletes those of the listed gifts that are past the retention and settled.
+/// Deletes those of the listed gifts that are past the retention, and whose payment is settled.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Delete {
     /// The retention that partition 0 had when the leader proposed this.
@@ -43,7 +45,7 @@ pub struct Delete {
 pub struct OldGift {
     #[prost(string, tag = "1")]
     pub id: String,
-    /// For a transferred gift, the hash of its first holder's link, which the gift itself does not store.
+    /// For a transferred gift, the hash of its first recipient's link, which the gift itself does not store.
     #[prost(bytes = "bytes", tag = "2")]
     pub first_link: Bytes,
 }
@@ -70,7 +72,8 @@ pub fn retentions(rows: &dyn Read) -> Result<Vec<(String, u32)>, StoreError> {
 /// Links that were found, each with its gift, and the last hash that was read if there may be more.
 pub type FirstLinks = (Vec<OldGift>, Option<Bytes>);
 
-/// Searches the `max` links behind the hash `after` for the first holders' links of these transferred gifts.
+/// Reads up to `max` rows of the link index, starting after the hash `after`. Returns the links among them that the
+/// `transferred` gifts had before their transfer.
 pub fn first_links(
     rows: &dyn Read,
     namespace: &str,
@@ -95,6 +98,8 @@ pub fn first_links(
         last_hash = Some(hash());
         ControlFlow::Break(())
     })?;
+    // The index also has each gift's current link, and may have one from before a restore from backup. The gift stores
+    // both itself, so leave them out.
     let mut first_holder_links = Vec::new();
     for link in links {
         let gift = get(rows, namespace, &link.id)?.filter(|gift| !gift.is_former_link(&link.first_link));
@@ -123,8 +128,8 @@ fn check_days(keep_days: u32) -> Result<(), Refusal> {
     Err(Refusal::invalid("keep_days", expected))
 }
 
-/// Deletes the listed gifts that are past the retention. Returns false if it stopped at the limit of request rows, so
-/// that the command must be repeated.
+/// Deletes the listed gifts that are past the retention. Returns false if it stopped at the limit of idempotency
+/// records, so that the command must be repeated.
 pub(crate) fn delete(cx: &mut Context, command: &Delete) -> Result<bool, DomainError> {
     check_days(command.keep_days)?;
     if command.gifts.len() > DELETE_GIFTS_MAX {
@@ -163,7 +168,8 @@ fn delete_rows(cx: &mut Context, gift: &Gift, first_link: &[u8]) -> Result<(), D
     }
     notification::delete_all(cx, &gift.id)?;
     if cx.has_level_4() {
-        // Its error may quote the recipient's address, and no later erasure could find it.
+        // The send trigger's error may quote the recipient's address, and without the gift no later erasure could find
+        // it.
         cx.drop_dead_letter(&gift.send_trigger)?;
         cx.abort_trigger(&gift.send_trigger)?;
     }

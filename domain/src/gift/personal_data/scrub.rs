@@ -45,7 +45,7 @@ impl Gift {
             self.message.clear();
         }
         if self.sender_erased && self.has_ended() {
-            // This may be the error of the payment.
+            // `trouble`, the reason for a failure or a manual review, may be the error of the sender's payment.
             if !self.attention {
                 self.trouble.clear();
             }
@@ -78,7 +78,7 @@ impl Gift {
         #[rustfmt::skip]
         let Gift {
             sending, trouble, attention,
-            // Overwritten by the methods above, and by `write`.
+            // Overwritten by the methods above, and when the gift is saved.
             sender: _, recipient: _, message: _, events: _, fingerprint: _,
             // No personal data.
             id: _, product: _, send_at: _, local: _, state: _, secrets: _, expires_at: _, remind_at: _, transferred: _,
@@ -166,6 +166,7 @@ fn may_be_same_person(old: &Party, new: &Party) -> bool {
 /// Applies the rules of feature level 4 to a gift that was written before. Returns whether the caller must save it.
 pub(crate) fn upgrade_to_level_4(cx: &mut Context, gift: &mut Gift) -> Result<bool, DomainError> {
     let before = gift.clone();
+    // Recipients are numbered from 1, so the errors may be about an earlier one.
     if gift.holder > 1 {
         gift.clear_send_errors();
     }
@@ -189,7 +190,8 @@ pub(crate) fn after_dead_letter(cx: &mut Context, id: &str) -> Result<(), Domain
     Ok(())
 }
 
-/// Removes the notifications of a gift that is about to be withdrawn. No later erasure can find it.
+/// Removes the notifications of a gift whose unpaid reservation is about to be deleted. No later erasure could find
+/// them.
 pub(crate) fn before_withdrawal(cx: &mut Context, id: &str) -> Result<(), DomainError> {
     if cx.has_level_4() {
         notification::delete_all(cx, id)?;
@@ -197,12 +199,13 @@ pub(crate) fn before_withdrawal(cx: &mut Context, id: &str) -> Result<(), Domain
     cx.request_scrub()
 }
 
-/// Removes what the gift no longer has from its notifications, its send trigger and its payment. Returns whether
-/// anything changed.
+/// Removes the personal data that the gift no longer has from its notifications, its send trigger and its payment.
+/// Returns whether anything changed.
 fn redact_related_rows(cx: &mut Context, gift: &Gift) -> Result<bool, DomainError> {
     let must_still_be_sent = |notification: &Notification| match notification.news() {
-        // Only the sender can deliver this gift.
+        // The sender gets the gift's URL to forward it, which is the only way for it to reach the recipient.
         NotificationKind::PassOn => gift.state() == State::Sent && notification.holder == gift.holder,
+        // An earlier recipient must learn that their URL no longer works.
         NotificationKind::Withdrawn => notification.holder != gift.holder && !gift.recipient_erased,
         _ => false,
     };
@@ -216,6 +219,7 @@ fn redact_related_rows(cx: &mut Context, gift: &Gift) -> Result<bool, DomainErro
     if (gift.holder > 1 || gift.can_overwrite_recipient())
         && let Some(payload) = cx.payload(&gift.send_trigger)?
     {
+        // The payload stays the same. This only clears the trigger's last error, which may quote an address.
         has_changed |= cx.redact(&gift.send_trigger, payload)?;
     }
     if gift.sender_erased

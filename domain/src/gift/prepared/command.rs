@@ -1,16 +1,16 @@
-//! The command that takes a batch of prepared gifts one step further.
+//! The command that advances a batch of prepared gifts: it prepares them, begins to send them, or settles them.
 
 use crate::gift::GiftSecrets;
 use crate::notification::Channel;
 
-/// Takes a step for each listed gift. A gift that is not ready for its step is left as it is.
+/// Advances each listed gift. A gift that is not in the right state for its list is left as it is.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Command {
     #[prost(message, repeated, tag = "1")]
     pub prepare: Vec<Prepare>,
     #[prost(message, repeated, tag = "2")]
     pub begin: Vec<Begin>,
-    /// The ids of sent gifts to settle.
+    /// The ids of sent gifts to settle: their prepared row is merged into the gift's own row.
     #[prost(string, repeated, tag = "3")]
     pub settle: Vec<String>,
 }
@@ -20,11 +20,12 @@ pub struct Command {
 pub struct Prepare {
     #[prost(string, tag = "1")]
     pub gift: String,
+    /// The recipient's secret URL and the redemption code that the gift will get.
     #[prost(message, optional, tag = "2")]
     pub secrets: Option<GiftSecrets>,
 }
 
-/// Requests the first turn of a prepared gift. If it is not granted, the caller uses
+/// Requests the first turn (an executor's permission to send) of a prepared gift. If it is not granted, the caller uses
 /// [`BeginSend`](crate::gift::BeginSend).
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Begin {
@@ -40,7 +41,7 @@ pub struct Begin {
     /// The first channels of the gift, if the executor has no provider for them. Ignored below feature level 4.
     #[prost(enumeration = "Channel", repeated, tag = "5")]
     pub passed_over: Vec<i32>,
-    /// The channel that follows `passed_over`, if that is not empty.
+    /// The channel to send on instead, if `skipped_channels` is not empty.
     #[prost(enumeration = "Channel", tag = "6")]
     pub channel: i32,
     /// As in [`BeginSend`](crate::gift::BeginSend).

@@ -1,8 +1,9 @@
 //! Prepared gifts: a cheaper way to send the gifts of a burst (docs/adr/0042). Needs feature level 3.
 //!
-//! Before it is due, a gift gets its link, its code and a small row, [`PreparedGift`]. Its first turn and the report
-//! that it was sent then change only that row and the ledger. Afterwards the gift is *settled*: its own row is
-//! rewritten, and its reminder, delivery check, notification and event are scheduled.
+//! Before it is due, a gift gets its link (the recipient's secret URL), its redemption code and a small row,
+//! [`PreparedGift`]. Its first *turn* (an executor's permission to send) and the report that it was sent then change
+//! only that row and the ledger. Afterwards the gift is *settled*: its own row is rewritten, and its reminder, delivery
+//! check, notification and event are scheduled.
 //!
 //! # Invariants
 //!

@@ -1,4 +1,5 @@
-//! The stored row of a prepared gift.
+//! The stored row of a prepared gift. It exists until the gift is *settled*, which merges it into the gift's own row. A
+//! *turn* is an executor's permission to send the gift on one channel.
 
 use scheduler::store::{Read, StoreError};
 
@@ -11,7 +12,7 @@ use crate::notification::Channel;
 /// The data for sending a gift, and the progress of sending. It holds no personal data.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct PreparedGift {
-    /// The gift's version, including the steps that only this row has.
+    /// The gift's version, including the changes that only this row has.
     #[prost(uint64, tag = "1")]
     pub version: u64,
     #[prost(uint64, tag = "2")]
@@ -36,7 +37,8 @@ pub struct PreparedGift {
     pub sent: Option<StepEntry>,
     #[prost(string, tag = "10")]
     pub provider_id: String,
-    /// The channels that the first turn passed over. Empty below feature level 4.
+    /// The channels that the first turn skipped, because the executor had no provider for them. Empty below feature
+    /// level 4.
     #[prost(enumeration = "Channel", repeated, tag = "11")]
     pub passed_over: Vec<i32>,
     /// The nonce of the request for the first turn. 0 below feature level 4.
@@ -44,7 +46,7 @@ pub struct PreparedGift {
     pub nonce: u64,
 }
 
-/// The log entry of a step.
+/// The time and index of the log entry that made a change.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub struct StepEntry {
     #[prost(uint64, tag = "1")]

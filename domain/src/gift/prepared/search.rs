@@ -1,4 +1,5 @@
-//! Searches for gifts to prepare, for prepared gifts, and for those to settle.
+//! Searches for gifts to prepare, for prepared gifts, and for those to settle. To *settle* a prepared gift is to merge
+//! its small row into its own row.
 
 use scheduler::lane::{LaneId, Position};
 use scheduler::read;
@@ -67,8 +68,8 @@ pub fn due_gifts(
     Ok((gifts, send_triggers.last().map(|(position, _)| *position)))
 }
 
-/// Returns at most `max` gifts that wait to be settled, in the order in which they were sent. Each has a number, which
-/// is at least `from`.
+/// Returns at most `max` gifts that wait to be settled, in the order in which they were sent. Each comes with its
+/// version, which is at least `from_version`.
 pub fn unsettled(rows: &dyn Read, from: u64, max: usize) -> Result<Vec<(u64, UnsettledGift)>, StoreError> {
     let mut gifts = Vec::new();
     rows.scan(&keys::unsettled(from), &[keys::UNSETTLED + 1], &mut |key, value| {

@@ -1,4 +1,4 @@
-//! The steps of a prepared gift: prepare, begin, record as sent, and settle.
+//! The transitions of a prepared gift: prepare, begin, record as sent, and settle.
 //!
 //! To *settle* a prepared gift is to merge its small row into its own row. A *turn* is an executor's permission to
 //! send.
@@ -53,12 +53,14 @@ pub(super) fn begin(cx: &mut Context, command: Begin) -> Result<Option<PreparedG
             row.passed_over = command.passed_over;
         }
     }
+    // An injected bug, which the simulation must detect.
     if planted::is(Bug::GrantsUnloggedTurn) {
         return Ok(Some(row));
     }
     row.begun = Some(current_entry(cx));
     row.expires_at = command.expires_at;
     row.remind_at = command.remind_at;
+    // The gift's money moves through three ledger accounts: paid but not sent, being sent, and delivered.
     ledger::post(cx, &command.gift, Account::Held, Account::InTransit, row.price_won)?;
     save(cx, &command.gift, &mut row)?;
     Ok(Some(row))
@@ -96,7 +98,8 @@ pub(super) fn settle_if_sent(cx: &mut Context, id: &str) -> Result<(), DomainErr
     merge_into_gift(cx, &mut gift, row)
 }
 
-/// Ends the preparation of a stored gift, if it has one. Before the first turn, that releases its link and code.
+/// Ends the preparation of a stored gift, if it has one. Before the first turn, that removes its secret URL and its
+/// code from their indexes.
 pub(in crate::gift) fn settle(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     if gift.state() != State::Reserved {
         return Ok(());

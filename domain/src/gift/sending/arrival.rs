@@ -1,5 +1,5 @@
-//! Decides whether the current holder of a gift has its link. A gift that has arrived once stays arrived, whatever
-//! becomes of later messages.
+//! Decides whether a gift's link (its secret URL) has reached the *holder*, who is its current recipient. A link that
+//! has arrived once stays arrived, whatever becomes of later messages.
 //!
 //! An acceptance or a provider's delivery report proves the arrival. A visit to the gift's page is not recorded,
 //! because scanners and previews fetch links too. Instead, every message that has not failed may have been opened.

@@ -1,6 +1,6 @@
 //! Chooses the channel of a gift's next turn, which is an executor's permission to send it once.
 //!
-//! Channels are tried in a fixed order. A channel is *passed over* if the executor has no provider for it.
+//! Channels are tried in a fixed order. A channel is skipped if the executor has no provider for it.
 
 use crate::notification::Channel;
 
@@ -17,11 +17,11 @@ pub struct NextChannel {
 
 impl Gift {
     /// Returns the first channel that has not rejected the gift and has a provider. A channel on which a turn has begun
-    /// is never passed over, because another executor may have sent the message there.
+    /// is never skipped, because another executor may have sent the message there.
     pub fn next_channel(&self, without_provider: &[Channel]) -> NextChannel {
         let mut channels = self.recipient().gift_channels();
         if channels.is_empty() {
-            // The recipient has no address, so the sender forwards the link.
+            // The recipient has no address. `Unspecified` means that the sender gets the gift's URL, and forwards it.
             return NextChannel { channel: Some(Channel::Unspecified), passed_over: Vec::new() };
         }
         let sending = self.sending.as_ref();
@@ -37,8 +37,8 @@ impl Gift {
     }
 }
 
-/// Returns the rejection that is stored for a channel that was passed over. It keeps an executor that has this channel
-/// from sending there while a turn on a later channel is open.
+/// Returns the rejection that is stored for a skipped channel. It keeps an executor that has this channel from sending
+/// there while a turn on a later channel is open.
 pub(crate) fn passed_over_attempt(channel: Channel, at: u64) -> SendAttempt {
     SendAttempt { channel: channel.into(), at, error: "NOT_CONFIGURED".to_owned(), ..SendAttempt::default() }
 }

@@ -1,5 +1,5 @@
-//! Checks whether a message that a provider accepted was delivered. Providers learn only minutes later that a number
-//! does not exist.
+//! Checks whether a message with a gift's *link*, its secret URL, has reached the *holder*, its current recipient.
+//! Providers accept a message first, and learn only minutes later that a number does not exist.
 //!
 //! An undelivered message is sent again as a notification on the next channel. If no channel is left, the gift needs
 //! manual review. So does a gift whose message is still pending or unknown at the last check. Once the link
@@ -43,7 +43,8 @@ fn after_link_notification(cx: &mut Context, id: &str, notification: &Notificati
         return Ok(());
     }
     let Some(mut gift) = load(cx, id)? else { return Ok(()) };
-    // An obsolete notification, or one for an earlier holder, did not deliver the current link.
+    // An obsolete notification, or one for an earlier holder, did not deliver the current link. Holder number 0 means
+    // that the notification names no holder.
     let has_link = notification.status() == NotificationStatus::Sent
         && (notification.holder == 0 || notification.holder == gift.holder);
     if cx.has_level_2() && !has_link {
@@ -93,6 +94,7 @@ fn handle_failed(cx: &mut Context, mut gift: Gift, command: &ResolveSend) -> Res
             failed_channels.push(original.channel());
         }
     }
+    // A failed original message is sent again as `Arrived`, the notification that brings a recipient the link.
     let Some(kind) = kind.or(is_original.then_some(NotificationKind::Arrived)) else {
         return Ok(CommandOutcome::replayed(gift));
     };
@@ -122,7 +124,7 @@ fn handle_failed(cx: &mut Context, mut gift: Gift, command: &ResolveSend) -> Res
     Ok(CommandOutcome::applied(gift))
 }
 
-/// Records a failure of the account as an outage. Returns whether the gift keeps its channels.
+/// Records an error of the provider account as an outage. Returns whether the failed channels may be tried again.
 fn record_account_outage(cx: &Context, gift: &mut Gift, report: &ResolveSend) -> bool {
     if !cx.has_level_5() || !report.is_account_error || !gift.is_valid_at(cx.now()) {
         return false;

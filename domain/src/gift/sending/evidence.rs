@@ -2,8 +2,10 @@
 //!
 //! - **A late report on an e-mail.** A mail relay cannot be asked whether it has a message, so an executor that resumes
 //!   another's attempt never sends an e-mail. Only the executor that began the attempt can have sent it. Its report is
-//!   therefore true however late it comes. The nonce of its turn identifies it.
-//! - **The use of the link.** A recipient who accepts or transfers the gift must have received it.
+//!   therefore true however late it comes. It is identified by the nonce of its *turn*, which is its permission to send
+//!   once.
+//! - **The use of the link**, the gift's secret URL. A recipient who accepts or transfers the gift must have received
+//!   it.
 
 use scheduler::domain::DomainError;
 
@@ -29,14 +31,15 @@ pub(super) fn apply_mail_report(
     }
     match report.found() {
         SendCheckResult::Sent => mark_sent(cx, &mut gift, Channel::Email, report.provider_id)?,
-        // After a restore, the lost cluster may have sent it.
+        // After a restore from a backup, this report proves nothing: the old cluster may have sent the gift.
         SendCheckResult::NotSent if gift.restored_at == 0 => withdraw_attempt(cx, &mut gift)?,
         SendCheckResult::NotSent | SendCheckResult::Nothing => return Ok(CommandOutcome::replayed(gift)),
     }
     Ok(CommandOutcome::applied(gift))
 }
 
-/// Lets the next turn send the gift. A gift in SEND_UNKNOWN has no send trigger any more, so it gets a new round.
+/// Lets the next turn send the gift. A gift in SEND_UNKNOWN has no send trigger any more, so it gets one for a new
+/// retry round.
 fn withdraw_attempt(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     let needs_round = gift.state() == State::SendUnknown;
     let sending = gift.sending.get_or_insert_default();

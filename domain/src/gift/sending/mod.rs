@@ -1,4 +1,4 @@
-//! Sends a gift's link, and tracks whether it has arrived.
+//! Sends a gift's link, which is the recipient's secret URL, and tracks whether it has arrived.
 
 pub(crate) mod arrival;
 pub(crate) mod channels;

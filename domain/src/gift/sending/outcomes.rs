@@ -43,12 +43,14 @@ pub(super) fn mark_sent(
     save(cx, gift)
 }
 
-/// Schedules what follows the sending of a gift: its first timer, the delivery check and the sender's notification.
+/// Schedules what follows the sending of a gift: its first reminder or its expiry, the delivery check and the sender's
+/// notification.
 pub(crate) fn schedule_after_sending(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     end_review(cx, gift)?;
     timers::schedule_lifetime_timer(cx, gift, 0)?;
     let Some(sent) = gift.sending.as_ref().and_then(|sending| sending.sent.as_ref()) else { return Ok(()) };
     timers::schedule_delivery_check(cx, gift, sent.channel(), &sent.provider_id)?;
+    // Without a channel, the recipient has no address, so the sender gets the gift's URL to forward.
     let kind = if sent.channel() == Channel::Unspecified { NotificationKind::PassOn } else { NotificationKind::Sent };
     notify::send(cx, gift, kind).map(drop)
 }
@@ -75,6 +77,7 @@ pub(super) fn mark_unknown(cx: &mut Context, gift: &mut Gift) -> Result<(), Doma
 
 /// Fails a gift that will not be sent, starts the refund and notifies the sender.
 pub(super) fn fail(cx: &mut Context, gift: &mut Gift, reason: &str) -> Result<(), DomainError> {
+    // The ledger moves the price from `Held` to `InTransit` when sending starts.
     let account = if gift.state() == State::Reserved { Account::Held } else { Account::InTransit };
     if gift.trouble.is_empty() {
         gift.trouble = reason.to_owned();

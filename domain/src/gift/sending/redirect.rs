@@ -1,6 +1,6 @@
 //! Sends a gift that went to a wrong address to the right one. There are two ways:
 //!
-//! - An edit changes the recipient, if the link was not delivered.
+//! - An edit changes the recipient, if the link (the gift's secret URL) was not delivered.
 //! - Support corrects the phone number, even if the link has reached a stranger.
 
 use scheduler::domain::DomainError;
@@ -13,7 +13,7 @@ use crate::gift::personal_data::scrub;
 use crate::gift::{Edit, Gift, GiftSecrets, Party, State, add_event, notify, receive, validate};
 use crate::notification::{Channel, NotificationKind};
 
-/// A gift that has had this many holders cannot be corrected again.
+/// A gift that has had this many holders (successive recipients) cannot be corrected again.
 const HOLDERS_MAX: u32 = 10;
 
 /// Replaces the addresses of a gift's recipient with a phone number.
@@ -25,7 +25,8 @@ pub struct Correction {
     /// The new link and code, for a gift that was sent.
     #[prost(message, optional, tag = "2")]
     pub secrets: Option<GiftSecrets>,
-    /// A keyed checksum of the number, which a repeat must match. It outlives an erasure, so it is short.
+    /// A keyed checksum of the number, which a duplicate request must match. It is kept after personal data is erased,
+    /// so it is too short to identify the number.
     #[prost(uint32, tag = "3")]
     pub checksum: u32,
 }
@@ -63,7 +64,7 @@ pub(crate) fn correct(
     if crate::gift::normalized_phone(&gift.recipient().phone) == phone {
         return Err(Refusal::invalid("phone", "a number other than the recipient's current one").into());
     }
-    // As in an edit, the other addresses go too: they may be the stranger's, and KakaoTalk would be tried first.
+    // As in an edit, the other addresses are removed: they may be the stranger's, and KakaoTalk would be tried first.
     let recipient = Party { phone, name: gift.recipient().name.clone(), ..gift.recipient().erased() };
     if gift.state() == State::Reserved {
         scrub::replace_recipient(cx, gift, recipient)?;

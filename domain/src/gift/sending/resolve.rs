@@ -1,4 +1,4 @@
-//! Applies what a provider, an executor or an operator found out about a gift's message after its turn.
+//! Applies what a provider, an executor or an operator found out about a gift's message after the send attempt.
 
 use scheduler::domain::DomainError;
 
@@ -14,6 +14,7 @@ use crate::notification::Channel;
 /// Decides a gift in SEND_UNKNOWN. Reports on e-mails and on the delivery of sent gifts are passed on to their modules.
 pub(crate) fn resolve_send(cx: &mut Context, command: ResolveSend) -> Result<CommandOutcome<Gift>, DomainError> {
     let mut gift = find(cx, &command.gift)?;
+    // Only an executor's report on its own e-mail has a nonce.
     if cx.has_level_5() && command.nonce != 0 {
         return evidence::apply_mail_report(cx, gift, command);
     }
@@ -37,6 +38,7 @@ pub(crate) fn resolve_send(cx: &mut Context, command: ResolveSend) -> Result<Com
         }
         SendCheckResult::Nothing => {
             const REVIEW_REASON: &str = "nobody knows whether it was sent";
+            // `trouble` is the stored reason for a failure or review. Requesting the review overwrites it.
             let cause = gift.trouble;
             gift = request_review(cx, &command.gift, REVIEW_REASON)?;
             if cx.has_level_4() && !cause.is_empty() {

@@ -1,8 +1,8 @@
 //! Sends gifts. An executor asks for a *turn*, which is one attempt on one channel, and reports its result.
 //!
 //! The turn is stored before the provider is called, so that after a crash the next executor knows that a message may
-//! be in flight on that channel. Codes and links are generated before proposing. The first turn stores them, and every
-//! later turn gets the same ones.
+//! be in flight on that channel. The gift's code and link (its secret URL) are generated before proposing. The first
+//! turn stores them, and every later turn gets the same ones.
 //!
 //! Turns are numbered, because an executor that lost its lease may still report. A report that the gift was sent is
 //! always true. A report of a rejection, a failure or an unknown result says nothing about the message of a later turn,
@@ -202,7 +202,8 @@ fn find_in_round(cx: &mut Context, id: &str, round: u32) -> Result<Result<Gift, 
     Ok(if gift.state() == State::Sending && is_current_round { Ok(gift) } else { Err(CommandOutcome::replayed(gift)) })
 }
 
-/// Returns whether a report about this turn counts, because no later turn has begun.
+/// Returns whether a report about this turn counts, because no later turn has begun. Turn 0 means that the executor
+/// gave no number.
 fn is_newest_turn(cx: &Context, sending: &SendProgress, turn: u32) -> bool {
     !cx.has_level_2() || turn == 0 || turn == sending.turns
 }

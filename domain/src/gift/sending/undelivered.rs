@@ -1,4 +1,5 @@
-//! Gifts whose link was not delivered: its notification became a dead letter, or the provider reported a failure.
+//! Gifts whose *link* (the secret URL) was not delivered to the *holder* (the current recipient): its notification
+//! became a dead letter, or the provider reported a failure.
 //!
 //! The money would be stuck until the gift expires, so the gift is marked for manual review. The mark is cleared when
 //! the link is delivered after all, is accepted, or is redirected to another address. A gift that has arrived is never
@@ -12,7 +13,7 @@ use crate::notification::{Notification, NotificationKind};
 use super::arrival;
 use crate::gift::{Gift, RestoreMarks, end_review, find, get, request_review, save};
 
-/// The review reason of such a gift.
+/// The review reason of such a gift, which is stored in [`Gift::trouble`].
 const REVIEW_REASON: &str = "its link reached nobody: tell it again, or pass it on by hand";
 
 /// Returns whether the gift's link is marked as undelivered.
@@ -24,7 +25,8 @@ pub(crate) fn is_marked(gift: &Gift) -> bool {
 pub(crate) fn dead_lettered(cx: &mut Context, id: &str, notification: &Notification) -> Result<(), DomainError> {
     let Some(gift) = get(cx, cx.namespace(), id)? else { return Ok(()) };
     let is_current = match notification.holder {
-        // The first holder's link is useless after a transfer.
+        // The notification is from before holder numbers were stored. `Arrived` went to a later holder. Any other kind
+        // has the first holder's link, which is useless after a transfer.
         0 => notification.news() == NotificationKind::Arrived || !gift.transferred,
         holder => holder == gift.holder,
     };
@@ -77,12 +79,13 @@ pub(crate) fn clear_other_review_reasons(cx: &mut Context, gift: &mut Gift) -> R
     end_review(cx, gift)
 }
 
-/// Puts a gift back on the review list if the undelivered link is the replacement of one that was lost with the gift
-/// key. Returns whether it did. Unlike the usual mark, this does not let the sender redirect the gift.
+/// Puts a gift back on the review list if the undelivered link replaced one that a restore from a backup had made
+/// unusable. Returns whether it did. Unlike the usual mark, this does not let the sender redirect the gift.
 fn review_failed_renewal(cx: &mut Context, gift: &mut Gift) -> Result<bool, DomainError> {
     let awaits_renewed_link = |restored: &&mut RestoreMarks| restored.renewed_holder == gift.holder && !gift.arrived;
     let Some(restored) = gift.restored.as_deref_mut().filter(awaits_renewed_link) else { return Ok(false) };
     restored.is_link_lost = true;
+    // For a gift whose link is lost, this starts a review instead of ending one.
     end_review(cx, gift)?;
     save(cx, gift)?;
     Ok(true)

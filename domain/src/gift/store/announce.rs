@@ -8,8 +8,8 @@ use crate::base::keys;
 use crate::base::triggers::Purpose;
 use crate::gift::{Gift, State};
 
-/// The payload of an event. It must hold no name, address, link or code, because an erasure does not reach it. Do not
-/// reorder the fields: all replicas must write the same bytes.
+/// The payload of an event. It must hold no name, address, secret URL or code, because an erasure of personal data does
+/// not reach it. Do not reorder the fields: all replicas must write the same bytes.
 #[derive(Debug, serde::Serialize)]
 #[serde(rename_all = "camelCase")]
 struct GiftJson<'a> {
@@ -26,9 +26,9 @@ struct GiftJson<'a> {
     version: String,
 }
 
-/// Schedules an event if `gift`, which is about to be written, has another state or holder than its row.
+/// Schedules an event if `gift`, which is about to be written, has changed its state or was transferred.
 pub(super) fn announce_change(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
-    // Only a gift that was reserved at feature level 3 has a topic.
+    // Only a gift that was reserved at feature level 3 or later can have a topic.
     let topic = &gift.product().topic;
     if topic.is_empty() {
         return Ok(());

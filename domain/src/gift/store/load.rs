@@ -9,7 +9,8 @@ use crate::base::keys;
 use crate::base::refusal::Refusal;
 use crate::gift::{Gift, prepared};
 
-/// Returns a gift that the command may change. If it is prepared, this settles it first.
+/// Returns a gift that the command may change. If it is prepared, this first turns it back into an ordinary gift with
+/// one row.
 pub(crate) fn load(cx: &mut Context, id: &str) -> Result<Option<Gift>, DomainError> {
     let mut stored_gift = cx.get("gift", &keys::gift(cx.namespace(), id))?;
     if let Some(gift) = &mut stored_gift {
@@ -23,12 +24,12 @@ pub(crate) fn find(cx: &mut Context, id: &str) -> Result<Gift, DomainError> {
     Ok(load(cx, id)?.ok_or_else(|| Refusal::not_found("gift"))?)
 }
 
-/// Loads the gift of a link or a code, or rejects with NOT_FOUND for `secret_name`.
+/// Loads the gift of a link (its secret URL) or a code, or rejects with NOT_FOUND for `secret_name`.
 pub(crate) fn find_by_secret(cx: &mut Context, index_key: &[u8], secret_name: &str) -> Result<Gift, DomainError> {
     let id = cx.get_raw(index_key)?.ok_or_else(|| Refusal::not_found(secret_name))?;
     let id = std::str::from_utf8(&id)
         .map_err(|_| DomainError::Halt(format!("the {secret_name} of a gift cannot be read")))?;
     let gift = find(cx, id)?;
-    // The link and code of a prepared gift do not work before its first turn.
+    // The link and code of a prepared gift are indexed in advance, but must not work before sending starts.
     if gift.secrets.is_some() { Ok(gift) } else { Err(Refusal::not_found(secret_name).into()) }
 }

@@ -1,4 +1,5 @@
-//! The steps that most commands about a gift share: load it, index its link and code, request a review, and save it.
+//! The operations that most commands about a gift share: load it, index its secret URL and code, request a manual
+//! review, and save it.
 
 mod announce;
 pub(crate) mod load;

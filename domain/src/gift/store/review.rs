@@ -7,7 +7,8 @@ use crate::base::keys;
 use crate::gift::{Gift, add_event, find, notify, save};
 use crate::notification::NotificationKind;
 
-/// Marks a gift for manual review. Notifies the operators unless it is marked already.
+/// Marks a gift for manual review, and stores the reason in [`Gift::trouble`]. Notifies the operators unless it is
+/// marked already.
 pub(crate) fn request_review(cx: &mut Context, id: &str, reason: &str) -> Result<Gift, DomainError> {
     let mut gift = find(cx, id)?;
     if !gift.attention {

@@ -1,4 +1,4 @@
-//! The indexes that lead from the hash of a link or a code to its gift.
+//! The indexes that lead to a gift from the hash of its link (the recipient's secret URL) or of its code.
 
 use scheduler::domain::DomainError;
 

@@ -57,7 +57,8 @@ pub(crate) fn refund(cx: &mut Context, command: &RefundOrder) -> Result<CommandO
     Ok(CommandOutcome::applied(Answer::with_order(order)))
 }
 
-/// Returns the index of the gift card that a refund is taken from; `None` for an order of tickets or coupons.
+/// Returns the index of the gift card that a refund is taken from; `None` for an order of tickets or coupons. `number`
+/// counts from 1, and 0 means that the caller named no voucher.
 fn card_index(order: &Order, number: u32) -> Result<Option<usize>, Refusal> {
     let has_cards = order.vouchers.iter().any(|voucher| voucher.value_won > 0);
     match (has_cards, number) {

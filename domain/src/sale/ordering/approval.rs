@@ -1,4 +1,4 @@
-//! Orders that the seller's executor approves or rejects while their units are held.
+//! Orders that the seller's executor approves or rejects. Meanwhile, a *hold* reserves their units until a deadline.
 
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
@@ -19,7 +19,8 @@ use crate::sale::vouchers::voucher;
 /// The length to which the reason of a rejection is cut.
 const REASON_CHARS_MAX: usize = 256;
 
-/// Schedules the request for approval of a new order. An order without a price keeps the codes for its vouchers.
+/// Schedules the request for approval of a new order. An order without a price gets its vouchers now, because no
+/// payment command will bring their codes. Their expiry is 0 until the approval.
 pub(crate) fn request(cx: &mut Context, order: &mut Order, item: &Item, codes: Vec<Secret>) -> Result<(), DomainError> {
     if order.price_won == 0 {
         order.vouchers = voucher::issue(cx, order, codes, 0)?;

@@ -1,4 +1,5 @@
-//! Cancels an order or some of its units: revokes their vouchers, frees the units and starts the refund.
+//! Cancels an order or some of its units: revokes their vouchers, frees the units and starts the refund. A quote
+//! lists the units to cancel, with the refund for each.
 
 use scheduler::domain::DomainError;
 
@@ -83,6 +84,7 @@ pub(crate) fn revoke(cx: &mut Context, order: &mut Order, quote: &Quote) -> Resu
 /// Asks the provider to refund a part of the order's payment.
 pub(crate) fn start_refund(cx: &mut Context, order: &mut Order, won: u64, reason: &str) -> Result<(), DomainError> {
     let mut payment = payment::find(cx, &order.subject())?;
+    // In the ledger, `Delivered` has the money of completed orders, and `InTransit` that of refunds in flight.
     ledger::post(cx, &payment.id, Account::Delivered, Account::InTransit, won)?;
     let had_failed = payment.refund() == RefundState::Failed;
     payment::refund_part(cx, &mut payment, won, reason)?;

@@ -73,7 +73,7 @@ pub(crate) fn expire(cx: &mut Context, command: &EndOrder) -> Result<CommandOutc
     Ok(CommandOutcome::applied(Answer::default()))
 }
 
-/// Ends a pending order without a sale, and frees its units.
+/// Ends a pending order that will not complete, and frees its units.
 pub(crate) fn abandon(
     cx: &mut Context,
     order: &mut Order,

@@ -7,7 +7,8 @@
 //! ```
 //!
 //! An order that needs neither payment nor approval is COMPLETED at once. `order` places an order, `holds` reserves its
-//! units, `pay` starts its payment, and `owner` applies the result. `transition` has the steps that they share.
+//! units, `pay` starts its payment, and `payment_hooks` applies the result. `transition` has the functions that they
+//! share.
 
 pub(crate) mod adjust;
 pub(crate) mod approval;

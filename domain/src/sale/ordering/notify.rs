@@ -16,6 +16,7 @@ pub(crate) enum OrderChange {
     PartlyCancelled,
     RefundGranted,
     VoucherUsed,
+    /// A use of a voucher was undone.
     VoucherReturned,
     VoucherReissued,
 }

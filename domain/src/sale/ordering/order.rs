@@ -1,8 +1,8 @@
 //! Places an order: checks it and takes its units in one command.
 //!
-//! A hold ends at its deadline, but its trigger may run a little later. In between, the counters still include the
-//! expired order. The checks here correct for that: a user's newest order no longer counts toward the limit, and a new
-//! order can *take over* its seats.
+//! A pending order *holds* its units until a deadline, but the trigger that frees them may run a little later. In
+//! between, the counters still include the expired order. The checks here correct for that: a user's newest order no
+//! longer counts toward the limit, and a new order can *take over* its seats.
 
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
@@ -27,7 +27,8 @@ use crate::sale::waiting_line::line;
 use crate::sale::waiting_line::line_record::{Place, PlaceState};
 use crate::sale::{read, sold_out};
 
-/// The number of a user's newest orders in which LIMIT_REACHED looks for one to name.
+/// The error LIMIT_REACHED names an order that counts toward the limit. This many of the user's newest orders are
+/// searched for one.
 const ORDERS_SEARCHED_MAX: usize = 20;
 
 /// The result of checking an order.
@@ -47,7 +48,7 @@ pub struct OrderInputs {
     item: Item,
     counts: Counts,
     buyer: BuyerUnits,
-    /// The user's place, if the sale has a line.
+    /// The user's entry in the waiting line, if the sale has one.
     place: Option<Place>,
     /// For each seat that is still counted as held for an order that has ended, the item of that order.
     taken_over: Vec<String>,
@@ -91,6 +92,7 @@ pub fn evaluate(
     let buyer_key = keys::buyer(namespace, &order.sale, &item.pool(), &order.user);
     let buyer: BuyerUnits = stored::read(rows, "buyer", &buyer_key)?.unwrap_or_default();
     let mut user_units = buyer.units - expired_units(rows, namespace, now, &order.sale, &buyer)?;
+    // The limit covers the whole show, whose items may store the user's units under several names.
     let mut other_pool_buyer = None;
     for pool in &item.other_pools {
         if let Some(other) =
@@ -279,7 +281,7 @@ pub(crate) fn place(cx: &mut Context, command: PlaceOrder) -> Result<CommandOutc
     Ok(CommandOutcome::applied(Answer::with_order(order)))
 }
 
-/// Returns the answer to a duplicate: the current order with the receipt of the first request.
+/// Returns the answer to a duplicate: the current order, with the log index and time of the first request.
 fn duplicate_answer(order: Order) -> CommandOutcome<Answer> {
     OriginalReceipt::new(order.log_index, order.placed).replay(Answer::with_order(order))
 }

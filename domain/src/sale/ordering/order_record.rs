@@ -1,4 +1,5 @@
-//! The stored records of orders and their vouchers.
+//! The stored records of orders and their vouchers. A *hold* reserves the units of a pending order until a deadline. To
+//! *return* the use of a voucher is to undo it.
 
 use std::borrow::Cow;
 
@@ -118,7 +119,7 @@ pub struct Order {
     /// The sum of its refunds, complete or not.
     #[prost(uint64, tag = "22")]
     pub refund_won: u64,
-    /// The show of its item; empty: none.
+    /// The show (performance) of which its item is a price class; empty: none.
     #[prost(string, tag = "23")]
     pub show: String,
     /// An executor has yet to approve it.
@@ -130,7 +131,7 @@ pub struct Order {
     /// The trigger that asks for its approval; empty: none.
     #[prost(string, tag = "26")]
     pub approval_trigger: String,
-    /// A copy of its item's `kept_pool`: the storage name of an item that had orders before it joined its show.
+    /// A copy of its item's `original_storage_name`, which is set if the item had orders before it joined its show.
     #[prost(string, tag = "27")]
     pub kept_pool: String,
 }
@@ -158,12 +159,13 @@ impl Order {
         self.vouchers.iter().map(|voucher| u32::from(voucher.revoked != 0)).sum()
     }
 
-    /// Returns the name under which its seats and its user's units are stored, as `Item::pool` does.
+    /// Returns the name under which its seats and its user's units are stored, as `Item::storage_name` does.
     pub(crate) fn pool(&self) -> Cow<'_, str> {
         pool(&self.item, &self.show, &self.kept_pool)
     }
 
-    /// Returns the order's subject, which is the id of its payment and a part of its trigger ids.
+    /// Returns the ids of the sale and the order combined. That is the id of its payment, and a part of its trigger
+    /// ids.
     pub fn subject(&self) -> String {
         subject::of_order(&self.sale, &self.id)
     }

@@ -1,6 +1,7 @@
-//! The implementation of [`payment::Owner`] for orders, the end of their holds, and their dead letters.
+//! The implementation of [`payment::PaymentHooks`] for orders, the end of their holds, and their dead letters.
 //!
-//! A *hold* reserves the units of a pending order until a deadline.
+//! A *hold* reserves the units of a pending order until a deadline. In the ledger, captured money starts in the account
+//! `Held`. It moves to `Delivered` when the order completes, or to `InTransit` for a refund.
 
 use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
@@ -58,7 +59,7 @@ impl payment::Owner for OrderPaymentOwner {
         save(cx, &mut order)
     }
 
-    /// The end of the hold does not matter: an order keeps its units for as long as its payment is open.
+    /// The end of the hold does not matter: an order keeps its units until its payment has a result.
     fn awaits_payment_since(&self, cx: &Context, id: &str) -> Result<Option<Timestamp>, DomainError> {
         let order = find_by_payment(cx, id)?;
         Ok(usable_until(cx, &order)?.map(|_| Timestamp::from_millis(order.paying_since)))
@@ -101,6 +102,7 @@ impl payment::Owner for OrderPaymentOwner {
 
     fn request_review(&self, cx: &mut Context, id: &str, reason: &str) -> Result<(), DomainError> {
         let mut order = find_by_payment(cx, id)?;
+        // `attention` marks an order for manual review. Alert the operators once, with the notice that gifts use.
         if !order.attention && cx.has_level_5() {
             let notice = Notice {
                 gift: id.to_owned(),
@@ -174,8 +176,9 @@ pub(crate) fn end_review(cx: &mut Context, order: &mut Order) -> Result<(), Doma
     Ok(())
 }
 
-/// Ends an order's hold. An unpaid order fails. A payment that still has no result becomes UNKNOWN, because an
-/// executor may have it: the leader has already [withdrawn](super::withdrawal) one that it never delivered.
+/// Ends an order's hold. An unpaid order fails. A payment that still has no result becomes UNKNOWN, because an executor
+/// may have called the provider. If no executor had received its trigger, the leader would have
+/// [deleted](super::withdrawal) the payment already.
 pub(crate) fn end_hold(cx: &mut Context, command: &EndOrder) -> Result<CommandOutcome<Answer>, DomainError> {
     if cx.has_level_3()
         && let Some(payment) = payment::get(cx, cx.namespace(), &subject::of_order(&command.sale, &command.order))?
@@ -199,7 +202,7 @@ pub(crate) fn dead_lettered(cx: &mut Context, id: &str, trigger: &ParsedTriggerI
     } else if let Some(payment) = payment::get(cx, cx.namespace(), &trigger.subject)? {
         payment::dead_lettered(cx, &OrderPaymentOwner, id, trigger.purpose, payment)?;
     }
-    // There was no room for the follow-up trigger, so the order would be stuck.
+    // There was no room for the order's next trigger, so the order would be stuck.
     if cx.take_has_skipped_trigger() {
         payment::Owner::request_review(
             &OrderPaymentOwner,

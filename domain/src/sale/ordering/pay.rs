@@ -15,7 +15,8 @@ use crate::sale::command::{Answer, PayOrder};
 use crate::sale::seating::seats;
 use crate::sale::vouchers::voucher;
 
-/// Schedules the confirmation of the payment. From now on only its result ends the order.
+/// Schedules the call to the provider that captures the money. From now on the order cannot expire: only the payment's
+/// result ends it.
 pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<CommandOutcome<Answer>, DomainError> {
     let PayOrder { sale, order: id, payment, codes } = command;
     let authorization = payment.ok_or_else(|| Refusal::invalid("payment", "present"))?;
@@ -55,7 +56,8 @@ pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<CommandOutcome<
     if authorization.amount_won != order.price_won {
         return Err(Refusal::invalid("amount_won", format!("the price of the order, {}", order.price_won)).into());
     }
-    // Reuse the codes of an earlier payment that never reached the provider.
+    // Reuse the codes of an earlier payment that never reached the provider. The expiry is 0 until the payment
+    // succeeds.
     if order.vouchers.is_empty() {
         order.vouchers = voucher::issue(cx, &order, codes, 0)?;
     }

@@ -20,7 +20,7 @@ pub struct UnknownPayments {
     pub since: Option<u64>,
 }
 
-/// Counts the outcome of a pending order's payment.
+/// Counts the outcome of a pending order's payment, and updates the index of UNKNOWN payments.
 pub(crate) fn count(cx: &mut Context, order: &Order, payment: &Payment, outcome: Outcome) -> Result<(), DomainError> {
     let name = match outcome {
         Outcome::Captured => "captured",
@@ -33,6 +33,7 @@ pub(crate) fn count(cx: &mut Context, order: &Order, payment: &Payment, outcome:
     if outcome == Outcome::Unknown {
         return cx.put_raw(&unknown_key, &order.paying_since.to_be_bytes());
     }
+    // The provider is queried only about a payment that has been UNKNOWN.
     if payment.queries > 0 {
         cx.delete(&unknown_key)?;
     }

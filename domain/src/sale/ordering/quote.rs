@@ -136,7 +136,8 @@ fn unit_refund(order: &Order, terms: &Terms, unit: usize, unit_price_won: u64, n
             days_since_order,
             state == VoucherState::Expired,
         ),
-        // A show that was moved earlier below feature level 4 has shortened the validity, but not the refunds.
+        // Below feature level 4, moving a show to an earlier date also shortened the validity of its tickets. They can
+        // still be cancelled until the latest start that the show has had.
         (VoucherState::Expired, None) if now.as_millis() >= terms.latest_start => {
             let details =
                 [Detail::text("state", "EXPIRED"), Detail::at("expiredAt", voucher.expires_at), voucher_detail];

@@ -1,5 +1,5 @@
-//! Announces rejected orders. They arrive with the [tally](super::tally) of each second, so they cost no log entry of
-//! their own, and a sale has at most one such event a second.
+//! Reports rejected orders to the seller, with an event. The leader rejects orders without the log, and proposes a
+//! summary, the [tally](super::tally), once a second. So a sale has at most one such event a second.
 
 use scheduler::domain::DomainError;
 
@@ -33,7 +33,7 @@ pub struct Rejection {
     pub at: u64,
 }
 
-/// Returns whether rejections with this reason are announced. An item whose seats are sold out answers SEAT_TAKEN.
+/// Returns whether rejections with this reason are reported. An item whose seats are sold out answers SEAT_TAKEN.
 pub fn is_announced(reason: &str) -> bool {
     matches!(reason, "SOLD_OUT" | "SEAT_TAKEN" | "LIMIT_REACHED")
 }

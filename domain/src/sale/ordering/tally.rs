@@ -1,7 +1,7 @@
 //! Counts the orders that the leader answered without a log entry.
 //!
-//! The leader answers rejections and duplicates directly, and proposes their numbers once a second. Tallies are
-//! numbered within the leader's term, so one that is proposed again counts once.
+//! The leader answers rejections and duplicates directly, and proposes their counts once a second, as a *tally*.
+//! Tallies are numbered within the leader's term, so one that is proposed again counts once.
 
 use scheduler::domain::DomainError;
 
@@ -28,10 +28,11 @@ pub struct Tally {
     pub number: u64,
     #[prost(message, repeated, tag = "4")]
     pub items: Vec<TallyOfItem>,
-    /// The first of the rejections that are announced, if the sale has a topic for them.
+    /// The first of the rejections that are reported to the seller, if the sale has a topic for them.
     #[prost(message, repeated, tag = "5")]
     pub rejections: Vec<Rejection>,
-    /// The rejections as CLOSED by a sale that had sold out. They are announced from feature level 5 on.
+    /// The number of orders rejected as CLOSED because the sale had sold out. They are reported to the seller from
+    /// feature level 5 on.
     #[prost(uint64, tag = "6")]
     pub closed_as_sold_out: u64,
 }
@@ -51,6 +52,7 @@ pub struct TallyOfItem {
 
 pub(crate) fn add(cx: &mut Context, command: Tally) -> Result<CommandOutcome<Answer>, DomainError> {
     let Tally { sale, term, number, items, rejections: listed_rejections, closed_as_sold_out } = command;
+    // The id of the last tally is stored among the items' counters, under an empty item id.
     let last_tally_key = keys::counts_of_sale(cx.namespace(), &sale, "");
     let last_tally = cx.get::<TallyId>("tallied", &last_tally_key)?.unwrap_or_default();
     let this_tally = TallyId { term, number };

@@ -49,7 +49,7 @@ pub(crate) fn add_event(cx: &Context, order: &mut Order, description: &str) {
     order.events.push(event);
 }
 
-/// Moves the order to the state `to`. The caller first [releases](release) the units that it loses.
+/// Moves the order to the state `to`. The caller first [releases](release_units) the units that it loses.
 pub(crate) fn change_state(
     cx: &mut Context,
     order: &mut Order,
@@ -108,7 +108,7 @@ pub(crate) fn update_counts(
 }
 
 /// Takes these units, counted from 0, from the user. They are free again, except for seats that another order has taken
-/// over.
+/// since this one expired.
 pub(crate) fn release(
     cx: &mut Context,
     order: &Order,

@@ -1,4 +1,4 @@
-//! Finds the payment that a leader tries to withdraw when an order's hold ends.
+//! Finds the payment that a leader tries to withdraw when an order's *hold*, its time to pay, ends.
 //!
 //! If no executor has received the payment's trigger, the provider was never called. The payment can then be
 //! *withdrawn*: deleted, so that the order fails and its units are free. Only the leader's dispatcher knows what it has
@@ -12,8 +12,8 @@ use crate::base::stored;
 use crate::base::triggers::{self, Purpose};
 use crate::payment::{self, Outcome, Payment, SettlePayment};
 
-/// Returns the withdrawal to pass to the dispatcher before the internal trigger `trigger` is completed. There is one
-/// if the trigger ends the hold of an order whose payment is still being confirmed.
+/// Returns the withdrawal to pass to the dispatcher before the internal trigger `trigger_id` is completed. There is one
+/// if the trigger ends the hold of an order whose payment still waits for the result of its first capture call.
 pub fn withdrawal(rows: &dyn Read, namespace: &str, trigger: &str) -> Result<Option<Withdrawal>, StoreError> {
     let Some(parsed_id) = triggers::parse(trigger).filter(|parsed_id| parsed_id.purpose == Purpose::End) else {
         return Ok(None);

@@ -1,4 +1,4 @@
-//! Seats, and the shows whose items share them.
+//! Seats, and *shows*: performances whose price classes are items that share the seats.
 
 pub(crate) mod pools;
 pub(crate) mod seat_map;

@@ -1,8 +1,8 @@
-//! Lets an item with orders join a show.
+//! Lets an item with orders join a *show*, the group of items that are price classes of one performance.
 //!
-//! Seats and the units of users are stored under the name of a pool ([`Item::pool`]), and one command cannot move all
-//! those rows. So the item keeps its pool. Price classes with the same seats use that pool too, and the user limit
-//! counts all pools of the show.
+//! The keys of seats and of users' unit counts contain a name ([`Item::storage_name`]), normally that of the show or
+//! else of the item. One command cannot move all those rows, so an item that joins a show keeps its old name. Price
+//! classes with the same seats use that name too, and the user limit counts the units under all names of the show.
 
 use std::collections::BTreeSet;
 
@@ -12,8 +12,8 @@ use crate::sale::command::ItemStock;
 use crate::sale::ordering::order_record::Order;
 use crate::sale::record::Item;
 
-/// Sets `kept_pool` and `other_pools` of the new items of a sale. Both stay empty unless an item had orders before it
-/// had its show.
+/// Sets `original_storage_name` and `other_storage_names` of the new items of a sale. Both stay empty unless an item
+/// had orders before it had its show.
 pub(crate) fn assign(items: &mut [Item], stored_items: &[ItemStock]) {
     let own_pool = |item: &Item| pool_to_keep(item, stored_items);
     for index in 0..items.len() {
@@ -30,7 +30,8 @@ pub(crate) fn assign(items: &mut [Item], stored_items: &[ItemStock]) {
     }
 }
 
-/// Returns the `kept_pool` that an item needs because of its existing orders, or `None` if it has no orders.
+/// Returns the `original_storage_name` that an item needs because of its existing orders, or `None` if it has no
+/// orders.
 fn pool_to_keep(item: &Item, stored_items: &[ItemStock]) -> Option<String> {
     let with_orders = stored_items.iter().filter(|old| old.counts.as_ref().is_some_and(|counts| counts.orders > 0));
     let old = with_orders.filter_map(|old| old.item.as_ref()).find(|old| old.id == item.id)?;

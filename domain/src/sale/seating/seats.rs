@@ -1,7 +1,8 @@
 //! Seat occupancy. Free seats have no row.
 //!
-//! A seat is free from the millisecond in which the hold of its unpaid order ends. An order that comes before that
-//! hold's trigger takes over the row, and the unit stays counted.
+//! An unpaid order *holds* its seats until a deadline. They are free from that millisecond on, but the trigger that
+//! releases them may run later. A new order that comes in between *takes over* the seat's row, which the expired
+//! order's item still counts as held.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -31,7 +32,7 @@ pub struct Seat {
     /// Whether the order is complete.
     #[prost(bool, tag = "3")]
     pub sold: bool,
-    /// The order's item, if that belongs to a show.
+    /// The order's item, if that is one price class of a show (a performance); otherwise empty.
     #[prost(string, tag = "4")]
     pub item: String,
 }
@@ -79,7 +80,7 @@ pub(crate) fn evaluate(
     for name in &order.seats {
         match stored::read::<Seat>(rows, "seat", &keys::seat(namespace, &order.sale, &item.pool(), name))? {
             Some(seat) if seat.is_free(now) => {
-                // An item without a show is its own pool.
+                // The row names no item if that had no show. The storage name is then the item's id.
                 taken_over.push(if seat.item.is_empty() { item.pool().into_owned() } else { seat.item });
             }
             Some(_) => taken.push(name.as_str()),

@@ -1,7 +1,7 @@
 //! Shows: items that are price classes of one performance.
 //!
-//! The items of a show store their seats and the units of their users under one name ([`Item::pool`]). Two of them
-//! have the same seats or none in common, so their free seats follow from their counters.
+//! The items of a show store their seats and the units of their users under one name ([`Item::storage_name`]). Any two
+//! of them have the same seats or none in common, so their free seats follow from their counters.
 
 use super::seat_map::Block;
 use crate::base::refusal::Refusal;
@@ -57,7 +57,7 @@ fn offer_same_seats(one: &ItemStock, other: &ItemStock) -> bool {
     one.item.as_ref().zip(other.item.as_ref()).is_some_and(|(one, other)| have_same_seats(one, other))
 }
 
-/// Sets `taken_elsewhere` of all items of a sale.
+/// Sets `taken_by_other_classes` of all items of a sale.
 pub(crate) fn count_shared_seats(items: &mut [ItemStock]) {
     for index in 0..items.len() {
         let sharing_items =

@@ -1,7 +1,7 @@
 //! Replaces the code of a voucher, and passes a voucher to another user.
 //!
-//! The order stays its buyer's, with its payment and its share of the buyer's limit. Another holder finds it through a
-//! row in the index of that user's orders.
+//! The order still belongs to its buyer, with its payment, and still counts toward the buyer's limit. Another holder
+//! finds it through a row in the index of that user's orders.
 
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
@@ -28,7 +28,7 @@ pub(crate) fn reissue(cx: &mut Context, mut command: ReissueVoucher) -> Result<C
     if !command.user.is_empty() {
         check_user("user_id", &command.user)?;
     }
-    // Every attempt has another code, so the code is not part of the request.
+    // Every retry brings another random code, so the code is left out of the digest that identifies duplicates.
     let code = command.code.take().unwrap_or_default();
     let mut order = transition::find(cx, &command.sale, &command.order)?;
     let subject = order.subject();

@@ -1,4 +1,5 @@
-//! The history of a voucher's uses, which are numbered from 1.
+//! The history of a voucher's uses, which are numbered from 1. A *return* undoes a use, and names it by its request id
+//! or its number.
 //!
 //! The voucher holds its newest uses. From feature level 3 on, older ones move to rows of their own, so that every
 //! request id stays known.

@@ -34,7 +34,8 @@ pub(crate) fn issue(
     expires_at: u64,
 ) -> Result<Vec<Voucher>, DomainError> {
     if codes.len() != order.units as usize {
-        // The item had a price when the server checked the order, so it generated no codes. A collision makes it retry.
+        // The item had a price when the server checked the order, so it generated no codes. The server retries after a
+        // collision error.
         return Err(Refusal::collision("code").into());
     }
     for (unit, code) in (0..).zip(&codes) {
@@ -64,7 +65,7 @@ pub(crate) fn replace_code(cx: &mut Context, order: &mut Order, unit: usize, cod
     if voucher.uses.is_empty() {
         return Ok(());
     }
-    // A shop knows only the code with which it made a use.
+    // A shop retries or returns a use with the code that it saw, so the old code must still lead to the voucher.
     if voucher.former_codes.len() >= FORMER_CODES_MAX {
         cx.delete(&keys::voucher(cx.namespace(), &replaced_code_name(&voucher.former_codes.remove(0))))?;
     }
@@ -73,7 +74,8 @@ pub(crate) fn replace_code(cx: &mut Context, order: &mut Order, unit: usize, cod
     Ok(())
 }
 
-/// Returns the name under which a replaced code is indexed. No hash is that long.
+/// Returns the name under which a replaced code is indexed. It is longer than any hash, so it cannot match a current
+/// code.
 fn replaced_code_name(hash: &[u8]) -> Vec<u8> {
     [hash, b" replaced"].concat()
 }
@@ -155,7 +157,7 @@ fn check_usable(cx: &Context, order: &Order, voucher: &Voucher) -> Result<(), Re
     }
 }
 
-/// Rejects a voucher that is not for the sale, item or show that the gate expects.
+/// Rejects a voucher that is not for the sale, item or show that the caller, such as an entrance gate, expects.
 fn check_expected(found: &read::FoundVoucher, command: &UseVoucher) -> Result<(), Refusal> {
     let order = &found.order;
     // ListShows lists an item without a show under the item's id.
@@ -195,6 +197,7 @@ fn is_callers_use(voucher_use: &VoucherUse, shop_key: Option<&ShopKey>) -> bool 
     shop_key.is_none_or(|key| voucher_use.key_id.is_empty() || key.owns(&voucher_use.key_id, &voucher_use.shop))
 }
 
+/// Loads the counts that limit how often one shop can use and return this code.
 fn shop_allowance(
     cx: &Context,
     found: &read::FoundVoucher,
@@ -209,7 +212,7 @@ pub(crate) fn return_use(cx: &mut Context, command: &ReturnVoucher) -> Result<Co
     let mut found = find(cx, &command.code, &command.request)?;
     let target = if command.request.is_empty() {
         if found.voucher().value_won > 0 && command.number == 0 {
-            // A repeat could undo a use that was made meanwhile.
+            // A retry of this request could undo another use that was made meanwhile.
             return Err(Refusal::invalid("use_id", "the id of the use: a gift card has several").into());
         }
         let number = if command.number == 0 { uses::count(&found) } else { command.number };
@@ -223,6 +226,7 @@ pub(crate) fn return_use(cx: &mut Context, command: &ReturnVoucher) -> Result<Co
         Some(KnownRequest::Use(number, target)) => (number, target),
         Some(KnownRequest::ReturnedEarly(_)) => return Ok(CommandOutcome::replayed(unknown_use(found))),
         None if allowance.is_spent() && !command.request.is_empty() => {
+            // This shop can no longer use the code, so a late use is rejected without storing the return.
             return Ok(CommandOutcome::replayed(unknown_use(found)));
         }
         // The return may have overtaken its use, which must then be rejected. A rejected command stores nothing, so
@@ -255,7 +259,7 @@ pub(crate) fn return_use(cx: &mut Context, command: &ReturnVoucher) -> Result<Co
     Ok(CommandOutcome::applied(found.answer()))
 }
 
-/// A voucher's share of its item's counters with the same names.
+/// A voucher's contribution to its item's counters with the same names.
 #[derive(Default)]
 struct CountedUsage {
     used: u32,
@@ -270,7 +274,8 @@ fn counted_usage(voucher: &Voucher) -> CountedUsage {
     }
 }
 
-/// Saves a voucher whose uses have changed, and reports that. `before` is its former share of the item's counters.
+/// Saves a voucher whose uses have changed, and notifies the seller. `before` is its former contribution to the item's
+/// counters.
 fn save(
     cx: &mut Context,
     found: &mut read::FoundVoucher,

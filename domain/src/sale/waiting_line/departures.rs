@@ -1,4 +1,5 @@
-//! The numbers of users who left a line before their turn. Admission skips them.
+//! The queue numbers of users who left a waiting line before their turn. *Admission*, which gives the next numbers an
+//! offer to enter the sale, skips them. A [`Place`] is a user's entry in the line.
 //!
 //! Each queue has a bitmap, stored in blocks. A bit is cleared when admission passes it or its user joins again, and
 //! an empty block has no row. While [`Queue::leavers`] is 0, admission reads nothing.
@@ -67,7 +68,8 @@ pub(crate) fn add(cx: &mut Context, sale: &str, queue: &mut Queue, place: &Place
     save_block(cx, &key, &block)
 }
 
-/// Puts the number of a place back into its queue. A number that was left below feature level 3 was never taken out.
+/// Puts the number of a place back into its queue. Departures below feature level 3 were not recorded, so the bit may
+/// be clear already.
 pub(crate) fn remove(cx: &mut Context, sale: &str, queue: &mut Queue, place: &Place) -> Result<(), DomainError> {
     let (key, mut block) = load_block(cx, sale, place.priority, place.number)?;
     if block.remove(place.number) {

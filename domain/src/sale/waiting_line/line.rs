@@ -21,8 +21,8 @@ use crate::sale::ordering::order_record::Order;
 use crate::sale::record::{Sale, State};
 use crate::sale::timer;
 
-/// The time between two expiry steps. An unused offer expires at the second step after it was made, so it lasts for one
-/// to two intervals.
+/// The time between two *sweeps*, which expire old offers. An unused offer expires at the second sweep after it was
+/// made, so it lasts for one to two intervals.
 const OFFER_EXPIRY_INTERVAL_MS: u64 = 20_000;
 
 /// The state of a line for one user.
@@ -181,7 +181,7 @@ pub(crate) fn apply(cx: &mut Context, command: &MoveInLine) -> Result<CommandOut
             }
         }
         Move::Enter => enter(cx, &sale, &mut line, &mut place)?,
-        // An order has extended the place.
+        // An order has extended the user's time since this trigger was scheduled.
         Move::End if cx.now().as_millis() < place.ends_at => schedule_place_end(cx, &sale, &mut place)?,
         Move::Leave | Move::End => end_place(cx, &sale.id, &mut line, &mut place, PlaceState::Expired)?,
         Move::Unspecified => {
@@ -216,7 +216,7 @@ fn join(cx: &mut Context, command: &MoveInLine, line: &mut Line, former_place: &
 fn enter(cx: &mut Context, sale: &Sale, line: &mut Line, place: &mut Place) -> Result<(), DomainError> {
     let terms = line_terms(sale);
     if !line.queue_of(place).take_offer(place.number) {
-        // The user missed the turn, and gets one of the next free places.
+        // The user's offer has expired. The user moves to the priority queue, to get one of the next offers.
         place.priority = true;
         line.enqueue(place);
         make_offers(cx, sale, line)?;
@@ -273,7 +273,8 @@ fn end_place(
     } else if cx.has_level_3() && line.position(place) > 0 {
         departures::add(cx, sale, line.queue_of(place), place)?;
     } else {
-        // Below level 3, a number without an offer stays in its queue, and its offer will end unused.
+        // Release the user's offer, if there is one. Below feature level 3, a number without an offer stays in its
+        // queue, and the offer that it gets later expires unused.
         line.queue_of(place).take_offer(place.number);
     }
     place.state = new_state.into();
@@ -305,7 +306,7 @@ fn admit(cx: &mut Context, sale: &Sale, line: &mut Line) -> Result<(), DomainErr
 }
 
 /// Makes as many offers as there is room for, first to the priority queue. Returns true if it stopped early at the
-/// limit of work for one command; the next change of the line, or the next step, then continues.
+/// limit of work for one command; the next change of the line, or the next sweep, then continues.
 fn make_offers(cx: &mut Context, sale: &Sale, line: &mut Line) -> Result<bool, DomainError> {
     let mut room = line.room(line_terms(sale).active_max);
     for (priority, queue) in [(true, &mut line.priority), (false, &mut line.normal)] {
@@ -323,7 +324,7 @@ pub(crate) fn admit_waiting(cx: &mut Context, sale: &Sale) -> Result<(), DomainE
     if line.waiting() > 0 { admit(cx, sale, &mut line) } else { Ok(()) }
 }
 
-/// Expires old offers, if a step is due.
+/// Expires old offers, if a sweep is due.
 pub(crate) fn end_offers(cx: &mut Context, sale: &Sale) -> Result<(), DomainError> {
     let mut line = counters(cx, cx.namespace(), &sale.id)?;
     if !(1..=cx.now().as_millis()).contains(&line.offer_expiry_at) {
@@ -336,8 +337,8 @@ pub(crate) fn end_offers(cx: &mut Context, sale: &Sale) -> Result<(), DomainErro
     admit(cx, sale, &mut line)
 }
 
-/// Returns the time at which the hold of a new order ends. The first order of a place extends the place to the end of
-/// its hold. The holds of later orders end with the place at the latest.
+/// Returns the end of a new order's *hold*, its time to be paid or approved. The first order of a place extends the
+/// place to the end of its hold. The holds of later orders end with the place at the latest.
 pub(crate) fn extend_place_for_order(cx: &mut Context, order: &Order, mut place: Place) -> Result<u64, DomainError> {
     if !place.has_ordered {
         let added_ms = order.expires_at.saturating_sub(place.ends_at);
@@ -369,7 +370,7 @@ pub(crate) fn undo_extension(cx: &mut Context, order: &Order) -> Result<(), Doma
     place.has_ordered = false;
     place.first_order = String::new();
     place.added_ms = 0;
-    // If that time is still ahead, the place's trigger is due then.
+    // If the original end is still ahead, the place's trigger is already due at that time.
     if cx.now().as_millis() >= place.ends_at {
         time_out(cx, &sale, &mut line, &mut place)?;
         admit(cx, &sale, &mut line)?;

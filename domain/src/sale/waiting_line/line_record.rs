@@ -1,16 +1,16 @@
-//! The records of a waiting line, and their arithmetic.
+//! The records of a waiting line, and their arithmetic. A *place* is a user's entry in the line.
 //!
 //! Users are numbered, and admitting one only raises a counter. So a position is a subtraction, and an offer to enter
 //! needs no row.
 //!
-//! Unused offers expire in *steps*, which a timer runs. Four counters divide the numbers of a queue:
+//! Unused offers expire in periodic *sweeps*. Four counters divide the numbers of a queue:
 //!
 //! ```text
-//! 1 ........ lapsed ........ marked ........ admitted ........ issued
-//!   expired         old offers      new offers         waiting
+//! 1 ....... expired_up_to .......... old_offers_up_to .......... admitted_up_to ....... last_number
+//!   expired               old offers                  new offers                waiting
 //! ```
 //!
-//! A step moves `lapsed` up to `marked`, and `marked` up to `admitted`.
+//! A sweep raises `expired_up_to` to `old_offers_up_to`, and that to `admitted_up_to`.
 
 use scheduler::command::LocalTime;
 use scheduler::planted::{self, Bug};
@@ -74,7 +74,7 @@ pub struct Line {
     /// The number of places that have ever been ACTIVE.
     #[prost(uint64, tag = "4")]
     pub entered: u64,
-    /// The time of the next step, which expires old offers; 0: none is scheduled.
+    /// The time of the next sweep, which expires old offers; 0: none is scheduled.
     #[prost(uint64, tag = "5")]
     pub offer_expiry_at: u64,
     /// The last minute in which a place ended, counted from 1970.
@@ -97,19 +97,19 @@ pub struct Queue {
     /// Numbers up to this one have had an offer, or were skipped.
     #[prost(uint64, tag = "2")]
     pub admitted: u64,
-    /// `admitted` as of the last step.
+    /// `admitted_up_to` as of the last sweep.
     #[prost(uint64, tag = "3")]
     pub marked: u64,
-    /// `admitted` as of the step before. These offers have expired.
+    /// `admitted_up_to` as of the sweep before. These offers have expired.
     #[prost(uint64, tag = "4")]
     pub lapsed: u64,
-    /// Unused offers from before the last step.
+    /// Unused offers from before the last sweep.
     #[prost(uint64, tag = "5")]
     pub old_offers: u64,
     /// Unused offers since then.
     #[prost(uint64, tag = "6")]
     pub new_offers: u64,
-    /// Numbers above `admitted` whose users have left. Counted from feature level 3 on.
+    /// Numbers above `admitted_up_to` whose users have left. Counted from feature level 3 on.
     #[prost(uint64, tag = "7")]
     pub leavers: u64,
 }
@@ -209,7 +209,7 @@ impl Line {
         u64::from(active_max).saturating_sub(self.active + offers)
     }
 
-    /// Expires the offers from before the last step.
+    /// Expires the offers from before the last sweep.
     pub(crate) fn expire_old_offers(&mut self) {
         for queue in [&mut self.priority, &mut self.normal] {
             queue.lapsed = queue.marked;
@@ -311,10 +311,10 @@ pub struct Place {
     /// The id of the trigger that ends the place.
     #[prost(string, tag = "8")]
     pub timer: String,
-    /// The id of the order that set `has_ordered`. Recorded from feature level 3 on.
+    /// The id of the order that extended the place. Recorded from feature level 3 on.
     #[prost(string, tag = "9")]
     pub first_order: String,
-    /// The milliseconds that `first_order` added to `ends_at`.
+    /// The milliseconds that this order added to `ends_at`.
     #[prost(uint64, tag = "10")]
     pub added_ms: u64,
     /// The number of times that it went to the end of the line.
