@@ -40,7 +40,7 @@ pub(crate) trait JobHandle: Debug + Send + Sync + RefUnwindSafe {
         false
     }
 
-    /// See [`Delivery::take_over_interruption`].
+    /// See [`Delivery::opt_into_interrupt_signal`].
     fn take_over_interruption(&self) -> Option<watch::Receiver<bool>> {
         None
     }
@@ -181,8 +181,8 @@ impl Delivery {
         is_draining.then(|| self.delayed_retry(DelayKind::Interrupted, SNOOZE_MIN, reason.to_owned()))
     }
 
-    /// Makes the executor signal an interruption by its shutdown, instead of dropping the handler. The handler must
-    /// then return soon. Returns `None` if no executor runs the handler.
+    /// Asks the executor not to drop the handler at a shutdown, but to set the returned channel to `true`. The handler
+    /// must then return soon. Returns `None` if no executor runs the handler.
     pub(crate) fn take_over_interruption(&self) -> Option<watch::Receiver<bool>> {
         self.job_handle.as_ref()?.take_over_interruption()
     }

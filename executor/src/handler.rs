@@ -13,8 +13,9 @@ use crate::outcome::Outcome;
 /// When the lease ends, the future is dropped at its next `await`. A panic is reported as a failure and retried.
 ///
 /// Put work that blocks a thread in `tokio::task::spawn_blocking`, and move the [`Delivery`] there. Such work cannot be
-/// stopped, so a dropped handler counts as running until all clones of its delivery are gone: it keeps its slot, and
-/// its trigger does not start again in this executor. After 10 s the executor abandons it, and logs that.
+/// stopped, so a dropped handler counts as running until all clones of its delivery are gone: it counts towards the
+/// concurrency limit, and its trigger does not start again in this executor. After 10 s the executor abandons it, and
+/// logs that.
 pub trait Handler: Send + Sync + 'static {
     /// Processes one delivery and returns its outcome.
     fn handle(&self, delivery: Delivery) -> BoxFuture<'static, Outcome>;

@@ -38,7 +38,7 @@
 //!   trigger again until its earlier handler has ended, or has been abandoned and logged.
 //! - A shutdown reports every job that it stops, and that uses no attempt.
 //! - A report is kept, and resent on every new stream, until the server has returned a final result for it.
-//! - Within a shard, work never overtakes earlier work that the executor has released.
+//! - Within a shard, work never overtakes earlier work that the executor has returned to the server unstarted.
 //! - A provider adapter distinguishes a call that certainly had no effect from one whose outcome is unknown.
 //! - Secrets and the addresses of recipients never appear in logs or errors.
 //!

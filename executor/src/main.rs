@@ -110,7 +110,8 @@ async fn run_executor(args: Args) -> anyhow::Result<ExitCode> {
     tracing::info!(name = executor.name(), topics = ?executor.topics(), address, "executor starts");
     let summary = reloader.run(executor, std::future::pending()).await;
     tracing::info!(?summary, "executor ends");
-    // The exit code reports work that is left for redelivery, and an executor that never connected.
+    // The exit code reports work that is `left` for redelivery, and an executor that never connected to any of the
+    // `partitions`.
     let never_connected = summary.partitions == 0 && has_trouble.load(Ordering::Relaxed);
     Ok(if summary.left == 0 && !never_connected { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

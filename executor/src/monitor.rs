@@ -62,8 +62,8 @@ impl ConnectionMonitor {
         }
     }
 
-    /// Returns the report that is due, if any. `missing` lists the partitions without a stream, and is `None` until the
-    /// partitions are known.
+    /// Returns the report that is due, if any. `disconnected` lists the partitions without a stream, and is `None`
+    /// until the partitions are known.
     ///
     /// A permanent error is reported at once, and so is an executor that cannot reach any node at its start. Other
     /// problems are reported after [`REPORT_TRANSIENT_AFTER`]. A report is then repeated once a minute.

@@ -1,8 +1,8 @@
 //! The result of a handler, and its conversion to a report.
 //!
-//! A *report* is the protocol's form of an outcome. It has more kinds of retry than the released enum `Outcome`, which
-//! cannot grow. So a method such as `Delivery::snooze` returns a plain retry, and records its real kind in
-//! `ReportExtras`. When the handler returns, the retry is recognized by its delay and its text.
+//! A *report* is the protocol's form of an outcome. It has more kinds of retry than the public enum `Outcome`, in which
+//! a new variant would break users' code. So a method such as `Delivery::snooze` returns a plain retry, and records its
+//! real kind in `ReportExtras`. When the handler returns, the retry is recognized by its delay and its text.
 
 use std::collections::VecDeque;
 use std::fmt::Display;
@@ -102,9 +102,10 @@ pub(crate) enum DelayKind {
     Interrupted,
 }
 
-/// The parts of a handler's report that [`Outcome`] cannot express, because it is released and exhaustive.
+/// The parts of a handler's report that [`Outcome`] cannot express.
 #[derive(Debug, Default)]
 pub(crate) struct ReportExtras {
+    /// True if the handler has declared that neither this delivery nor an earlier one had any effect.
     pub no_effect: bool,
     pub output: Bytes,
     /// The latest retries that the handler has created. It may return any of them, or none.

@@ -1,6 +1,6 @@
-//! Handles an outcome that a server of release 0.1.0 rejects. Such a server ends the whole stream, with an error that
-//! names the outcome. The error is treated as the verdict on that outcome, because resending it would end every later
-//! stream too.
+//! Handles an outcome that a server of release 0.1.0 rejects. A server normally answers each reported outcome with a
+//! *verdict*, such as accepted or error. That release instead ends the whole stream, with an error that names the
+//! outcome. The error is treated as the verdict on that outcome, because resending it would end every later stream too.
 
 use proto::v1::{OutcomeResult, OutcomeResults, OutcomeVerdict, WorkResponse, work_response};
 

@@ -26,7 +26,7 @@ pub struct Reloader {
 struct ReloadableHandlers {
     options: WorkerOptions,
     client: Client,
-    /// The handler of `gift.send` takes its limits from this.
+    /// The executor's concurrency, if it was set explicitly. The handler of `gift.send` derives its limits from it.
     concurrency: Option<usize>,
     slots: BTreeMap<String, HandlerSlot>,
 }
@@ -127,11 +127,13 @@ impl ReloadableHandlers {
         if let Some(concurrency) = self.concurrency {
             builder = builder.concurrency(concurrency);
         }
+        // `None` means that the options select no built-in handler.
         let Some(mut builder) = self.options.with_handlers(builder)? else {
             return Ok(());
         };
         let new_handlers: BTreeMap<_, _> = builder.handlers_mut().drain().collect();
         if !new_handlers.keys().eq(self.slots.keys()) {
+            // The error names the option `--gift`, whose file decides which topics have handlers.
             return Err(Error { field: "gift", message: "the topics have changed, which needs a restart".into() });
         }
         for (slot, handler) in self.slots.values().zip(new_handlers.into_values()) {

@@ -1,4 +1,5 @@
-//! Decides how long a shutdown may take.
+//! Decides how long a shutdown may take. It waits for the running handlers, and then for the server's results of their
+//! reported outcomes. The optional *timeout* is the executor's drain timeout.
 
 use std::time::Duration;
 

@@ -64,8 +64,8 @@ impl SendToChannel {
         let channels = self.0.named_channels();
         let requested_name = input::text::normalize_line(&channel).to_lowercase();
         let Some((name, messenger)) = channels.get_key_value(requested_name.trim_start_matches('#')) else {
-            // Another executor may have the channel, or this one after a reload. The name is not repeated, because a
-            // caller may have put a webhook's URL there.
+            // Retry, because another executor may have the channel, or this one after a reload. The error omits the
+            // requested name, because a caller may have put a webhook's secret URL there.
             let names = channels.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
             return Outcome::retry(format!(
                 "payload.channel: expected a name in the executor's slack.channels: {names}"

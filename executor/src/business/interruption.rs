@@ -30,7 +30,8 @@ impl InterruptGuard {
         InterruptGuard(watch::Sender::new(CallState::Stoppable(None)))
     }
 
-    /// Records that the handler can stop from now on, and what it then reports.
+    /// Records that the handler can stop from now on. It then reports `outcome`, or with `None` that it was
+    /// interrupted.
     pub(super) fn allow_stop(&self, outcome: Option<Outcome>) {
         self.0.send_replace(CallState::Stoppable(outcome));
     }
@@ -41,7 +42,7 @@ impl InterruptGuard {
     }
 
     /// Runs a handler's work. After an interruption, it drops the work as soon as no call is in flight, and at the
-    /// latest after [`RESPONSE_WAIT`].
+    /// latest after [`RESPONSE_WAIT`]. `Ok` and `Err` are reported alike; `Err` only lets the work end early with `?`.
     pub(super) async fn run(
         &self,
         delivery: &Delivery,
@@ -61,6 +62,7 @@ impl InterruptGuard {
             () = stop => {}
             result = work => return result,
         }
+        // This only takes the state out of the channel. The new value has no meaning.
         match self.0.send_replace(CallState::Calling) {
             CallState::Stoppable(Some(outcome)) => Ok(outcome),
             CallState::Stoppable(None) | CallState::Calling => {

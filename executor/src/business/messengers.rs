@@ -29,7 +29,7 @@ const CONCURRENCY_MIN: usize = 16;
 pub(super) const NAMED_CHANNELS_MAX: usize = 30;
 /// The kind of the server's alerts.
 pub(super) const ALERT_KIND: &str = "alert";
-/// The kinds of notification that can go to a named channel: alerts, and the names of the subjects for operators.
+/// The kinds of notification that can go to a named channel. `attention` means that a manual review is needed.
 pub(super) const ROUTABLE_KINDS: [&str; 3] = [ALERT_KIND, "attention", "terminal_locked"];
 
 /// A set of message providers, with at most one for each channel. Clones share the providers.
@@ -113,7 +113,8 @@ impl Messengers {
                 },
                 None => operators,
             };
-            // No kind waits behind the backlog of another. Alerts have their handlers to themselves.
+            // Each kind has its own waiting list, so that it does not wait behind the backlog of another. Alerts need
+            // none, because they have their own pool of handlers.
             Some((
                 kind,
                 Messenger { waiting_list: if kind == ALERT_KIND { None } else { new_waiting_list() }, ..messenger },
@@ -175,7 +176,7 @@ impl Messenger {
         self.provider.name()
     }
 
-    /// Returns whether the provider still deduplicates a key that was first used at this time.
+    /// Returns whether the provider still deduplicates an idempotency key that was first used at this time.
     pub(super) fn still_deduplicates(&self, first_used: SystemTime) -> bool {
         match self.provider.idempotency() {
             Idempotency::Honoured { within } => {
@@ -187,7 +188,7 @@ impl Messenger {
         }
     }
 
-    /// Sends a message. `on_handover` is explained at [`MessageProvider::send_with_handover`].
+    /// Sends a message. `on_handover` is called just before the provider can accept it.
     pub(super) async fn send(&self, message: &Message, on_handover: &(dyn Fn() + Sync)) -> SendOutcome {
         let _permit = match self.waiting_list.as_deref().map(WaitingList::enter).transpose() {
             Ok(permit) => permit,
@@ -215,7 +216,8 @@ impl Messenger {
         self.record_outcome(self.provider.send_with_handover(message, on_handover).await)
     }
 
-    /// Like [`Self::send_now`], but returns `None` and sends nothing if the call cannot start by `deadline`.
+    /// Like [`Self::send_without_rate_limit`], but returns `None` and sends nothing if the call cannot start by
+    /// `deadline`.
     pub(super) async fn send_before(&self, message: &Message, deadline: Instant) -> Option<SendOutcome> {
         let outcome = self.provider.send_before(message, deadline).await?;
         metrics::sends(self.provider.channel().as_str(), "begun").increment(1);
@@ -242,8 +244,8 @@ impl Messenger {
         self.provider.query(key, to, not_before).await
     }
 
-    /// Searches for a message that may still be in flight. Providers list messages with a delay, so the result is
-    /// `NotFound` only if the message is still missing after `pause`.
+    /// Searches for a message that may still be in flight. A provider's search finds a message only some time after it
+    /// was sent, so the result is `NotFound` only if the message is still missing after `listing_delay`.
     pub(super) async fn query_with_listing_delay(
         &self,
         key: &str,

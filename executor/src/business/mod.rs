@@ -16,6 +16,8 @@
 //! The server applies a report atomically with the completion of its trigger. If it rejects the report, the trigger is
 //! delivered again. Handlers keep no state between deliveries, so any executor can continue the work of another.
 //!
+//! *Named channels* are the Slack channels in `slack.channels`, beside the operators' default one.
+//!
 //! The handlers of payments, gifts and notifications act only on triggers that the server created, and snooze all
 //! others. Callers may schedule on `operator.alert` and `notify.slack`.
 //!
@@ -81,7 +83,7 @@ const OTHER_HANDLERS: usize = 64;
 /// The dependencies and settings of the handlers.
 #[derive(Clone)]
 pub struct Services {
-    /// The client for the calls to the cluster that `gift.send`, `gift.find` and notifications with a link make.
+    /// The client for calls to the cluster. `gift.send`, `gift.find` and notifications with a gift's URL make them.
     pub client: Client,
     /// The payment providers.
     pub payments: Payments,
@@ -91,8 +93,8 @@ pub struct Services {
     pub templates: Templates,
     /// The language of notifications to operators. Default: Korean.
     pub operators: Language,
-    /// The longest time from the start of a call until the provider lists its message. It must cover the provider's
-    /// timeout, and be the same in all executors. Default 10 s.
+    /// The listing delay: the longest time from the start of a call until a search at the provider finds its message.
+    /// It must cover the provider's timeout, and be the same in all executors. Default 10 s.
     pub settle: Duration,
 }
 
@@ -147,7 +149,8 @@ impl Services {
         let Services { client, payments, messengers, templates, operators, settle } = self.clone();
         let has_named_channels = topic == "notify.operator" && !messengers.named_channels().is_empty();
         let pool_size = match has_named_channels {
-            // The waiting lists limit the calls. With fewer handlers, one channel could occupy them all.
+            // Each Slack channel may occupy a fixed number of handlers. In a smaller pool, one channel could occupy
+            // them all, so `concurrency` is ignored.
             true => NAMED_CHANNEL_HANDLERS,
             false => concurrency.unwrap_or_else(|| self.default_concurrency(topic)),
         };

@@ -18,7 +18,7 @@ const ERROR_CHARS_MAX: usize = 256;
 /// Retries rotate among the executors, and these take half a minute.
 pub(super) const ATTEMPTS_WITHOUT_PROVIDER: u32 = 6;
 
-/// The limit of [`backoff_estimate`].
+/// The limit of [`shortest_retry_delay`].
 const ESTIMATE_MAX: Duration = Duration::from_secs(600);
 
 /// A message of the business services that an executor can report.
@@ -86,8 +86,11 @@ pub(super) fn snooze_for_provider(delivery: &Delivery, after: Option<Duration>, 
     delivery.throttled(Some(after.unwrap_or_default().max(backoff_estimate(delivery))), error)
 }
 
-/// Returns a delay that grows with the attempts, but more slowly than the triggers' backoff. Nodes of release 0.3.0
-/// replace the backoff with any delay and count every throttle, so short delays would use up the attempts in seconds.
+/// Returns the shortest delay that a retry or a throttle may request.
+///
+/// Nodes of release 0.3.0 use a requested delay instead of the trigger's backoff, and count every throttle as an
+/// attempt. Short delays would use up the attempts in seconds there. So this one grows with the attempts, though more
+/// slowly than the backoff.
 pub(super) fn backoff_estimate(delivery: &Delivery) -> Duration {
     Duration::from_secs(u64::from(delivery.attempt().saturating_sub(1)).pow(2).max(1)).min(ESTIMATE_MAX)
 }

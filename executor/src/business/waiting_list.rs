@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
-/// The number of handlers that the messages of one list may occupy.
+/// The number of handlers that the messages of one [`WaitingList`] may occupy.
 pub(super) const HANDLERS_PER_LIST: usize = 4;
 const DELAY_MAX: Duration = Duration::from_secs(3_600);
 

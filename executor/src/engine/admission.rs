@@ -1,7 +1,9 @@
 //! Decides which deliveries start, which are released, and how many more to ask for.
 //!
 //! To *release* a delivery is to return it to the server unstarted. An *offer* must be claimed from the server before
-//! it starts. A *suspect* is an offer that waits to run alone, because it may have crashed an executor.
+//! it starts. A *suspect* is an offer that waits to run alone, because it may have crashed an executor. *Credit* is the
+//! number of deliveries that a server may still send on a stream. The *result* of a report is the server's response to
+//! it.
 
 use std::time::Duration;
 
@@ -86,7 +88,8 @@ impl Engine {
         Some(oldest.lease.received_at().saturating_add(HANDLER_WAIT_MAX))
     }
 
-    /// Decides how much of the credit of finished work goes back to the servers, and how much busy streams borrow.
+    /// Decides how much of the credit of finished work goes back to the servers, and how much extra credit is lent to
+    /// busy streams.
     pub(super) fn grant_credit(&mut self, now: Duration, actions: &mut Vec<Action>) {
         self.partitions.values_mut().for_each(|partition| partition.window.expire_loan(now, partition.accepts_release));
         if self.draining || self.works.is_reserved_for_one_job() {

@@ -1,4 +1,4 @@
-//! Records the jobs that did not succeed, so that the driver can log them.
+//! Records the jobs that did not succeed. The engine does no I/O, so the runtime takes these records and logs them.
 
 use std::sync::Arc;
 

@@ -1,9 +1,11 @@
 //! The time limits of one delivery: when to extend its lease, and when to stop its handler.
 //!
 //! The server counts a lease from dispatch, but a handler gets its whole time from its own start. An extension makes up
-//! the difference. It is requested only when half of the lease has passed, so a fast handler causes no message. The
-//! exception is a topic with a maximum run time, which the server has to count from the handler's start. New
-//! progress also causes an extension, which carries it. No extension gives the handler more time than it is allowed.
+//! the difference. It is requested only when half of the lease has passed, so a fast handler causes no message.
+//!
+//! An extension is requested at once if it has something to report: new progress, or a delayed start in a topic with a
+//! maximum run time, which the server must count from that start. No extension gives the handler more time than it is
+//! allowed.
 //!
 //! ```text
 //! received    started       extension                 handler is dropped
@@ -100,7 +102,7 @@ impl Lease {
 
     /// Records the start of the handler, and returns its deadline.
     pub fn start(&mut self, now: Duration) -> Duration {
-        // The margin absorbs a very short wait.
+        // After a very short wait, count the lease from now, which saves an extension. The margin covers the error.
         if now.saturating_sub(self.received_at) <= self.margin / 10 {
             self.renewed_at = now;
         } else {
@@ -143,7 +145,7 @@ impl Lease {
         }
     }
 
-    /// Forgets the pending extension: the stream that carried it is gone.
+    /// Forgets the pending extension, when the lease moves to a new stream: the stream that carried it is gone.
     pub fn on_adopted(&mut self) {
         self.pending_extension = None;
     }

@@ -59,11 +59,11 @@ struct Leader {
 
 #[derive(Debug)]
 enum LinkState {
-    /// No stream. The next one must not be opened before `until`.
+    /// No stream. The next one must not be opened before `retry_at`.
     Down {
         until: Duration,
     },
-    /// The stream is open, and waits for the server's welcome.
+    /// The stream is open, and waits for the server's first message, the welcome.
     Dialing {
         stream: StreamId,
         leader: Leader,
@@ -137,7 +137,7 @@ impl LeaderLink {
         }
     }
 
-    /// Forgets the terms of a cluster that has been replaced, and its leader unless a stream is in use.
+    /// Forgets the Raft terms of a cluster that a restore has replaced, and its leader unless a stream is in use.
     pub fn forget_terms(&mut self) {
         self.leader = None;
         self.failed_leader = None;
@@ -180,7 +180,8 @@ impl LeaderLink {
         }
     }
 
-    /// Records that the stream reached a cluster that has been replaced. The next try waits for the longest backoff.
+    /// Records that the stream reached a cluster that a restore has replaced. The next try waits for the longest
+    /// backoff.
     pub fn on_stale_epoch(&mut self) {
         self.failures = self.failures.max(8);
     }

@@ -6,10 +6,10 @@
 //! | file | subject |
 //! |---|---|
 //! | `types` | settings, events and actions |
-//! | `streams`, `link` | which node to connect to, and when |
+//! | `streams`, `connection` | which node to connect to, and when |
 //! | `admission`, `prefetch` | which work starts, which is released, and how much to ask for |
-//! | `window`, `pool` | the credit of each stream, and the loans to busy ones |
-//! | `works`, `lease` | the deliveries that are held, and their time limits |
+//! | `credit_window`, `credit_loans` | the credit of each stream, and the extra credit that busy ones borrow |
+//! | `held_work`, `lease` | the deliveries that are held, and their time limits |
 //! | `stopping` | the handlers that were aborted but may still run, and the interruption of a drain |
 //! | `partition`, `outbox` | the messages and reports to send to a partition |
 //! | `incidents` | the jobs that did not succeed, for the log |
@@ -88,7 +88,7 @@ pub struct Engine {
     /// The incidents that the driver has not taken yet. `None` if it does not want any.
     incidents: Option<Vec<(Arc<Delivery>, Incident)>>,
     prefetch: PrefetchThrottle,
-    /// The partition that gets the next loan, if it needs one.
+    /// The partition that gets the next loan of credit, if it needs one.
     next_borrower: u32,
     /// The time at which the job that is ready to run alone stops waiting for the results of earlier reports.
     alone_starts_at: Option<Duration>,
@@ -355,6 +355,7 @@ impl Engine {
                 // The server takes no output while it is overloaded or being upgraded, which can outlast the lease.
                 let max = REPORT_BACKOFF.max.min(lease::length(&delivery) / 3);
                 partition.outbox.retry_later(now, result.sequence, &Backoff { max, ..REPORT_BACKOFF }, random);
+                // `false` is the flag `not_started`: the handler has run.
                 partition.extend(held_lease(&delivery), false);
                 if is_first_failure && error.reason().is_some_and(|reason| reason.as_str() == "UPGRADE_UNFINISHED") {
                     self.record_incident(&delivery, || Incident::OutputDelayed { error: error.to_string() });
@@ -378,7 +379,7 @@ impl Engine {
 
     /// Handles the response to an extension, and the unrequested message with which the server aborts work.
     fn on_extended(&mut self, now: Duration, partition_id: u32, results: &ExtendResults, actions: &mut Vec<Action>) {
-        // An empty response confirms a drain: see `PartitionState::drain`.
+        // An empty response confirms a drain: see `PartitionState::request_drain`.
         if results.extended.is_empty() && results.lost.is_empty() {
             self.partitions.entry(partition_id).or_default().drain_unconfirmed_until = None;
         }
@@ -451,7 +452,7 @@ impl Engine {
         }
     }
 
-    /// Returns the number of deliveries that have a handler slot or need one.
+    /// Returns the number of deliveries that occupy a handler or need one.
     fn handler_demand(&self) -> usize {
         self.works.len() - self.works.suspects().len() + self.stopping.len()
     }

@@ -27,13 +27,13 @@ pub(super) struct Outbox {
     unsent: BTreeSet<u64>,
     /// The reports that got a transient error, by the end of their backoff.
     backing_off: BTreeSet<(Duration, u64)>,
-    /// The reports that are releases.
+    /// The sequence numbers of the reports that are releases.
     releases: BTreeMap<ShardPosition, u64>,
     /// The reports of offers (deliveries that had to be claimed first) that have run.
     offers: BTreeSet<u64>,
 }
 
-/// The place of a delivery in its shard: topic, shard, due time and generation.
+/// The position of a delivery in its shard: topic, shard, due time (seconds and nanoseconds) and generation.
 type ShardPosition = (String, u32, (i64, i32), u64);
 
 /// The outcome of a delivery, waiting for the server's result.
@@ -129,8 +129,9 @@ impl Outbox {
         }
     }
 
-    /// Returns the number of handlers that must stay unused until reports of offers have their results. Another job
-    /// could crash the process, and the loss of such a report could make its job a dead letter.
+    /// Returns the number of handlers that must stay unused until reports of offers have their results. A job that
+    /// started meanwhile could crash the process. The report would then be lost, which could make the finished job a
+    /// dead letter.
     pub fn occupied_handlers(&self) -> usize {
         self.offers.len()
     }

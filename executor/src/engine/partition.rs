@@ -1,4 +1,8 @@
 //! The state of an executor at one partition, and the messages that it has to send there.
+//!
+//! A stream begins with the executor's *hello*, which lists the leases that it holds, and the server's *welcome*.
+//! *Credit* is the number of further deliveries that the server may send. A *release* is the report that returns a
+//! delivery unstarted, and a *result* is the server's response to a report.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,13 +1,15 @@
 //! Lends credit to busy streams, so that the work of one partition can use all handlers.
 //!
-//! Every stream keeps its share of the credit, so a quiet partition delivers at once. A stream that has used its share
-//! borrows more while the handlers need work. The busy streams take turns, and their ended work repays the loans.
+//! *Credit* is the number of further deliveries that the server may send. Every stream keeps an equal part of it, its
+//! *base credit*, so a quiet partition delivers at once. A stream that has used its base credit borrows more while the
+//! handlers need work. The busy streams borrow in rotation, and their ended work repays the loans.
 //!
 //! A server before 0.3.0 takes back neither work nor credit, and cannot raise the limit of an open stream. So its
-//! streams borrow only for free handlers, one share at a time, and reconnect when they need a higher limit.
+//! streams borrow only for free handlers, at most their base credit at a time, and reconnect when they need a higher
+//! limit.
 //!
-//! *Credit* is the number of further deliveries that the server may send. For example, with `max_in_flight` 256 and 16
-//! partitions, each share is 16. Without loans, a single busy partition could use only 16 of 64 handlers.
+//! For example, with `max_in_flight` 256 and 16 partitions, the base credit is 16. Without loans, a single busy
+//! partition could use only 16 of 64 handlers.
 
 use std::time::Duration;
 
@@ -18,7 +20,7 @@ use super::{Action, Engine};
 const DELIVERIES_PER_HANDLER: usize = 2;
 
 impl Engine {
-    /// Lends credit to the streams that have none left. `budget` is the most that a throttled executor asks for.
+    /// Lends at most `budget` credit in total to the streams that have none left.
     pub(super) fn lend(&mut self, now: Duration, budget: usize, actions: &mut Vec<Action>) {
         let expected = self.partitions.values().map(|partition| partition.window.outstanding_loan() as usize);
         let held_or_expected = self.handler_demand() + expected.sum::<usize>();
@@ -54,7 +56,8 @@ impl Engine {
             if size <= window.size() {
                 window.lend(now, loan as u32);
             } else {
-                // The stream has no credit, so no delivery is in transit, and none is lost.
+                // Only a new stream can have a higher limit. The old one has no credit, so no delivery is in transit,
+                // and none is lost.
                 self.reopen(now, partition_id, size, actions);
                 self.partitions.entry(partition_id).or_default().window.reserve(now, loan as u32);
             }

@@ -54,8 +54,8 @@ impl PrefetchThrottle {
         self.wake_at = None;
     }
 
-    /// Grants credit while throttled, or ends the throttling. `held` counts running and waiting work, and `windows` is
-    /// sorted by partition. Returns the number of deliveries that loans may add.
+    /// Grants credit while throttled, or ends the throttling. `handler_demand` counts running and waiting work, and
+    /// `windows` is sorted by partition id. Returns how much further credit may be lent to busy streams.
     pub fn distribute_credit(
         &mut self,
         now: Duration,

@@ -1,8 +1,8 @@
 //! Stops handlers, and waits until they have ended.
 //!
 //! A handler may outlive its [`Action::Abort`]: it may block a thread, or its command may still be exiting. Until the
-//! driver confirms its end, it keeps its slot, and no other delivery of its trigger starts. After [`ABANDON_AFTER`] the
-//! engine abandons it, so that no slot is lost for good.
+//! engine's caller confirms its end, it counts towards the concurrency limit, and no other delivery of its trigger
+//! starts. After [`ABANDON_AFTER`] the engine abandons it, so that no capacity is lost for good.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -63,7 +63,8 @@ impl StoppingHandlers {
 
 impl Engine {
     /// Makes the engine wait for [`Engine::stopped`] after each [`Action::Abort`], for at most 10 s. Meanwhile the
-    /// handler keeps its slot, and its trigger does not start again. By default an aborted handler has ended at once.
+    /// handler counts towards the concurrency limit, and its trigger does not start again. By default an aborted
+    /// handler has ended at once.
     #[must_use]
     pub fn with_confirmed_aborts(self) -> Self {
         Engine { confirms_aborts: true, ..self }

@@ -1,7 +1,8 @@
 //! Keeps one stream open to the leader of each partition, in the newest cluster epoch.
 //!
 //! A restore raises the *cluster epoch*, so a lower epoch identifies a node of the cluster that was replaced. The
-//! *hello* is the first message of a stream, and lists the leases that the executor still holds.
+//! *hello* is the first message of a stream, and lists the leases that the executor still holds. The server responds
+//! with a *welcome*.
 
 use std::time::Duration;
 
@@ -16,7 +17,8 @@ use super::{Action, Engine, StreamId};
 
 /// The interval at which leaders are requested while a partition has no stream.
 const LOOKUP_INTERVAL_WHEN_DOWN: Duration = Duration::from_millis(100);
-/// The most leases in one hello: servers of release 0.1.0 reject more. A report counts even without its lease.
+/// The most leases in one hello: servers of release 0.1.0 reject more. The server accepts a report even if the hello
+/// has omitted its lease.
 pub(super) const HELLO_LEASES_MAX: usize = 65_536;
 
 impl Engine {
@@ -43,7 +45,8 @@ impl Engine {
         self.rejected_epoch.take().zip(self.epoch)
     }
 
-    /// Rejects a lower epoch and adopts a higher one. `source` is the partition whose stream reported it.
+    /// Adopts a higher epoch, and returns false for a lower one. `source` is the partition whose stream reported it, or
+    /// `None` for a leader lookup.
     pub(super) fn accept_epoch(
         &mut self,
         now: Duration,
@@ -67,8 +70,9 @@ impl Engine {
                 // The terms of a restored cluster may be lower than those of the cluster that it replaces.
                 let partition = self.partitions.entry(partition_id).or_default();
                 partition.link.forget_terms();
-                // A built-in handler succeeds without a result if the cluster has told it that the work is over. The
-                // restored cluster may not know that.
+                // A built-in handler succeeds without a business result if the cluster responds that its work is no
+                // longer needed. The restored cluster may still need that work, so it must be delivered again. Only
+                // built-in topics are exempt from running alone, so that set identifies them here.
                 partition.outbox.retract_plain_successes(|delivery| self.never_alone.contains(&delivery.topic));
             }
         }
@@ -80,7 +84,7 @@ impl Engine {
         for (partition_id, endpoint, term) in leaders {
             if self.partitions.entry(partition_id).or_default().link.learn_leader(&endpoint, term) {
                 self.hang_up(now, partition_id, Some(&endpoint), actions);
-                // The stream did not fail, so the next one opens at once.
+                // Closing the stream counted as a failure. Recording the new leader again cancels the backoff.
                 self.partitions.entry(partition_id).or_default().link.learn_leader(&endpoint, term);
             }
         }
@@ -98,6 +102,7 @@ impl Engine {
             partition.link.on_no_response(now);
         }
         partition.on_stream_lost(now, leader_hint, random);
+        // Offers are deliveries that need the server's consent to start, which this stream can no longer bring.
         self.release_offers(partition_id);
     }
 
@@ -141,7 +146,7 @@ impl Engine {
         }
     }
 
-    /// Replaces the open stream of a partition by one that may hold `size` deliveries.
+    /// Replaces the open stream of a partition by one that may hold `max_in_flight` deliveries.
     pub(super) fn reopen(&mut self, now: Duration, partition_id: u32, size: u32, actions: &mut Vec<Action>) {
         let partition = self.partitions.entry(partition_id).or_default();
         let Some(stream) = partition.link.open_stream() else { return };
@@ -187,6 +192,7 @@ impl Engine {
         // `held` has never run. A delivery that was dropped without a report may have run, so each one changes the
         // instance. The multiplier avoids the instance of a process with a neighbouring seed.
         let instance = self.settings.seed ^ partition.forgotten_deliveries.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        // 0 identifies no process, so the server concludes nothing from an incomplete list.
         let instance = if held.len() <= HELLO_LEASES_MAX { instance } else { 0 };
         held.truncate(HELLO_LEASES_MAX);
         Hello {
@@ -206,7 +212,7 @@ impl Engine {
         }
     }
 
-    /// Returns the number of deliveries that one partition may have here without a loan.
+    /// Returns the number of deliveries that one partition may have here without borrowing credit.
     pub(super) fn share(&self) -> u32 {
         let partitions = u32::try_from(self.partitions.len()).unwrap_or(1).max(1);
         self.settings.max_in_flight.div_ceil(partitions).max(1)

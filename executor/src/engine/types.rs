@@ -1,4 +1,7 @@
 //! The inputs and outputs of an engine.
+//!
+//! A *report* carries the outcome of a delivery to the server, and its *result* is the server's response. To *release*
+//! work is to return it unstarted.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -140,6 +143,6 @@ pub struct Settled {
     /// The server's verdict. It is `Error` only for a permanent error; a report that gets a transient error is sent
     /// again.
     pub verdict: OutcomeVerdict,
-    /// The server's full result, including the receipt.
+    /// The server's full result, including the receipt, which identifies the log entry of the decision.
     pub result: OutcomeResult,
 }

@@ -1,11 +1,11 @@
 //! The flow control of one stream.
 //!
-//! *Credit* is the number of further deliveries that the server may send. Each stream has an equal *share* of the
-//! executor's `max_in_flight`. A busy stream can get further credit as a *loan*: see the module `pool`. Without loans
-//! and deliveries that wait to run alone, the share has three parts:
+//! *Credit* is the number of further deliveries that the server may send. Each stream has an equal part of the
+//! executor's `max_in_flight`, its *base credit*. A busy stream can get further credit as a *loan*: see the module
+//! `credit_loans`. Without loans and deliveries that wait to run alone, the base credit has three parts:
 //!
 //! ```text
-//! share = held deliveries + unused credit + withheld credit
+//! base credit = held deliveries + unused credit + withheld credit
 //! ```
 
 use std::time::Duration;
@@ -14,9 +14,9 @@ use proto::v1::Credit;
 
 use super::streams::HELLO_LEASES_MAX;
 
-/// A partition that leaves its credit unused for this long has no work, and the next one gets a turn.
+/// A partition that leaves its credit unused for this long has no work, so further credit goes to the others.
 const IDLE_AFTER: Duration = Duration::from_millis(50);
-/// A loan that is unused after this time goes back to the pool.
+/// A loan that is unused after this time expires.
 const LOAN_DURATION: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Default)]
@@ -27,9 +27,10 @@ pub(super) struct CreditWindow {
     size: u32,
     /// Deliveries that have not ended.
     held: u32,
-    /// The part of `held` that waits to run alone. It does not count against the share.
+    /// The part of `held_deliveries` that waits to run alone, because it may have crashed an executor. It does not
+    /// count against the base credit.
     suspects: u32,
-    /// Credit that the server has not used yet, including `unsent`.
+    /// Credit that the server has not used yet, including `unsent_changes`.
     unused_credit: u32,
     /// The changes that go out with the next flush.
     unsent: Credit,
@@ -37,17 +38,19 @@ pub(super) struct CreditWindow {
     last_active_at: Duration,
     /// The time at which the last loan expires. `None` once it is used up or has expired.
     loan_ends: Option<Duration>,
-    /// The limit of the next loan, if it is above `share`. It doubles with each loan that is used up before it expires.
+    /// The limit of the next loan, if it is above `base_credit`. It doubles with each loan that is used up before it
+    /// expires.
     loan_max: u32,
 }
 
 impl CreditWindow {
-    /// Creates the window of a stream whose hello asks for `size` deliveries.
+    /// Creates the window of a stream whose first message, the hello, asks for `max_in_flight` deliveries.
     pub fn new(share: u32, size: u32) -> Self {
         CreditWindow { share, size, ..CreditWindow::default() }
     }
 
-    /// Accounts for the leases that the server adopted. Only `unfinished` of them still need their credit.
+    /// Accounts for the leases that the server adopted in its first message, the welcome. Only `unfinished` of them
+    /// still need their credit.
     pub fn on_welcome(&mut self, now: Duration, adopted: usize, unfinished: usize) {
         let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
         self.unused_credit = self.size.saturating_sub(count(adopted));
@@ -90,12 +93,12 @@ impl CreditWindow {
         self.unused_credit
     }
 
-    /// Returns the part of the share that has not been granted again. Ended work repays loans first.
+    /// Returns the part of the base credit that has not been granted again. Ended work repays loans first.
     pub fn withheld_credit(&self) -> u32 {
         self.share.saturating_add(self.suspects).saturating_sub(self.held.saturating_add(self.unused_credit))
     }
 
-    /// Returns whether the stream holds its whole share, and has no credit left.
+    /// Returns whether the stream's deliveries take up its whole base credit, and it has no credit left.
     pub fn is_exhausted(&self) -> bool {
         self.unused_credit == 0 && self.withheld_credit() == 0
     }
@@ -116,7 +119,7 @@ impl CreditWindow {
         self.loan_max.max(self.share)
     }
 
-    /// Grants credit beyond the share.
+    /// Grants credit beyond the base credit.
     pub fn lend(&mut self, now: Duration, credit: u32) {
         self.grant(now, credit);
         self.loan_ends = Some(now.saturating_add(LOAN_DURATION));
@@ -145,7 +148,7 @@ impl CreditWindow {
         self.loan_ends
     }
 
-    /// Ends a loan that has expired, and withdraws the unused credit beyond the share if the server allows it.
+    /// Ends a loan that has expired, and withdraws the unused credit beyond the base credit if the server allows it.
     pub fn expire_loan(&mut self, now: Duration, can_withdraw: bool) {
         if self.loan_ends.take_if(|ends| *ends <= now).is_some() {
             let surplus = if can_withdraw { self.unused_credit.saturating_sub(self.share) } else { 0 };

@@ -36,8 +36,8 @@ pub(super) struct HeldWork {
     by_key: HashMap<(String, u64), WorkId>,
     /// Waiting work in order of arrival. It may contain the ids of work that was removed.
     queue: VecDeque<WorkId>,
-    /// Work that left the queue because an earlier handler of its trigger has not ended. It is not released, because
-    /// the server would send it straight back.
+    /// Work that left the queue because an earlier handler of its trigger has not ended. It is not returned to the
+    /// server, which would send it straight back.
     blocked: Vec<WorkId>,
     running: usize,
     /// The offers that have a handler, and wait for the response to their claims.
@@ -72,7 +72,8 @@ impl HeldWork {
         self.next += 1;
         let id = self.next;
         let lease = Lease::new(now, &delivery, settings, self.renews_to_max_run_time);
-        // A server before 0.5.0 makes no offers, so a crash during a long wait would use an attempt.
+        // Only an offer can wait at no cost: a crash during the wait would use an attempt of any other delivery.
+        // Servers before 0.5.0 make no offers. With `drain`, the server asks the executor to drain at once.
         let may_wait = delivery.offer && !delivery.drain;
         if delivery.run_alone && may_wait {
             self.suspects.insert(id, delivery.partition);
@@ -102,7 +103,7 @@ impl HeldWork {
         None
     }
 
-    /// Returns the blocked work to the front of the queue.
+    /// Returns the work in `awaiting_earlier_handler` to the front of the queue.
     pub fn unblock(&mut self) {
         self.blocked.drain(..).rev().for_each(|id| self.queue.push_front(id));
     }
@@ -226,7 +227,7 @@ impl HeldWork {
     pub fn on_adopted(&mut self, id: WorkId) {
         if let Some(work) = self.works.get_mut(&id) {
             work.lease.on_adopted();
-            // The hello may have had no room for it.
+            // The stream's first message may have had no room for the progress, so send it again.
             if work.progress.is_some() {
                 work.lease.on_progress();
             }

@@ -14,7 +14,8 @@ use crate::providers::pace::RateLimiter;
 
 /// The time for which a batch grows after a call.
 const BATCH_INTERVAL: Duration = Duration::from_millis(20);
-/// The default limit of items in one call. If a call gets no response, each of its items has to be looked up.
+/// The default limit of items in one call. It is low because, if a call gets no response, the outcome of each of its
+/// items has to be looked up at the provider.
 const BATCH_MAX: usize = 100;
 
 /// A queued item, with the channel for its result. If it is dropped without a result, the outcome is unknown.
@@ -62,8 +63,8 @@ impl<Item, Reply> Clone for Batcher<Item, Reply> {
 }
 
 impl<Item: Send + 'static, Reply: Send + 'static> Batcher<Item, Reply> {
-    /// Adds an item to the next batch. `call` must answer the items of a batch and end by itself. Returns `None` if it
-    /// gave this item no answer.
+    /// Adds an item to the next batch, and waits for its reply. `send_batch` makes one call and replies to the batch's
+    /// items; it is never cancelled, so it needs its own timeout. Returns `None` if it gave this item no reply.
     pub(crate) async fn submit<C, F>(&self, item: Item, call: C) -> Option<Reply>
     where
         C: Fn(Vec<QueuedItem<Item, Reply>>) -> F + Send + 'static,

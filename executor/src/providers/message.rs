@@ -292,8 +292,8 @@ pub enum SendOutcome {
 }
 
 impl SendOutcome {
-    /// Returns [`Later`](Self::Later) for a call that exceeded the provider's rate limit, as after HTTP 429. Waiting
-    /// for such a provider uses no attempt.
+    /// Returns [`Later`](Self::Later) for a call that exceeded the provider's rate limit, as after HTTP 429. Such a
+    /// call does not count against the limit of attempts.
     pub fn throttled(after: Option<Duration>, error: impl Display) -> Self {
         SendOutcome::Later { after, error: mark_throttled(error) }
     }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// A rate limiter that spaces calls evenly. Clones share the limit. Only running handlers wait for it, so the
-/// executor's concurrency limits its queue.
+/// A rate limiter that spaces calls evenly; the inner `None` means no limit. Clones share the limit. Only running
+/// handlers wait for it, so the executor's concurrency limits its queue.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RateLimiter(Option<Arc<CallSchedule>>);
 

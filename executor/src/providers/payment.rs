@@ -19,7 +19,7 @@
 //! | `Unknown` | may have moved | call [`PaymentProvider::query`] until the state is known |
 //!
 //! If a call exceeded the provider's rate limit, the `error` of its `Later`, or of a query's `Unknown`, starts with
-//! `throttled: `. Waiting for such a provider uses no attempt.
+//! `throttled: `. Such a call does not count against the limit of attempts.
 //!
 //! A provider replays its first response to an idempotency key for days, errors included. So a retry after a stored
 //! error needs a new key. But after `Unknown` the first request may still be in flight, whatever a query shows:
@@ -64,8 +64,9 @@ pub trait PaymentProvider: Send + Sync + 'static {
 
     /// Refunds an amount of which `tax_free_won` are tax-free.
     ///
-    /// The default calls [`cancel`](Self::cancel), and treats every `Later` as stored unless it is a throttle. That
-    /// is safe only if the provider enforces [`Cancel::balance_won`].
+    /// The default calls [`cancel`](Self::cancel), and sets [`RefundResponse::is_stored`] for every `Later` except a
+    /// rate limit, which lets the retry use a new idempotency key. That is safe only if the provider enforces
+    /// [`Cancel::balance_won`].
     fn refund(&self, request: Cancel, tax_free_won: u64) -> BoxFuture<'static, RefundResponse> {
         let _ = tax_free_won;
         let response = |outcome: CancelOutcome| {

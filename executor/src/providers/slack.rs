@@ -173,7 +173,7 @@ fn interpret_response(response: &HttpResponse, message: &Message) -> SendOutcome
     let is_error_code =
         (1..=40).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
     match status {
-        // Slack returns no message id, so the tag serves as one.
+        // Slack returns no message id, so the hash of the idempotency key serves as one.
         200 if text == "ok" => SendOutcome::Accepted { provider_id: tag(&message.idempotency_key) },
         429 => SendOutcome::throttled(after, error),
         408 | 425 => SendOutcome::Later { after, error },

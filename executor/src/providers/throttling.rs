@@ -1,4 +1,4 @@
-//! Marks the error of a call that a rate limit rejected. Waiting after such an error uses no attempt.
+//! Marks the error of a call that a rate limit rejected. Such a call does not count against the limit of attempts.
 //!
 //! The outcomes of providers are released enums, which cannot gain a variant or a field. So the mark is a prefix of the
 //! error's text, which the adapters of other crates may write too. The executor reads and writes it only here.

@@ -1,4 +1,5 @@
-//! The tasks that talk to nodes: one for each stream, and one for each request for leaders.
+//! The tasks that talk to nodes: one for each work stream, and one for each lookup of the partitions' leaders. They
+//! report to the driver, which feeds the engine (the protocol's state machine) of each pool.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use crate::engine::{Event, StreamId};
 use crate::rejected_outcomes::verdicts_from_error;
 
 /// The pause after a node has rejected the executor's credentials, so that it is not asked many times a second. It is
-/// below the 4 s that a stream waits for its welcome.
+/// below the 4 s that the engine waits for a leader's `Welcome` message on a new stream.
 const DENIED_PAUSE: Duration = Duration::from_secs(3);
 
 /// The retry policy for looking up leaders. If a node does not respond quickly, the next one is tried.
@@ -40,9 +41,9 @@ pub(super) enum NodeEvent {
     Stream(PoolId, Event),
     /// The response to a request for leaders, or `None` if it failed.
     Leaders(Option<LeadersResponse>),
-    /// A request for leaders ended, with its error if it failed.
+    /// For the connection monitor: a lookup of leaders ended, with its error if it failed.
     LeaderLookupEnded(Option<client::Error>),
-    /// A stream to this partition ended, with its error if it failed.
+    /// For the connection monitor: a stream to this partition ended, with its error if it failed.
     StreamEnded(u32, Option<client::Error>),
 }
 
@@ -91,7 +92,8 @@ impl Connections {
                 tracing::debug!(endpoint, %error, "work stream lost");
             }
             match error.as_ref().and_then(verdicts_from_error) {
-                // This is no connection problem: the next stream will work.
+                // An old server ended the stream to reject an outcome. That is no connection problem, so the engine
+                // gets the rejection, and the monitor is not informed.
                 Some(message) => drop(events.send(NodeEvent::Stream(pool, Event::Message { stream, message })).await),
                 None => drop(events.send(NodeEvent::StreamEnded(partition, error.clone())).await),
             }

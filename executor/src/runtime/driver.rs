@@ -1,6 +1,7 @@
-//! Passes events to the engine of each pool, and carries out its actions.
+//! Passes events to the engine of each pool, and carries out its actions. An *engine* is the executor's state machine,
+//! which does no I/O.
 //!
-//! Each pool has its own engine and streams, so pools share neither slots nor credit. They share the requests for
+//! Each pool has its own engine and streams, so pools share neither concurrency nor credit. They share the lookups of
 //! leaders, the warnings about connections, and the summary.
 
 use std::collections::BTreeSet;
@@ -54,7 +55,8 @@ pub(super) struct Driver {
 struct PoolEngine {
     engine: Engine,
     actions: Vec<Action>,
-    /// The time at which the engine must advance. An event sets it to zero, so that idle pools cost nothing.
+    /// The time at which the engine must advance. An event sets it to zero, which means at once. Engines that are not
+    /// due are skipped, so idle pools cost nothing.
     wake_at: Option<Duration>,
     /// The result of [`Engine::without_stream`] after the last advance.
     without_stream: Option<Vec<u32>>,
@@ -193,14 +195,16 @@ impl Driver {
         }
     }
 
+    /// Begins a graceful shutdown: no further handler starts, and the running ones may finish.
     pub fn drain(&mut self) {
         let now = self.started_at.elapsed();
         self.jobs.drain();
         self.pools.iter_mut().for_each(|pool| pool.handle(now, Event::Drain));
     }
 
+    /// Stops the running handlers, because the shutdown cannot wait for them any longer.
     pub fn interrupt(&mut self) {
-        // Earlier aborts still count in the summary.
+        // Carry out the pending aborts first: once `is_interrupted` is set, the summary no longer counts aborts.
         (0..self.pools.len()).for_each(|pool| self.carry_out_all(pool));
         self.is_interrupted = true;
         self.jobs.interrupt();
@@ -342,8 +346,10 @@ impl Driver {
         }
     }
 
+    /// Counts the server's final answer (its verdict) to a reported outcome, and passes it to the observer.
     fn on_settled(&mut self, settled: &Settled) {
-        // The summary and the observer count the outcomes of handlers, and released work had no handler.
+        // The summary and the observer count the outcomes of handlers. Released work was returned to the server before
+        // a handler started.
         if matches!(settled.outcome, delivery_outcome::Outcome::Release(_)) {
             return;
         }

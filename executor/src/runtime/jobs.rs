@@ -31,7 +31,7 @@ pub(super) struct Jobs {
 /// The state that all handlers share with the executor.
 #[derive(Debug)]
 struct SharedJobState {
-    /// The concurrency bounds this queue.
+    /// The channel is unbounded, but the number of concurrent handlers limits its length.
     events: mpsc::UnboundedSender<JobEvent>,
     is_draining: AtomicBool,
     is_interrupted: AssertUnwindSafe<watch::Sender<bool>>,
@@ -62,7 +62,7 @@ struct JobEndSender {
     pool: PoolId,
     work: WorkId,
     has_sent: AtomicBool,
-    /// Whether the handler returns by itself after an interruption.
+    /// Whether the handler returns by itself when a shutdown interrupts it, so that its task need not be aborted.
     handles_interruption: AtomicBool,
     shared: Arc<SharedJobState>,
 }

@@ -27,7 +27,7 @@ impl JobLog {
         }
     }
 
-    /// Ends the current window.
+    /// Logs the number of warnings that exceeded the current window's limit, and resets the count.
     pub fn flush(&mut self) {
         let jobs = std::mem::take(&mut self.warnings).saturating_sub(WARNINGS_MAX);
         if jobs > 0 {

@@ -1,4 +1,4 @@
-//! Drives the engines with real streams, tasks and time.
+//! Drives the engines with real streams, tasks and time. An *engine* is the state machine of one pool, and does no I/O.
 //!
 //! | file | subject |
 //! |---|---|
@@ -43,6 +43,8 @@ pub struct Executor {
     pub(crate) topics: Vec<String>,
     pub(crate) pools: Vec<Settings>,
     pub(crate) handlers: HashMap<String, Arc<dyn Handler>>,
+    /// The topics that ignore the server's request to run a job alone, which it makes if the job may have crashed an
+    /// executor.
     pub(crate) never_alone: BTreeSet<String>,
     pub(crate) renews_to_max_run_time: bool,
     pub(crate) drain_timeout: Option<Duration>,
@@ -55,7 +57,7 @@ type OnTrouble = dyn Fn(Option<&Trouble>) + Send + Sync;
 /// The callbacks that report an executor's progress to the application.
 #[derive(Clone, Default)]
 pub(crate) struct Observers {
-    /// Called with the result of each handler's report.
+    /// Called with the server's final answer to each outcome that a handler reported.
     pub settled: Option<Arc<OnSettled>>,
     /// Called when a problem keeps the executor from getting work, and with `None` when the problem is over.
     pub trouble: Option<Arc<OnTrouble>>,

@@ -217,6 +217,7 @@ impl Config {
             Some(other) => return Err(Error::new("operator_language", format!("ko or en expected, not {other:?}"))),
         };
         if let Some(ms) = self.settle_ms {
+            // The settle time is the provider's listing delay: the time until a search finds a sent message.
             if ms > SETTLE_MS_MAX {
                 return Err(Error::new("settle_ms", format!("expected at most {SETTLE_MS_MAX}, not {ms}")));
             }
@@ -261,6 +262,7 @@ impl Config {
             let account = Solapi::with_limits(config, limits).map_err(solapi_error)?;
             messengers = match &section.kakao_pf_id {
                 Some(pf_id) => messengers.with(account.kakao(pf_id).map_err(solapi_error)?, rate),
+                // This executor sends no KakaoTalk messages, but must find those that other executors have sent.
                 None => messengers.with_lookup_only(account.kakao_lookup()),
             };
             messengers = messengers.with(account.sms(), rate);

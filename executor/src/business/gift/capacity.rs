@@ -1,8 +1,10 @@
 //! Divides the handlers of `gift.send` among the providers, so that a slow one delays only its own gifts.
 //!
-//! Each provider has a number of *slots*, and a queue for them. A handler learns its gift's channel only from the
-//! cluster, and a turn that is granted cannot be returned. So it takes a slot of every provider that has one before it
-//! requests a turn, and names the other channels as busy. It then keeps only the slot that it needs.
+//! Each provider has a number of *permits*, one for each concurrent send, and a queue for them.
+//!
+//! Before it sends, a handler requests a *turn*: the cluster's permission to send a gift once. Only the response names
+//! the gift's channel, and a granted turn cannot be returned. So the handler first takes a permit of every provider
+//! that has a free one, and its request names the other channels as busy. It then keeps only the permit that it needs.
 //!
 //! A gift for a busy provider waits in the queue. It is postponed instead, which frees its handler, in two cases:
 //!
@@ -10,8 +12,7 @@
 //! - The provider is *failing*: its last call had an unknown outcome, or was throttled. Only one gift a second then
 //!   probes it, so that a hung provider does not put all gifts in doubt.
 //!
-//! A provider is *in trouble* in both cases. A *turn* is the cluster's permission to send a gift once, and a gift is
-//! *in doubt* while it is unknown whether it was sent.
+//! A provider is *degraded* in both cases. A gift is *in doubt* while it is unknown whether it was sent.
 
 use std::hash::{BuildHasher, RandomState};
 use std::pin::pin;
@@ -30,27 +31,27 @@ pub(crate) const PHONE: &[Channel] = &[Channel::Kakao, Channel::Sms];
 /// The channels of the provider for e-mail addresses.
 pub(crate) const MAIL: &[Channel] = &[Channel::Email];
 
-/// The places in a provider's queue for each of its slots, and their maximum.
+/// The length of a provider's queue for each of its permits.
 const QUEUE_PER_SLOT: usize = 16;
 const QUEUE_MAX: usize = 256;
-/// A wait for a slot that lasts this long is a sign of congestion.
+/// A wait for a permit that lasts this long is a sign of congestion.
 const CONGESTED_AFTER: Duration = Duration::from_secs(1);
 /// The longest wait in the queue of a congested provider.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// The upper limit of the pause that a throttling provider can ask for. The cluster has the same limit.
 const PAUSE_MAX: Duration = Duration::from_secs(3_600);
-/// A gift is postponed by a quarter of the time that its provider has been in trouble, within these bounds. A trigger
-/// can be snoozed 1,000 times, which then lasts 16 hours.
+/// A gift is postponed by a quarter of the time that its provider has been degraded, within these bounds. A trigger can
+/// be snoozed 1,000 times, which then lasts 16 hours.
 const POSTPONE_MIN: Duration = Duration::from_secs(2);
 const POSTPONE_MAX: Duration = Duration::from_secs(60);
 /// A failure that no gift has probed for this long is forgotten, so that it cannot delay the next burst.
 const FAILURE_RETENTION: Duration = Duration::from_secs(120);
 
-/// The slots of all providers of gifts, in the order of their channels.
+/// The permits of all providers of gifts: first the one for phones, then the one for e-mail.
 pub(super) struct ProviderCapacity(Vec<ProviderGate>);
 
-/// The slots and the queue of one provider.
+/// The permits and the queue of one provider.
 struct ProviderGate {
     channels: &'static [Channel],
     slot_count: usize,
@@ -60,11 +61,11 @@ struct ProviderGate {
 
 #[derive(Default)]
 struct GateState {
-    /// The number of handlers that wait for a slot.
+    /// The number of handlers that wait for a permit.
     waiting: usize,
-    /// The slots whose handlers wait for the provider, and not for the cluster.
+    /// The number of permit holders that wait for the provider, and not for the cluster.
     calling: usize,
-    /// The time since which `calling` has been at least half of all slots.
+    /// The time since which `calls_in_flight` has been at least half of all permits.
     occupied_since: Option<Instant>,
     is_congested: bool,
     /// The time of the next probe, while the provider is failing.
@@ -73,7 +74,7 @@ struct GateState {
     troubled_since: Option<Instant>,
 }
 
-/// The slots that one handler holds.
+/// The permits that one handler holds.
 pub(super) struct HeldSlots<'a> {
     capacity: &'a ProviderCapacity,
     held: Vec<(&'a ProviderGate, SemaphorePermit<'a>)>,
@@ -89,12 +90,13 @@ struct CounterGuard<'a> {
 }
 
 impl ProviderCapacity {
-    /// Gives each provider `concurrency` slots, or else as many as keep it busy.
+    /// Gives each provider `concurrency` permits, or else as many as keep it busy.
     pub(super) fn new(messengers: &Messengers, concurrency: Option<usize>) -> Self {
         let gate = |channels: &'static [Channel]| {
             let provider_default = messengers.concurrency(channels)?;
             let slot_count = concurrency.unwrap_or(provider_default);
-            // A crash would leave an e-mail in doubt that has its turn and still waits for a connection.
+            // If the executor crashes, every e-mail that has a turn is in doubt, even one that still waits for a
+            // connection. So the mail relay never gets more permits than its default.
             Some(ProviderGate::new(
                 channels,
                 if channels == MAIL { slot_count.min(provider_default) } else { slot_count },
@@ -103,16 +105,17 @@ impl ProviderCapacity {
         ProviderCapacity([PHONE, MAIL].into_iter().filter_map(gate).collect())
     }
 
-    /// Returns the number of handlers that fills all slots and queues.
+    /// Returns the number of handlers that uses all permits and fills all queues.
     pub(super) fn pool_size(&self) -> usize {
         self.0.iter().map(|gate| gate.slot_count + gate.queue_capacity()).sum::<usize>().max(1)
     }
 
-    /// Waits for a slot of the first provider, unless it is in trouble. Most gifts need that one, and would otherwise
+    /// Waits for a permit of the first provider, unless it is degraded. Most gifts need that one, and would otherwise
     /// have to request their turn twice.
     pub(super) async fn reserve(&self) -> HeldSlots<'_> {
         let mut held = Vec::new();
         if let Some(gate) = self.0.first() {
+            // `false`: it is not known yet whether the gift needs this provider.
             held.extend(gate.enter(false).await.map(|slot| (gate, slot)));
         }
         HeldSlots { capacity: self, held }
@@ -124,7 +127,7 @@ impl ProviderCapacity {
 }
 
 impl<'a> HeldSlots<'a> {
-    /// Takes a slot of every provider that has one now. Returns the channels of the others.
+    /// Takes a permit of every provider that has a free one. Returns the channels of the others.
     pub(super) fn take_free(&mut self) -> Vec<Channel> {
         let mut busy = Vec::new();
         for gate in &self.capacity.0 {
@@ -139,8 +142,8 @@ impl<'a> HeldSlots<'a> {
         busy
     }
 
-    /// Keeps or waits for a slot on this channel, and frees the others. The error is the delay by which to postpone the
-    /// gift.
+    /// Keeps or waits for a permit for this channel, and frees the others. The error is the delay by which to postpone
+    /// the gift.
     pub(super) async fn keep_only(&mut self, channel: Channel) -> Result<(), Duration> {
         let Some(gate) = self.capacity.gate_of(channel) else { return Ok(()) };
         self.held.retain(|(held, _)| held.channels == gate.channels);
@@ -150,7 +153,7 @@ impl<'a> HeldSlots<'a> {
         Ok(())
     }
 
-    /// Records that the handler now works at the provider of this channel.
+    /// Counts a call to this channel's provider as in flight, until the result is dropped.
     pub(super) fn start_call(&self, channel: Channel) -> ProviderCall<'a> {
         ProviderCall(self.capacity.gate_of(channel).map(|gate| gate.increment_while_held(|state| &mut state.calling)))
     }
@@ -164,7 +167,7 @@ impl ProviderCall<'_> {
                 after.unwrap_or(PROBE_INTERVAL).min(PAUSE_MAX)
             }
             SendOutcome::Unknown { .. } => Duration::ZERO,
-            // Such a gift is certainly not sent, and waits for its next round.
+            // The message was certainly not sent, so further calls put no gift in doubt.
             SendOutcome::Later { .. } => return,
             SendOutcome::Accepted { .. } | SendOutcome::Rejected { .. } | SendOutcome::Unregistered => {
                 return self.record_success();
@@ -187,7 +190,7 @@ impl ProviderCall<'_> {
 
 impl ProviderGate {
     fn new(channels: &'static [Channel], slot_count: usize) -> Self {
-        // The builder rejects a pool that is this large.
+        // Avoid a panic of the semaphore. The executor's builder rejects such a large concurrency later.
         let slot_count = slot_count.min(Semaphore::MAX_PERMITS);
         ProviderGate { channels, slot_count, slots: Semaphore::new(slot_count), state: Mutex::default() }
     }
@@ -196,10 +199,10 @@ impl ProviderGate {
         self.slot_count.saturating_mul(QUEUE_PER_SLOT).min(QUEUE_MAX)
     }
 
-    /// Waits for a slot, or returns `None` if the provider is in trouble and the gift must not wait.
+    /// Waits for a permit, or returns `None` if the provider is degraded and the gift must not wait.
     ///
-    /// `is_needed` is false while the gift's channel is unknown. Such a gift neither queues for a provider in trouble
-    /// nor probes it.
+    /// `gift_needs_provider` is false while the gift's channel is unknown. Such a gift neither queues for a degraded
+    /// provider nor probes it.
     async fn enter(&self, is_needed: bool) -> Option<SemaphorePermit<'_>> {
         if let Ok(slot) = self.slots.try_acquire() {
             return self.admit(slot, Duration::ZERO, is_needed);
@@ -211,8 +214,8 @@ impl ProviderGate {
             if let Ok(slot) = tokio::time::timeout(CONGESTED_AFTER, &mut slot).await {
                 return self.admit(slot.ok()?, began.elapsed(), is_needed);
             }
-            // The slots may be taken because the cluster is slow, and postponing gifts would then add to its load. So
-            // the provider counts as congested only if the holders of its slots are waiting for it.
+            // The permits may be taken because the cluster is slow, and postponing gifts would then add to its load. So
+            // the provider counts as congested only if the holders of its permits are waiting for it.
             let is_occupied = |since: Instant| since.elapsed() >= CONGESTED_AFTER / 2;
             self.update_state(|state| state.is_congested |= state.occupied_since.is_some_and(is_occupied));
         }
@@ -225,7 +228,7 @@ impl ProviderGate {
         state.next_probe.is_none() && (!state.is_congested || fits_in_queue)
     }
 
-    /// Returns the slot if the handler may use it. While the provider is failing, only a probe that is due may.
+    /// Returns the permit if the handler may use it. While the provider is failing, only a probe that is due may.
     fn admit<'a>(&self, slot: SemaphorePermit<'a>, waited: Duration, may_probe: bool) -> Option<SemaphorePermit<'a>> {
         let now = Instant::now();
         self.update_state(|state| {

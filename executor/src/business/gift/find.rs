@@ -1,4 +1,7 @@
 //! `gift.find`: finds out whether a gift was sent, and whether an accepted message reached its recipient.
+//!
+//! A report of the kind `Unspecified` means that the outcome is unknown. A provider's *listing delay* is the time until
+//! a search finds a message that was sent to it.
 
 use std::time::Duration;
 
@@ -30,9 +33,9 @@ const RESULT_ATTEMPTS_MAX: u32 = 28;
 /// without a provider for the channel after a minute. Providers list a message with a delay. So a message counts as not
 /// sent only after a wait, by whose end the provider must have listed even the newest attempt to send it.
 ///
-/// If the payload has a provider id, the message was accepted, and the handler checks its delivery. It reports "not
-/// sent" if the delivery failed. While the delivery is pending, it retries for a day, and then reports an unknown
-/// outcome, which starts a manual review.
+/// If the payload has the provider's id of the message, the message was accepted, and the handler checks its delivery.
+/// It reports "not sent" if the delivery failed. While the delivery is pending, it retries for a day, and then reports
+/// an unknown outcome, which starts a manual review.
 #[derive(Clone)]
 pub struct FindGift {
     client: Client,
@@ -90,8 +93,8 @@ impl FindGift {
         }
         let namespace = delivery.namespace().to_owned();
         let gift_id = work.gift.clone();
-        // Besides the link, this call returns the channel, recipient, key and start of the attempt to send the gift.
-        // Holder 0 means the gift's current holder.
+        // Besides the recipient's secret URL (the "link"), this call returns the channel, recipient, idempotency key
+        // and start of the attempt to send the gift. Holder 0 means the gift's current recipient.
         let request = GetLinkRequest { namespace, gift_id, holder: 0 };
         let last_attempt =
             self.client.get_link(request).await.map_err(|error| report::cluster_call_failed(&delivery, &error))?;

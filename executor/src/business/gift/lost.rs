@@ -1,7 +1,8 @@
-//! Prevents a second message for a gift after a restore.
+//! Prevents a second message for a gift after a restore from a backup.
 //!
-//! The original cluster may have sent gifts after its last backup, and the restored cluster does not know that. So the
-//! handler searches the providers for every idempotency key that the original cluster may have used.
+//! The original cluster may have sent gifts after its last backup. These are *lost sends*: the restored cluster does
+//! not know them. So the handler searches the providers for every idempotency key that the original cluster may have
+//! used.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -21,7 +22,7 @@ use crate::providers::message::{FindOutcome, Search};
 /// The maximum number of concurrent searches. Each has up to 2,885 keys, if the backup is a day older than the restore.
 const SEARCHES_MAX: usize = 256;
 
-/// The restore whose gifts this executor is sending, if any. Clones share it.
+/// The finder for the restore whose gifts this executor is sending, if any. Clones share it.
 #[derive(Clone, Default)]
 pub(super) struct CurrentRestore(Arc<Mutex<Weak<Restore>>>);
 
@@ -32,14 +33,14 @@ pub(super) struct CurrentRestore(Arc<Mutex<Weak<Restore>>>);
 /// wall clock is wrong or two restores have the same timestamp.
 pub(super) struct Restore {
     restored_at: Option<Timestamp>,
-    /// The time by which providers list all messages of the lost cluster.
+    /// The time from which a search at the providers finds every message of the original cluster.
     as_of: Instant,
     listing_delay: Duration,
     searches: Semaphore,
 }
 
 impl CurrentRestore {
-    /// Returns the restore of a gift. The handler keeps it until it ends.
+    /// Returns the finder for the restore that `lost_sends` describes. The handler keeps it until it ends.
     pub(super) fn get_or_begin(&self, lost_sends: &LostSends, provider_listing_delay: Duration) -> Arc<Restore> {
         let mut current = self.0.lock();
         if let Some(restore) = current.upgrade().filter(|restore| restore.restored_at == lost_sends.restored_at) {
@@ -56,8 +57,8 @@ impl CurrentRestore {
 }
 
 impl Restore {
-    /// Searches every channel that can be queried, with the keys of every round. Returns the channel and the provider's
-    /// id of a message that has not failed, or an error if a provider cannot be queried now.
+    /// Searches every channel that can be queried, with the idempotency keys of every retry round. Returns the channel
+    /// and the provider's id of a message that has not failed, or an error if a provider cannot be queried now.
     pub(super) async fn find(
         &self,
         messengers: &Messengers,

@@ -79,6 +79,7 @@ impl ChannelFailures {
             return Outcome::fail(format!("all channels rejected it: {error_list}"));
         }
         if self.has_no_earlier_effect && !self.may_have_effect {
+            // The next delivery then need not search for an earlier message.
             delivery.mark_no_effect();
         }
         let error = if self.is_throttled {

@@ -1,4 +1,7 @@
 //! `notify.*`: sends notifications to customers and operators.
+//!
+//! A *subject* is the kind of a notification, which the protocol calls `news`. A *link* is the recipient's secret URL
+//! of a gift. A provider *lists* a message when a search can find it, at most the *listing delay* after the call.
 
 mod failures;
 mod terms;
@@ -110,8 +113,9 @@ impl Notify {
                 delivery.mark_no_effect();
             }
         })?;
+        // The notice that a gift was withdrawn uses the subject `ExpiresSoon`, but has no link.
         if subject.has_link() && link.is_empty() && !notice.withdrawn {
-            // The gift has ended or has another holder, so the notification is obsolete.
+            // The gift has ended or has been transferred, so the notification is obsolete (`moot`).
             return Ok(Told { gift: notice.gift, moot: true, ..Told::default() }.to_outcome());
         }
         let mut candidates = Vec::new();

@@ -1,8 +1,10 @@
 //! Shortens the wait of the notifications that a new leader delivers again.
 //!
-//! Before a notification is sent again, its handler waits until the provider must have listed any earlier message. A
-//! delivery is *inherited* if only a delivery of an earlier leader can have sent one. Its wait therefore counts from
-//! the first delivery of the current Raft term, and all inherited notifications share that one wait.
+//! A provider's search finds a message only some time after it was sent. So a handler waits that long before it
+//! concludes that no earlier delivery has sent the notification.
+//!
+//! A delivery is *inherited* if only a delivery of an earlier leader can have sent the message. Its wait therefore
+//! counts from the first delivery of the current Raft term, and all inherited notifications share that one wait.
 
 use std::collections::HashMap;
 

@@ -46,7 +46,7 @@ impl ConfirmPayment {
             payment_key: work.payment_key,
             order_id: work.order_id,
             amount_won: work.amount_won,
-            // A payment is captured at most once, whatever the key.
+            // A new key for each delivery is safe, because the provider captures a payment at most once.
             idempotency_key: payments::per_delivery_key(&work.idempotency_key, &delivery),
         };
         metrics::confirms(provider.name(), "begun").increment(1);
@@ -72,6 +72,7 @@ fn outcome_of_response(
     let CaptureResponse { outcome, whole_refund_only } = response;
     let (kind, error) = match outcome {
         ConfirmOutcome::Done(captured) => return captured_report(provider, payment, captured, whole_refund_only),
+        // The capture is for this order, but with another amount.
         ConfirmOutcome::Mismatch(mismatch) if mismatch.is_ours() => {
             return captured_report(provider, payment, mismatch.captured, whole_refund_only);
         }

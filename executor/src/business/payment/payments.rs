@@ -15,7 +15,7 @@ use crate::outcome::Outcome;
 use crate::providers::pace::RateLimiter;
 use crate::providers::payment::PaymentProvider;
 
-/// The number of concurrent jobs for each provider and [`PaymentJob`].
+/// The number of concurrent jobs for each provider and [`PaymentJobKind`].
 const JOBS_MAX: usize = 64;
 /// The time after a customer's approval in which a payment can be captured.
 pub(super) const CAPTURE_WINDOW: Duration = Duration::from_secs(600);
@@ -29,7 +29,7 @@ struct LimitedProvider {
     rate_limiter: RateLimiter,
     /// Queries and refunds wait for the rate limit one at a time, so that a confirmation can overtake their backlog.
     low_priority_queue: Mutex<()>,
-    /// One for each [`PaymentJob`].
+    /// One concurrency limit for each [`PaymentJobKind`].
     bulkheads: [Bulkhead; 3],
 }
 
@@ -76,7 +76,7 @@ impl Payments {
         self.0.is_empty()
     }
 
-    /// Returns the number of handlers that one [`PaymentJob`] needs for all providers.
+    /// Returns the number of handlers that one [`PaymentJobKind`] needs for all providers.
     pub(crate) fn pool_size(&self) -> usize {
         JOBS_MAX * self.0.len().max(1)
     }
@@ -133,7 +133,7 @@ pub(super) fn per_delivery_key(prefix: &str, delivery: &Delivery) -> String {
 }
 
 /// Returns whether the trigger fired more than [`CAPTURE_WINDOW`] ago. From then on a throttle counts as a failure,
-/// because an order holds its units, and a gift is not sent, until its payment has a result.
+/// because an order keeps its stock reserved, and a gift is not sent, until its payment has a result.
 pub(super) fn is_past_capture_window(delivery: &Delivery) -> bool {
     delivery.fired().elapsed().is_ok_and(|waited| waited > CAPTURE_WINDOW)
 }

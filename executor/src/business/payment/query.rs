@@ -17,7 +17,8 @@ use crate::business::report::{self, Report};
 const NOT_FOUND_ATTEMPTS: u32 = 4;
 /// The shortest pause between those attempts.
 const NOT_FOUND_PAUSE: Duration = Duration::from_secs(60);
-/// The error for a customer who chose a virtual account.
+/// The error for a customer who chose a virtual account, which is paid later by bank transfer: "Virtual accounts cannot
+/// be used to pay. Please choose another payment method."
 const VIRTUAL_ACCOUNT_ERROR: &str =
     "WAITING_FOR_DEPOSIT: 가상계좌로는 결제할 수 없습니다. 다른 결제 수단을 골라 주세요.";
 

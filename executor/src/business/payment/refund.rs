@@ -33,6 +33,7 @@ impl RefundPayment {
         RefundPayment { payments }
     }
 
+    /// `Ok` and `Err` are reported alike. `Err` lets the helpers end the handler early with `?`.
     async fn refund(self, delivery: Delivery) -> Result<Outcome, Outcome> {
         let work: RefundWork = report::decode_payload(&delivery)?;
         let provider = self.payments.admit(&work.provider, PaymentJob::Refund, &delivery).await?;
@@ -53,7 +54,7 @@ impl RefundPayment {
             }
             CancelOutcome::Later { after, error } => Err(report::retry_or_throttle(&delivery, after, error)),
             CancelOutcome::Unknown { error } => {
-                // The refund may have been made although its response was lost.
+                // The refund may have been made although its response was lost. The `?` then reports `DONE`.
                 amount_to_refund(&work, &delivery, &provider.query_balance(work.payment_key.clone()).await)?;
                 Ok(report::retry_or_throttle(&delivery, response.retry_after, error))
             }

@@ -40,6 +40,7 @@ impl RefundPart {
         let work: RefundWork = report::decode_payload(&delivery)?;
         let provider = self.payments.admit(&work.provider, PaymentJob::Refund, &delivery).await?;
         let queried = provider.query_balance(work.payment_key.clone()).await;
+        // The empty text: no call has failed yet.
         require_still_owed(&work, &delivery, &queried, "")?;
         let response = Self::send_refund(&work, &provider, queried.tax_free_won, delivery.attempt()).await;
         let (error, needs_review) = match response.outcome {

@@ -1,4 +1,4 @@
-//! The English texts.
+//! The English texts of the gift message and of notifications. A [`Subject`] is the kind of a message.
 
 use super::facts::TextValues;
 use super::{MessageText, Subject, non_empty_or};
@@ -133,7 +133,7 @@ pub(super) fn short(subject: Subject, values: &TextValues) -> MessageText {
     MessageText { title: title.to_owned(), body: text, label }
 }
 
-/// Returns the text for a recipient whose link no longer works.
+/// Returns the text for a recipient whose gift was withdrawn, so that its URL no longer works.
 pub(super) fn withdrawal(TextValues { sender, product, .. }: &TextValues, is_short: bool) -> MessageText {
     let sender = non_empty_or(sender, "someone");
     let body = if is_short {

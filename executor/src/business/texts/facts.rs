@@ -79,7 +79,7 @@ impl TextValues {
         }
     }
 
-    /// Returns the values of a gift message.
+    /// Returns the values of a gift message, from the response with which the cluster permits sending it.
     pub(crate) fn from_turn(gift: &str, turn: &BeginSendResponse, language: Language) -> Self {
         let no_product = Product::default();
         let no_recipient = Party::default();
@@ -119,7 +119,7 @@ impl TextValues {
         }
     }
 
-    /// Returns whether `gift` holds the id of an order's payment, `SALE=ORDER`. No gift's id has that form.
+    /// Returns whether `gift_id` holds the id of an order's payment, `SALE=ORDER`. No gift's id has that form.
     pub(super) fn is_about_order(&self) -> bool {
         self.gift.contains('=')
     }
@@ -184,6 +184,7 @@ fn format_won(amount: u64, language: Language) -> String {
 
 type OptionalTime = Option<jiff::Zoned>;
 
+/// Converts Unix milliseconds. 0 means that the time is unknown.
 fn zoned_time(ms: u64, zone: &TimeZone) -> OptionalTime {
     let ms = i64::try_from(ms).ok().filter(|ms| *ms > 0)?;
     Some(Timestamp::from_millisecond(ms).ok()?.to_zoned(zone.clone()))

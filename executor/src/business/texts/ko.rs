@@ -1,4 +1,5 @@
-//! The Korean texts.
+//! The Korean texts of the gift message and of notifications. `en.rs` has them in English. A [`Subject`] is the kind of
+//! a message.
 
 use super::facts::TextValues;
 use super::{MessageText, Subject, non_empty_or};
@@ -126,7 +127,7 @@ pub(super) fn short(subject: Subject, values: &TextValues) -> MessageText {
     MessageText { title: title.to_owned(), body: text, label }
 }
 
-/// Returns the text for a recipient whose link no longer works.
+/// Returns the text for a recipient whose gift was withdrawn, so that its URL no longer works.
 pub(super) fn withdrawal(values: &TextValues, is_short: bool) -> MessageText {
     let sender = sender_and_recipient(values).0;
     let product = &values.product;
@@ -149,6 +150,7 @@ fn sender_and_recipient(values: &TextValues) -> (String, String) {
 /// unknown, it returns both.
 fn object_particle(word: &str) -> &'static str {
     match word.chars().rfind(|c| c.is_alphanumeric()) {
+        // Unicode has 28 syllables for each initial consonant and vowel. The first of them has no final consonant.
         Some(last @ '가'..='힣') if (u32::from(last) - u32::from('가')).is_multiple_of(28) => "를",
         Some('가'..='힣') => "을",
         _ => "을(를)",

@@ -1,8 +1,8 @@
 //! The texts of the gift message and of all notifications, by language and channel.
 //!
-//! A text for a customer contains only names, the product, its price and times, and comes with a link. It never
-//! contains a redemption code, an address or internal details. Names are user input: they are reduced to one line and
-//! shortened, and never affect any decision.
+//! A text for a customer contains only names, the product, its price and times, and may come with a *link*: the
+//! recipient's secret URL of the gift. It never contains a redemption code, an address or internal details. Names are
+//! user input: they are reduced to one line and shortened, and never affect any decision.
 
 mod en;
 mod facts;
@@ -87,6 +87,7 @@ impl Subject {
     /// Returns the subject of a notification, or `None` if this build does not know its kind.
     pub(super) fn from_news(news: News) -> Option<Self> {
         Some(match news {
+            // A withdrawal arrives as `ExpiresSoon` with the flag `Notice::withdrawn`.
             News::Unspecified | News::Withdrawn => return None,
             News::Reserved => Subject::Reserved,
             News::Sent => Subject::Sent,

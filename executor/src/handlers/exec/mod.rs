@@ -154,6 +154,7 @@ async fn supervise(mut child: Child, delivery: &Delivery, mut outcome_sender: on
         }
         Some(Ok(status)) => failure_outcome(delivery, status, &stderr_tail),
         Some(Err(error)) => Outcome::retry(format!("waiting for the command: {error}")),
+        // The handler was dropped, so no outcome is needed.
         None => return,
     });
 }

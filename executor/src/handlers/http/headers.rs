@@ -10,7 +10,8 @@ use crate::outbound::rfc3339;
 /// The headers that control the HTTP connection or framing.
 const CONNECTION_HEADERS: [&str; 7] =
     ["connection", "content-length", "keep-alive", "te", "trailer", "transfer-encoding", "upgrade"];
-/// The size up to which `bosingak-dependencies` has outputs. Many servers allow 8 KiB for all headers together.
+/// The size of `bosingak-dependencies` beyond which the dependencies' outputs are omitted. Many servers allow 8 KiB for
+/// all headers together.
 const DEPENDENCIES_BYTES_MAX: usize = 4 << 10;
 
 /// The error for a header that cannot be sent. It never contains the header's value, which may be a secret.

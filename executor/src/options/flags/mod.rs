@@ -122,6 +122,7 @@ impl WorkerOptions {
             let config = Config::read(file).map_err(flag_error)?;
             let (services, topics) = config.services(builder.client()).map_err(flag_error)?;
             builder = services.register(builder, topics);
+            // `register` has set its own limit, which the flag overrides.
             if let Some(longest) = run.extend_leases {
                 builder = builder.extend_leases(Duration::from_secs(longest));
             }

@@ -9,8 +9,8 @@
 //! - A request carries an OAuth 2 token that is valid for an hour. It is obtained with an assertion that is signed
 //!   (RS256) with the key of a service account. The adapter caches it until shortly before it expires, and only one
 //!   call at a time fetches the next one.
-//! - There is no idempotency key and no way to look up a message. A notification carries [`tag`] as Android's `tag` and
-//!   as `apns-collapse-id`, so a duplicate replaces the original on the device.
+//! - There is no idempotency key and no way to look up a message. A notification carries [`tag`], the hash of our
+//!   idempotency key, as Android's `tag` and as `apns-collapse-id`, so a duplicate replaces the original on the device.
 //! - 404 `UNREGISTERED` means that the app was removed from the device. 429 `QUOTA_EXCEEDED` is retried after
 //!   `Retry-After`, or after a minute. 503 `UNAVAILABLE` is a rejection because of load. After any other 5xx, the
 //!   message may have been accepted.

@@ -8,8 +8,9 @@
 //! - 4xx is a temporary failure and 5xx a permanent one. A 5xx for the recipient with 5.1.1, 5.1.6, 5.1.10 or 5.2.1
 //!   means that the address does not exist. Any 5xx that is not clearly about the recipient or the message counts as a
 //!   rejection of the account.
-//! - `Message-ID` contains the [`tag`](super::message::tag), which is the same for every attempt. Large mail providers
-//!   usually hide such a duplicate, but none promises to, hence [`Idempotency::None`].
+//! - `Message-ID` contains the [`tag`](super::message::tag), the hash of the idempotency key, so it is the same for
+//!   every attempt. Large mail providers usually hide such a duplicate, but none promises to, hence
+//!   [`Idempotency::None`].
 //! - The timeouts are those of section 4.5.3.2: minutes for a command, because a relay may first query DNS and other
 //!   servers, and ten minutes for the reply to the content. A client that disconnects earlier cannot learn whether its
 //!   message was accepted.
@@ -118,7 +119,7 @@ struct Relay {
     content_timeout: Duration,
     connections_max: usize,
     permits: Semaphore,
-    /// The connections that can be reused. There are never more than `permits` allows.
+    /// The connections that can be reused. There are never more than `connections_max`.
     idle_connections: Mutex<Vec<AsyncSmtpConnection>>,
 }
 
@@ -241,7 +242,8 @@ impl MessageProvider for Smtp {
 }
 
 impl Relay {
-    /// Sends one message. Its connection is kept for reuse only after a success.
+    /// Sends one message, and calls `on_handover` just before the content, after which the relay may have accepted it.
+    /// The connection is kept for reuse only after a success.
     async fn run_session(&self, content: &Content, on_handover: &(dyn Fn() + Sync)) -> Result<(), SessionError> {
         let mut stage = SessionStage::Connect;
         let prepared = timeout(self.timeout, self.send_envelope(content, &mut stage)).await;
@@ -296,6 +298,7 @@ impl Relay {
             Some(self.timeout.min(CONNECT_WAIT_MAX)),
             &self.client_id,
             implicit_tls,
+            // No local address: the system chooses it.
             None,
         )
         .await?;

@@ -11,7 +11,8 @@ use crate::providers::message::{SendOutcome, sanitize};
 /// The delay before a retry at a mailbox that uses greylisting. Most block an unknown sender for this long.
 const GREYLIST_RETRY_AFTER: Duration = Duration::from_secs(300);
 
-/// The wait after a temporary rejection of the account. A rejection with a wait uses none of a gift's retries.
+/// The wait after a temporary rejection of the account. A rejection that asks for a wait does not count against a
+/// gift's limit of retries.
 const ACCOUNT_RETRY_AFTER: Duration = Duration::from_secs(30);
 
 /// The code of a rejection that concerns the account, at any stage: its login, its sender address or its quota.

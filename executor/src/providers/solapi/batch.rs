@@ -13,7 +13,8 @@ use super::{HttpResponse, NoResponse, SendOutcome, Solapi};
 use crate::providers::address::Address;
 use crate::providers::batching::{Batcher, QueuedItem};
 
-/// The maximum number of messages in one call. SOLAPI accepts 10,000, but a lost response leaves all of them in doubt.
+/// The maximum number of messages in one call. SOLAPI accepts 10,000, but if the response is lost, the outcome of all
+/// of them is unknown.
 pub(super) const BATCH_MAX: usize = 500;
 /// The number of messages in flight that fills every call at the default rate limit, if a message takes 250 ms.
 pub(super) const CONCURRENCY: usize = 2_048;
@@ -28,6 +29,7 @@ pub(super) type SendQueue = Batcher<PreparedMessage, Option<SendOutcome>>;
 #[derive(Debug)]
 pub(super) struct PreparedMessage {
     pub(super) body: MessageBody,
+    /// The hash of the idempotency key, which identifies the message in responses and in the message list.
     pub(super) tag: String,
     pub(super) to: Address,
     pub(super) fallback: Fallback,
@@ -81,13 +83,14 @@ impl Solapi {
                 Ok(response) => responses::batch_outcomes(&response, &messages),
                 Err(outcome) => Some(vec![outcome; part.len()]),
             };
+            // `None` means that SOLAPI rejected the whole call without naming the message at fault.
             let Some(outcomes) = outcomes else {
                 let second_half = part.split_off(part.len() / 2);
                 parts.extend([second_half, part]);
                 continue;
             };
             for (queued, outcome) in part.into_iter().zip(outcomes) {
-                // If the handler is gone, its successor searches the list.
+                // If the handler has been cancelled, the next attempt finds the message in SOLAPI's message list.
                 let _ = queued.reply.send(Some(outcome));
             }
         }

@@ -24,7 +24,7 @@ pub(super) struct MessageBody {
     /// The message to send if this one is not delivered. There is at most one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) replacements: Vec<MessageBody>,
-    /// The tag by which the message can be found.
+    /// The tag by which the message can be found: the hash of its idempotency key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) custom_fields: Option<CustomFields>,
     /// Always false, because the type is set explicitly.
@@ -35,6 +35,7 @@ pub(super) struct MessageBody {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct KakaoOptions {
+    /// The id of the sender's Kakao channel in SOLAPI's console.
     pub(super) pf_id: String,
     pub(super) template_id: String,
     /// Whether SOLAPI must not fall back to a text message.

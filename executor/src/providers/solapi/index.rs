@@ -12,8 +12,9 @@
 //!
 //! # Why "not found" is true
 //!
-//! A complete pass has seen every message of its period that was listed when the pass began. It proves nothing about
-//! later ones. So the index answers a search only if it covers the search's period, as of the search's time or later.
+//! A message appears in the list some time after its creation, at most the *listing delay*. A complete pass has seen
+//! every message of its period that was listed when the pass began. It proves nothing about later ones. So the index
+//! answers a search only if it covers the search's period, as of the search's time or later.
 //!
 //! A later pass reads only what the previous one can have missed: the messages that were created at most the listing
 //! delay before that one began. SOLAPI's clock may be behind ours, so that time is derived from the dates in the list,
@@ -46,7 +47,8 @@ pub(super) struct TagSearch {
     /// The period in which they may have been created.
     pub(super) from: SystemTime,
     pub(super) until: SystemTime,
-    /// Only a pass that began at this time or later proves that the messages do not exist.
+    /// The time by which SOLAPI has listed the messages if they exist. Only a pass that began then or later proves that
+    /// they do not.
     pub(super) as_of: Instant,
     pub(super) listing_delay: Duration,
     pub(super) includes_kakao: bool,
@@ -61,8 +63,8 @@ impl TagSearch {
     }
 }
 
-/// The part of the list that an index has completely: the messages that were created between `from` and `until`, and
-/// were listed at `as_of`.
+/// The part of the list that an index has completely: the messages that were created in this period, and were listed at
+/// `as_of`.
 #[derive(Clone, Copy, Debug)]
 struct Coverage {
     from: SystemTime,
@@ -79,7 +81,6 @@ pub(super) struct ListPass {
     pub(super) until: SystemTime,
     /// The key of the next page, or `None` for the first.
     pub(super) start_key: Option<String>,
-    /// The number of pages that were read.
     pub(super) pages: usize,
     /// The coverage of the index once the pass is complete.
     coverage_when_done: Coverage,
@@ -162,7 +163,7 @@ impl TagIndex {
             _ => {
                 let delays = searches.iter().map(|search| search.listing_delay);
                 *self = TagIndex::new(delays.fold(self.listing_delay, Duration::max));
-                // The surplus lets the index serve later searches too.
+                // Ending the period later than these searches need lets the index serve later searches too.
                 let until = saturating_later(
                     searches.iter().map(|search| search.until).fold(wall_time, Ord::max),
                     PERIOD_END_AHEAD,

@@ -8,7 +8,7 @@ use crate::providers::pace::RateLimiter;
 
 /// The time over which SOLAPI counts calls.
 const WINDOW: Duration = Duration::from_secs(5);
-/// Calls are spread over a longer time, because the network can bunch them.
+/// The calls of one [`WINDOW`] are spread over this longer time, because network delays can bring them closer together.
 const PACED_WINDOW: Duration = Duration::from_millis(5_500);
 const CALLS_MAX: u32 = 1_000_000;
 /// With fewer calls, a gift's send attempt could expire between any two of them.
@@ -60,7 +60,8 @@ pub(super) struct ThrottleRetries {
 
 impl ThrottleRetries {
     /// Returns whether to repeat a call that got this response. After a 429 with a short delay, it pauses the rate
-    /// limiter for that delay. A longer wait is left to the cluster, so that it occupies no handler.
+    /// limiter for that delay. After a longer delay it returns false: the cluster then retries the trigger, so that the
+    /// wait occupies no handler.
     pub(super) fn should_retry(&mut self, response: &HttpResponse, rate_limiter: &RateLimiter) -> bool {
         let wait = response.retry_after.unwrap_or(WAIT_DEFAULT);
         if response.status != 429 || wait > WINDOW {

@@ -16,7 +16,7 @@ use crate::providers::endpoint::HttpResponse;
 use crate::providers::message::sanitize;
 use crate::providers::throttling::mark_throttled;
 
-/// A [`tag`](crate::providers::message::tag) as a number.
+/// A [`tag`](crate::providers::message::tag), the hash of a message's idempotency key, as a number.
 pub(super) type Tag = u128;
 
 /// Returns `None` if the text is not a tag.
@@ -34,7 +34,7 @@ pub(super) struct StoredMessage {
     pub(super) status_code: Option<String>,
     pub(super) custom_fields: Option<BTreeMap<String, Value>>,
     kakao_options: Option<Value>,
-    /// A number, or an array of numbers.
+    /// A phone number, or an array of them.
     to: Value,
     date_created: Option<String>,
     group_id: Option<String>,
@@ -64,7 +64,8 @@ impl StoredMessage {
         Some(self.date_created.as_deref()?.parse::<jiff::Timestamp>().ok()?.into())
     }
 
-    /// Returns its group while it has not left SOLAPI. Only the group shows whether it ever will.
+    /// Returns the id of the message's group while the message is queued at SOLAPI. Only the group's status shows
+    /// whether it will ever be sent.
     fn queued_group(&self) -> Option<&str> {
         self.group_id.as_deref().filter(|_| self.status_code.as_deref() == Some(QUEUED))
     }
@@ -110,7 +111,7 @@ pub(super) struct ListedMessage {
     is_text: bool,
     /// A message that was just accepted may be listed without a type, and is then neither a text nor an AlimTalk.
     pub(super) is_kakao: bool,
-    /// Its group, while it has not left SOLAPI.
+    /// The id of the message's group, while the message is queued at SOLAPI.
     pub(super) queued_group: Option<String>,
     /// It failed because of the account or of SOLAPI, and nothing replaces it.
     pub(super) is_account_failure: bool,
@@ -166,6 +167,7 @@ pub(super) fn combined_status(listed: Vec<ListedMessage>) -> Option<(String, Del
     Some((best.message_id, delivery_state))
 }
 
+/// Parses the response to a list request. The address `to` is redacted from an error's text.
 pub(super) fn parse_page(response: &HttpResponse, to: &Address) -> Result<Page, String> {
     if response.status != 200 {
         let text = sanitize(&String::from_utf8_lossy(&response.body), to);

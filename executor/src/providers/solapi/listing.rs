@@ -3,11 +3,11 @@
 //! There are two ways to find a message:
 //!
 //! - A *read by number* lists the messages to one phone number. It usually takes one call, and suits a few searches.
-//! - A *listing*, or pass, reads all messages of a period into a [`TagIndex`]. It can take hundreds of calls, but
-//!   serves any number of searches, including later ones.
+//! - A *listing*, or pass, reads all messages of a period into a [`TagIndex`], keyed by the hash of their idempotency
+//!   keys. It can take hundreds of calls, but serves any number of searches, including later ones.
 //!
-//! A search is *due* at its `as_of`, the time by which SOLAPI must have listed its message. One task makes the reads,
-//! one after the other.
+//! A search is *due* at its `listed_by`, the time by which SOLAPI must have listed its message. One task makes the
+//! reads, one after the other.
 
 use std::time::{Duration, SystemTime};
 
@@ -267,6 +267,7 @@ impl Solapi {
         query.extend(recipient_filter.map(|waiter| ("to", waiter.number.as_str())));
         query.extend(pass.start_key.as_deref().map(|key| ("startKey", key)));
         let response = self.read(&["list"], &query).await?;
+        // The address is only redacted from error texts. Without a recipient, the operators' address is a placeholder.
         list::parse_page(&response, &recipient_filter.map_or_else(Address::operators, |waiter| waiter.to.clone()))
     }
 }

@@ -9,8 +9,9 @@
 //! keys](https://docs.solapi.com/authentication/api-key)):
 //!
 //! - There is no idempotency key. `allowDuplicates` only concerns a recipient that occurs twice in one group of
-//!   messages, and every call creates a new group. So a message carries [`tag`] in `customFields`, and after a timeout
-//!   `/messages/v4/list` is searched for it. Messages stay in that list for six months.
+//!   messages, and every call creates a new group. So a message carries [`tag`], the hash of our idempotency key, in
+//!   `customFields`, and after a timeout `/messages/v4/list` is searched for it. Messages stay in that list for six
+//!   months.
 //! - Each request is signed with HMAC-SHA256 over a date and a salt. A signature is valid once and for ±15 minutes, so
 //!   every retry is signed again, and a wrong clock makes every request fail (403 `RequestTimeTooSkewed`).
 //! - Text messages may contain only the characters of KS X 1001 in EUC-KR; anything else is rejected (1029). The
@@ -201,7 +202,7 @@ impl Solapi {
         self.read_now(path, query).await
     }
 
-    /// Like `read`, for a caller that has already waited for the rate limit.
+    /// Like `rate_limited_get`, for a caller that has already waited for the rate limit.
     async fn read_now(&self, path: &[&str], query: &[(&str, &str)]) -> Result<HttpResponse, String> {
         let endpoint = &self.0.endpoint;
         let mut retries = ThrottleRetries::default();

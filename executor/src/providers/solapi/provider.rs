@@ -13,7 +13,8 @@ use crate::providers::message::{
     Channel, DeliveryStatus, FindOutcome, Idempotency, Message, MessageProvider, Search, SendOutcome,
 };
 
-/// Implements the trait for a type that has an `account` and a method `prepare`.
+/// Implements the trait for a type that has an `account` and a method `prepare`, which validates a message and builds
+/// its request body. `$fallback` is what SOLAPI itself sends if an accepted message fails.
 macro_rules! message_provider {
     ($type:ty, $name:literal, $channel:expr, $fallback:expr) => {
         impl MessageProvider for $type {

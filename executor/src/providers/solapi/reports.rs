@@ -7,10 +7,11 @@ use super::list::StoredMessage;
 pub struct Report {
     /// The provider's id of the message.
     pub provider_id: String,
-    /// The [`tag`](crate::providers::message::tag) of the message, or `None` if this adapter did not send it.
+    /// The [`tag`](crate::providers::message::tag) of the message (the hash of its idempotency key), or `None` if this
+    /// adapter did not send it.
     pub tag: Option<String>,
-    /// Whether the message reached the recipient. It is `None` while the delivery is pending, and for a failed AlimTalk
-    /// that a text message replaces.
+    /// Whether the message reached the recipient. It is `None` while the delivery is pending, and for a failed
+    /// KakaoTalk notification, for which SOLAPI sends a text message instead.
     pub delivered: Option<bool>,
     /// SOLAPI's four-digit status code, for operators.
     pub status_code: String,

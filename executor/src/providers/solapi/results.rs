@@ -22,8 +22,8 @@ pub(super) const IDS_MAX: usize = 100;
 pub(super) type StatusLookups = Batcher<String, DeliveryStatus>;
 
 impl Solapi {
-    /// Returns the status of the message with this id. For a failed AlimTalk, it is the status of the text message that
-    /// replaces it.
+    /// Returns the status of the message with this id. For a failed KakaoTalk notification (AlimTalk), it is the status
+    /// of the text message that SOLAPI sends instead.
     pub(super) async fn delivery_status(&self, provider_id: &str) -> DeliveryStatus {
         let account = self.clone();
         let outcome =
@@ -37,7 +37,7 @@ impl Solapi {
         let ids = ids.to_string();
         let limit = lookups.len().to_string();
         let response = self.read_now(&["list"], &[("messageIds", &ids), ("limit", &limit)]).await;
-        // This query contains no phone number that an error text could repeat.
+        // The address is a placeholder: this query contains no phone number that must be redacted from an error text.
         let page = response.and_then(|response| list::parse_page(&response, &Address::operators()));
         let mut replaced = Vec::new();
         let mut queued = BTreeMap::<&str, Vec<_>>::new();
@@ -61,6 +61,8 @@ impl Solapi {
             // A caller that has stopped waiting will ask again.
             let _ = reply.send(outcome);
         }
+        // A message that is still queued at SOLAPI is never sent if its group (all messages of its send call) has
+        // failed. That counts as a failure of the account.
         for (group, messages) in queued {
             let delivery_state =
                 if self.has_group_failed(group).await { DeliveryState::Failed } else { DeliveryState::Pending };
@@ -97,6 +99,8 @@ impl Solapi {
     }
 }
 
+/// Returns the status of a listed message. `is_about_account` tells whether a failure, if the state is one, was caused
+/// by the account or by SOLAPI.
 fn found_status(provider_id: String, delivery_state: DeliveryState, is_about_account: bool) -> DeliveryStatus {
     let outcome = FindOutcome::Found { provider_id, delivered: delivery_state.delivered() };
     DeliveryStatus { outcome, is_account_failure: is_about_account && delivery_state == DeliveryState::Failed }

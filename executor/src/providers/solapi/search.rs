@@ -1,4 +1,5 @@
-//! Searches the account's message list by tag, for a message whose send had an unknown outcome.
+//! Searches the account's message list for a message whose send had an unknown outcome. The message is recognized by
+//! its *tag*, the hash of its idempotency key.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use super::{Solapi, list};
 use crate::providers::address::Address;
 use crate::providers::message::{Channel, FindOutcome, Search, tag};
 
-/// How long the status of a group is reused. A group that fails later is noticed by the delivery check.
+/// How long the status of a group is cached. If the group fails later, [`Solapi::delivery_status`] notices that.
 const GROUP_STATUS_LIFETIME: Duration = Duration::from_secs(60);
 
 /// The groups that were read lately, and whether each has failed. The messages of one call share a group.
@@ -41,8 +42,9 @@ impl Solapi {
             includes_kakao: channel == Channel::Kakao,
             ..TagSearch::new(tags, search.not_before, search.as_of)
         };
-        // Most messages with an unknown outcome were sent, and an early search finds them without the wait for `as_of`.
-        // With many searches, that would cost an extra read of the whole list, so it is skipped then.
+        // `as_of` is the time by which SOLAPI must have listed the message. Most messages with an unknown outcome were
+        // sent, and an early search finds them without that wait. With many searches, it would cost an extra read of
+        // the whole list, so it is skipped then.
         if search.as_of > Instant::now() && self.0.search_queue.has_few_searches() {
             match self.status_of(TagSearch { as_of: Instant::now(), ..tag_search.clone() }, &number, search.to).await {
                 FindOutcome::NotFound => {}
@@ -65,8 +67,8 @@ impl Solapi {
         }
     }
 
-    /// Removes the messages that failed because of the account. They count as never sent, so that a gift waits for the
-    /// account and does not lose the channel.
+    /// Removes the messages that failed because of the account. They count as never sent, so that a gift is retried on
+    /// this channel once the account is fixed, instead of moving on to the next channel.
     async fn without_account_failures(&self, listed: Vec<list::ListedMessage>) -> Vec<list::ListedMessage> {
         let mut kept = Vec::new();
         for message in listed {

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 /// The status of a message that SOLAPI has accepted and not yet passed to a carrier.
 pub(super) const QUEUED: &str = "2000";
-/// Our code for a message whose group (all messages of its call) failed. Every group fails over the daily quota.
+/// Our code for a message whose group (all messages of its call) failed. Once the account's daily quota is used up,
+/// every group fails.
 pub(super) const GROUP_FAILED: &str = "group_failed";
-/// The wait after a failed group. A quota does not return soon, and each attempt leaves a group in SOLAPI's console.
+/// The wait after a failed group. It is long because the quota is daily, and each attempt leaves a failed group in
+/// SOLAPI's console.
 const GROUP_RETRY_AFTER: Duration = Duration::from_secs(300);
 
 /// The delivery status of a message, ordered from worst to best.

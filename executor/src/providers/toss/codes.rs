@@ -5,7 +5,7 @@
 //! not enough: `PROVIDER_ERROR` is a 400 and may have moved money, while `REFUND_REJECTED` is a 400 and has not.
 //! [`UnlistedError`] classifies the codes that are in no table.
 
-/// The meaning of an error code for a confirmation.
+/// The meaning of an error code for a confirmation, the call that captures a payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ConfirmCode {
     /// This attempt was declined permanently. A query shows whether an earlier one succeeded.

@@ -97,6 +97,7 @@ impl Toss {
 
     async fn capture(self, request: Confirm) -> CaptureResponse {
         if let Err(message) = check_confirm(&request) {
+            // Nothing was captured, so `whole_refund_only` is false.
             return CaptureResponse::new(
                 ConfirmOutcome::Declined { code: INVALID_ARGUMENT.to_owned(), message },
                 false,
@@ -133,12 +134,14 @@ impl Toss {
                 let whole_refund_only = response.as_ref().is_ok_and(responses::is_whole_refund_only);
                 Balance { outcome: responses::query(&payment, response), tax_free_won, retry_after, whole_refund_only }
             }
+            // No query was sent, so no tax-free amount is known.
             Err(error) => Balance::new(QueryOutcome::Unknown { error }, 0),
         }
     }
 
     async fn refund(self, request: Cancel, tax_free_won: u64) -> RefundResponse {
         if let Err(message) = check_cancel(&request) {
+            // No request was sent, so Toss Payments has stored no response (`is_stored` is false).
             return RefundResponse::new(CancelOutcome::Refused { code: INVALID_ARGUMENT.to_owned(), message }, false);
         }
         let mut body = json!({"cancelReason": request.reason});
@@ -200,6 +203,7 @@ impl PaymentProvider for Toss {
     }
 
     fn cancel(&self, request: Cancel) -> BoxFuture<'static, CancelOutcome> {
+        // No part of the amount is tax-free.
         let refund = self.clone().refund(request, 0);
         Box::pin(async move { refund.await.outcome })
     }

@@ -114,6 +114,7 @@ pub(super) fn confirm_after_query(
         {
             ConfirmOutcome::Declined { code, message: "the payment belongs to another order".to_owned() }
         }
+        // `judge` compares the capture's payment key, order and amount with the request.
         QueryOutcome::Done(captured) => captured.judge(request),
 
         QueryOutcome::Cancelled { remaining_won: 0, .. } => {

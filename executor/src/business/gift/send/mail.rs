@@ -28,9 +28,9 @@ const REQUEST_LIFETIME: Duration = Duration::from_secs(15);
 const REPORT_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 const REPORT_TRIES_MAX: u32 = 720;
 
-/// The e-mail turn that a handler may have. Dropping it starts a task that reports its result.
+/// Tracks the e-mail turn that a handler may have. Dropping it starts a task that reports the turn's result.
 pub(super) struct MailTurn {
-    /// `None` if the executor sends no e-mail, or if a resumed turn may send it again.
+    /// `None` if no report is needed: the executor sends no e-mail, or its provider deduplicates messages.
     client: Option<Client>,
     report: ReportMailRequest,
     progress: Option<MailProgress>,
@@ -64,7 +64,8 @@ impl MailTurn {
         }
     }
 
-    /// Records the response. Even if it is `over` or `resumed`, a lost response may have granted the turn before.
+    /// Records the response. Even if it shows that sending has ended (`over`) or had begun before (`resumed`), the
+    /// cluster may have granted this request a turn in a response that was lost. So these cases are reported too.
     pub(super) fn record_response(&mut self, turn: &BeginSendResponse) {
         if matches!(self.progress, Some(MailProgress::Requested)) {
             self.progress =
@@ -102,6 +103,7 @@ impl Drop for MailTurn {
 }
 
 async fn report_result(client: Client, mut report: ReportMailRequest, progress: MailProgress) {
+    // The report means "not sent", unless the relay accepts the e-mail.
     match progress {
         MailProgress::Requested => sleep(REQUEST_LIFETIME).await,
         MailProgress::Unused => {}

@@ -20,7 +20,8 @@
 //!
 //! After a leader change, two executors can work on one gift at the same time. Three rules keep "not found" true:
 //!
-//! 1. A turn expires. Its provider call starts within [`turns::validity`] of the request for the turn, or not at all.
+//! 1. A turn expires. Its provider call starts within [`turns::turn_lifetime`] of the request for the turn, or not at
+//!    all.
 //! 2. A handler with a resumed turn pauses until the provider must have listed the message of every earlier turn.
 //! 3. It then renews its turn, and sends only if the new number follows its old one: no other executor has had a turn
 //!    since the wait began. An executor whose turn expired unused renews it in the same way.
@@ -33,7 +34,7 @@
 //! At feature level 1 turns have no numbers, so only the second rule applies.
 //!
 //! After a restore the cluster has forgotten the turns since its backup, so the handler first searches all channels for
-//! their messages ([`lost`](super::lost)).
+//! their messages ([`lost_sends`](super::lost_sends)).
 //!
 //! # Channels without a provider
 //!
@@ -224,7 +225,7 @@ impl SendGift {
                     false => report::snooze_for_provider(delivery, Some(after), &error),
                 });
             }
-            // The cluster granted no turn. The handler now has a slot on the channel, and can ask again.
+            // The cluster granted no turn. The handler now has a permit for the channel's provider, and can ask again.
             if granted.busy {
                 continue;
             }
@@ -243,7 +244,8 @@ impl SendGift {
             let call = slots.start_call(channel);
             // The cluster was restored, and may have forgotten that it sent this gift.
             if let Some(lost_sends) = granted.lost.take() {
-                // A channel without a provider is rejected first. A retry would leave it marked as begun.
+                // Do not search while the turn is on a channel without a provider. A failed search would end the
+                // handler before it rejects that channel, and leave it recorded that sending has begun there.
                 let provider = self.messengers.for_sending(channel);
                 if provider.is_some() && restore.is_none() {
                     let restore = restore.insert(self.current_restore.get_or_begin(&lost_sends, self.listing_delay));
@@ -310,7 +312,7 @@ impl SendGift {
         let granted = &grant.granted;
         let channel = grant.granted.channel();
         if channel == Channel::Unspecified {
-            // The gift has no channel, so its sender forwards the link.
+            // The gift has no channel, so its sender passes the gift's secret URL to the recipient.
             return ChannelResult::Finished(sent_report(work, channel, String::new()));
         }
         let to = granted.recipient.as_ref().and_then(|recipient| recipient::address(recipient, channel));
@@ -332,7 +334,7 @@ impl SendGift {
                 .handle_send_outcome(mail.send(provider.clone(), message, grant.interrupt_guard.clone()).await)
                 .await;
         }
-        // Only a numbered turn can be renewed.
+        // At feature level 1, turns have the number 0. They cannot be renewed, so they have no deadline.
         if granted.turn == 0 {
             return turn
                 .handle_send_outcome(provider.send_now(&message, &|| grant.interrupt_guard.begin_call()).await)
@@ -398,6 +400,7 @@ impl SendGift {
             to: to.clone(),
             title: text.title,
             body: text.body,
+            // The link is the recipient's secret URL, which opens the gift.
             link: Some(Link { label: text.label.to_owned(), url: granted.link.clone() }),
             template,
             idempotency_key: granted.idempotency_key.clone(),

@@ -26,7 +26,7 @@ pub(super) struct Turn<'a> {
     pub(super) to: &'a Address,
     /// The time of the first turn that may have sent this message.
     pub(super) begun: SystemTime,
-    /// The longest time from the start of a call until the provider lists its message.
+    /// The longest time from the start of a call until the provider *lists* its message, so that a search finds it.
     pub(super) listing_delay: Duration,
 }
 
@@ -43,10 +43,10 @@ pub(super) enum ChannelResult {
 }
 
 impl Turn<'_> {
-    /// Succeeds only if no earlier turn has sent the message.
+    /// Succeeds only if no earlier turn has sent the message. Otherwise the error is the result of this channel.
     ///
-    /// The previous turn may have been granted a moment ago, however old the first one is, so the pause counts from
-    /// now.
+    /// The previous turn may have been granted a moment ago, however old the first one is, so the listing delay counts
+    /// from now.
     pub(super) async fn verify_not_sent(&self) -> Result<(), ChannelResult> {
         let key = &self.granted.idempotency_key;
         let pause = turns::listing_delay_after_grant(self.listing_delay);
@@ -133,7 +133,8 @@ impl Turn<'_> {
 
     fn next_round_report(&self, after: Option<Duration>, is_throttled: bool, error: String) -> Outcome {
         let SendWork { gift, round, .. } = self.work.clone();
-        // A provider that gives a delay, as for greylisting, is expected to accept the message after it.
+        // A round that fails because of an `outage` does not count as a retry. A provider that gives a delay, as for
+        // greylisting, is treated alike: it is expected to accept the message after that delay.
         let outage = is_throttled || after.is_some() || self.provider.is_outage();
         let after_ms = after.map_or(0, |after| u64::try_from(after.as_millis()).unwrap_or(u64::MAX));
         tracing::info!(

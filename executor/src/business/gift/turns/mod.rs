@@ -1,4 +1,7 @@
 //! Turns (the cluster's permissions to send a gift): their time limits, and the batching of requests for them.
+//!
+//! A provider *lists* a message when a search can find it. The *listing delay* is the longest time from the start of a
+//! call until then.
 
 mod window;
 
@@ -33,7 +36,8 @@ pub(super) fn listing_delay_after_grant(listing_delay: Duration) -> Duration {
 
 /// Returns a random number by which the cluster recognizes a repeated request, and returns the same turn again.
 ///
-/// If the system has no random numbers, it is 0. A repeated request then gets a resumed turn, which is also safe.
+/// If the system has no random numbers, it is 0. A repeated request then gets a new turn, which warns that the message
+/// may have been sent. That is also safe.
 pub(super) fn nonce() -> u64 {
     rand::generate(&SystemRandom::new()).map_or(0, |random| u64::from_le_bytes(random.expose()))
 }
@@ -42,7 +46,7 @@ pub(super) fn nonce() -> u64 {
 #[derive(Clone)]
 pub(super) struct TurnClient {
     pub(super) client: Client,
-    /// One queue for each node.
+    /// One queue for each node, by its endpoint.
     queues: Arc<Mutex<HashMap<String, Arc<NodeQueue>>>>,
 }
 
@@ -58,7 +62,7 @@ impl TurnClient {
     }
 
     /// Requests a turn like [`Client::begin_send`]. Also returns the start of the successful call, from which the
-    /// turn's [`validity`] counts.
+    /// [`turn_lifetime`] counts.
     pub(super) async fn begin_send(&self, request: BeginSendRequest) -> Result<(BeginSendResponse, Instant), Error> {
         let queue = {
             let endpoint = self.client.endpoint_of(&request.namespace, &request.gift_id);
@@ -84,6 +88,7 @@ impl TurnClient {
                     tokio::time::sleep(error.retry_after().unwrap_or_default()).await;
                 }
                 Some(result) => return Ok((result?, requested_at)),
+                // The batch failed, or was not sent because it had only this request.
                 None => {}
             }
             single_calls += 1;
@@ -103,7 +108,8 @@ async fn send_batch(client: Client, mut batch: Vec<QueuedItem<BeginSendRequest, 
     match client.batch_begin_send(items).await {
         Ok(turns) => {
             for (queued, turn) in batch.into_iter().zip(turns) {
-                // If the caller is gone, its turn has still begun, and the next one will be resumed.
+                // If the caller is gone, the cluster has still recorded its turn, so the next one checks for a sent
+                // message.
                 let _ = queued.reply.send(turn);
             }
         }

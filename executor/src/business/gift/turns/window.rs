@@ -1,7 +1,7 @@
-//! Limits the requests that wait for one node to what it answers quickly.
+//! Limits the concurrent requests to one node to a number that it answers quickly.
 //!
-//! Thousands of handlers can request turns at once. Customers' calls would wait behind them. A slow node would even
-//! answer each only after its time limit, and their retries would keep it overloaded.
+//! Thousands of handlers can request the permission to send a gift at once. Customers' calls would wait behind them. A
+//! slow node would even answer each request only after its timeout, and the retries would keep it overloaded.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -13,9 +13,9 @@ use tokio::time::Instant;
 const SIZE_MIN: usize = 64;
 const SIZE_FIRST: usize = 128;
 const SIZE_MAX: usize = 512;
-/// A full window grows by one place with each request that is queued for less than this.
+/// While all permits are taken, the limit grows by one with each request that the node queues for less than this.
 const FAST: Duration = Duration::from_millis(55);
-/// It shrinks by one place with each request that is queued for longer than this.
+/// The limit shrinks by one with each request that the node queues for longer than this.
 const SLOW: Duration = Duration::from_millis(115);
 
 /// An adaptive limit on concurrent requests.
@@ -37,7 +37,7 @@ impl Default for Window {
 }
 
 impl Window {
-    /// Runs a request once it has a place.
+    /// Runs a request once it has a permit, and adapts the limit to its latency.
     pub(super) async fn run<T>(&self, request: impl Future<Output = T>) -> T {
         let place = self.places.acquire().await.expect("the semaphore is never closed");
         let began = Instant::now();
