@@ -1,12 +1,13 @@
-//! Crash points: places where a test can kill the process, such as between a write and its sync, a sync and its reply,
-//! or a flush and its mark.
+//! Crash points: places where a test can kill the process, such as between a write and its sync, or a sync and its
+//! reply.
 //!
 //! Without the feature `crash-points` they compile to nothing, and production builds never enable it. With the feature,
 //! and after [`enable`], each point reads the file named by `BOSINGAK_CRASH_FILE`, which holds one of:
 //!
 //! - `POINT kill`: the process gets SIGKILL. Its unsynced writes stay in the page cache.
 //! - `POINT stop`: the process freezes at the point until the test simulates a power failure.
-//! - `POINT wait`, for a step of a move: only the move pauses, until the file changes. The test can then kill any node.
+//! - `POINT wait`, for a step of moving a replica to another node: only the move pauses, until the file changes. The
+//!   test can then kill any node.
 //!
 //! `tests/chaos` exercises every point.
 
@@ -68,7 +69,7 @@ pub const MOVE_STEPS: [&str; 8] = [
     "move-vacated",
 ];
 
-/// Passes a step of a move.
+/// The crash point for a step of a replica's move. Unlike [`point`], it also supports `wait`.
 pub(crate) async fn step(name: &'static str) {
     point(name);
     if is_armed(name) {
@@ -79,7 +80,7 @@ pub(crate) async fn step(name: &'static str) {
     }
 }
 
-/// Switches the crash points on, if the build has them and the variable [`FILE`] is set.
+/// Switches the crash points on, if the build has them and the variable [`FILE_ENV_VAR`] is set.
 pub fn enable() {
     if let Some(path) = std::env::var_os(FILE) {
         INSTRUCTION_FILE.get_or_init(|| path);

@@ -23,13 +23,15 @@ pub(crate) fn area(name: &str) -> Golden {
 pub(crate) fn membership() -> types::Membership {
     let member =
         |node: u64| types::Member { node, endpoint: format!("c{node}:1"), peer_endpoint: format!("p{node}:2") };
+    // A replica's id has its node's id in the upper 32 bits.
     let ids: Vec<u64> = (1..=4).map(|node| node << 32 | 1).collect();
     let nodes: BTreeMap<u64, types::Member> = ids.iter().map(|id| (*id, member(id >> 32))).collect();
     let configs = vec![[ids[0], ids[1]].into(), [ids[1], ids[2]].into()];
     types::Membership::new(configs, nodes).unwrap()
 }
 
-/// Fails if the format of `CURRENT`, `NODE` or `HEARD` changes.
+/// Fails if the format changes of `CURRENT` (a replica's active store), `NODE` (the directory's owner) or `HEARD` (the
+/// replicas that have contacted the node).
 #[test]
 fn small_files_are_read_and_written_the_same() {
     let mut golden = area("files");
@@ -55,7 +57,7 @@ fn small_files_are_read_and_written_the_same() {
     golden.done();
 }
 
-/// Fails if the key or the encoding of a mark or a counter changes.
+/// Fails if the key or the encoding of the applied log id, the membership or a counter changes.
 #[test]
 fn rows_of_this_crate_are_read_and_written_the_same() {
     let mut golden = area("store");
@@ -91,6 +93,7 @@ fn rows_of_this_crate_are_read_and_written_the_same() {
     golden.done();
 }
 
+/// Returns each kind of peer message with the name of its golden file. `order-` names are admin requests and replies.
 fn bodies() -> Vec<(&'static str, Body)> {
     let log_id = |index| Some(wire::LogId { term: 7, index });
     let vote = Some(wire::Vote { term: 7, replica: 9 << 32 | 1, committed: true });

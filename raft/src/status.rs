@@ -27,7 +27,7 @@ pub enum Health {
     /// This node has no replica of the group.
     Vacant,
     Running,
-    /// The Raft core died, and the replica is being reopened from disk.
+    /// The replica's openraft task died, and the replica is being reopened from disk.
     Rebuilding,
     /// The replica has stopped for the given reason. Other groups continue.
     Halted(String),
@@ -41,7 +41,7 @@ pub struct GroupStatus {
     pub partition: u32,
     pub health: Health,
     pub leadership: Leadership,
-    /// Whether the group has a live leader. See [`Group::is_led`](crate::Group::is_led).
+    /// Whether, within the longest election timeout, a majority acknowledged this node or another leader contacted it.
     pub led: bool,
     /// The last entry in this node's log.
     pub last_index: u64,
@@ -49,7 +49,7 @@ pub struct GroupStatus {
     pub committed_index: u64,
     /// The last entry applied here.
     pub applied_index: u64,
-    /// See [`Group::behind`](crate::Group::behind).
+    /// The number of entries that the local replica has yet to apply, or `None` if it is not catching up.
     pub behind: Option<u64>,
     /// The last entry in the newest durable checkpoint.
     pub checkpoint_index: u64,
@@ -58,7 +58,7 @@ pub struct GroupStatus {
     /// The last entry purged from the log.
     pub purged_index: u64,
     pub replicas: Vec<ReplicaStatus>,
-    /// How often the group was rebuilt since the node started.
+    /// How often the replica was reopened after its openraft task died, since the node started.
     pub rebuilds: u64,
 }
 

@@ -132,7 +132,8 @@ pub(crate) fn has_caught_up(raft_metrics: &RaftMetrics<TypeConfig>, id: u64) -> 
 /// The most partitions of a cluster. A log group id has 10 bits for the partition.
 pub(crate) const PARTITIONS_MAX: u32 = 1024;
 
-/// Returns a replica's group id in the shared log. Successive replicas of a partition on one node get different ids.
+/// Returns a replica's group id in the shared log. `incarnation` counts the replicas that the partition has had on this
+/// node, so that each gets a different id.
 pub(crate) fn log_group(partition: u32, incarnation: u32) -> u32 {
     assert!(partition < PARTITIONS_MAX, "partition {partition} does not fit in a log group id");
     partition | incarnation << 10

@@ -60,7 +60,7 @@ impl ProposeError {
     }
 }
 
-/// Why a read barrier failed. A retry is always safe.
+/// Why a read barrier, the wait that makes a read linearizable, failed. A retry is always safe.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ReadError {
     /// This node does not lead the group.

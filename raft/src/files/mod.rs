@@ -18,14 +18,15 @@ pub fn write_atomically(dir: &Path, name: &str, content: &[u8]) -> io::Result<()
 /// The name of the threads that run heartbeats and probes.
 pub(crate) const RAFT_THREAD: &str = "raft";
 
-/// Runs a call that waits for the disk. One of Raft's few threads first passes its tasks to another thread, because a
-/// hung disk would otherwise silence the node before it could stand aside.
+/// Runs a call that waits for the disk. If a hung disk blocked Raft's few threads, the node could send no messages, not
+/// even to hand over its leaderships. So such a thread first passes its other tasks to another thread.
 pub(crate) fn blocking<T>(call: impl FnOnce() -> T) -> T {
     if std::thread::current().name() == Some(RAFT_THREAD) { tokio::task::block_in_place(call) } else { call() }
 }
 
 fn write_and_rename(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
-    // Crash tests aim at the switch to other rows. A file that is written periodically would always get there first.
+    // Only `CURRENT`, which names a replica's active store, has crash points. Otherwise a file that is written
+    // periodically would always reach them first.
     let has_crash_points = name == "CURRENT";
     let tmp = dir.join(format!("{name}.tmp"));
     let mut file = File::create(&tmp)?;

@@ -1,4 +1,5 @@
-//! Fuzz targets for the parsers of peer messages and files.
+//! Fuzz targets for the parsers of peer messages and files. Each returns whether its input was valid, and panics on a
+//! bug.
 //!
 //! Compiled only for this crate's tests and with the feature `fuzzing`, which the workspace build never enables.
 
@@ -125,6 +126,7 @@ fn small_files(input: &[u8]) -> bool {
             true
         }
         _ => {
+            // `HEARD` lists the replicas that have contacted the node. A crash can leave its last line torn.
             put("HEARD");
             let Ok(torn) = offline::torn_heard_bytes(dir) else { return false };
             // An invalid UTF-8 byte becomes a three-byte replacement character.

@@ -37,6 +37,8 @@ impl GroupInner {
         self.health() == Health::Vacant && self.hint().is_some()
     }
 
+    /// Stores a hint unless a newer one is known. If it shows that the local replica is no longer a member, marks that
+    /// replica as removed.
     pub(crate) fn record_hint(&self, view: GroupView) {
         {
             let mut hint = self.hint.lock();
@@ -75,8 +77,8 @@ impl GroupInner {
         self.publish_hint(hinted, is_fresh, health);
     }
 
-    /// Publishes a new leader whose messages have arrived. The core does that only after it has stored the new term, so
-    /// with a hung disk this node would keep its callers waiting for a former leader, or for itself.
+    /// Publishes a new leader as soon as its messages arrive. openraft does that only after it has stored the new term,
+    /// so with a hung disk this node would keep its callers waiting for a former leader, or for itself.
     pub(crate) fn follow_contact(&self, replica: &RunningReplica) {
         let Some((term, node)) = replica.contact.leader() else { return };
         let is_new_leader = {
@@ -101,7 +103,8 @@ impl GroupInner {
                 return false;
             }
             let applies = match health {
-                // The term may fall: a removed replica can have started an election that no other replica noticed.
+                // No replica is on this node. The term may fall: a removed replica can have started an election that no
+                // other replica noticed.
                 Health::Vacant => true,
                 Health::Running => is_fresh && hinted.term >= published.term,
                 Health::Rebuilding | Health::Halted(_) | Health::Stopped => false,

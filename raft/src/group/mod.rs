@@ -45,7 +45,8 @@ pub struct AppliedProposal<R> {
     pub reply: R,
 }
 
-/// A handle to one group. It is cheap to clone and stays valid across rebuilds until the node shuts down.
+/// A handle to one group. It is cheap to clone, and stays valid across restarts of the local replica (*rebuilds*) until
+/// the node shuts down.
 pub struct Group<M: StateMachine> {
     pub(crate) inner: Arc<GroupInner>,
     machine: PhantomData<fn() -> M>,
@@ -123,7 +124,7 @@ impl<M: StateMachine> Group<M> {
     /// Waits until everything committed before the call is readable in this node's [`store`](Self::store). Returns an
     /// index up to which the store is applied.
     ///
-    /// While the [lease](Self::lease_valid) is valid this needs no network. Otherwise it takes one round trip to a
+    /// While the [lease](Self::has_valid_lease) is valid this needs no network. Otherwise it takes one round trip to a
     /// majority, shared by concurrent callers. It succeeds only on the leader and fails after two election timeouts.
     pub async fn read_barrier(&self) -> Result<u64, ReadError> {
         self.inner.read_barrier().await
@@ -241,7 +242,9 @@ pub(crate) struct GroupInner {
     slot: RwLock<ReplicaSlot>,
     pub(crate) leadership: watch::Sender<Leadership>,
     pub(crate) applied: watch::Sender<u64>,
+    /// The number of times that the local replica was restarted within this process.
     pub(crate) rebuilds: AtomicU64,
+    /// The log entries that an operator has chosen to skip, and the entry on which the replica has halted.
     pub(crate) skipped: Arc<SkippedEntries>,
     /// When this node last became the leader.
     pub(crate) leads_since: Mutex<Instant>,
@@ -294,7 +297,7 @@ impl GroupInner {
         }
     }
 
-    /// See [`Group::is_local`].
+    /// See [`Group::has_usable_replica`].
     pub(crate) fn is_local(&self) -> bool {
         let Ok(replica) = self.replica() else { return false };
         let we_lead = self.leadership.borrow().we_lead;
@@ -417,7 +420,8 @@ impl GroupInner {
         Some(self.replica().ok()?.raft_metrics())
     }
 
-    /// Returns openraft's metrics if this node leads. A core that waits for its disk may not know that it was replaced.
+    /// Returns openraft's metrics if this node leads. While openraft waits for the disk it may not know of a new
+    /// leader, so its term is compared with the published one.
     pub(crate) fn leader_metrics(&self) -> Option<RaftMetrics<TypeConfig>> {
         let term = self.leadership.borrow().term;
         self.metrics().filter(|raft_metrics| leads(raft_metrics) && raft_metrics.vote.leader_id.term >= term)

@@ -1,7 +1,7 @@
 //! Where the replicas of each partition are.
 //!
-//! A group's own membership is the truth. A node knows it from its replica, or else from the leader's
-//! [`hints`](super::hints).
+//! A group's own membership is the truth. A node knows it from its replica, or else from the announcements that the
+//! leader sends to all nodes ([`hints`](super::hints)).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ impl Placement {
 #[derive(Clone, Debug)]
 pub(crate) struct GroupView {
     pub(crate) term: u64,
-    /// The node that leads in `term`, or 0.
+    /// The node that leads in `term`, or 0 if no leader is known.
     pub(crate) leader: u64,
     pub(crate) membership: Arc<StoredMembership>,
 }

@@ -17,13 +17,14 @@ impl GroupInner {
         Some(self.lease(&replica).since_quorum().map_or(led_for, |since| since.min(led_for)))
     }
 
-    /// See [`Group::is_led`](crate::Group::is_led).
+    /// See [`Group::has_live_leader`](crate::Group::has_live_leader).
     pub(crate) fn is_led(&self) -> bool {
+        // A node without a usable replica relies on hints, the announcements that leaders send to all nodes.
         let follows_hints = || matches!(self.health(), Health::Vacant | Health::Running) && !self.is_local();
         self.has_contact() || (self.fresh_hint().is_some() && follows_hints())
     }
 
-    /// See [`Group::behind`](crate::Group::behind).
+    /// See [`Group::entries_behind`](crate::Group::entries_behind).
     pub(crate) fn behind(&self) -> Option<u64> {
         let applied = *self.applied.borrow();
         self.replica().ok()?.behind(applied, self.is_led(), &self.timing)
@@ -46,7 +47,7 @@ impl GroupInner {
 
     pub(crate) fn status(&self) -> GroupStatus {
         // A `borrow()` is a read lock until the end of its statement. Inside the struct expression it would still be
-        // held when `is_led` takes it again, and a writer that arrives in between would deadlock the node.
+        // held when `has_live_leader` takes it again, and a writer that arrives in between would deadlock the node.
         let leadership = self.leadership.borrow().clone();
         let applied_index = *self.applied.borrow();
         let mut status = GroupStatus {
@@ -92,7 +93,7 @@ impl GroupInner {
         status
     }
 
-    /// See [`Group::copies`](crate::Group::copies).
+    /// See [`Group::snapshot_copies`](crate::Group::snapshot_copies).
     pub(crate) fn copies(&self) -> Vec<CopyStatus> {
         let Ok(replica) = self.replica() else { return Vec::new() };
         let raft_metrics = replica.raft_metrics();

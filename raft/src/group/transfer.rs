@@ -70,7 +70,7 @@ pub(crate) async fn end_term(group: &GroupInner, term: u64) -> Result<(), Change
     let raft_metrics = replica.raft_metrics();
     if leads(&raft_metrics) && raft_metrics.vote.leader_id.term == term {
         tracing::warn!(partition = group.partition, term, "restarting the replica to end its term");
-        // The supervisor notices that the core ended and reopens the replica.
+        // The replica's supervisor task notices that openraft has stopped, and reopens the replica.
         replica.stop_core().await;
     }
     Ok(())

@@ -11,8 +11,9 @@ use crate::types::Member;
 
 pub(crate) const FILE: &str = "CLUSTER";
 
-/// Names the node that counted this one as a member. It keeps a service manager from restarting the second cluster,
-/// which would acknowledge writes until the next call.
+/// The file that a node writes if it bootstraps a new cluster and then learns that an earlier cluster counts it as a
+/// member. It names the peer that called, and blocks later starts: otherwise a service manager would restart the node,
+/// which would acknowledge writes until a peer called again.
 pub(crate) const CONFLICT: &str = "CONFLICT";
 /// Follows the id in the file of a node that took part in the bootstrap.
 const FOUNDER: &str = " founder";
@@ -58,7 +59,8 @@ impl ClusterId {
         Ok(())
     }
 
-    /// Returns `node` as this node's replica lists it. A hint does not count: an empty node takes those of any cluster.
+    /// Returns `node` as this node's replica of partition 0 lists it. Memberships that leaders announce (hints) do not
+    /// count, because an empty node accepts those of any cluster.
     pub(crate) fn member(&self, node: u64) -> Option<Member> {
         let membership = self.partition_zero.upgrade()?.own_membership()?;
         membership.nodes().map(|(_, member)| member).find(|member| member.node == node).cloned()

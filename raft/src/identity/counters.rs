@@ -24,16 +24,18 @@ const HEADER: &str = "bosingak-counters-bin";
 pub(crate) const OUTDATED: &str = "this node was started on an older copy of its data, and may have lost acknowledged \
     writes. Move the directory aside, start the node with cluster.join = true, and run `bosingak cluster replace-node`";
 
-/// This node's knowledge of the counters.
+/// This node's knowledge of the counters of all data directories.
 #[derive(Debug, Default)]
 pub(crate) struct KnownCounters {
-    /// The key of this node's directory, or 0 while it belongs to no cluster.
+    /// The id under which `latest` has the counter of this node's directory, or 0 while the node belongs to no cluster.
+    /// Its upper 32 bits are the node's id.
     pub(crate) own_key: AtomicU64,
     pub(crate) latest: Mutex<Counters>,
 }
 
 impl KnownCounters {
-    /// Takes the higher values of a peer, and notices if this directory's counter is among them.
+    /// Takes the higher values of a peer. If the peer knows a higher value for this node's directory, marks the
+    /// directory as outdated.
     pub(crate) fn merge(&self, theirs: Counters) {
         let latest = &mut *self.latest.lock();
         for (key, value) in theirs.values {

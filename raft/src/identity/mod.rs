@@ -1,5 +1,5 @@
-//! The identity of a data directory: its owner, whether it is complete, and the replicas that this node has had contact
-//! with.
+//! The identity of a data directory: its owner (the cluster and node that it was created for), whether it is complete,
+//! and the replicas from which this node has received messages, which the file `HEARD` lists.
 //!
 //! `NODE` names the owner and is written last. If it exists, everything else existed too, so a missing part was lost or
 //! is on an unmounted volume. A node that started without that part would forget its votes and acknowledged entries.
@@ -51,7 +51,7 @@ pub(crate) struct Identity {
 
 impl Identity {
     /// Opens the directory. Rejects it if the cluster, node, format or partition count differs, or if `HEARD` or the
-    /// log is missing. Call [`complete`](Self::complete) once the log is open.
+    /// log is missing. Call [`finish_opening`](Self::finish_opening) once the log is open.
     pub(crate) fn open(dir: &Path, cluster: &str, node: u64, partitions: u32) -> Result<Self, Error> {
         match reason_not_to_start(dir) {
             Some(reason) => Err(Error::Foreign { dir: dir.to_owned(), reason: reason.into() }),
@@ -171,7 +171,7 @@ impl Identity {
 }
 
 /// Returns the first missing path under `state` of a data directory. Every partition needs a directory, and every group
-/// in the log a `CURRENT` file.
+/// in the log needs the file `CURRENT`, which names its replica and store.
 pub(crate) fn missing_state(data: &Path, partitions: u32, groups: &[u32]) -> Result<Option<String>, Error> {
     for partition in 0..partitions {
         let name = format!("state/{partition}");
@@ -206,7 +206,8 @@ fn check_node_file(content: &str) -> Result<(), String> {
     }
 }
 
-/// Parses `HEARD`. Returns the replicas and the length of the complete lines. A torn last line was never relied on.
+/// Parses `HEARD`. Returns the replicas and the length of the complete lines. A partly written last line can be
+/// ignored, because a message is accepted only after its sender's line is synced.
 fn parse_heard(text: &str) -> Result<(HashSet<u64>, usize), String> {
     let complete_bytes = text.rfind('\n').map_or(0, |end| end + 1);
     let replica = |line: &str| {

@@ -1,4 +1,5 @@
-//! The record format: `crc32 | length of body | group | kind | body`, little-endian.
+//! The format of a record in a segment, one file of the log that all groups share: `crc32 | length of body | group |
+//! kind | body`, little-endian.
 //!
 //! The checksum covers everything after it and uses a seed that is unique to the segment, so records left in a recycled
 //! file never pass as valid. Entry payloads are stored as proposed. No openraft type is serialized directly, so
@@ -28,7 +29,8 @@ const BATCH_BODY_BYTES: u32 = 8;
 pub enum RecordKind {
     /// Starts each write. Holds the offset up to which the segment was durable before that write.
     Batch = 1,
-    /// Follows the preamble of a segment. Holds the marks of all groups at that point.
+    /// Follows the preamble, the fixed-size start of a segment. Holds the vote and log positions (the *marks*) of all
+    /// groups at that point.
     Header = 2,
     /// The next entry of a group.
     Entry = 3,
@@ -40,7 +42,7 @@ pub enum RecordKind {
     Truncate = 6,
     /// Removes the entries up to and including a log id.
     Purge = 7,
-    /// The group's commit mark.
+    /// The id of the group's last committed entry.
     Committed = 8,
     /// Removes everything of the group.
     Forget = 9,

@@ -1,4 +1,5 @@
-//! Fuzz targets of the log: record bodies, logs of arbitrary records, and whole segment files.
+//! Fuzz targets of the log: record bodies, logs of arbitrary records, and whole segment files. Each returns whether its
+//! input was valid, and panics on a bug.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -104,7 +105,7 @@ fn segments(input: &[u8]) -> bool {
             let groups = replay.groups.iter().map(|(gid, (marks, _))| (*gid, marks));
             match Segment::create(&disk, dir, (spare, file), seq, script_segment.previous_end.unwrap_or(end), groups) {
                 Ok(created) => created,
-                // The marks of all groups do not fit in the segment.
+                // The header, with the votes and log positions (marks) of all groups, does not fit in the segment.
                 Err(_) => return true,
             }
         };
@@ -174,6 +175,7 @@ fn file(input: &[u8]) -> bool {
     }
     let written = bytes.len();
     bytes.resize(SEGMENT_BYTES as usize, 0);
+    // The preamble has the sequence number at bytes 12..16, the size at 32..40, and its checksum at 40..44.
     bytes[32..40].copy_from_slice(&SEGMENT_BYTES.to_le_bytes());
     let mut crc = Hasher::new();
     crc.update(&bytes[..40]);

@@ -1,4 +1,5 @@
-//! The in-memory state of one group: its marks, the location of each entry, and a cache of the newest entries.
+//! The in-memory state of one group in the shared log: its *marks* (vote and log positions), the location of each entry
+//! in the segment files, and a cache of the newest entries. An entry is *live* until it is purged or truncated.
 
 use std::collections::{BTreeMap, VecDeque};
 

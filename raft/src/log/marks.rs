@@ -1,7 +1,7 @@
 //! The marks of a group (vote, committed, purged and last log id), and how each record changes them.
 //!
-//! The writer and recovery share these rules, so a segment's header can be compared with the result of replaying the
-//! segments before it.
+//! Each segment (file) of the log starts with a header that has the marks of all groups. The writer and recovery share
+//! these rules, so a header can be compared with the result of replaying the segments before it.
 
 use openraft::impls::leader_id_std::LeaderId;
 use prost::Message;
@@ -13,7 +13,7 @@ use super::{LogId, Vote};
 pub struct GroupMarks {
     /// Last saved vote.
     pub vote: Option<Vote>,
-    /// Last saved commit mark.
+    /// The last entry that was saved as committed.
     pub committed: Option<LogId>,
     /// The last purged entry.
     pub purged: Option<LogId>,

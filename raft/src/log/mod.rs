@@ -44,8 +44,8 @@
 //! - Purged entries stay in segments and recycled files. `scrub` replaces all of those files.
 //! - At startup the whole log is read (`recover`). A torn last write is cut off. Damage to acknowledged records
 //!   prevents the start.
-//! - A failed write or sync is final: all queued requests and later calls fail, and [`Log::failed`] reports the error.
-//!   The node must exit, because the kernel may drop pages that it could not write.
+//! - A failed write or sync is final: all queued requests and later calls fail, and [`Log::watch_failure`] reports the
+//!   error. The node must exit, because the kernel may drop pages that it could not write.
 
 mod frame;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -196,6 +196,7 @@ impl Log {
         let mut segments = recovered.segments;
         let mut end = recovered.end;
         if segments.is_empty() {
+            // The first segment has the number 1, no predecessor whose end it records, and no groups in its header.
             let (first, header_end) = Segment::create(&*io, dir, spares.take()?, 1, 0, std::iter::empty())?;
             segments.push(first);
             end = header_end;

@@ -28,7 +28,7 @@ pub enum WriteOp {
     Truncate(Option<LogId>),
     /// Drop entries up to this one.
     Purge(LogId),
-    /// Save a commit mark together with the next write.
+    /// Save the id of the last committed entry together with the next write.
     Committed(Option<LogId>),
     /// Drop the whole group, sync and reply.
     Forget(ReplySender),
@@ -42,6 +42,7 @@ pub enum WriteOp {
 
 /// A [`WriteOp`] of a group.
 pub struct WriteRequest {
+    /// The group's id in the log.
     pub gid: u32,
     pub op: WriteOp,
 }
@@ -50,11 +51,12 @@ impl WriteOp {
     fn bytes(&self) -> usize {
         match self {
             WriteOp::Append(entries, _) => entries.iter().map(entry_bytes).sum(),
+            // An estimate for a request without entries.
             _ => 96,
         }
     }
 
-    /// Returns whether this should wake the writer. A commit mark alone does not, because after a crash the leader
+    /// Returns whether this should wake the writer. A new committed id alone does not, because after a crash the leader
     /// sends it again.
     fn is_urgent(&self) -> bool {
         !matches!(self, WriteOp::Committed(_))

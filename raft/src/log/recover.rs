@@ -1,4 +1,5 @@
-//! Recovery: reads the segments at startup to find each group's marks and entries, and the end of the log.
+//! Recovery: reads the log's files (*segments*) at startup to find each group's entries and *marks* (its vote and log
+//! positions), and the end of the log. A *torn* write is one that a crash left incomplete.
 //!
 //! An unreadable record counts as a torn write only if it is in the last segment and no later record shows that it was
 //! durable. Anything else is corruption, and the node must not start with a shorter log than it acknowledged.
@@ -89,6 +90,7 @@ pub struct Replay {
     /// The marks and entry locations of every group.
     pub groups: BTreeMap<u32, (GroupMarks, EntryLocations)>,
     has_first_header: bool,
+    /// The most entries that could fit in the segments.
     entries_max: u64,
 }
 
@@ -103,7 +105,7 @@ pub struct SegmentContent {
 }
 
 impl SegmentContent {
-    /// Returns the length of the torn write after `end`, or 0.
+    /// Returns the length of the torn write after `end_offset`, or 0.
     pub fn torn_bytes(&self) -> usize {
         const ZEROS: [u8; 4096] = [0; 4096];
         // Most of the last segment is preallocated zeros. Comparing whole blocks is fast in every build profile.
@@ -134,7 +136,7 @@ impl Replay {
         Ok(())
     }
 
-    /// Replays one segment. `sealed_end` is its end as recorded by the next segment.
+    /// Replays one segment. `sealed_end` is its end as recorded by the next segment, or `None` for the last segment.
     pub fn replay_segment(&mut self, segment: &Segment, sealed_end: Option<u64>) -> Result<SegmentContent, Error> {
         let corrupt = |offset: usize, reason: String| {
             Err(Error::Corrupt { path: segment.path.clone(), offset: offset as u64, reason })

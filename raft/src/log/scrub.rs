@@ -1,4 +1,4 @@
-//! Removes purged, truncated and forgotten entries from the files of the log.
+//! Removes from the files of the log the entries that were purged, truncated, or deleted with their group.
 
 use std::io;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use super::queue::WriteOp;
 use super::recover::SPARE_PREFIX;
 use super::{Log, SharedLog};
 
-/// The pause between two copies, which leaves the writer to the groups.
+/// The pause between two steps of copying live entries, so that the writer thread can serve the groups' appends.
 const COPY_PAUSE: Duration = Duration::from_millis(5);
 
 impl Log {
@@ -25,7 +25,8 @@ impl Log {
 }
 
 async fn scrub(shared: Arc<SharedLog>) -> io::Result<()> {
-    // Filling a file takes too long for the writer's thread. The name is one that no other file has had.
+    // Filling a new file with zeros takes too long for the writer's thread, so it is done here. The random name avoids
+    // those of the writer's spare files.
     let path = shared.dir.join(format!("{SPARE_PREFIX}{:016x}", rand::random::<u64>()));
     let files = shared.io.clone();
     let bytes = shared.config.segment_bytes;
@@ -42,6 +43,6 @@ async fn scrub(shared: Arc<SharedLog>) -> io::Result<()> {
         shared.request(NO_GROUP, WriteOp::CopyForScrub).await?;
         tokio::time::sleep(COPY_PAUSE).await;
     }
-    // The writer deletes a segment's file after it has removed it from the list.
+    // The writer removes a segment from the list before it deletes the file, so wait for the last deletion.
     shared.request(NO_GROUP, WriteOp::Barrier).await
 }

@@ -1,4 +1,4 @@
-//! One file of the log: a preamble, the marks of all groups, then records.
+//! One file of the log: a preamble, a header with the *marks* (vote and log positions) of all groups, then records.
 //!
 //! The preamble has 64 bytes: magic, format, sequence number, nonce, end of the previous segment, file size, checksum
 //! and zeros. A file is renamed to a segment only after its preamble and header are durable, so an unreadable preamble
@@ -71,7 +71,8 @@ pub fn parse_file_name(name: &Path) -> Option<u32> {
 }
 
 impl Segment {
-    /// Turns a spare file into segment `seq` and returns it with the offset of its first record after the header.
+    /// Turns a spare (preallocated) file into segment `seq` and returns it with the offset of its first record after
+    /// the header.
     pub fn create<'a>(
         io: &dyn LogIo,
         dir: &Path,

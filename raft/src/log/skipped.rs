@@ -1,7 +1,7 @@
 //! The entries of a group that operators have skipped, kept in the file `SKIPPED` beside its rows.
 //!
-//! The log keeps their bytes. They are applied as empty entries, and sent to other replicas as empty entries, so a
-//! later build that could apply them never does.
+//! The log keeps their bytes. They are applied, and sent to other replicas, as Raft's blank entries without a payload.
+//! So even a later version of the server that could apply them never does.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -22,7 +22,7 @@ pub(crate) struct SkippedEntries(Mutex<SkipState>);
 
 #[derive(Default)]
 struct SkipState {
-    /// Digests by index.
+    /// The payload digests of the skipped entries.
     entries: BTreeMap<u64, u32>,
     /// The last index that is applied or being applied.
     applying_index: u64,
@@ -102,8 +102,8 @@ impl SkippedEntries {
         self.0.lock().check(index, digest)
     }
 
-    /// Records a skip durably, unless [`check`](Self::check) fails. No entry is applied between the check and the
-    /// write.
+    /// Records a skip durably, unless [`check_skippable`](Self::check_skippable) fails. No entry is applied between the
+    /// check and the write.
     pub(crate) fn add(&self, dir: &Path, index: u64, digest: u32) -> Result<(), String> {
         let mut state = self.0.lock();
         state.check(index, digest)?;

@@ -1,4 +1,4 @@
-//! Preallocated files for future segments, created in the background or recycled from old segments.
+//! Preallocated files for future segments (files of the log), created in the background or recycled from old segments.
 //!
 //! Creating a file takes processor time, and slows the syncs of the log. So it is done ahead of time while the log is
 //! quiet, and under load only when half of the current segment is used.
@@ -53,7 +53,7 @@ impl SpareFiles {
     /// Call it after each write.
     pub fn prepare(&mut self, used: u64, size: u64) {
         if used > size / 4 && self.ready.is_none() && self.task.is_none() {
-            // If the thread cannot start, `take` creates the file.
+            // If the thread cannot start, `take_or_create` creates the file.
             self.task = self.start().ok();
         }
         if let Some(task) = &self.task {
@@ -95,8 +95,8 @@ impl SpareFiles {
         Ok((path, file))
     }
 
-    /// Removes a segment from the log and keeps its file as a spare. Its old records are invalid under a new segment's
-    /// seed.
+    /// Removes a segment from the log and keeps its file as a spare. Its old records cannot pass as valid, because each
+    /// segment has its own checksum seed.
     pub fn recycle(&mut self, segment: Segment) -> Result<(), Error> {
         if self.ready.is_some() || segment.bytes != self.bytes {
             return self.remove(&segment.path);

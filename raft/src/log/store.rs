@@ -1,4 +1,5 @@
-//! Implements openraft's log storage for one group.
+//! Implements openraft's log storage for one group, on the log that all groups share. `gid` is the group's id in that
+//! log, and its *marks* are its vote and log positions.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
@@ -40,7 +41,7 @@ impl GroupLog {
         GroupLog { gid, group, shared, skipped: Arc::default() }
     }
 
-    /// Returns the same log, but replication reads the `skipped` entries as empty ones.
+    /// Returns the same log, but replication reads the entries that an operator has `skipped` as blank ones.
     pub(crate) fn with_skipped(self, skipped: Arc<SkippedEntries>) -> GroupLog {
         GroupLog { skipped, ..self }
     }

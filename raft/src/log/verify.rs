@@ -91,6 +91,7 @@ fn replay(dir: &Path, names: &[PathBuf], report: &mut LogReport) -> Result<Offli
     let segments = recover::open_segments(&ReadOnly, dir, names)?;
     let mut replay = Replay::new(segments.iter().map(|segment| segment.bytes).sum());
     for (at, segment) in segments.iter().enumerate() {
+        // The next segment records where this one ends. `None` means that this is the last segment.
         let sealed_end = segments.get(at + 1).map(|next| next.previous_end);
         let content = replay.replay_segment(segment, sealed_end)?;
         report.records += check_records(segment, &content.bytes[..content.end])?;

@@ -2,6 +2,9 @@
 //!
 //! Requests accumulate while a sync runs, so batches grow when the disk is slow. There is no timer.
 //!
+//! A *segment* is one file of the log, a `gid` is a group's id in the log, and a group's *marks* are its vote and log
+//! positions. An entry is *live* until its group purges, truncates or deletes it.
+//!
 //! ```text
 //! take a batch -> encode -> write -> sync -> record the locations -> reply -> shrink the cache, delete old segments
 //! ```
@@ -42,17 +45,17 @@ pub struct Writer {
     end: u64,
     /// Offset up to which the segment is durable.
     synced_end: u64,
-    /// Full segments, oldest first.
+    /// The sequence numbers of the segments before the current one, oldest first.
     sealed: VecDeque<u32>,
     /// The marks of every group after the last encoded record, for the next segment's header.
     marks: BTreeMap<u32, GroupMarks>,
     /// Records that are encoded but not yet written.
     buf: Vec<u8>,
-    /// The locations of the entries in this batch.
+    /// The group, id and location of each entry in this batch.
     batch_locations: Vec<(u32, LogId, RecordLocation)>,
     /// Whether a vote is encoded or written but not yet synced.
     has_unsynced_vote: bool,
-    /// Number of requests handled, comparable with `WriteQueue::pushed`.
+    /// Number of requests handled, comparable with `WriteQueue::total_pushed`.
     handled_requests: u64,
     /// The oldest segment, if it is unused, and the value of `handled_requests` from which it can be deleted.
     pending_deletion: Option<(u32, u64)>,
@@ -308,8 +311,8 @@ impl Writer {
     }
 
     /// Deletes the oldest segments while they hold no live entries. If there are too many segments, it first copies the
-    /// live entries out of the oldest. With `copies_for_scrub`, it also copies some out of a segment that a scrub waits
-    /// for.
+    /// live entries out of the oldest. With `should_copy_for_scrub`, it also copies some out of a segment that a scrub
+    /// waits for.
     fn reclaim_segments(&mut self, mut copies_for_scrub: bool) -> Result<(), Error> {
         while let Some(&oldest) = self.sealed.front() {
             if let Some((seq, after)) = self.pending_deletion
@@ -398,6 +401,7 @@ impl Writer {
     /// torn write.
     fn close(&mut self) -> Result<(), Error> {
         self.flush(Durability::Synced)?;
+        // 64 bytes are enough for the batch record. It is left out if the segment is that full.
         if self.end + 64 <= self.segment.bytes {
             self.encode_batch_start();
             self.flush(Durability::Synced)?;

@@ -1,4 +1,7 @@
-//! The addresses that other nodes have announced, which override those in the memberships.
+//! The addresses that other nodes have announced.
+//!
+//! The Raft membership of each group stores the addresses of its nodes, and is outdated when a node restarts at a new
+//! address. The node's announcement then overrides the stored addresses.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,7 +24,7 @@ struct Announcement {
 }
 
 impl AnnouncedAddresses {
-    /// Records that a node is at `current`. `stored` holds its addresses in the current memberships.
+    /// Records that a node is at `current`. `in_memberships` holds the addresses that the groups store for it.
     pub(crate) fn record(&self, current: Member, stored: impl IntoIterator<Item = Member>) {
         let mut announced = self.announced.write();
         let previous = announced.get(&current.node);

@@ -1,4 +1,5 @@
-//! The sending side of openraft's network: pipelined appends on the log lane, and small requests on the control lane.
+//! The sending side of openraft's network: pipelined appends on the log lane, and small requests on the control lane. A
+//! lane is a separate connection to a peer for one kind of traffic.
 //!
 //! A **session** is one stream of appends to one replica. Many sessions share a connection, and the receiver keeps the
 //! order within each.
@@ -37,6 +38,7 @@ type Snapshot = openraft::Snapshot<CommittedLeaderId, u64, Member, SnapshotData>
 /// Most appends of one session in flight. It is below the 64 that openraft's receiver buffers.
 const IN_FLIGHT_MAX: usize = 32;
 
+/// The error during the backoff after a failed copy, which is the attempt to fill a replica from a snapshot.
 const COPY_PAUSED: &str = "the copy to this replica has failed, and will start again later";
 
 /// Creates the clients of one replica.
@@ -96,11 +98,12 @@ pub(crate) struct Client {
     /// The target's addresses in the group's membership.
     node: Member,
     lane: Lane,
-    /// The value of `AnnouncedAddresses::changes` when `address` was resolved.
+    /// The value of `AnnouncedAddresses::change_count` when `address` was resolved.
     address_version: u64,
     appends: Arc<Link>,
     control: Arc<Link>,
-    /// On the control lane: signals that the follower has accepted a heartbeat. See [`reply_or_earlier`].
+    /// On the control lane: signals that the follower has accepted a heartbeat, which also ends the wait for the reply
+    /// to a later one.
     heartbeat_accepted: Option<Arc<Notify>>,
 }
 
@@ -140,6 +143,7 @@ impl Client {
         Ok(())
     }
 
+    /// Builds a frame for the target. `session` is 0 outside a stream of appends. The connection assigns `seq`.
     fn frame(&self, session: u64, body: Body) -> Frame {
         Frame {
             group: self.network.partition,
@@ -276,10 +280,13 @@ impl RaftNetworkV2<TypeConfig> for Client {
                     async move {
                         let reply = await_reply(timeout, response.map_err(unreachable)?);
                         let frame = reply_or_earlier(reply, heartbeat_accepted).await.transpose()?;
-                        // openraft's heartbeat task outlives the core, and would pass the reply to it.
+                        // openraft's heartbeat task outlives its core task, and would pass the reply to the stopped
+                        // core.
                         if gate.is_closed() {
                             return Err(unreachable(Unreachable("this replica is stopping".into())));
                         }
+                        // `None`: the follower has accepted an earlier heartbeat, which counts as the reply to this
+                        // one.
                         let Some(frame) = frame else { return Ok(Ok(prev)) };
                         match reply_body(&*host, frame)? {
                             Body::Appended(response) => {

@@ -1,7 +1,8 @@
 //! Connections to peers, opened on demand. Retrying is up to the caller.
 //!
-//! A [`Link`] stands for one lane to one peer, and outlives its connections. An [`OpenLink`] is its current connection.
-//! Each request has a sequence number, by which its reply finds the waiter.
+//! A [`PeerLink`] carries one lane (one kind of traffic) to one peer, and outlives its connections. A
+//! [`PeerConnection`] is its current connection. Each request has a sequence number, by which its reply finds the
+//! waiter.
 
 use std::collections::HashMap;
 use std::io;
@@ -53,6 +54,8 @@ pub(crate) struct Dialer {
     pub(crate) cluster: String,
     pub(crate) node: u64,
     cluster_id: Arc<ClusterId>,
+    /// The data directory counters that nodes exchange in headers, to detect a node that runs on an old copy of its
+    /// data.
     pub(crate) counters: Arc<KnownCounters>,
     transport: Arc<dyn Transport>,
     admission: Option<Arc<dyn Admission>>,
@@ -79,7 +82,7 @@ impl Dialer {
         Dialer { cluster_id, ..self }
     }
 
-    /// See [`Node::rejection`](crate::Node::rejection).
+    /// Returns the reason why the latest connection to `peer` was rejected, if it was.
     pub(crate) fn rejection(&self, peer: u64) -> Option<String> {
         self.rejections.lock().get(&peer).cloned()
     }
@@ -149,7 +152,6 @@ pub(crate) struct Links {
     links: Mutex<HashMap<(u64, String, Lane), Arc<Link>>>,
     /// The connections of the query lane, by peer and address.
     queries: Mutex<HashMap<(u64, String), PeerClient<Channel>>>,
-    /// The addresses that nodes have announced.
     pub(crate) addresses: AnnouncedAddresses,
     stop: CancellationToken,
 }
@@ -192,7 +194,7 @@ impl Links {
         lanes.into_iter().flatten().map(|link| link.last_reply_at.lock().elapsed()).min().unwrap_or_default()
     }
 
-    /// See [`Node::send_commits`](crate::Node::send_commits).
+    /// Makes all groups send their commit indexes now, instead of at the next beat.
     pub(crate) fn send_commits(&self) {
         self.links.lock().values().for_each(|link| link.beat.hurry());
     }
@@ -230,7 +232,7 @@ pub(crate) struct Link {
     lane: Lane,
     dialer: Dialer,
     state: Mutex<LinkState>,
-    /// When the groups send their commit indexes to this peer.
+    /// The shared timer on which all groups send their commit indexes to this peer.
     pub(super) beat: CommitBeat<TypeConfig>,
     /// When the last reply arrived, or the link was created.
     last_reply_at: Arc<Mutex<Instant>>,
@@ -312,10 +314,10 @@ impl OpenLink {
         self.ask_with(None, frame)
     }
 
-    /// Like [`ask`](Self::ask), and passes the reply to `on_reply` when it arrives.
+    /// Like [`send_request`](Self::send_request), and passes the reply to `on_reply` when it arrives.
     pub(crate) fn ask_with(&self, on_reply: Option<OnReply>, mut frame: Frame) -> Result<PendingReply, Unreachable> {
         let (reply_sender, rx) = oneshot::channel();
-        // Frames that expect no reply have the number 0, and the control lane answers them with a refusal.
+        // Start at 1. Frames that expect no reply have the number 0, and a rejection of one must not reach a waiter.
         frame.seq = self.in_flight.next.fetch_add(1, Ordering::Relaxed) + 1;
         {
             let mut waiters = self.in_flight.waiters.lock();
@@ -385,7 +387,7 @@ impl Link {
         Ok(connection)
     }
 
-    /// Sends a request and waits up to `deadline` for the reply. A rejection by the peer is an error too.
+    /// Sends a request and waits up to `timeout` for the reply. A rejection by the peer is an error too.
     pub(crate) async fn ask(self: &Arc<Self>, frame: Frame, deadline: Duration) -> Result<Frame, Unreachable> {
         let answer = self.open()?.ask(frame)?;
         let frame = tokio::time::timeout(deadline, answer.get())
@@ -413,7 +415,7 @@ impl From<ConnectError> for String {
     }
 }
 
-/// See [`Node::probe`](crate::Node::probe).
+/// Tests whether a new connection to the member succeeds, including the admission check.
 pub(crate) fn probe<'a>(
     dialer: &'a Dialer,
     to: &'a Member,

@@ -1,4 +1,5 @@
-//! The network between nodes. All groups share four lanes to each peer: log, control, snapshot and query.
+//! The network between nodes. All groups share four **lanes** to each peer: log, control, snapshot and query. These are
+//! kinds of traffic, and are unrelated to the lanes of triggers.
 //!
 //! Each lane has its own connections, so that heartbeats and votes never wait behind bulk data.
 

@@ -1,4 +1,7 @@
 //! The peer server. It passes each frame to the replica that the frame names.
+//!
+//! Peers use a separate connection, or **lane**, for each kind of traffic. A replica's **core** is the main task of its
+//! openraft instance.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -208,7 +211,8 @@ async fn log<H: Host>(
         };
         let session = match sessions.entry(key) {
             Entry::Occupied(found) => {
-                // The first request of a session is left out. It may have been built while this node was down.
+                // The first request of a session does not count for the lag. It may have been built while this node was
+                // down, so its commit index may be outdated.
                 found.get().lag.record_request(&request);
                 found.into_mut()
             }
@@ -259,7 +263,8 @@ fn start_session<H: Host>(
     let out = out.clone();
     let stop = stop.clone();
     tokio::spawn(async move {
-        // Returns whether the session ended with a reply, or with its connection.
+        // Returns `true` if the session ended with a final reply or with its connection, and `false` if requests may be
+        // left without a reply.
         let serve = async {
             let requests = replica.gate.feed(ReceiverStream::new(inbox));
             let results = replica.raft.stream_append(requests).take_until(stop.cancelled_owned());
@@ -377,6 +382,7 @@ async fn handle_control_request<H: Host>(
             };
             Ok(Body::CallReply(wire::CallReply { outcome: Some(outcome) }))
         }
+        // `Here` announces the sender's address, and `Hints` announces the groups that it leads.
         Some(Body::AdminRequest(wire::AdminRequest { action: Some(Action::Here(member)), .. }))
             if member.node != node =>
         {

@@ -19,7 +19,8 @@ fn reply(kind: Kind, reason: impl ToString) -> AdminReply {
 
 /// Handles an admin request.
 pub(crate) async fn handle(node: Arc<NodeInner>, partition: u32, request: wire::AdminRequest) -> AdminReply {
-    // Read the id first: a reply that confirms leadership then has an id from before that confirmation.
+    // Read the cluster id before handling the request. A reply that confirms leadership then carries an id from before
+    // that confirmation, which `cluster_id::agreement` relies on.
     let cluster_id = node.reported_cluster_id();
     AdminReply { cluster_id, ..execute(node, partition, request).await }
 }
@@ -31,6 +32,7 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
     };
     let yes_no = |yes: bool| reply(if yes { Kind::Ok } else { Kind::No }, "");
     match action {
+        // Asks whether this node has ever received a message from a replica of that node.
         Action::Heard(replica) => yes_no(node.identity.knows_node(crate::types::node_of(replica))),
         Action::MayLead(_) => {
             // A leader serves nothing until it has applied its backlog.
@@ -47,12 +49,15 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
         },
         Action::Add(member) => into_reply(membership::add(&node, &group, member.into()).await),
         Action::Remove(id) => into_reply(membership::remove(&node, &group, id).await),
+        // The sender announces its addresses. The reply carries those of this node in its `leader` field.
         Action::Here(member) => {
             node.record_address(member.into());
             let here = node.config.announce.then(|| node.config.member.clone().into());
             AdminReply { leader: here, ..reply(Kind::Ok, "") }
         }
+        // An operator corrects the addresses of a member.
         Action::Readdress(member) => into_reply(addresses::handle_readdress(&node, &group, member.into()).await),
+        // These three check, record and look up an operator's decision to skip a log entry that halts replicas.
         Action::MaySkip(entry) => {
             group.skipped.check(entry.index, entry.digest).map_or_else(|reason| reply(Kind::Refused, reason), yes_no)
         }
@@ -61,7 +66,9 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
         }
         Action::HasSkipped(entry) => yes_no(group.skipped.contains(entry.index, entry.digest)),
         Action::Transfer(to) => into_reply(transfer(&group, to).await),
+        // The sender announces the groups that it leads, and their members.
         Action::Hints(hints) => into_reply(hints::receive(&node, hints).map_err(ChangeError::Refused)),
+        // Moves the partition to these voters.
         Action::Place(voters) => {
             let voters: Vec<Member> = voters.members.into_iter().map(Member::from).collect();
             into_reply(moves::place(&node, &group, &voters).await)
@@ -75,6 +82,7 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
             yes_no(group.replica().map_or_else(|_| group.health() == Health::Rebuilding, |replica| replica.id == id))
         }
         Action::IsMember(id) => stale::is_member(&group, id).await.map_or_else(|error| into_reply(Err(error)), yes_no),
+        // The counters with which nodes detect a data directory that was replaced with an older copy.
         Action::Counters(theirs) => {
             node.counters.merge(theirs);
             reply(Kind::Ok, "")

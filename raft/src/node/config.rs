@@ -129,7 +129,8 @@ fn check_timing(timing: &Timing) -> Result<(), Error> {
     Ok(())
 }
 
-/// When groups write checkpoints, and how much of the log they keep for followers.
+/// When groups write checkpoints, and how much of the log they keep for followers. A checkpoint makes the applied rows
+/// durable, so that the log up to it can be purged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckpointConfig {
     /// Write a checkpoint after a group has applied this many bytes. Default 64 MiB; at least 1.

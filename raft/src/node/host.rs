@@ -49,6 +49,7 @@ pub(crate) struct NodeInner {
     pub(crate) config: Config,
     pub(crate) identity: Identity,
     pub(crate) cluster_id: Arc<ClusterId>,
+    /// The counters with which nodes detect a data directory that was replaced with an older copy.
     pub(crate) counters: Arc<KnownCounters>,
     pub(crate) store_resources: StoreResources,
     pub(crate) links: Arc<Links>,
@@ -60,15 +61,15 @@ pub(crate) struct NodeInner {
     pub(crate) handler: RwLock<Option<Arc<dyn CallHandler>>>,
     pub(crate) fatal: watch::Sender<Option<String>>,
     pub(crate) draining: AtomicBool,
-    /// See [`Node::set_full`](crate::Node::set_full).
+    /// While set, this node leads only groups that no other node can lead.
     pub(crate) is_disk_full: AtomicBool,
-    /// See [`Node::set_spare_bytes`](crate::Node::set_spare_bytes).
+    /// How much more disk space this node may use, as the application reports it.
     pub(crate) spare_bytes: AtomicU64,
-    /// See [`Node::set_candidacy`](crate::Node::set_candidacy).
+    /// Whether this node is fit and willing to lead, as the application reports it.
     pub(crate) candidacy: watch::Sender<Candidacy>,
     /// Whether another node has reported a membership without this one. See `removal`.
     pub(crate) removed: AtomicBool,
-    /// The node to which each partition is pinned, or 0.
+    /// For each partition, the node that an operator has chosen to lead it, or 0 for none.
     pub(crate) pinned: Vec<AtomicU64>,
     pub(crate) stop: CancellationToken,
     pub(crate) tasks: TaskTracker,
@@ -161,12 +162,13 @@ impl NodeInner {
             pool: self.threads.pool.clone(),
         };
         let replica = Arc::new(RunningReplica::start(rows, start).await?);
+        // `false`: a replica that has just started does not lead.
         replica.update_election_permission(self.avoids_leadership(), false);
         Ok(replica)
     }
 
-    /// Opens and starts the replica that `current` names. If the state machine halts on its state, the group is marked
-    /// as halted and this returns `Ok`.
+    /// Opens and starts the replica that the group's `CURRENT` file names. If the state machine cannot understand its
+    /// stored state, the group is marked as halted and this returns `Ok`.
     pub(crate) async fn open_replica(
         self: &Arc<Self>,
         group: &Arc<GroupInner>,
@@ -203,7 +205,7 @@ impl NodeInner {
         GroupDir::new(self.identity.state_dir(partition))
     }
 
-    /// Like [`create`](Self::create), for a leader of the cluster with this id.
+    /// Like [`create_replica`](Self::create_replica), at the request of a leader of the cluster with this id.
     pub(crate) async fn create_for(
         self: &Arc<Self>,
         cluster_id: u64,
@@ -231,6 +233,7 @@ impl NodeInner {
         }
         let guard = self.replica_lock.lock().await;
         let group_dir = self.group_dir(group.partition);
+        // Replica id 0 in `CURRENT` means that the replica was deleted.
         if let Some(existing) = self.current_file(group)?.filter(|existing| existing.replica != 0) {
             if existing.replica == replica && group.replica().is_ok() {
                 return Ok(());
@@ -241,8 +244,8 @@ impl NodeInner {
                     existing.replica
                 ));
             }
-            // A deposed leader can have a longer log than its successor, and so ask for a higher id than that of a
-            // voter.
+            // Replica ids come from log indexes. A deposed leader can have a longer log than its successor, so its
+            // request could have a higher id, and replace a voter that the successor has added.
             if term != 0 && group.replica().is_ok_and(|present| present.newest_entry_term() > term) {
                 return refuse(format!(
                     "cannot create replica {replica:#x} in term {term}: replica {:#x} has entries of a later term",
@@ -269,7 +272,7 @@ impl NodeInner {
         self.destroy_locked(&guard, group, replica).await
     }
 
-    /// Like [`destroy`](Self::destroy), for a caller that holds `replica_lock`.
+    /// Like [`delete_replica`](Self::delete_replica), for a caller that holds `replica_lock`.
     ///
     /// `CURRENT` is replaced first. After a crash, the next start deletes what is left of the rows and the log.
     pub(crate) async fn destroy_locked(
@@ -296,7 +299,7 @@ impl NodeInner {
         group.applied.send_replace(0);
         metrics::replica_deleted(partition);
         crash::step("move-stopped").await;
-        // A snapshot may have raised the epoch since `existing` was read.
+        // Installing a snapshot may have changed the rows directory since `existing` was read.
         let existing = group_dir.read()?.unwrap_or(existing);
         group_dir.mark_deleted(&existing).map_err(|e| Error::io("write CURRENT", e))?;
         crash::step("move-vacated").await;
@@ -427,7 +430,8 @@ impl Host for NodeInner {
             return Err("this node has outdated data".into());
         }
         self.identity.record_sender(replica).map_err(|e| {
-            // The peer's message must not be used unless it is recorded.
+            // The file `HEARD` lists the replicas that this node has had contact with. A peer's message must not be
+            // used unless its sender is recorded there.
             if e.kind() != std::io::ErrorKind::WouldBlock {
                 self.report_fatal(format!("cannot write HEARD: {e}"));
             }

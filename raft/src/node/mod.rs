@@ -65,7 +65,7 @@ impl<M: StateMachine> Clone for Node<M> {
     }
 }
 
-// The methods delegate to non-generic code in `running` and `host`, so that dependent crates do not compile it again.
+// The methods delegate to non-generic code in `lifecycle` and `host`, so that dependent crates do not compile it again.
 impl<M: StateMachine> Node<M> {
     /// Opens the data directory, the log and the groups in it, and serves peers on `listener`.
     ///
@@ -85,7 +85,7 @@ impl<M: StateMachine> Node<M> {
     /// Bootstraps the cluster with `members`, which must include this node. Call it on every member with the same list.
     ///
     /// Does nothing if this node was bootstrapped before. Otherwise it waits until every other member has confirmed
-    /// that it never had contact with this node's replica, and for [`Config::founder_wait`].
+    /// that it never had contact with this node's replica, and for [`Config::wait_before_bootstrap`].
     pub async fn init(&self, members: &[Member]) -> Result<(), Error> {
         self.on_own_runtime(self.inner.clone().bootstrap(members.to_vec(), None)).await
     }
@@ -99,8 +99,9 @@ impl<M: StateMachine> Node<M> {
         self.on_own_runtime(self.inner.clone().bootstrap(members.to_vec(), Some(voters.to_vec()))).await
     }
 
-    /// Makes the first check of [`init`](Self::init) alone, for a caller that needs the other members before it can
-    /// call that. Fails as soon as one of them knows that this node has lost its data, even if others are down.
+    /// Fails if this initial member has lost its data, as soon as one of the other members knows that, even if the rest
+    /// are down. This is the first check of [`init`](Self::init), for a caller that must wait for the other members
+    /// before it can call `init`.
     pub async fn check_founder(&self, members: &[Member]) -> Result<(), Error> {
         self.on_own_runtime(cluster::founding::check_founder(self.inner.clone(), members.to_vec())).await
     }
@@ -176,8 +177,7 @@ impl<M: StateMachine> Node<M> {
         *slot = Some(handler);
     }
 
-    /// Sends a request to the [`CallHandler`] of another node. Keep it small: it shares the control lane with
-    /// heartbeats.
+    /// Sends a request to the [`CallHandler`] of another node. Keep it small: it shares a connection with heartbeats.
     pub async fn call(&self, node: u64, request: Bytes, deadline: Duration) -> Result<Bytes, CallError> {
         self.on_own_runtime(self.inner.send_call(node, request, deadline)).await
     }
@@ -216,7 +216,8 @@ impl<M: StateMachine> Node<M> {
         self.inner.fatal.subscribe()
     }
 
-    /// Reports a reason of the application why the process must exit, through [`fatal`](Self::fatal).
+    /// Reports a reason of the application why the process must exit, through
+    /// [`watch_fatal_error`](Self::watch_fatal_error).
     pub fn fail(&self, reason: String) {
         self.inner.report_fatal(reason);
     }
@@ -269,8 +270,8 @@ impl<M: StateMachine> Node<M> {
         self.inner.is_disk_full.store(full, Ordering::Relaxed);
     }
 
-    /// Reports how much more disk space this node may use. That limits the log that it keeps for a copy, and the
-    /// snapshots that it accepts for a new replica. Default: no limit.
+    /// Reports how much more disk space this node may use. That limits the log that it keeps for a replica that is
+    /// being filled from a snapshot, and the snapshots that it accepts for a new replica. Default: no limit.
     pub fn set_spare_bytes(&self, bytes: u64) {
         self.inner.spare_bytes.store(bytes, Ordering::Relaxed);
     }
@@ -282,7 +283,7 @@ impl<M: StateMachine> Node<M> {
     }
 
     /// Adds a node only as a learner of partition 0, and waits until it has caught up. It can then be given replicas
-    /// with [`place`](Self::place). Works on any node. After an error, call it again to continue.
+    /// with [`move_partition`](Self::move_partition). Works on any node. After an error, call it again to continue.
     pub async fn join(&self, member: Member) -> Result<(), ChangeError> {
         self.on_own_runtime(self.inner.join(member)).await
     }
@@ -315,7 +316,7 @@ impl<M: StateMachine> Node<M> {
     /// then reopen.
     ///
     /// Fails if a member has applied the entry, if `digest` differs from the one in the halt reason, or if a majority
-    /// is still running. Every member except those in `without` must respond. Works on any node. After an error, call
+    /// is still running. Every member except the `excluded_nodes` must respond. Works on any node. After an error, call
     /// it again to continue.
     pub async fn skip_entry(
         &self,

@@ -1,7 +1,7 @@
 //! Log purging. An entry is purged when a durable checkpoint contains it and no recently active follower needs it.
 //!
-//! For a follower, the log is kept up to a configured size. For a [copy](crate::replica::copies), which would
-//! have to start again, it is kept as long as the disk allows.
+//! For a follower, the log is kept up to a configured size. A [copy](crate::replica::copies) fills a replica from a
+//! snapshot and the entries after it. A purge would make it start again, so its log is kept as long as the disk allows.
 //!
 //! ```text
 //! purged ... 40 | 41 ... 70 | 71 ... 90 | 91 ... 100
@@ -87,8 +87,9 @@ async fn checkpoint_and_purge(node: &NodeInner, group: &GroupInner, leading_sinc
     }
 }
 
-/// Returns whether a group must purge its log even during a copy. `log_bytes` is the size of the log of all groups,
-/// because one group's entries keep whole segments. It may take half of the space that the node has left for it.
+/// Returns whether a group must purge its log even during a copy. `pinned_bytes` is the part of the log that this group
+/// keeps from being deleted. `log_bytes` is the size of the log of all groups, because one group's entries keep whole
+/// segments. The log may grow until it is as large as the remaining spare disk space.
 fn is_too_long(limits: &CheckpointConfig, pinned_bytes: u64, log_bytes: u64, spare_bytes: u64) -> bool {
     pinned_bytes > limits.log_bytes_max && (log_bytes > spare_bytes || pinned_bytes > COPY_LOG_BYTES_MAX)
 }

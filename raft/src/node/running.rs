@@ -176,6 +176,8 @@ impl NodeInner {
             let partition = group.partition;
             let group_dir = self.group_dir(group.partition);
             let Some(current) = group_dir.open()? else { continue };
+            // Each replica that a partition has had here has its own group id in the shared log, numbered by its
+            // incarnation. Replica id 0 means that the latest one was deleted too.
             let first_live = log_group(partition, current.incarnation + u32::from(current.replica == 0));
             for deleted in in_log.iter().copied().filter(|id| partition_of(*id) == partition && *id < first_live) {
                 self.forget(deleted).await?;
@@ -184,7 +186,7 @@ impl NodeInner {
                 self.open_replica(group, group_dir, current).await?;
             }
         }
-        // In a placed cluster, a partition may have moved away while this node was down.
+        // If not every node has every partition, a partition may have moved away while this node was down.
         let partition_zero =
             self.groups[0].replica().ok().map(|replica| replica.rows.store().applied_state()).transpose()?;
         let may_have_learners = partition_zero.is_some_and(|applied_state| {
@@ -256,8 +258,8 @@ impl NodeInner {
         async move {
             let mut partitions: Vec<u32> = (0..self.config.partitions).collect();
             if matches!(action, Action::Remove(_)) && self.is_placed() {
-                // A node that has left partition 0 gets no more hints, and is unknown to the nodes that share no other
-                // partition with it.
+                // Do partition 0 last. A node that has left it no longer learns the leaders of other partitions, and is
+                // unknown to the nodes that share no other partition with it.
                 partitions.rotate_left(1);
             }
             for partition in partitions {
@@ -288,7 +290,7 @@ impl NodeInner {
         let retry_period = timing.election_max * 4;
         // A new replica may need a full snapshot. The leader's own timeouts are shorter than this one.
         let limit = if matches!(action, Action::Describe(_)) { retry_period } else { Duration::from_secs(630) };
-        // These requests outlast a leader that fails.
+        // These requests are retried with the next leader if the current one fails.
         let retries_unavailable = matches!(action, Action::Place(_) | Action::Join(_) | Action::Describe(_));
         let mut failing_since: Option<Instant> = None;
         let mut hint: Option<Leader> = None;

@@ -33,7 +33,7 @@ const INSTALLING: &str = "a snapshot is being received";
 pub struct ScrubProgress {
     /// The rows have no data that an entry up to this index has removed.
     pub rows: u64,
-    /// No file has such data. At most `rows`.
+    /// No file has data that an entry up to this index has removed. At most `rows_index`.
     pub files: u64,
     /// The time since which there are files that no entry updates: the log of a deleted replica, or an abandoned
     /// snapshot. They may have data that was removed elsewhere.
@@ -68,7 +68,7 @@ impl<M: StateMachine> Node<M> {
     }
 }
 
-/// See [`Node::rewrite`].
+/// A function that returns the key ranges to scrub, given the rows.
 pub type KeyRangesFn = dyn Fn(&Store) -> Result<Vec<Range<Vec<u8>>>, String>;
 
 fn scrubbed(node: &NodeInner, partition: u32) -> Result<ScrubProgress, String> {
@@ -76,6 +76,7 @@ fn scrubbed(node: &NodeInner, partition: u32) -> Result<ScrubProgress, String> {
     let modified = |path: &Path| path.metadata().and_then(|found| found.modified()).ok();
     let Some(current) = group_dir.read().map_err(error_text)? else { return Ok(ScrubProgress::default()) };
     let files = group_dir.scrubbed(&current);
+    // Replica id 0 means that the replica was deleted.
     if current.replica == 0 {
         let abandoned = modified(&group_dir.current_file()).filter(|_| files.is_none());
         return Ok(ScrubProgress { abandoned, ..ScrubProgress::default() });
@@ -211,7 +212,7 @@ fn old_files(node: &NodeInner, partition: u32, current: &CurrentFile) -> Result<
 fn current_store(node: &NodeInner, partition: u32) -> Result<(CurrentFile, Store), String> {
     let rows = node.group(partition)?.replica()?.rows.clone();
     let current = rows.current.lock().clone();
-    // An installation changes the record first, and the store later.
+    // Installing a snapshot changes the `CURRENT` record first and the store later, so the two may not match.
     if rows.progress.is_receiving_snapshot.load(Ordering::Acquire) {
         return Err(INSTALLING.into());
     }

@@ -20,7 +20,7 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often a halted replica checks whether its entry was skipped.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// See [`Node::skip_entry`](crate::Node::skip_entry).
+/// Makes every member skip `entry`, and returns the ids of those members. Only the `lost_nodes` may fail to respond.
 pub(crate) async fn skip(
     node: &Arc<NodeInner>,
     partition: u32,

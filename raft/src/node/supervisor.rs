@@ -1,4 +1,5 @@
-//! Supervises a replica's Raft core: publishes leadership changes, and reopens the replica if the core dies.
+//! Supervises a replica's Raft core, which is openraft's main task. It publishes leadership changes, and **rebuilds**
+//! the replica if the core dies: it starts a new core and state machine on the same rows.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -119,7 +120,8 @@ async fn publish_leadership(group: &GroupInner, replica: &RunningReplica) {
     let mut raft_metrics = replica.raft.server_metrics();
     loop {
         let now = leadership(&raft_metrics.borrow_and_update());
-        // A replica that is being filled may not know its leader's address yet, but a hint does.
+        // A new replica may not have the membership with its leader's address yet. Then keep the leader that was
+        // published from a hint, which is the leader's own announcement.
         let is_hinted =
             now.leader.is_none() && group.fresh_hint().is_some_and(|hint| hint.term == now.term) && !group.is_local();
         group.leadership.send_if_modified(|published| {

@@ -20,8 +20,8 @@ pub(crate) struct Threads {
 }
 
 impl Threads {
-    /// Starts half as many threads as there are CPUs (1 to 8), because the cores offload slow work. It starts no more
-    /// than the caller's runtime has, so `TOKIO_WORKER_THREADS` also limits these on a shared machine.
+    /// Starts half as many threads as there are CPUs (1 to 8), because openraft's tasks offload slow work. It starts no
+    /// more than the caller's runtime has, so `TOKIO_WORKER_THREADS` also limits these on a shared machine.
     pub(crate) fn start() -> io::Result<Threads> {
         let count = available_parallelism().map_or(1, usize::from).div_ceil(2).min(8);
         let caller = Handle::try_current().ok().filter(|caller| caller.runtime_flavor() == RuntimeFlavor::MultiThread);

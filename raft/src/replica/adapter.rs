@@ -22,7 +22,8 @@ use crate::{crash, metrics};
 const CHUNK_ENTRIES: usize = 256;
 const CHUNK_BYTES: usize = 8 << 20;
 
-/// The compaction filter of the current state machine. A rebuild replaces the state machine but keeps the store open.
+/// The compaction filter of the current state machine. A restart of the replica replaces the state machine but keeps
+/// the store open.
 #[derive(Clone, Default)]
 pub(crate) struct ReplaceableFilter(Arc<RwLock<Option<CompactionFilter>>>);
 
@@ -48,6 +49,7 @@ impl ReplaceableFilter {
 pub(crate) struct ReplicaRows {
     pub(crate) partition: u32,
     pub(crate) group_dir: GroupDir,
+    /// The content of the `CURRENT` file, which names the replica and the directory of its rows.
     pub(crate) current: Mutex<CurrentFile>,
     /// Installing a snapshot replaces it.
     store: RwLock<Store>,

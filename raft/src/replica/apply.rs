@@ -79,8 +79,8 @@ pub(crate) struct Applier {
 }
 
 impl Applier {
-    /// Call [`restored`](Self::restored) first. The returned receiver closes when all handles are dropped and the last
-    /// job has ended.
+    /// Call [`load_store`](Self::load_store) before applying entries. The returned receiver closes when all handles are
+    /// dropped and the last job has ended.
     pub(crate) fn new(
         pool: Arc<ApplyPool>,
         partition: u32,
@@ -265,8 +265,8 @@ impl ApplyWorker {
     }
 }
 
-/// Runs state machine code and turns a panic into a halt that names the entries. Otherwise every rebuild would panic
-/// again.
+/// Runs state machine code and turns a panic into a halt that names the entries. Otherwise the replica would be
+/// restarted, and would panic again.
 fn halt_on_panic<T>(first: u64, last: u64, run: impl FnOnce() -> Result<T, Halt>) -> Result<T, Halt> {
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
         let message = panic

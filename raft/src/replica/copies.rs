@@ -2,8 +2,8 @@
 //! receiver has caught up.
 //!
 //! The leader keeps the log for a copy, so that one snapshot is enough. A copy fails if that log outgrows the disk, or
-//! if its transfer breaks repeatedly. A move then ends with the reason. Any other replica is still needed, so its copy
-//! starts again after a pause.
+//! if its transfer breaks repeatedly. If the copy was to move a partition to another node, the move then fails with
+//! that reason. Any other replica is still needed, so its copy starts again after a pause.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! The gate through which all calls reach a replica's Raft core.
+//! The gate through which all calls reach a replica's Raft core, which is openraft's main task.
 //!
 //! openraft logs an error for each call that finds the core stopped, or that the core leaves unanswered. A deliberate
 //! stop closes the gate first, so those errors appear only when a core has died.

@@ -17,7 +17,7 @@ const BEHIND_ABOVE: Duration = Duration::from_secs(10);
 const CAUGHT_UP_AT: Duration = Duration::from_secs(2);
 /// Indexes that arrive within this time share a sample.
 const RESOLUTION: Duration = Duration::from_millis(100);
-/// This many samples span more than `BEHIND_ABOVE`, so dropping older ones changes no result.
+/// This many samples span more than `BEHIND_THRESHOLD`, so dropping older ones changes no result.
 const SAMPLES_MAX: usize = 128;
 
 /// The lag of one replica.
@@ -27,7 +27,7 @@ pub(crate) struct ReplicaLag(Mutex<LagState>);
 #[derive(Debug, Default)]
 struct LagState {
     is_behind: bool,
-    /// The newest term whose leader has reported a current index, or 0 before the first.
+    /// The newest term whose leader has reported an up-to-date commit index, or 0 before the first.
     term: u64,
     newest_index: u64,
     last_report_at: Option<Instant>,
@@ -64,8 +64,9 @@ impl ReplicaLag {
         self.0.lock().confirmed = Some((request.prev_log_id.map_or(0, |id| id.index), Instant::now()));
     }
 
-    /// Returns the index of a recent heartbeat. A leader whose appends have timed out learns only later what arrived,
-    /// and until then the replica helps no majority.
+    /// Returns the last index that the leader knows to be stored here, if a recent heartbeat reported one. It can be
+    /// below the end of this log: a leader whose appends have timed out learns only later what arrived, and until then
+    /// those entries do not count towards a majority.
     pub(crate) fn confirmed_index(&self, now: Instant) -> Option<u64> {
         let recent = self.0.lock().confirmed.filter(|(_, at)| now.saturating_duration_since(*at) < CAUGHT_UP_AT);
         recent.map(|(index, _)| index)

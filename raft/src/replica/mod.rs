@@ -70,14 +70,15 @@ pub(crate) struct StartParameters<'a, N> {
 
 pub(crate) struct RunningReplica {
     pub(crate) id: u64,
-    /// Every call that sends a message to the core must pass `gate`.
+    /// Every call that sends a message to the core must pass `core_gate`.
     pub(crate) raft: Raft<TypeConfig, StateMachineAdapter>,
     pub(crate) gate: Arc<CoreGate>,
     pub(crate) rows: Arc<ReplicaRows>,
     pub(crate) barrier: ReadBarrier,
     pub(crate) acks: Arc<Acks>,
+    /// While it leads: the replicas that it is filling from a snapshot.
     pub(crate) copies: Arc<OutgoingCopies>,
-    /// Whether this leader has paused its appends. See `elections`.
+    /// Whether this leader has paused its appends, so that its followers elect another one. See `elections`.
     pub(crate) appends_paused: Arc<AtomicBool>,
     pub(crate) contact: Arc<Contact>,
     pub(crate) lag: Arc<ReplicaLag>,
@@ -145,7 +146,8 @@ impl RunningReplica {
             })?;
         let is_only_voter = rows.progress.checkpoint_state().membership.voter_ids().eq([current.replica]);
         let contact = Arc::new(Contact::new(parameters.timing, has_voted && !is_only_voter));
-        // Starting an election would be a vote for itself.
+        // A restarted replica must not vote for a while, as a leader's lease may depend on it. Starting an election
+        // would be a vote for itself.
         raft.runtime_config().elect(contact.may_be_elected());
         let is_filled = current.replica == replica_id(node_of(current.replica), FOUNDING_SEQUENCE)
             || is_full_member(&rows.store().applied_state()?.membership, parameters.partition, current.replica);
@@ -190,7 +192,7 @@ impl RunningReplica {
         effective.log_id().is_none() || has_final_role(effective)
     }
 
-    /// See [`Group::behind`](crate::Group::behind). `is_led` is whether the group has a live leader.
+    /// Returns the number of entries that this replica has yet to apply while it is catching up, and otherwise `None`.
     pub(crate) fn behind(&self, applied: u64, is_led: bool, timing: &Timing) -> Option<u64> {
         let raft_metrics = self.raft_metrics();
         let now = Instant::now();

@@ -1,5 +1,5 @@
-//! State shared by the parts of one replica: bytes applied, checkpoints, holds on the log, and the reason for a
-//! failure.
+//! State shared by the parts of one replica: bytes applied, checkpoints, the reason for a failure, and **holds**, which
+//! keep log entries from being purged while a snapshot is sent.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -18,7 +18,7 @@ const HOLD_GRACE_PERIOD: Duration = Duration::from_secs(10);
 struct ProgressState {
     checkpoint: AppliedState,
     checkpoint_at: Option<Instant>,
-    /// The value of `bytes` when the last checkpoint began.
+    /// The value of `applied_bytes` when the last checkpoint began.
     bytes_at_checkpoint: u64,
     /// The index and creation time of recent checkpoints, oldest first.
     checkpoints: VecDeque<(u64, Instant)>,

@@ -10,10 +10,11 @@ pub struct Layout {
     pub members: Vec<Member>,
     /// The voters of each partition, at least one. The other members are learners of partition 0.
     pub voters: Vec<Vec<u64>>,
-    /// A hash of everything that determines the restored rows, and not 0. It is part of each replica's id. Replicas
-    /// with other rows at the same log index would never be repaired, so they must not recognize each other.
+    /// A hash of everything that determines the restored rows, and not 0. If two nodes restored different rows at the
+    /// same log index, Raft would never repair the difference. So the hash is part of each replica's id, and such
+    /// replicas do not recognize each other.
     ///
-    /// It is short because later replicas take their ids from log indexes, and should get higher ones.
+    /// It has only 16 bits because later replicas take their ids from log indexes, and should get higher ones.
     pub fingerprint: u16,
 }
 

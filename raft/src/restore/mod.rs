@@ -25,7 +25,7 @@ use crate::types::{StoredMembership, Vote, log_group, log_id, replica_id};
 pub use layout::Layout;
 pub use source::{PartitionSource, SurvivingDataDir};
 
-/// Everything else that a restore creates.
+/// The files and directories that a restore creates, other than `RESTORING`.
 const CREATED_NAMES: [&str; 9] =
     ["NODE", "NODE.tmp", "HEARD", "LOCK", "REPLICAS", "REPLICAS.tmp", "audit", "log", "state"];
 

@@ -49,6 +49,7 @@ impl SurvivingDataDir {
     pub fn source(&self, partition: u32) -> Result<Option<PartitionSource>, Error> {
         let dir = self.dir.join("state").join(partition.to_string());
         let group_dir = GroupDir::new(dir.clone());
+        // Replica id 0 means that the replica was deleted.
         let current = group_dir.read()?.filter(|current| current.replica != 0 && group_dir.rows_dir(current).exists());
         let Some(current) = current else { return Ok(None) };
         let mut source = PartitionSource::of_backup(&group_dir.rows_dir(&current))?;
@@ -78,7 +79,7 @@ impl PartitionSource {
         Ok(PartitionSource { rows: rows.to_owned(), applied: last.index, last, log: None })
     }
 
-    /// Opens the rows for reading only. They lack the [entries](Self::entries).
+    /// Opens the rows for reading only. They lack the effects of the [unapplied entries](Self::unapplied_entries).
     pub fn open_rows(&self) -> Result<Store, Error> {
         Ok(Store::open_for_reading(&self.rows)?)
     }

@@ -1,6 +1,4 @@
-//! The stores that a restore needs to divide old partitions among new ones.
-//!
-//! A **parent** is a partition of the old cluster whose rows go to several new partitions.
+//! The stores that a restore needs to divide the rows of each old partition among several new ones.
 
 use std::fs;
 
@@ -10,8 +8,8 @@ use crate::files::{make_dir, sync_dir};
 use crate::store::Store;
 
 impl RestoreTarget {
-    /// Works like [`copy`](Self::copy), for an old partition that is no partition of the new cluster. Pass the store to
-    /// [`discard_parent`](Self::discard_parent) before [`finish`](Self::finish).
+    /// Makes a temporary copy of an old partition whose rows will be divided. Pass the store to
+    /// [`discard_old_partition`](Self::discard_old_partition) before [`finish`](Self::finish).
     pub fn copy_parent(&self, parent: u32, source: &PartitionSource) -> Result<Store, Error> {
         self.copy(self.number_of_parent(parent), source)
     }

@@ -12,13 +12,13 @@ pub(super) const FIRST_ROW: &[u8] = &[1];
 
 const APPLIED: &[u8] = &[0, 1];
 const MEMBERSHIP: &[u8] = &[0, 2];
-/// See [`Store::scrubbed`].
+/// The key of the log index up to which erased data has been removed from the tables.
 pub(super) const SCRUBBED: &[u8] = &[0, 3];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AppliedState {
     pub(crate) applied: Option<LogId>,
-    /// The membership as of `applied`.
+    /// The membership as of `last_applied`.
     pub(crate) membership: StoredMembership,
 }
 

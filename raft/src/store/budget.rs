@@ -19,7 +19,8 @@ impl StoreBudget {
     pub(super) fn configure(self, options: &mut Options) {
         options.set_write_buffer_size(self.memtable_bytes);
         options.set_max_open_files(self.files);
-        // Each shard rounds its part of the limit up. With the default of 64, a store could keep 64 tables open.
+        // Each shard of RocksDB's table cache rounds its part of the limit up. With the default of 64 shards, a store
+        // could keep 64 tables open, however low its limit is.
         options.set_table_cache_num_shard_bits(2);
     }
 

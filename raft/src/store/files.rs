@@ -32,7 +32,8 @@ pub(super) fn per_store(limit: u64, stores: usize) -> i32 {
     i32::try_from((limit / STORES_DIVISOR / stores as u64).max(PER_STORE_MIN)).unwrap_or(i32::MAX)
 }
 
-/// Returns how many files this many stores may keep open together. Many stores need more than their part.
+/// Returns how many files this many stores may keep open together: their part of `limit`, or more if that is not enough
+/// for the minimum of each.
 pub(super) fn for_all_stores(limit: u64, stores: usize) -> u64 {
     (limit / STORES_DIVISOR).max(PER_STORE_MIN * stores as u64)
 }

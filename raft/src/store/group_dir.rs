@@ -22,7 +22,7 @@ pub(crate) struct CurrentFile {
     pub(crate) replica: u64,
     /// Counts the replicas that this directory has held, from 1. Each has its own group id in the log.
     pub(crate) incarnation: u32,
-    /// The number in the name of the rows directory.
+    /// The number in the name of the rows directory. It rises whenever the rows are replaced or deleted.
     pub(crate) epoch: u64,
 }
 
@@ -121,8 +121,8 @@ impl GroupDir {
         former.chain(outgoing).chain(Some(self.incoming_dir()).filter(|dir| dir.exists())).collect()
     }
 
-    /// Returns the index that [`set_scrubbed`](Self::set_scrubbed) has stored for `current`. A damaged file counts as
-    /// none, which only repeats a scrub.
+    /// Returns the index that [`set_scrubbed_index`](Self::set_scrubbed_index) has stored for `current`. A damaged file
+    /// counts as none, which only repeats a scrub.
     pub(crate) fn scrubbed(&self, current: &CurrentFile) -> Option<u64> {
         let text = fs::read_to_string(self.dir.join(SCRUBBED)).ok()?;
         let (epoch, index) = checksummed::verify(text.trim_end()).ok()?.split_once(' ')?;

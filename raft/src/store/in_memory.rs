@@ -9,7 +9,7 @@ use super::{ReadRows, Snapshot, Visit, get, scan};
 use crate::error::StoreError;
 
 /// The rows of a snapshot that are in memtables or in the block cache. A read that needs the disk fails at once and
-/// sets [`missed`](Self::missed).
+/// sets [`needed_disk`](Self::needed_disk).
 pub struct InMemory<'a> {
     snapshot: &'a Snapshot,
     missed: Cell<bool>,

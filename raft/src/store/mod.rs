@@ -224,8 +224,8 @@ impl Store {
 
     /// Writes a batch atomically. It is not durable before [`flush`](Self::flush).
     ///
-    /// Use this only on stores opened with [`open_alone`](Self::open_alone). A write that bypasses the log would make a
-    /// replica diverge.
+    /// Use this only on stores opened with [`open_standalone`](Self::open_standalone). A write that bypasses the log
+    /// would make a replica diverge.
     pub fn write(&self, batch: Batch) -> Result<(), StoreError> {
         self.db().write_opt(batch.inner, &options::without_write_ahead_log())?;
         Ok(())

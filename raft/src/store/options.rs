@@ -162,7 +162,8 @@ impl StoreResources {
         options.set_max_background_jobs(i32::try_from(self.config.background_threads + 1).unwrap_or(64));
         options.set_bytes_per_sync(1 << 20);
         options.set_avoid_unnecessary_blocking_io(true);
-        // Below this level, RocksDB logs the keys at which it divides a manual compaction. They may be erased later.
+        // At a more verbose level, RocksDB logs the keys at which it divides a manual compaction. Those keys may hold
+        // data that must be erased later.
         options.set_log_level(LogLevel::Warn);
         options.set_keep_log_file_num(2);
         options.set_max_log_file_size(4 << 20);
@@ -174,6 +175,7 @@ impl StoreResources {
         options.set_max_successive_merges(0);
         if let Some(filter) = filter {
             options.set_compaction_filter("bosingak.visible", move |_level, key, value| {
+                // Keys that start with a zero byte belong to this crate, and are always kept.
                 if key.first() != Some(&0) && filter(key, value) { Decision::Remove } else { Decision::Keep }
             });
         }

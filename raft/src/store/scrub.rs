@@ -28,8 +28,8 @@ impl Store {
         Ok(self.get(SCRUBBED)?.and_then(|row| row.as_ref().try_into().ok()).map_or(0, u64::from_be_bytes))
     }
 
-    /// Waits until no reader needs a version that has been overwritten so far, and divides `ranges` into the steps for
-    /// [`scrub`](Self::scrub).
+    /// Waits until no reader needs a version that has been overwritten so far, and divides `ranges` into smaller ones
+    /// for [`scrub_range`](Self::scrub_range).
     pub(crate) fn begin_scrub(&self, ranges: &[KeyRange]) -> Result<Vec<KeyRange>, StoreError> {
         let sequence = self.db().latest_sequence_number();
         let started_at = Instant::now();
@@ -61,8 +61,10 @@ impl Store {
         }
     }
 
-    /// Records durably that the tables are scrubbed up to `index`. That write begins a new MANIFEST, because the old
-    /// one has the first and last key of every former table.
+    /// Records durably that the tables are scrubbed up to `index`.
+    ///
+    /// RocksDB's MANIFEST file still has the first and last key of every former table. So this limits its size to one
+    /// byte during the write, which makes RocksDB begin a new one.
     pub(crate) fn end_scrub(&self, index: u64) -> Result<(), StoreError> {
         let limit_manifest = |bytes, growth_percent| {
             set_db_option(self.db(), c"max_manifest_file_size", bytes)?;

@@ -1,4 +1,4 @@
-//! Checks the small files, which name the directory's owner and each partition's rows directory.
+//! Checks the small files of a data directory, which name its cluster and node, and each partition's rows directory.
 
 use std::fs;
 
@@ -31,6 +31,7 @@ impl Checker<'_> {
             Ok(owner) => self.summary.owner = Some((owner.cluster, owner.node, owner.partitions)),
             Err(reason) => self.report_damage(&dir.join("NODE"), reason, Damage::Identity),
         }
+        // `HEARD` lists the replicas from which this node has received a message.
         match offline::torn_heard_bytes(dir) {
             Ok(0) => {}
             Ok(torn) => {
@@ -44,7 +45,8 @@ impl Checker<'_> {
             self.report_damage(&dir.join(cluster_id::FILE), reason, Damage::Identity);
         }
         if let Err(reason) = counters::read(dir) {
-            // The data itself is intact, and a restore may need it.
+            // Report it as harmless: the counters only detect an outdated directory. The data itself is intact, and a
+            // restore may need it.
             self.report_harmless(&dir.join(counters::FILE), reason);
         }
         if dir.join(CONFLICT).exists() {

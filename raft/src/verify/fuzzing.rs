@@ -8,6 +8,7 @@ use crate::files::scratch::Scratch;
 /// The bytes of a MANIFEST.
 pub const MANIFEST: Target = Target::new("raft-manifest", check).rounds(4_000);
 
+/// Returns whether the input is a valid MANIFEST, apart from a torn tail.
 fn check(input: &[u8]) -> bool {
     let scratch = Scratch::new("manifest");
     let dir = scratch.path();

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 const BLOCK_BYTES: usize = 32 << 10;
 const HEAD_BYTES: usize = 7;
-/// The record types of recycled files, which have a log number after the head.
+/// The record types of recycled files, which have a log number after the header.
 const RECYCLABLE: std::ops::RangeInclusive<u8> = 5..=8;
 
 /// Damage found in a file.

@@ -1,11 +1,11 @@
 //! Checks the data directory of a stopped node, without writing to it.
 //!
-//! - `files`: the owner, each partition's rows directory, and unexpected files.
+//! - `files`: the identity of the node, each partition's rows directory, and unexpected files.
 //! - `log::verify`: every record of the log, as recovery would read it.
 //! - `manifest`: RocksDB's list of live tables. RocksDB itself ignores some kinds of damage in it.
 //! - `tables`: the checksum of every block of every table.
 //!
-//! The caller checks the meaning of the rows: [`directory`] passes it every store that opens.
+//! The caller checks the meaning of the rows: [`check_directory`] passes it every store that opens.
 
 mod files;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -40,7 +40,7 @@ pub struct Finding {
 /// The kind of damage, which determines its effect and remedy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {
-    /// The owner of the directory or the location of its rows is unknown.
+    /// The node that the directory belongs to, or the location of its rows, is unknown.
     Identity,
     /// Votes or entries that this node acknowledged may be lost.
     Log,
@@ -121,8 +121,8 @@ pub struct Partition<'a> {
     pub applied: u64,
 }
 
-/// Checks `dir`. Calls `on_finding` for every finding, and `rows` for every store that opens. Locks the directory, so
-/// that no node starts during the check.
+/// Checks `dir`. Calls `on_finding` for every finding, and `check_rows` for every store that opens. Locks the
+/// directory, so that no node starts during the check.
 pub fn directory(
     dir: &Path,
     on_finding: &mut dyn FnMut(Finding),
@@ -170,7 +170,7 @@ impl Checker<'_> {
         self.report(path, None, what, None);
     }
 
-    /// Checks the log. Returns the marks of every group, or `None` if the log is damaged.
+    /// Checks the log. Returns the summary of every group in it, or `None` if the log is damaged.
     fn check_log(&mut self) -> Option<Groups> {
         let dir = self.dir.join("log");
         let report = match log::verify::check_log(&dir) {

@@ -43,6 +43,7 @@ pub(crate) fn check(dir: &Path) -> Result<(), String> {
     // SAFETY: every pointer is one of these: a handle that RocksDB created; the path, which is zero-terminated and
     // outlives the call; or the address of `error`, which RocksDB sets to null or to a string that it allocated.
     unsafe {
+        // 4 is RocksDB's log level FATAL.
         let logger = ffi::rocksdb_logger_create_callback_logger(4, Some(discard_log_message), null_mut());
         let options = ffi::rocksdb_options_create();
         let mut handles = Handles { options, logger, db: null_mut() };

@@ -1,9 +1,10 @@
 //! Batches commit notifications to followers.
 //!
 //! openraft notifies every follower of every commit at once, with an empty append if it has no entries to send. That
-//! costs a second round trip per entry, and a separate apply whose rows lie far apart in memory, although no request
-//! waits for a follower to apply. Here all groups of a node advance a follower's commit index on a common
-//! [`CommitBeat`], so that their notifications share a write, and their applies a wake-up.
+//! costs a second round trip and a separate apply for each entry, although no request waits for a follower to apply.
+//!
+//! So all groups of a node send their commit indexes to a peer at common times, called **beats** ([`CommitBeat`]). The
+//! notifications then share one network write, and the peer wakes up once to apply them all.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,7 +53,7 @@ impl<C: RaftTypeConfig> CommitBeat<C> {
         self.0.lock().take();
     }
 
-    /// Returns the next beat. After a whole interval without one, that is the present.
+    /// Returns the next beat. After a whole interval without one, it is due now.
     fn next(&self) -> PlannedBeat<C> {
         let mut latest = self.0.lock();
         let now = C::now();

@@ -44,7 +44,8 @@ impl Timing {
     }
 
     /// Returns how long after a majority's acknowledgement a leader may assume that no other node leads. It is shorter
-    /// than the followers' [`lease`](Self::lease), so that their clocks may run up to 50% faster than the leader's.
+    /// than the [`follower_lease`](Self::follower_lease), so that the followers' clocks may run up to 50% faster than
+    /// the leader's.
     pub fn leader_lease(&self) -> Duration {
         self.lease() * 2 / 3
     }

@@ -12,6 +12,7 @@ pub const SNAPSHOT: Target = Target::new("raft-snapshot", transfer).rounds(3_000
 /// Most files in one input.
 const FILES: usize = 8;
 
+/// Returns whether the input was well-formed and the receiver accepted all its chunks.
 fn transfer(input: &[u8]) -> bool {
     let Ok(frames) = Several::decode(input) else { return false };
     let mut frames = frames.each.iter().map(|frame| snapshot_frame(frame));

@@ -56,7 +56,7 @@ const BUSY: &str = "another snapshot is being received";
 
 /// Why a snapshot was not installed.
 pub(super) enum SendError {
-    /// The receiver is unreachable or busy, which does not count against the copy.
+    /// The receiver is unreachable or busy. This does not count as a failed transfer, so it causes no backoff.
     NotBegun(String),
     Broken(String),
 }
@@ -342,7 +342,8 @@ async fn receive_and_install<H: Host>(
             .map_err(|e| e.to_string())?
             .map_err(|e| format!("prepare for a snapshot: {e}"))?
     };
-    // A replica that has rows is exempt: the majority needs it, and the snapshot replaces those rows.
+    // Check the disk space only for a new replica. One that has rows is needed for the majority, and the snapshot
+    // replaces those rows.
     let missing = missing_bytes(&files, &present_bytes);
     let spare = host.spare_bytes();
     if missing > spare && replica.raft_metrics().last_applied.is_none() {
@@ -392,6 +393,7 @@ async fn receive_chunks(frames: &mut Streaming<SnapshotFrame>, writer: ChunkWrit
     Ok(())
 }
 
+/// Returns the body of the next frame. The outer error is the timeout; the inner one is a rejection or a broken stream.
 async fn next_with_timeout(frames: &mut Streaming<SnapshotFrame>) -> Result<Result<Body, String>, String> {
     tokio::time::timeout(IDLE_TIMEOUT, next_body(frames))
         .await
@@ -402,6 +404,7 @@ async fn next_with_timeout(frames: &mut Streaming<SnapshotFrame>) -> Result<Resu
 struct ChunkWriter {
     dir: PathBuf,
     files: Vec<SnapshotFile>,
+    /// Each open file and its length so far, by its index in `files`.
     open: HashMap<u32, (File, u64)>,
 }
 

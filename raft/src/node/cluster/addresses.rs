@@ -45,7 +45,7 @@ impl NodeInner {
         self.links.addresses.record(current, stored);
     }
 
-    /// See [`Node::readdress`](crate::Node::readdress).
+    /// Replaces the addresses of a member in all groups, at an operator's request.
     pub(crate) fn readdress(self: &Arc<Self>, member: Member) -> BoxFuture<'_, Result<(), ChangeError>> {
         async move {
             let action = Action::Readdress(member.clone().into());
@@ -98,6 +98,7 @@ impl NodeInner {
         });
         for ((_, address), reply) in others.iter().zip(futures::future::join_all(replies).await) {
             match reply {
+                // In this reply, `leader` holds the peer's own addresses.
                 Ok(Body::AdminReply(wire::AdminReply { leader: Some(peer), .. })) => self.record_address(peer.into()),
                 Ok(_) => {}
                 Err(error) => tracing::debug!(address, %error, "cannot announce this node's address"),
@@ -129,7 +130,8 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
     }
 }
 
-/// Handles [`Action::Readdress`].
+/// Stores the corrected addresses of `member` in the membership of a group that this node leads. Fails if `member` is
+/// this node, and it announces other addresses.
 pub(crate) async fn handle_readdress(node: &NodeInner, group: &GroupInner, member: Member) -> Result<(), ChangeError> {
     let own = &node.config.member;
     if member.node != own.node {

@@ -90,12 +90,14 @@ pub(crate) async fn bootstrap(
         node.stop.run_until_cancelled(tokio::time::sleep_until(wait_until)).await.ok_or_else(shutting_down)?;
         let id = choose_id(node, &layout.members[0], &reported_ids).await?;
         node.check_conflict()?;
+        // `true`: this node is an initial member.
         node.cluster_id.set(id, true)?;
     }
     if missing.first().is_some_and(|group| group.partition == 0) {
         missing.rotate_left(1);
         for group in missing {
             if layout.has_replica(group.partition, me) && group.health() == Health::Vacant {
+                // The term is 0, because no leader asks for this replica.
                 node.create(group, replica_id(me, FOUNDING_SEQUENCE), 0).await?;
             }
         }
@@ -109,7 +111,7 @@ pub(crate) async fn bootstrap(
     Ok(())
 }
 
-/// See [`Node::check_founder`](crate::Node::check_founder).
+/// Fails if this initial member has lost its data: it never had a replica, but another member knows one of it.
 pub(crate) fn check_founder(node: Arc<NodeInner>, members: Vec<Member>) -> BoxFuture<'static, Result<(), Error>> {
     Box::pin(async move {
         node.check_conflict()?;
@@ -131,8 +133,8 @@ fn groups_never_created(node: &NodeInner) -> Result<Vec<&Arc<GroupInner>>, Error
     Ok(missing)
 }
 
-/// Returns whether partition 0 has a replica here that knows its members or has halted. Waits briefly for a core that
-/// has just started.
+/// Returns whether partition 0 has a replica here that knows its members or has halted. Waits briefly for a replica
+/// that has just started.
 async fn is_founded(node: &NodeInner) -> bool {
     let first = &node.groups[0];
     let until = Instant::now() + REQUEST_TIMEOUT;
@@ -241,7 +243,8 @@ async fn check_same_layout(node: &Arc<NodeInner>, layout: &BootstrapLayout) -> R
     Ok(())
 }
 
-/// Handles [`Action::Bootstrap`].
+/// Checks the layout that another node wants to bootstrap against that of this node. Returns `Busy` if this node has
+/// none yet.
 pub(crate) fn check_peer_layout(node: &NodeInner, theirs: wire::Bootstrap) -> Result<(), ChangeError> {
     let is_founder = node.groups[0].membership().map(|membership| membership.get_node(&theirs.replica).is_some());
     let ours = *node.layout.lock();

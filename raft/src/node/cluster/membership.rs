@@ -66,7 +66,7 @@ pub(crate) async fn change(
     change_keeping(replica, raft_metrics, members, false).await
 }
 
-/// Like [`change`]. With `keeps_learners`, the replicas that lose their vote stay as learners.
+/// Like [`change`]. With `demote_to_learners`, the replicas that lose their vote stay as learners.
 pub(crate) async fn change_keeping(
     replica: &RunningReplica,
     raft_metrics: &RaftMetrics<TypeConfig>,
@@ -140,9 +140,9 @@ pub(crate) async fn add(node: &Arc<NodeInner>, group: &GroupInner, member: Membe
 
 /// Creates an empty replica on a node, adds it to the group as a learner, and returns its id.
 ///
-/// Its sequence number is the next log index. No earlier replica has it, because each got a number no higher than the
-/// index of the entry that added it. Only the low 32 bits fit, so an id repeats only if the same node was added exactly
-/// a multiple of 2^32 entries ago.
+/// A replica id consists of the node id and a sequence number, and must not be reused. The sequence number is the next
+/// log index. No earlier replica has it, because each got a number no higher than the index of the entry that added it.
+/// Only the low 32 bits fit, so an id repeats only if the same node was added exactly a multiple of 2^32 entries ago.
 pub(crate) async fn add_learner(
     node: &Arc<NodeInner>,
     group: &GroupInner,

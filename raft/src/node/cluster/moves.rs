@@ -28,14 +28,15 @@ use crate::{crash, metrics, wire};
 /// Timeout of a small request, and the interval at which the leader checks that a new replica still exists.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long one request waits for a new replica. The copy continues after that, and so does a repeated request.
+/// How long one request waits for a new replica to catch up. Replication continues after that, and a repeated request
+/// waits again.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// How long a node may take to delete a stale replica that is in the way of a new one.
 const CLEAN_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl NodeInner {
-    /// See [`Node::place`](crate::Node::place).
+    /// Asks the partition's leader to move the partition to the nodes `voters`.
     pub(crate) fn place_voters<'a>(
         self: &'a Arc<Self>,
         partition: u32,
@@ -54,7 +55,7 @@ impl NodeInner {
         .boxed()
     }
 
-    /// See [`Node::join`](crate::Node::join).
+    /// Adds a node to the cluster, as a learner of partition 0.
     pub(crate) fn join(self: &Arc<Self>, member: Member) -> BoxFuture<'_, Result<(), ChangeError>> {
         async move {
             let node = member.node;
@@ -124,7 +125,8 @@ pub(crate) async fn place(node: &Arc<NodeInner>, group: &GroupInner, wanted: &[M
     let (me, alive) = alive_majority(group, &voters).await?;
     if !voters.contains(&me) {
         if alive.is_disjoint(&before) {
-            // Only a voter can lead, and no present one stays.
+            // Only a voter can take over the leadership, and no responding voter stays. So promote the new voters
+            // first.
             let with_me = voters.iter().copied().chain([me]).collect();
             change_and_delete(node, group, ChangeMembers::ReplaceAllVoters(with_me)).await?;
         }
@@ -191,7 +193,8 @@ async fn has_replica(node: &Arc<NodeInner>, group: &GroupInner, member: &Member,
 
 /// Waits until a learner has almost all entries. Returns at once for a voter.
 ///
-/// If its copy fails, the learner is deleted, except in partition 0, which lists the members of the cluster.
+/// If the learner cannot be filled from a snapshot, it is deleted, except in partition 0, which lists the members of
+/// the cluster.
 pub(crate) async fn catch_up(
     node: &Arc<NodeInner>,
     group: &GroupInner,

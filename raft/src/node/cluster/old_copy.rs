@@ -1,4 +1,7 @@
-//! Raises, stores and spreads the [counters], and stops a node that runs on an older copy of its data.
+//! Stops a node that runs on an older copy of its data directory.
+//!
+//! Each directory has a counter that rises while its log changes. This task raises it, stores the [counters] of all
+//! nodes, and sends them to the peers. If a peer knows a higher value for this directory, the directory is outdated.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -59,7 +62,8 @@ impl CounterTask {
         }
     }
 
-    /// Returns the key of this directory, which changes when the node joins a cluster. See `Counters` in `peer.proto`.
+    /// Updates and returns the key of this directory in the map of counters, or `None` without a replica of partition
+    /// 0. The key changes when the node joins a cluster. See `Counters` in `peer.proto`.
     fn refresh_key(&self) -> Result<Option<u64>, Error> {
         let current = self.node.group_dir(0).read()?.filter(|current| current.replica != 0);
         let key = current.map(|current| current.replica ^ (self.node.cluster_id.get() >> 32));

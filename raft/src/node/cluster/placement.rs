@@ -1,4 +1,4 @@
-//! The members of the cluster, and the placement of all partitions.
+//! The members of the cluster, and the placement of all partitions: which nodes have their replicas.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::wire::Malformed;
 use crate::wire::admin_request::Action;
 
 impl NodeInner {
-    /// See [`Node::members`](crate::Node::members).
+    /// Returns the members of the cluster with their current addresses, sorted by node id.
     pub(crate) fn members(&self) -> Vec<Member> {
         let partition_zero = &self.groups[0];
         let cluster_membership = partition_zero.membership();
@@ -40,7 +40,7 @@ impl NodeInner {
         members.into_values().collect()
     }
 
-    /// See [`Node::is_placed`](crate::Node::is_placed).
+    /// Returns whether some member does not vote in every partition.
     pub(crate) fn is_placed(&self) -> bool {
         let Some(partition_zero) = self.groups[0].placement() else { return false };
         let lacks_a_voter = |group: &Arc<GroupInner>| match group.membership() {
@@ -53,7 +53,7 @@ impl NodeInner {
         !partition_zero.learners.is_empty() || self.groups.iter().any(lacks_a_voter)
     }
 
-    /// See [`Node::placement`](crate::Node::placement).
+    /// Asks the leader of each partition where its replicas are.
     pub(crate) fn placement(self: &Arc<Self>) -> BoxFuture<'_, Vec<Result<Placement, ChangeError>>> {
         futures::future::join_all(self.groups.iter().map(|group| self.placement_of(group))).boxed()
     }
@@ -66,7 +66,8 @@ impl NodeInner {
     }
 }
 
-/// Handles [`Action::Describe`]. Returns this node's view, and whether it is that of a confirmed leader.
+/// Handles [`Action::Describe`]. Returns the group's leader and members as this node knows them, and `Ok` if a majority
+/// has confirmed this node as the leader.
 pub(crate) async fn describe(group: &GroupInner) -> (Option<GroupView>, Result<(), ChangeError>) {
     let confirmed = membership::confirm_leadership(group).await;
     (group.view(), confirmed)

@@ -19,12 +19,12 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const REPLY_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl NodeInner {
-    /// See [`Node::is_removed`](crate::Node::is_removed).
+    /// Returns whether the latest check found that this node was removed, and no group has a live leader now.
     pub(crate) fn is_removed(&self) -> bool {
         self.removed.load(Ordering::Relaxed) && !self.knows_a_leader()
     }
 
-    /// See [`Node::refresh_is_removed`](crate::Node::refresh_is_removed).
+    /// Asks the other nodes whether they still list this one, unless a group has a live leader.
     pub(crate) fn refresh_is_removed(self: &Arc<Self>) -> BoxFuture<'_, ()> {
         async move {
             if self.knows_a_leader() {

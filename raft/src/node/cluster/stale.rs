@@ -1,8 +1,9 @@
 //! Deletes replicas that are not members of their group: those that missed their removal, and those whose move was
 //! interrupted before they were added.
 //!
-//! A leader's [hint](crate::node::leaders::hints) raises the suspicion, and the leader must then confirm it. A node
-//! that was removed from the whole cluster gets no hints, and keeps its data.
+//! Leaders announce the members of their groups in [hints](crate::node::leaders::hints). If a hint lacks the local
+//! replica, this node asks the leader to confirm that before it deletes the replica. A node that was removed from the
+//! whole cluster gets no hints, and keeps its data.
 
 use std::sync::Arc;
 use std::time::Duration;

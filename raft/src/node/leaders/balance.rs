@@ -1,4 +1,6 @@
 //! Leader placement: leadership transfer, balancing across nodes, and draining a node.
+//!
+//! A partition's **pin** is the node that an operator has chosen to lead it, or 0 for none.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -66,7 +68,8 @@ pub(crate) async fn transfer_all(node: &Arc<NodeInner>) -> Vec<u32> {
     still_led
 }
 
-/// See [`Node::hand_over`](crate::Node::hand_over).
+/// Drains this node before it stops, and waits as long as another voter may still take over. Returns the partitions
+/// that this node still leads.
 pub(crate) fn hand_over(node: &Arc<NodeInner>) -> BoxFuture<'_, Vec<u32>> {
     async move {
         node.set_draining(true);
@@ -115,6 +118,7 @@ async fn has_successor(node: &Arc<NodeInner>, group: &GroupInner) -> bool {
 /// closes unused connections.
 pub(crate) async fn run(node: Arc<NodeInner>) {
     (0..node.config.partitions).for_each(metrics::start_at_zero);
+    // For each group that this node leads: the term, and when this task first saw it.
     let mut leading_since: Vec<Option<(u64, Instant)>> = vec![None; node.groups.len()];
     let mut interval = tokio::time::interval(Duration::from_secs(1));
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -152,7 +156,8 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
                 && !avoids_leadership
                 && leading_since.is_some_and(|(_, at)| at.elapsed() >= LEADER_AGE_MIN)
             {
-                // A new leader would have to start the copy for a new replica again.
+                // Keep the leader during a membership change: a new one would have to restart the snapshot transfer to
+                // a new replica.
                 if group.membership_lock.try_lock().is_err() {
                     continue;
                 }
@@ -185,7 +190,8 @@ fn log_failed_transfer(group: &GroupInner, outcome: Result<(), ChangeError>) {
 enum PreferredLeaders {
     /// Every node has every partition. The fields are the voters and the pin of each partition.
     Everywhere(Vec<Vec<u64>>, Vec<u64>),
-    /// The leader of each partition, or nothing while the voters of one are unknown.
+    /// Partitions have different voters. The list has the leader of each, and is empty while the voters of one are
+    /// unknown.
     Placed(Vec<u64>),
 }
 

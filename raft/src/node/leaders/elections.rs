@@ -1,9 +1,9 @@
 //! Sends the heartbeats of this node's leaders, and decides when its other replicas may start an election: when the
 //! leader is dead, but not when it or this node is only busy.
 //!
-//! openraft measures the leader's silence inside its core. A core that got no CPU for a second sees the timeout before
-//! it sees the messages that arrived. So elections are enabled only when the arrival times (`Contact`)
-//! also show that the leader is dead.
+//! openraft measures the leader's silence inside its core task. A core that got no CPU for a second sees the timeout
+//! before it sees the messages that arrived. So elections are enabled only when the arrival times, which the network
+//! code records in `LeaderContact`, also show that the leader is dead.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -38,6 +38,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             replica.update_election_permission(avoids_leadership, we_lead);
             group.follow_contact(&replica);
             let since_quorum = group.time_without_quorum();
+            // A leader that pauses its appends and heartbeats looks dead, so that its followers elect another one.
             let pauses =
                 since_quorum.is_some_and(|since_quorum| steps_aside(timing, since_quorum, unfit_for, write_latency));
             // With fewer than three voters, the others cannot work without this one.

@@ -78,7 +78,7 @@ fn send(node: &NodeInner, led_groups: Vec<(&GroupInner, GroupView)>) {
         // The hints are repeated, so neither a failure nor the reply matters.
         let _ = link.open().and_then(|link| link.ask(Frame { body: Some(body.clone()), ..Frame::default() }));
     }
-    // They also tell this node the members while its replica restarts.
+    // Record the hints locally too, so that this node still knows the members while its replica restarts.
     for (group, view) in led_groups {
         group.record_hint(view);
     }

@@ -13,8 +13,8 @@ pub(crate) fn is_nested(voters: &[Vec<u64>]) -> bool {
     by_size.windows(2).all(|pair| pair[0].iter().all(|voter| pair[1].contains(voter)))
 }
 
-/// Returns the preferred leader of each partition, given its sorted voters and its pin (0 for none). Returns nothing if
-/// the voters of a partition are unknown.
+/// Returns the preferred leader of each partition, given its sorted voters and its pin: the node that an operator has
+/// chosen to lead it, or 0 for none. Returns an empty list if the voters of a partition are unknown.
 ///
 /// Every leader must get the same result, so it does not depend on who leads now.
 pub(crate) fn leaders(voters: &[Vec<u64>], pins: &[u64]) -> Vec<u64> {

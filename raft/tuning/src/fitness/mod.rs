@@ -1,9 +1,9 @@
 //! Decides which nodes are fit to serve.
 //!
-//! Raft replaces a leader that is dead. It keeps one whose disk hangs, whose links are slow, or to which other nodes
-//! cannot forward calls. So in a **round**, each node probes both ports of each other node, times its own disk, and
-//! sends the results to all of them as a [`Report`]. Every node applies the same rule to these reports (`verdict`), and
-//! so knows whether it must stand aside without asking a coordinator.
+//! Raft replaces a leader that is dead. It keeps one whose disk hangs, whose network links are slow, or to which other
+//! nodes cannot forward calls. So in a **round**, each node probes the peer port and the client port of each other
+//! node, times its own disk, and sends the results to all of them as a [`Report`]. Every node applies the same rule to
+//! these reports (`verdict`), and so knows whether it must give up its leaderships without asking a coordinator.
 //!
 //! The caller sends the probes, and calls [`FitnessMonitor::end_round`] every [`Timing::round_trip_max`]. Time is
 //! counted in rounds, so a node that was suspended does not blame the others for its absence.
@@ -27,7 +27,8 @@ pub use verdict::Cause;
 
 /// The most rounds that a probe may take, however busy the nodes are.
 pub const PROBE_ROUNDS_MAX: u32 = 12;
-/// The rounds for which a report counts. It expires before the loss of its sender can lead to a verdict.
+/// The rounds for which a report counts. The report of a node that has failed must expire before that failure can make
+/// any node unfit.
 const REPORT_ROUNDS: u64 = 7;
 /// The rounds for which a node must have been fit before it leads again.
 const RECOVERY_ROUNDS: u64 = 36;
@@ -46,7 +47,8 @@ pub struct LocalState {
     /// How long a task waits for a thread at present. A busy node responds late although its links are good.
     pub task_delay: Duration,
     pub has_wrong_clock: bool,
-    /// Whether some partition works for this node even if most nodes are down. That needs placed replicas.
+    /// Whether some partition works for this node even if most nodes are down. That is possible only if partitions have
+    /// their replicas on a subset of the nodes.
     pub can_serve_in_minority: bool,
 }
 
@@ -54,7 +56,7 @@ pub struct LocalState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Candidacy {
     Willing,
-    /// It transfers its partitions, and leads only those that no other node can.
+    /// It transfers its leaderships, and leads only the partitions that no other node can.
     Reluctant,
     /// It also forces an election where a transfer does not succeed.
     Unfit,

@@ -1,4 +1,4 @@
-//! The measurements that nodes exchange.
+//! The measurements that nodes exchange in each round of probes, to decide which nodes are fit to serve.
 
 use std::collections::BTreeMap;
 
@@ -8,9 +8,10 @@ pub struct Report {
     /// A number that changes when the node restarts.
     #[prost(fixed64, tag = "1")]
     pub(super) process_id: u64,
-    /// The `Suspicion` of the link to each other node.
+    /// The `Suspicion` of the network link to each other node.
     #[prost(btree_map = "uint64, uint32", tag = "2")]
     pub(super) links: BTreeMap<u64, u32>,
+    /// How long a task waits for a thread, which shows how busy the node is.
     #[prost(uint64, tag = "3")]
     pub(super) task_delay_ms: u64,
     #[prost(uint64, tag = "4")]

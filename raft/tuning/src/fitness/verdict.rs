@@ -1,4 +1,5 @@
-//! The rule: the nodes that serve must be healthy, must all have good links with each other, and must be a majority.
+//! Decides which nodes are unfit. The nodes that serve must be healthy, must all have good network links with each
+//! other, and must be a majority.
 //!
 //! Any node accepts any call, and forwards it to a leader. So even one bad link strands the callers at both of its
 //! ends, until one end stands aside.
@@ -70,7 +71,7 @@ pub(super) fn unfit_nodes(members: &[u64], reports: &BTreeMap<u64, &Report>) -> 
         let worst = suspects.max_by_key(|(node, links)| (links.len(), own_fault(*node).is_some(), *node));
         let Some((node, links)) = worst else { return unfit };
         serving.retain(|other| *other != node);
-        // Doubts decide which node is to blame, but only a fault makes it unfit.
+        // A mildly suspicious link helps to decide which node is to blame, but only a faulty one makes that node unfit.
         let link_fault = match links[..] {
             _ if !links.iter().any(|(_, suspicion)| suspicion.is_fault()) => None,
             [(other, _)] => Some(Cause::Link(other)),

@@ -1,4 +1,5 @@
-//! Detects a failed leader. Messages count when they arrive, even if the Raft core has not processed them yet.
+//! Detects a failed leader. Messages count when they arrive, even if the Raft core (openraft's main task) has not
+//! processed them yet.
 
 use std::time::{Duration, Instant};
 
@@ -78,8 +79,11 @@ impl<I: openraft_rt::Instant> Contact<I> {
         }
     }
 
-    /// Records that this replica leads now. A replica whose node avoids leadership counts its wait from then. No leader
-    /// has contacted it for a long time, so it would otherwise win its group back during a slow transfer.
+    /// Records that this replica leads now.
+    ///
+    /// A leader receives no messages from a leader, so after it steps down, it would count the leader as dead at once,
+    /// and could win its group back during a slow transfer. So a replica whose node avoids leadership also counts its
+    /// extra wait from this time.
     pub fn record_leading(&self) {
         *self.last_led.lock() = I::now();
     }

@@ -38,10 +38,12 @@ impl HeartbeatSchedule {
 }
 
 /// Waits for the reply to an append. For a heartbeat, returns `None` once the follower accepts it or an earlier one.
+/// `heartbeat_accepted` signals that, and is `None` for other appends.
 ///
-/// openraft abandons a heartbeat when the next one is due, and rejects writes if none has succeeded for a while. With a
-/// longer round trip, none ever would. So a late reply answers the heartbeat that is waiting then. That only keeps
-/// openraft accepting writes. The lease counts from when the acknowledged request was really sent (`acks`).
+/// openraft abandons a heartbeat when the next one is due, and rejects writes if none has succeeded for a while. If a
+/// round trip takes longer than that interval, none would ever succeed. So a late reply answers the heartbeat that is
+/// waiting then. That only keeps openraft accepting writes. The lease counts from when the acknowledged request was
+/// really sent (`acks`).
 pub async fn reply_or_earlier<T>(reply: impl Future<Output = T>, heartbeat_accepted: Option<Arc<Notify>>) -> Option<T> {
     let Some(accepted) = heartbeat_accepted else { return Some(reply.await) };
     tokio::select! {
@@ -51,11 +53,12 @@ pub async fn reply_or_earlier<T>(reply: impl Future<Output = T>, heartbeat_accep
     }
 }
 
-/// Returns whether a leader should pause its appends, because followers that still receive them elect no other.
+/// Returns whether a leader should pause its appends. Followers that still receive them elect no other leader, even if
+/// this one cannot work.
 ///
-/// It does so after it has had no majority for `since_quorum`, which is longer than a busy majority needs. It also does
-/// so if its node is unfit, and a transfer has not succeeded. Pauses and sending alternate, in case no other replica
-/// can win.
+/// A leader pauses if `since_quorum`, the time since a majority acknowledged it, is longer than a busy majority needs.
+/// It also pauses if its node is unfit, and a leadership transfer has not succeeded in time. Pauses and sending
+/// alternate, in case no other replica can win.
 ///
 /// openraft's `quorum_loss_probe_interval` pauses as soon as a majority is slow, which ends leadership under load.
 pub fn steps_aside(timing: &Timing, since_quorum: Duration, unfit_for: Duration, write_latency: Duration) -> bool {

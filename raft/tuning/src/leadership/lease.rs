@@ -51,7 +51,7 @@ impl<C: LeaseClock, M: RaftStateMachine<C>> Lease<C, M> {
         // acknowledgements of its new term prove nothing about a read index of the old one.
         if self.is_valid()
             && let Ok(read) = self.raft.ensure_linearizable(ReadPolicy::LeaseRead).await
-            // Check again that no other replica led when the core read the commit index.
+            // Check again that no other replica led when openraft read the commit index.
             && self.is_valid()
             && read.log_id().leader_id.term == term()
         {

@@ -1,10 +1,10 @@
 //! The rules of leadership that Bosingak adds to openraft.
 //!
-//! - A follower's [`Contact`] with its leader decides when it may vote or start an election.
-//! - A leader's [`Lease`] is based on the [`Acks`] of its followers, and makes reads linearizable.
+//! - A follower's [`LeaderContact`] decides when it may vote or start an election.
+//! - A leader's [`Lease`] is based on its [`FollowerAcks`], and makes reads linearizable.
 //! - A node's [`HeartbeatSchedule`] decides when its leaders send heartbeats.
-//! - [`reply_or_earlier`] keeps a leader working over long links.
-//! - [`steps_aside`] decides when a leader lets its followers elect another.
+//! - [`await_reply_or_heartbeat_ack`] keeps a leader working when round trips are long.
+//! - [`should_pause_appends`] decides when a leader lets its followers elect another.
 
 mod acks;
 mod contact;
@@ -31,8 +31,8 @@ pub trait LeaseClock:
     fn uptime() -> Duration;
 }
 
-/// Enables or disables a core's elections. Its timer runs only for them, so a replica with a leader sleeps between
-/// messages.
+/// Enables or disables a replica's elections, and with them openraft's timer. Nothing else needs that timer, so a
+/// replica with a leader sleeps between messages.
 pub fn allow_elections<C: LeaseClock>(raft: &Raft<C, impl RaftStateMachine<C>>, is_allowed: bool) {
     raft.runtime_config().elect(is_allowed);
     raft.runtime_config().tick(is_allowed);

@@ -1,11 +1,12 @@
-//! Gives an id to a running cluster that has none.
+//! Gives an id to a running cluster that has none. The id 0 means none.
 //!
 //! The leader of partition 0 chooses it when every member has replied that it has none, and the others copy it from
 //! that leader.
 //!
-//! Two leaders cannot choose different ids. A leader confirms its term after the last reply, and gives no usable reply
-//! itself from then until it has stored the id. So a later leader finds that id, unless its owner is no longer a
-//! member, and then no node copies from the owner either.
+//! Two leaders must not choose different ids. So a leader confirms its term after the last reply, and from then until
+//! it has stored the id, its own replies carry `None`, which makes any other leader try again later. A later leader
+//! therefore finds the chosen id, unless the node that chose it is no longer a member. In that case no node copies it
+//! from that node either.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,6 +36,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             Ok((_, raft_metrics)) => find_or_choose(&node, &raft_metrics).await,
             Err(_) => ask_leader(&node).await,
         };
+        // `false`: this node did not get the id as an initial member, during a bootstrap.
         if let Some(Err(error)) = found.map(|id| node.cluster_id.set(id, false)) {
             tracing::warn!(%error, "cannot store the id of the cluster");
         }

@@ -1,5 +1,8 @@
-//! Rejects callers from another cluster of the same name, and stops an initial member that such a cluster counts as its
-//! own. That member has lost its data, and whatever it acknowledges is missing from the real cluster.
+//! Rejects callers from another cluster of the same name.
+//!
+//! An initial member that has lost its data may bootstrap a second cluster, and every write that it acknowledges is
+//! then missing from the real one. So an initial member stops when an unknown node counts it as a member. It records
+//! this **conflict** in a file, which prevents its restart.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -51,7 +54,8 @@ impl NodeInner {
         }
     }
 
-    /// Checks the cluster of a leader that asks for a new replica. A node without replicas takes that cluster's id.
+    /// Checks the cluster of a leader that asks for a new replica. A node without replicas takes that cluster's id. The
+    /// id 0 means that the cluster has none yet.
     pub(crate) fn attach(&self, cluster_id: u64) -> Result<(), String> {
         if self.is_unattached() {
             if let Err(error) = fs::remove_file(self.config.dir.join(CONFLICT))
@@ -59,6 +63,7 @@ impl NodeInner {
             {
                 return Err(format!("cannot delete {CONFLICT}: {error}"));
             }
+            // `false`: this node joins, and is not an initial member.
             return self.cluster_id.set(cluster_id, false).map_err(|error| error.to_string());
         }
         let own_cluster_id = self.cluster_id.get();

@@ -1,8 +1,8 @@
 //! The random id that distinguishes a cluster from another one of the same name, such as one that an initial member
 //! bootstrapped again after it lost its disk.
 //!
-//! The initial members agree on the id before they create a replica (`founding`), and a new member receives it with its
-//! first replica. A restored cluster, or one that an older release bootstrapped, gets it later ([`agreement`]).
+//! The initial members agree on the id before they create a replica (`bootstrap`), and a new member receives it with
+//! its first replica. A restored cluster, or one that an older release bootstrapped, gets it later ([`agreement`]).
 //! [`callers`] checks it on every connection.
 
 pub(crate) mod agreement;
@@ -21,7 +21,7 @@ impl NodeInner {
             && self.groups.iter().all(|group| group.health() == Health::Vacant)
     }
 
-    /// Returns the id for a reply to another node, or `None` while it may be about to change.
+    /// Returns the id for a reply to another node: 0 if this node has none, or `None` while it is choosing one.
     pub(crate) fn reported_cluster_id(&self) -> Option<u64> {
         // The flag is cleared after the id is stored, so it must be read first.
         let is_choosing = self.cluster_id.is_choosing.load(Ordering::SeqCst);
