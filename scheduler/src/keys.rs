@@ -1,7 +1,9 @@
 //! The key layout of a partition's store. A key is one tag byte followed by big-endian fields, so that byte order
 //! equals logical order. A released tag keeps its meaning forever.
 //!
-//! The rows with one tag are a **table**. The comment on each tag reads "key fields → value".
+//! The rows with one tag are a **table**. The comment on each tag reads "key fields → value". A **run** records many
+//! successes of first attempts in one row; other triggers end **individually**. The **sweep** deletes rows whose
+//! retention has passed.
 
 use sha2::{Digest, Sha256};
 
@@ -20,7 +22,7 @@ pub const LANE: u8 = 0x04;
 pub const DUE: u8 = 0x10;
 /// Hash of (namespace, id) → the trigger's location and outcome.
 pub const ID: u8 = 0x11;
-/// (lane, due, scheduling index, completing index) → a run of successes.
+/// (lane, due, index of the scheduling entry, index of the completing entry) → a run of successes.
 pub const RUN: u8 = 0x12;
 /// Time → index of the entry that advanced the watermark to that time (a fire record).
 pub const FIRED: u8 = 0x13;
@@ -228,7 +230,7 @@ pub fn concurrency_key(hash: IdHash) -> [u8; 17] {
     hash_key(KEY, hash)
 }
 
-/// Returns the key of a place in the queue of a concurrency key.
+/// Returns the key of an entry in the queue of a concurrency key.
 pub fn key_queue(hash: IdHash, place: Position) -> [u8; 33] {
     let mut key = hash_key(KEY_QUEUE, hash);
     write_field(&mut key, 17, &place.due.as_millis().to_be_bytes());
@@ -297,6 +299,7 @@ pub(crate) fn run_range(lane: LaneId, position: Position) -> ([u8; 29], [u8; 29]
 /// Returns the due time, scheduling index and completing index in a [`run`] key.
 pub fn run_fields(key: &[u8]) -> Option<(Timestamp, u64, u64)> {
     let fields = (Timestamp::from_millis(u64_at(key, 5)?), u64_at(key, 13)?, u64_at(key, 21)?);
+    // A generation has only 52 bits for the scheduling index.
     (key.len() == 29 && fields.1 < 1 << 52).then_some(fields)
 }
 

@@ -10,7 +10,8 @@
 //! - A trigger has two rows: the **trigger row** at its position has its content, and the **id row** points to it.
 //! - A lane has three **marks**. Everything before the **floor** has ended. Everything before **forgotten** is past its
 //!   retention. In a paused or rate-limited lane, nothing after **released** has fired.
-//! - A **fire record** stores which entry advanced the watermark to a given time. Receipts are derived from it.
+//! - A **fire record** stores which entry advanced the watermark to a given time.
+//! - A **receipt** is the reply about one trigger: its state, and the log index and time at which that was decided.
 //! - A **run** stores many successful first attempts in one row. Any other trigger ends **individually**, and gets a
 //!   history row.
 //! - The **sweep** deletes expired rows, a bounded number per entry.
@@ -41,8 +42,8 @@
 //! 5. Timing: the [`wheel`] counts what is due when, and [`wheel::forecast`] summarises it for operators.
 //! 6. Delivery: the [`dispatcher`], which runs only on the leader. [`shares`] divides the limits of topics among the
 //!    partitions.
-//! 7. Checks: [`verify`] checks a partition's rows for consistency. `planted` injects bugs for the simulation,
-//!    `fuzzing` has the fuzz targets, and `golden` tests the stored formats.
+//! 7. Checks: [`verify`] checks a partition's rows for consistency. `injected_bugs` has the bugs that the simulation
+//!    must find, `fuzzing` has the fuzz targets, and `golden` tests the stored formats.
 //! 8. Restores: [`split`] divides a partition's rows among new partitions.
 
 pub mod command;

@@ -1,8 +1,8 @@
 //! Bugs that can be injected, to check that the test suites detect them.
 //!
 //! A checker is trustworthy only once it has found a bug. So builds with the feature `planted-bugs` can enable typical
-//! bugs of such systems at run time, one at a time. Without the feature, [`is`] is constant `false`, and the compiler
-//! removes the code. The injection sites are in this crate, in the leader, in the business domains and in the
+//! bugs of such systems at run time, one at a time. Without the feature, [`is_enabled`] is constant `false`, and the
+//! compiler removes the code. The injection sites are in this crate, in the leader, in the business domains and in the
 //! simulation.
 
 use std::cell::Cell;
@@ -63,9 +63,9 @@ pub enum Bug {
     TrustsAfterHandOver,
     /// A leader trusts openraft's lease, which counts one response as acknowledging several requests.
     LeaseByOpenraft,
-    /// Every attempt to send a gift generates a new code and link.
+    /// Every attempt to send a gift generates a new code and secret URL.
     DrawsEveryTurn,
-    /// A prepared gift gets a turn that the log does not record.
+    /// A prepared gift gets a send attempt that the log does not record.
     GrantsUnloggedTurn,
     /// A cancelled gift is deleted if its payment never reached the provider, so a retry reserves it again.
     WithdrawsCancelledGift,
@@ -75,7 +75,7 @@ pub enum Bug {
     SellsHeldUnits,
     /// A seat's hold expires while its payment is in flight.
     FreesSeatBeingPaid,
-    /// A line admits users without counting the offers it has made.
+    /// A sale's waiting line admits users without counting the offers to buy that it has already made.
     ForgetsOffers,
     /// A user with priority takes an offer back from the normal queue.
     PriorityPushesBack,
@@ -83,19 +83,20 @@ pub enum Bug {
     MovesMoneyEveryTime,
     /// A leader responds to a step from another partition before its entry is committed.
     AnswersStepEarly,
-    /// Only the first timer of a line is scheduled.
+    /// Only the first timer of a sale's waiting line is scheduled.
     OffersNeverEnd,
     /// An executor reports a provider as not reached, although it was reached and did not respond.
     TakesSilenceForAbsence,
     /// An executor resends a message that may already have been sent, without checking first.
     SendsAgainUnseen,
-    /// A gift gets a turn on a channel without a provider, and an executor that resumes this turn only retries it.
+    /// A gift gets a send attempt on a channel without a provider, and an executor that resumes this attempt only
+    /// retries it.
     RetriesMissingChannel,
     /// A call that times out and is then redirected to another leader is reported as not executed.
     ForgetsTimeOut,
     /// A slot count made before a snapshot is applied to the wheel built after it.
     CountsForNextWheel,
-    /// The server counts a release as a failed attempt.
+    /// The server counts a lease that an executor returns as a failed attempt.
     ReleaseUsesAttempt,
     /// A snooze counts as a failed attempt.
     SnoozeUsesAttempt,
@@ -111,11 +112,11 @@ pub enum Bug {
     WaitsForOneDependency,
     /// Closing a parent lets it fire, although children are pending.
     FinishesParentEarly,
-    /// A trigger gives up the slot of its key when an attempt fails.
+    /// A trigger gives up the slot of its concurrency key when an attempt fails.
     FreesSlotOnRetry,
-    /// A holder that has not fired keeps its slot when an earlier trigger arrives.
+    /// A trigger that has not fired keeps its concurrency slot when an earlier trigger arrives.
     KeepsLaterHolder,
-    /// The slot of a cancelled holder is not passed on.
+    /// The concurrency slot of a cancelled trigger is not passed on.
     ForgetsSuccessor,
 }
 
@@ -209,7 +210,7 @@ pub fn at_node(clock: Timestamp, number: u64) {
     }
 }
 
-/// Returns the time at which an entry is applied.
+/// Returns the entry's time unchanged, unless a bug is enabled.
 #[inline(always)]
 pub(crate) fn now(entry: Timestamp) -> Timestamp {
     if is(Bug::AppliesLocalTime) { entry.max(NODE.get().0) } else { entry }
@@ -223,7 +224,7 @@ pub(crate) fn shuffle<T>(items: &mut [T]) {
     }
 }
 
-/// Returns the time up to which triggers count as due.
+/// Returns the time up to which triggers count as due: the watermark, unless a bug is enabled.
 #[inline(always)]
 pub(crate) fn due_by(watermark: Timestamp) -> Timestamp {
     match is(Bug::FiresAfterDue) {
@@ -232,7 +233,7 @@ pub(crate) fn due_by(watermark: Timestamp) -> Timestamp {
     }
 }
 
-/// Returns the requested due time.
+/// Returns the due time unchanged, unless a bug is enabled.
 #[inline(always)]
 pub(crate) fn requested_due(due: Timestamp) -> Timestamp {
     match is(Bug::RoundsToSeconds) {

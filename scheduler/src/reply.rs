@@ -50,7 +50,7 @@ pub enum Reply {
     },
     /// To CloseChildren: the counts, or `None` if the parent has ended.
     Closed(Option<ChildCounts>),
-    /// To Release, RaiseFloor, Clear, SetTopic, SetNamespace, SetShare, SetPause, DeleteTopic.
+    /// To Release, RaiseFloor, ClearCompleted, SetTopic, SetNamespace, SetShare, SetPause, DeleteTopic.
     Done,
     /// To Business, in the domain's own schema.
     Business(bytes::Bytes),
@@ -58,7 +58,7 @@ pub enum Reply {
     Refused(Refusal),
 }
 
-/// Proof of what the log decided.
+/// The state of a trigger, with the log entry that decided it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Receipt {
     /// The index of the entry that decided the outcome.
@@ -89,6 +89,7 @@ pub struct Fired {
 /// The children of a parent, by state. Rows store it too.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct ChildCounts {
+    /// Whether the caller has declared that all children are scheduled.
     #[prost(bool, tag = "1")]
     pub closed: bool,
     #[prost(uint32, tag = "2")]

@@ -26,7 +26,7 @@ pub const LEVEL_0_4: u32 = 4;
 /// The level of release 0.5.0.
 pub const LEVEL_0_5: u32 = 5;
 
-/// The highest level of this release. A node uses [`build_level`].
+/// The highest level of this release. A node uses [`max_supported_level`].
 pub const FEATURE_LEVEL: u32 = LEVEL_0_5;
 
 /// The previous release, which is the only one that a rolling upgrade can start from.

@@ -47,11 +47,11 @@ impl Proposal {
 /// runs while a virtual clock is stopped.
 #[derive(Debug)]
 pub struct Driver {
-    /// Public for sessions and polls, which need nothing from the driver.
+    /// Public for the calls about executors' streams and polls, which need nothing from the driver.
     pub dispatcher: Dispatcher,
     known_topics: BTreeSet<TopicId>,
     floors_at: Option<Duration>,
-    /// The time beyond which `floors_at` is not postponed.
+    /// The time beyond which `raise_floors_at` is not postponed.
     floors_deadline: Duration,
     last_raised_at: Option<Duration>,
 }
@@ -86,7 +86,8 @@ impl Driver {
         entry: AppliedEntry,
         mut read_topic: impl FnMut(TopicId) -> Result<Option<record::Topic>, StoreError>,
     ) -> Result<(), StoreError> {
-        // An entry that can wait has fired nothing, and may have been decided long ago.
+        // Skip an entry that only stored future triggers: it has fired nothing, and may be passed in long after it was
+        // applied.
         if !entry.can_wait() {
             self.dispatcher.entry_decided(now, entry.index, entry.watermark);
         }
@@ -121,7 +122,7 @@ impl Driver {
         self.dispatcher.decided(now, proposal.ticket, decision);
     }
 
-    /// Returns when to call [`raise_floors`](Self::raise_floors) next.
+    /// Returns when to call [`raise_floors_if_due`](Self::raise_floors_if_due) next.
     pub fn floors_at(&self) -> Option<Duration> {
         self.floors_at
     }
@@ -136,8 +137,8 @@ impl Driver {
         }
     }
 
-    /// Extends the leases of an executor that has no stream. The leases may come from an earlier term; if their
-    /// handlers have not started, they are adopted as offers.
+    /// Extends the leases of an executor that has no stream, and adopts those from an earlier term. With `not_started`,
+    /// they are adopted as offers: deliveries that the executor must still claim before it runs them.
     pub fn extend_by_call(
         &mut self,
         now: Now,
@@ -167,8 +168,11 @@ impl Driver {
         Ok(result)
     }
 
-    /// Adopts the leases of outcomes that an executor reports without a stream. While the dispatcher
-    /// [has unknown leases](Dispatcher::has_unknown_leases), call it before reporting, so that they free their slots.
+    /// Adopts the leases of outcomes that an executor reports without a stream.
+    ///
+    /// A concurrency limit may still count [leases of an earlier leader](Dispatcher::has_unknown_leases) that no
+    /// executor has presented. In that case, call this before reporting the outcomes, so that they free their
+    /// concurrency slots.
     pub fn adopt_reported(
         &mut self,
         now: Now,
@@ -177,7 +181,8 @@ impl Driver {
         rows: &dyn Read,
     ) -> Result<(), StoreError> {
         for outcomes in outcomes.chunk_by(|one, next| one.lease.namespace == next.lease.namespace) {
-            // The earlier leader may have reused the slot of released work, because a release is not logged.
+            // Leave out work that the executor released. A release is not in the log, so the earlier leader may have
+            // reused its concurrency slot already.
             let started = outcomes.iter().filter(|outcome| !matches!(outcome.result, WorkResult::Release { .. }));
             let leases = started.map(|outcome| outcome.lease.clone()).collect();
             self.extend_by_call(now, executor.clone(), outcomes[0].lease.namespace.clone(), leases, false, rows)?;

@@ -1,4 +1,7 @@
 //! Tracks when triggers are due in a replica, by updating its timing wheel from the entries that it applies.
+//!
+//! The wheel counts distant triggers in coarse slots, such as hours. When such a slot comes near, it is **split** into
+//! finer ones, whose counts are read from the rows.
 
 use std::sync::Arc;
 
@@ -40,7 +43,7 @@ impl AppliedEntry {
 /// When the leader must propose an entry even if there are no commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NextEntry {
-    /// Soon, because a sweep or the moves of linked triggers are unfinished.
+    /// Soon, because the deletion of expired rows (the sweep) or the moves of linked triggers are unfinished.
     Soon,
     /// At this time.
     At(Timestamp),
@@ -135,6 +138,7 @@ impl DueTracker {
         match self.wheel.next_due(self.wheel.now()) {
             None => NextEntry::Never,
             Some(next) if next.exact => NextEntry::At(next.at),
+            // The next triggers are in a coarse slot. The wheel must advance to this time to split it.
             Some(next) => NextEntry::At(next.wake),
         }
     }

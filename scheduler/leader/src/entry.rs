@@ -6,8 +6,8 @@ use scheduler::command::{Change, Command, Kind, When};
 use scheduler::lane::Generation;
 use scheduler::time::Timestamp;
 
-/// Generation numbers reserved for a business command: its own, and one for each trigger that it schedules. One
-/// about a single record schedules at most seven. Others use [`Commands::with_room_for`].
+/// Generation numbers reserved for a business command: its own, and one for each trigger that it schedules. A command
+/// about a single record schedules at most seven. Others use [`Commands::with_room_for_triggers`].
 const BUSINESS_GENERATIONS: usize = 8;
 
 /// Returns how many of the entry's generation numbers the command may need. A command that can create a dead letter
@@ -49,6 +49,7 @@ impl Commands {
     /// Encodes a single command.
     pub fn of(kind: Kind) -> Commands {
         let mut commands = Commands::default();
+        // The size limit does not apply to the first command.
         commands.push(&Command { kind: Some(kind) }, 0);
         commands
     }
@@ -62,8 +63,8 @@ impl Commands {
     /// Adds a command. Returns false if it would exceed `bytes_max` or the generation numbers of one entry. The first
     /// command always fits.
     ///
-    /// Also returns false if relative and absolute due times would be mixed. While the leader's clock is on hold,
-    /// relative commands are rejected together with their whole group.
+    /// Also returns false if relative and absolute due times would be mixed. While the leader does not trust its clock,
+    /// it rejects relative due times, and with them all commands in the same `Commands`.
     pub fn push(&mut self, command: &Command, bytes_max: usize) -> bool {
         let (generations, is_relative) =
             command.kind.as_ref().map_or((1, false), |kind| (generations(kind), is_relative(kind)));
@@ -75,6 +76,7 @@ impl Commands {
             return false;
         }
         self.encoded.reserve(bytes);
+        // Field 2 of `Entry` is its list of commands.
         prost::encoding::encode_key(2, prost::encoding::WireType::LengthDelimited, &mut self.encoded);
         prost::encoding::encode_varint(length as u64, &mut self.encoded);
         command.encode_raw(&mut self.encoded);
@@ -84,8 +86,8 @@ impl Commands {
         true
     }
 
-    /// Adds commands whatever their size and their due times. While the clock is on hold, one relative time rejects
-    /// all.
+    /// Adds commands without the checks of [`try_push`](Self::try_push). While the leader does not trust its clock, one
+    /// relative due time makes it reject them all.
     pub fn append(&mut self, other: Commands) {
         self.encoded.extend(other.encoded);
         self.count += other.count;

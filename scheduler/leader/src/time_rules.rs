@@ -41,11 +41,11 @@ pub struct ClockSample {
 /// The time to stamp on an entry, and any problem with the clocks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stamp {
-    /// Never earlier than a previous stamp.
+    /// Never earlier than the time of a previous entry.
     pub time: Timestamp,
     /// Set while replicated time does not follow this node's clock.
     pub alarm: Option<ClockAlarm>,
-    /// The previous stamp, if time advanced further than the monotonic clock allows.
+    /// The previous entry time, if time advanced further than the monotonic clock allows.
     pub jumped_from: Option<Timestamp>,
 }
 
@@ -63,7 +63,7 @@ pub enum ClockAlarm {
         wall: Timestamp,
         majority: Timestamp,
     },
-    /// The clocks were set back behind the latest stamp. Time stands still until they catch up.
+    /// The clocks were set back to before the latest entry time. Time stands still until they catch up.
     Waiting { until_caught_up: Delay },
 }
 
@@ -98,7 +98,6 @@ impl std::fmt::Display for ClockAlarm {
 pub struct TimeRules {
     /// The reading from which elapsed time is counted.
     base: ClockReading,
-    /// The latest stamp.
     last_stamp: Timestamp,
     voters: usize,
     samples: BTreeMap<u64, ClockSample>,

@@ -1,4 +1,5 @@
-//! The links of a Schedule, and the command that closes a parent.
+//! The links of a `Schedule` command, and the command that closes a parent: it declares that all children are
+//! scheduled.
 
 use bytes::Bytes;
 

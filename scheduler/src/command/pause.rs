@@ -6,8 +6,9 @@ use super::{Pause, TopicSettings};
 
 /// Pauses or resumes a topic or a namespace, and keeps its other settings and their version.
 ///
-/// Only partition 0 assigns versions. Pauses and resumes are therefore ordered by stamps, which any node can assign.
-/// Partitions that apply the same commands in any order end in the same state.
+/// Only partition 0 assigns versions of settings, but a pause must work without that partition. Pauses and resumes are
+/// therefore ordered by stamps, which any node can assign. Partitions that apply the same commands in any order end in
+/// the same state.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct SetPause {
     /// A namespace, or `*` for all namespaces.

@@ -1,12 +1,12 @@
-//! Recognises sealed (encrypted) payloads.
+//! Recognises encrypted payloads.
 //!
-//! Leaders encrypt and decrypt payloads, and apply has no key. A sealed payload is marked by its own first bytes, so it
-//! stays recognisable in every command and row that copies it.
+//! Leaders encrypt and decrypt payloads, and apply has no key. An encrypted payload is marked by its own first bytes,
+//! so it stays recognisable in every command and row that copies it.
 
-/// The prefix of a sealed payload. No UTF-8 text starts with it, and the server rejects other payloads that do.
+/// The prefix of an encrypted payload. No UTF-8 text starts with it, and the server rejects other payloads that do.
 pub const MARK: [u8; 16] = *b"\xffsealed\x3d\x1e\x57\xcb\x65\xf1\x86\x8e\xe3";
 
-/// The bytes that sealing adds to a payload: the mark, a format number, a nonce and an authentication tag.
+/// The bytes that encryption adds to a payload: the prefix, a format number, a nonce and an authentication tag.
 pub const OVERHEAD_BYTES: usize = MARK.len() + 1 + 24 + 16;
 
 pub fn is_sealed(payload: &[u8]) -> bool {

@@ -20,7 +20,7 @@ pub struct Share {
     /// Increases with every change of the share or of the topic's settings.
     #[prost(uint64, tag = "2")]
     pub revision: u64,
-    /// The latest assignment that the partition has carried out.
+    /// The latest assignment of the coordinator (the leader of partition 0) that the partition has carried out.
     #[prost(message, required, tag = "3")]
     pub assignment: AssignmentId,
     /// Its part of the concurrency limit, in deliveries.

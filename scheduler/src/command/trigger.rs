@@ -34,7 +34,7 @@ pub struct Schedule {
     /// If the first delivery would be more than this late, the trigger is dead-lettered instead. 0 means no limit.
     #[prost(uint64, tag = "9")]
     pub skip_when_later_ms: u64,
-    /// Hash of the request as it was sent.
+    /// Hash of the request as it was sent. It distinguishes a retry from a different request with the same id.
     #[prost(fixed64, tag = "10")]
     pub fingerprint: u64,
     /// The local time that `when` was resolved from, if any.
@@ -137,7 +137,8 @@ pub struct Reschedule {
     /// The local time that `when` was resolved from, if any.
     #[prost(message, optional, tag = "5")]
     pub local: Option<LocalTime>,
-    /// Whether a bulk shift moves a trigger with a concurrency key. A time in the past then counts for the key's order.
+    /// Set if a bulk shift, which moves many triggers by one duration, moves a trigger with a concurrency key. A new
+    /// due time in the past then still decides the trigger's order in the key's queue.
     #[prost(bool, tag = "6")]
     pub is_shift: bool,
 }
@@ -207,7 +208,7 @@ pub struct Abort {
     #[prost(bytes = "bytes", tag = "4")]
     pub request: Bytes,
     /// A generation that no leader has delivered, and that the proposing leader keeps from delivery; 0 if there is
-    /// none. If it is the trigger's, the receipt can promise that the work never started.
+    /// none. If the trigger still has this generation, the reply can promise that the work never started.
     #[prost(uint64, tag = "5")]
     pub undelivered_generation: u64,
 }

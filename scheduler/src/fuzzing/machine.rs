@@ -32,6 +32,7 @@ fn apply(log: &Log) -> (MemoryStore, usize) {
     (store, log.entries.len().min(ENTRIES_MAX))
 }
 
+/// Returns whether at least one entry of the input was applied.
 pub(super) fn run(input: &[u8]) -> bool {
     let Ok(log) = Log::decode(input) else { return false };
     let (store, applied) = apply(&log);

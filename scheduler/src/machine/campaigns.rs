@@ -80,7 +80,7 @@ impl CampaignChanges {
         self.0.truncate(savepoint);
     }
 
-    /// Moves a trigger between the counts of its campaign, if it has one.
+    /// Moves a trigger between the counts of its campaign, if it has one. `from` is `None` if it is not counted yet.
     #[inline]
     pub fn move_trigger(
         &mut self,
@@ -96,7 +96,7 @@ impl CampaignChanges {
     }
 
     /// Like [`move_trigger`](Self::move_trigger), but reads the campaign from the trigger's row. Call it before that
-    /// row is removed.
+    /// row is removed. `to` is `None` if the trigger leaves the campaign.
     #[inline]
     pub fn move_stored_trigger(
         &mut self,

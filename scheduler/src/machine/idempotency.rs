@@ -136,6 +136,7 @@ impl RequestWindow {
         request: &[u8],
         kind: RequestKind,
     ) -> Result<Option<Receipt>, CommandError> {
+        // A request without content has the fingerprint 0.
         Ok(self.first_reply(record, request, kind, 0)?.map(|first| first.receipt))
     }
 

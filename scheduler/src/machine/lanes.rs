@@ -1,5 +1,5 @@
-//! The leader's commands that move the marks of a lane and delete its ended rows: RaiseFloor, Clear and Release.
-//! [`crate::lane`] explains the marks.
+//! The leader's commands that move the marks of a lane and delete its ended rows: RaiseFloor, ClearCompleted and
+//! Release. [`crate::lane`] explains the marks.
 
 use crate::command::{Clear, RaiseFloor, Release};
 use crate::keys;
@@ -12,7 +12,7 @@ use crate::upgrade::LEVEL_0_4;
 
 use super::{CommandError, PartitionWriter, invalid};
 
-/// Maximum number of rows that one RaiseFloor or Clear may cover.
+/// Maximum number of rows that one RaiseFloor or ClearCompleted may cover.
 const FLOOR_ROWS_MAX: usize = 100_000;
 
 /// Returns the lane with this number and its marks. Rejects the command if the topic does not exist.

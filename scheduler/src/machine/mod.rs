@@ -4,8 +4,9 @@
 //!
 //! This file decodes an entry and routes its commands. `context` shows which code may change which state, and `writer`
 //! changes the rows. `check` validates the fields of commands, and `idempotency` detects duplicate requests. `sweep`
-//! and `prune` delete expired rows. The commands are in `triggers`, `topics`, `lanes` and `run`. `links` blocks and
-//! unblocks triggers, `campaigns` counts them, [`retry`] computes the backoff, and [`domain`] calls the businesses.
+//! and `prune` delete expired rows. The commands are in `triggers`, `topics`, `lanes` and `complete_run`. `links`
+//! blocks and unblocks triggers, `campaigns` counts them, [`retry`] computes the backoff, and [`domain`] calls the
+//! businesses.
 
 mod campaigns;
 mod check;
@@ -310,7 +311,7 @@ fn decode_commands(entry: &Framed) -> Result<Vec<DecodedCommand<'_>>, String> {
     Ok(commands)
 }
 
-/// Applies an entry's commands in order, and returns their replies. `hashes` is the result of [`prefetch`].
+/// Applies an entry's commands in order, and returns their replies. `id_hashes` is the result of [`prefetch`].
 fn apply_commands(
     domain: &dyn Domain,
     context: &mut ApplyContext<'_, '_>,

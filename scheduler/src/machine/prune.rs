@@ -1,8 +1,8 @@
 //! Prunes the fire records between triggers that stay unfinished for a long time.
 //!
-//! Every entry that advances the watermark writes a fire record, and the sweep deletes only those before the oldest
-//! trigger row. One stuck trigger would therefore keep all later records. But a trigger needs only the first record at
-//! or after its due time:
+//! Every entry that advances the watermark writes a fire record: its time and log index, from which readers learn which
+//! entry fired a trigger. The sweep deletes only the records before the oldest trigger row. One stuck trigger would
+//! therefore keep all later records. But a trigger needs only the first record at or after its due time:
 //!
 //! ```text
 //! triggers due at     10                  42
@@ -10,7 +10,7 @@
 //! deleted                  20   30   40
 //! ```
 //!
-//! Each round deletes a bounded number of such gaps, and the next round continues from there.
+//! Each pass deletes a bounded number of such gaps, and the next pass continues from there.
 
 use std::collections::BTreeSet;
 
@@ -23,15 +23,15 @@ use crate::time::{Delay, Timestamp};
 use super::PartitionWriter;
 use super::sweep::first_due;
 
-/// Maximum number of steps per round. Each costs at most three seeks and a range delete.
+/// Maximum number of iterations per pass. Each costs at most three seeks and a range delete.
 const STEPS_MAX: usize = 256;
 
 /// Pruning starts at this age. Most triggers end sooner, and the sweep then removes their records with one range
 /// delete.
 const PRUNE_AGE_MIN: Delay = Delay::from_secs(60);
 
-/// Runs one round from the first record at or after `from`, which it keeps. Returns where the next round starts, or
-/// [`Timestamp::MIN`] if it has reached the present.
+/// Runs one pass from the first record at or after `from`, which it keeps. Returns where the next pass starts, or
+/// [`Timestamp::MIN`] if it has reached the current time.
 pub(super) fn prune_fire_records(
     partition: &mut PartitionWriter<'_, '_>,
     from: Timestamp,

@@ -189,8 +189,8 @@ impl ApplyContext<'_, '_> {
 
 /// Returns the id of the row at each position, or `None` if there is no row.
 ///
-/// The leader has read these rows, and `leader_ids` has their ids or is empty. Only a row that may have been removed
-/// since is read again. The result is the same either way, so replicas agree whatever their caches hold.
+/// The leader has read these rows, and `ids_from_leader` has their ids or is empty. Only a row that may have been
+/// removed since is read again. The result is the same either way, so replicas agree whatever their caches hold.
 fn ids_of_successes<'a>(
     partition: &PartitionWriter<'_, '_>,
     lane: LaneId,

@@ -1,8 +1,8 @@
-//! The sweep: deletes counters of past minutes, ids, runs and campaigns past their retention, and fire records that no
-//! trigger needs.
+//! The sweep: deletes counters of past minutes, and ids, runs (rows of many successes) and campaigns past their
+//! retention. It also deletes the fire records, which map times to log entries, that no trigger needs.
 //!
-//! Readers derive visibility from the watermark, so the sweep only frees space and never changes a reply. A round
-//! begins when the watermark enters a new minute, and does a bounded amount of work per entry until it is finished.
+//! Readers derive visibility from the watermark, so the sweep only frees space and never changes a reply. A pass begins
+//! when the watermark enters a new minute, and does a bounded amount of work per entry until it is finished.
 
 use std::ops::ControlFlow;
 
@@ -28,10 +28,10 @@ const SEEK_COST: usize = 8;
 /// keeps up with the triggers that end.
 const IDS_MAX: usize = 256;
 
-/// Number of ids deleted per command of an entry, if that is more than `IDS_MAX`.
+/// Number of ids deleted per command of an entry, if that is more than `IDS_PER_ENTRY`.
 const IDS_PER_COMMAND: usize = 2;
 
-/// Does this entry's part of the sweep, and begins a round if the watermark has entered a new minute.
+/// Does this entry's part of the sweep, and begins a pass if the watermark has entered a new minute.
 pub(super) fn continue_sweep(
     partition: &mut PartitionWriter<'_, '_>,
     meta: &mut Meta,
@@ -91,7 +91,7 @@ fn sweep_ids(partition: &mut PartitionWriter<'_, '_>, max: usize) -> Result<bool
     Ok(is_finished)
 }
 
-/// Continues the round over the first-attempt lanes. Returns whether it is finished.
+/// Continues the pass over the first-attempt lanes. Returns whether it is finished.
 fn sweep_lanes(partition: &mut PartitionWriter<'_, '_>, sweep: &mut SweepProgress) -> Result<bool, StoreError> {
     let mut budget = ROWS_PER_ENTRY;
     while let Some(lane) = current_sweep_lane(partition, sweep) {
@@ -114,7 +114,7 @@ fn sweep_lanes(partition: &mut PartitionWriter<'_, '_>, sweep: &mut SweepProgres
     Ok(true)
 }
 
-/// Returns the first-attempt lane that the round has reached.
+/// Returns the first-attempt lane that the pass has reached.
 fn current_sweep_lane(partition: &PartitionWriter<'_, '_>, sweep: &mut SweepProgress) -> Option<LaneId> {
     let lane = loop {
         match LaneId::from_number(sweep.lane) {

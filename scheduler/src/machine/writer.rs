@@ -1,7 +1,7 @@
 //! Reads and writes a partition's rows while an entry is applied.
 //!
-//! A change to a row usually needs changes to a counter, a cache and the list of effects too. The methods here make
-//! them together.
+//! A change to a row usually needs changes to a counter, a cache and the list of effects (notices for the dispatcher,
+//! the wheel and watchers) too. The methods here make them together.
 
 use bytes::Bytes;
 
@@ -20,12 +20,12 @@ use super::CommandError;
 
 /// A partition's rows and their in-memory copies, with the time and index of the entry that changes them.
 pub(crate) struct PartitionWriter<'s, 'o> {
+    /// The store, with the buffered writes on top.
     pub overlay: &'s mut Overlay<'o>,
     pub topics: &'s mut Topics,
     pub cache: &'s mut ApplyCache,
     /// The time of the entry, which is the new watermark.
     pub now: Timestamp,
-    /// The log index of the entry.
     pub index: u64,
     /// The feature level in force.
     pub level: u32,
@@ -142,7 +142,6 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
         self.topics.topic(lane.topic()).ok_or_else(|| corrupt("topic"))
     }
 
-    /// Sets the marks of a lane.
     pub(super) fn set_marks(&mut self, lane: LaneId, marks: LaneMarks) {
         self.overlay.put(&keys::lane(lane), marks.encode());
         self.topics.change(lane.topic(), |topic| topic.lanes[lane.class() as usize] = marks);

@@ -20,8 +20,8 @@ use self::key::OverlayKey;
 pub struct Overlay<'a> {
     base: &'a dyn Read,
     rows: BTreeMap<OverlayKey, PendingWrite>,
-    /// Ranges deleted from the base. A range delete also removes earlier writes from `rows`, so `rows` always takes
-    /// precedence.
+    /// Ranges deleted from the base. A range delete also removes earlier writes from `pending_writes`, so those that
+    /// remain always take precedence.
     deleted_ranges: Vec<(Vec<u8>, Vec<u8>)>,
     /// The results of `prefetch`, sorted by key.
     prefetched: Vec<(OverlayKey, Option<Bytes>)>,
@@ -99,7 +99,6 @@ impl<'a> Overlay<'a> {
         self.deleted_ranges.push((from.to_vec(), to.to_vec()));
     }
 
-    /// Adds to a counter.
     pub fn add(&mut self, key: &[u8], delta: i64) {
         let key = OverlayKey::from(key);
         let old_write = match self.rows.entry(key.clone()) {

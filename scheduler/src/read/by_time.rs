@@ -23,7 +23,6 @@ pub struct TimePage {
     pub items: Vec<TriggerView>,
     /// The position up to which the list is complete. `None` on the last page.
     pub next: Option<Position>,
-    /// The number of rows that were read.
     pub rows: usize,
 }
 

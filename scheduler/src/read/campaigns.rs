@@ -1,4 +1,4 @@
-//! Lists the counts of campaigns.
+//! Lists the counts of campaigns. A campaign is the triggers of a topic with the same value in the label `campaign`.
 
 use crate::keys;
 use crate::record::campaign::Campaign;

@@ -29,7 +29,7 @@ pub struct MinuteCount {
 /// The number of a topic's triggers in each state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TopicCounts {
-    /// Waiting for their due time, blocked or held back.
+    /// Waiting for their due time, blocked by links, or held back by a pause or a rate limit.
     pub scheduled: u64,
     /// The part of `scheduled` that is blocked.
     pub blocked: u64,

@@ -1,7 +1,7 @@
 //! Scans of lanes, for the dispatcher.
 //!
-//! A trigger that was completed in a run keeps its row until the lane's floor passes it. So a scan for work must also
-//! read the runs, and leave out the rows that they contain.
+//! A **run** is one row that records many successes. A trigger that was completed in a run keeps its own row until the
+//! lane's floor passes it. So a scan for work must also read the runs, and leave out the rows that they contain.
 
 use std::ops::{ControlFlow, RangeInclusive};
 
@@ -29,7 +29,7 @@ pub struct DueRow {
     pub due: Timestamp,
     /// The entry that first fired it.
     pub fired: Fired,
-    /// Number of failed attempts. The next delivery is attempt `attempt + 1`.
+    /// The next delivery is attempt `failed_attempts + 1`.
     pub attempt: u32,
     pub trigger: Trigger,
 }
@@ -87,6 +87,7 @@ pub fn rows_to_deliver(
 /// Decodes a row for the dispatcher, and returns whether its `fired` is valid. Only a retry stores its first firing.
 fn dispatcher_row(position: Position, value: &[u8]) -> Result<(Row, bool), StoreError> {
     let id = trigger_id(value)?;
+    // The row begins with a version byte, the length of the id, and the id.
     let value = &value[2 + id.len()..];
     let trigger = TriggerRef::parse(value).ok_or_else(|| corrupt("trigger"))?;
     let progress = trigger.progress.as_deref();

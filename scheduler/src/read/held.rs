@@ -12,11 +12,11 @@ use super::{lane as lane_marks, meta, sparse};
 /// Maximum number of rows in memory at a time.
 const ROWS_MAX: usize = 1_024;
 
-/// Visits those of the given triggers that have fired and not ended, each with its index in `held`. A trigger that now
-/// has another generation is skipped.
+/// Visits those of the given triggers that have fired and not ended, each with its index in `leased`. A trigger that
+/// now has another generation is skipped.
 ///
-/// The lookup is batched, because each single lookup would read the same runs again. An executor that reconnects with
-/// thousands of deliveries from a burst would then block the dispatcher for minutes.
+/// The lookup is batched, because each single lookup would read the same runs (rows of many successes) again. An
+/// executor that reconnects with thousands of deliveries from a burst would then block the dispatcher for minutes.
 pub fn held_rows(
     store: &dyn Read,
     namespace: &str,
@@ -45,7 +45,7 @@ pub fn held_rows(
     Ok(())
 }
 
-/// Returns the lane, position and index in `held` of the triggers that still have this generation and wait for an
+/// Returns the lane, position and index in `leased` of the triggers that still have this generation and wait for an
 /// attempt, sorted.
 fn locate(
     store: &dyn Read,

@@ -15,9 +15,9 @@ use super::view::TriggerView;
 pub struct Obstacles {
     /// The ids of the dependencies that it waits for.
     pub dependencies: Vec<String>,
-    /// Whether it waits to be closed, or for children.
+    /// Whether it is a parent that waits for its children, or for the caller to declare that all are scheduled.
     pub children: bool,
-    /// The ids that hold the slots of its key, once it waits for nothing else.
+    /// The ids that hold the slots of its concurrency key, once it waits for nothing else.
     pub key_holders: Vec<String>,
 }
 
@@ -47,6 +47,7 @@ fn obstacles(store: &dyn Read, namespace: &str, links: &TriggerLinks) -> Result<
     })
 }
 
+/// Returns whether other triggers wait until this dead letter is requeued or dropped.
 fn blocks_others(store: &dyn Read, namespace: &str, id: &str, links: &TriggerLinks) -> Result<bool, StoreError> {
     let is_strict = links.concurrency.as_ref().is_some_and(|concurrency| concurrency.strict);
     if is_strict && read_concurrency_key(store, namespace, links)?.is_some_and(|key| key.queued > 0) {

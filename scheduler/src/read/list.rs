@@ -144,7 +144,7 @@ impl ListQuery {
             || state == Outcome::Retrying && self.states.contains(&Outcome::Fired)
     }
 
-    /// Returns whether a page with these items, whose weight is `bytes`, has no room for more.
+    /// Returns whether a page with these items, whose total size is `bytes`, has no room for more.
     pub(super) fn is_full(&self, items: &[TriggerView], bytes: usize) -> bool {
         !items.is_empty() && (items.len() >= self.limit || bytes >= self.bytes)
     }

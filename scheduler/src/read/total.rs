@@ -40,7 +40,8 @@ pub fn total(
         !query.labels.is_empty() || query.dead_letters.as_ref().is_some_and(|filter| *filter != Default::default());
     let wants_scheduled = query.has_state(Outcome::Scheduled);
     let wants_fired = query.has_state(Outcome::Fired);
-    // Whole minutes in the future have counters, and none of their triggers has fired or was delayed by links.
+    // Whole minutes in the future have counters, and none of their triggers has fired or was delayed by links. A
+    // delayed trigger is due at most 1 ms after the watermark, so the future begins 2 ms after it.
     let earliest = meta(store)?.watermark().after(Delay::from_millis(2)).max(query.due_from.unwrap_or(Timestamp::MIN));
     let first_minute = keys::minute_of(earliest.after(Delay::from_millis(59_999)));
     let end_minute = keys::minute_of(query.due_to.unwrap_or(Timestamp::MAX));

@@ -35,7 +35,7 @@ pub struct TriggerView {
     /// The requested due time, if that was before the watermark, or if links have delayed the trigger.
     pub requested_due: Option<Timestamp>,
     pub generation: Generation,
-    /// Number of failed attempts. For a completed trigger, one less than the number of the successful attempt.
+    /// For a completed trigger, one less than the number of the successful attempt.
     pub attempt: u32,
     /// Replicated time of the first Schedule. Runs do not store it, so lists show [`Timestamp::MIN`] for triggers
     /// completed in a run.
@@ -48,7 +48,7 @@ pub struct TriggerView {
     pub content: Option<Trigger>,
     /// The log's latest decision about it.
     pub receipt: Receipt,
-    /// The output of a completed trigger. It may be sealed.
+    /// The output of a completed trigger. It may be encrypted.
     pub output: Bytes,
     /// The parent of a child that has ended. Otherwise empty.
     pub former_parent: String,
@@ -100,7 +100,7 @@ pub fn get(store: &dyn Read, namespace: &str, id: &str) -> Result<Option<Trigger
     get_at(store, namespace, id, Timestamp::MIN)
 }
 
-/// Like [`get`], but evaluates retention at `present` if that is later than the watermark. The watermark does not
+/// Like [`get`], but evaluates retention at `current_time` if that is later than the watermark. The watermark does not
 /// advance on an idle partition.
 pub fn get_at(
     store: &dyn Read,
@@ -122,14 +122,16 @@ pub fn get_at(
     view(store, &topic, id, &record, &state).map(Some)
 }
 
-/// Returns the fingerprint of the request that created an id, and the reply to a duplicate of that request.
+/// Returns the fingerprint (content hash) of the request that created an id, and the reply to a duplicate of that
+/// request.
 pub fn first_reply(store: &dyn Read, namespace: &str, id: &str) -> Result<Option<(u64, Reply)>, StoreError> {
     let Some(record) = IdRecord::load(store, IdHash::of(namespace, id))? else { return Ok(None) };
     let receipt = trigger_state::first_receipt(&record);
     Ok(Some((record.fingerprint, Reply::Scheduled { receipt, replayed: true, local: record.extras.local })))
 }
 
-/// Returns whether a trigger is visible at `present`, and was created by or remembers a request with this fingerprint.
+/// Returns whether a trigger is visible at `current_time`, and was created by or remembers a request with this
+/// fingerprint.
 pub fn has_fingerprint(
     store: &dyn Read,
     namespace: &str,

@@ -14,7 +14,7 @@ use super::{FORMAT, FieldReader, StoredReceipt, corrupt};
 /// The stored stage of a trigger. The public state of a `Live` trigger also depends on the watermark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// In a first-attempt lane: waiting, fired, or completed in a run.
+    /// In a first-attempt lane: waiting, fired, or completed in a run (one row for many successes).
     Live = 0,
     /// In the retry lane.
     Retry = 1,
@@ -58,8 +58,8 @@ pub struct IdExtras {
     /// The latest requests that changed the trigger, oldest first.
     #[prost(message, repeated, tag = "4")]
     pub requests: Vec<PastRequest>,
-    /// The latest time in any request id that was evicted from `requests`, plus one. An older request that is not in
-    /// `requests` may still be a duplicate.
+    /// The latest time in any request id that was evicted from `recent_requests`, plus one. An older request that is
+    /// not in that list may still be a duplicate.
     #[prost(uint64, tag = "5")]
     pub forgotten_before_ms: u64,
     /// The newest replacement, if its content differs from the first. Since feature level 2.
@@ -83,7 +83,6 @@ pub struct FirstVersion {
 /// A request and its reply.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PastRequest {
-    /// The request id.
     #[prost(bytes = "bytes", tag = "1")]
     pub request: Bytes,
     /// The kind of command, by its number in [`Kind`](crate::command::Kind).

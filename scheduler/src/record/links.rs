@@ -4,7 +4,8 @@
 //! with the same id is never mistaken for it. Each row has a namespace and an id, from which a restore derives its
 //! partition.
 //!
-//! In this file, a **key** is a concurrency key. A trigger's **place** orders it among the triggers of its key.
+//! In this file, a **key** is a concurrency key: only as many of its triggers as it has **slots** may run at once. A
+//! trigger's **queue position** orders it among the triggers of its key.
 
 use bytes::Bytes;
 use prost::Message;
@@ -25,7 +26,7 @@ pub const PARENT_LABEL: &str = "parent";
 pub struct TriggerLinks {
     #[prost(uint64, tag = "1")]
     pub first_generation: u64,
-    /// The number of the class of its first attempt, which the key of a blocked row does not have.
+    /// The number of the class of its first attempt, which the blocked lane does not show.
     #[prost(uint32, tag = "2")]
     pub class: u32,
     /// In the order of the request.
@@ -65,7 +66,7 @@ impl TriggerLinks {
         Dependent { id: id.to_owned(), first_generation, relinked_generation }
     }
 
-    /// Returns whether it waits for a dependency or for children. It joins its key only afterwards.
+    /// Returns whether it waits for a dependency or for children. It asks for a slot of its key only afterwards.
     pub fn waits_for_triggers(&self) -> bool {
         self.dependencies.iter().any(Dependency::is_awaited) || self.waits_for_children()
     }
@@ -79,12 +80,11 @@ impl TriggerLinks {
         self.dependencies.iter().position(|dependency| dependency.id == id && dependency.is_awaited())
     }
 
-    /// Returns its place in the order of its key.
+    /// Returns its position in the order of its key.
     pub fn place(&self) -> Position {
         Position::from_numbers(self.key_due, self.first_generation)
     }
 
-    /// Returns the class of its first attempt.
     pub fn first_class(&self) -> Result<Class, StoreError> {
         Class::from_priority(self.class).ok_or_else(|| corrupt("trigger"))
     }
@@ -171,7 +171,8 @@ pub struct ConcurrencyKey {
     /// The generation whose request set the limit.
     #[prost(uint64, tag = "4")]
     pub limit_generation: u64,
-    /// In order of their places. After the limit was lowered, they may exceed it, but only if all have fired.
+    /// The triggers that have a slot, by queue position. After the limit was lowered, they may exceed it, but only if
+    /// all have fired.
     #[prost(message, repeated, tag = "5")]
     pub holders: Vec<KeyMember>,
     /// The number of its [`Queued`] rows.

@@ -36,13 +36,14 @@ pub struct Meta {
     pub follow_ups_end: u64,
 }
 
-/// The progress of a sweep. It spans several entries, so it is part of the replicated state.
+/// The progress of the sweep, which deletes expired rows. A pass spans several entries, so its progress is part of the
+/// replicated state.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct SweepProgress {
     /// The number of the next lane to sweep.
     #[prost(uint32, tag = "1")]
     pub lane: u32,
-    /// The earliest due time of any row seen in this round. Earlier fire records are not needed.
+    /// The earliest due time of any row seen in this pass. Earlier fire records are not needed.
     #[prost(uint64, tag = "2")]
     pub oldest_due_ms: u64,
 }
@@ -85,7 +86,8 @@ pub(crate) fn decode_erased(value: &[u8]) -> Result<Timestamp, StoreError> {
     FieldReader::new("erased", value)?.u64().map(Timestamp::from_millis)
 }
 
-/// Encodes a release: its exclusive lower position, and the entry that fired it.
+/// Encodes a release, a range of a paused or rate-limited lane that was allowed to fire: its exclusive lower position,
+/// and the entry that fired it.
 pub(crate) fn encode_release(lower: Position, fired: Fired) -> Vec<u8> {
     let mut value = vec![FORMAT];
     for field in [lower.due.as_millis(), lower.generation.number(), fired.time.as_millis(), fired.index] {

@@ -1,4 +1,4 @@
-//! The stored form of receipts.
+//! The stored form of receipts. A receipt has a trigger's state, and the log index and time at which that was decided.
 
 use crate::command::Token;
 use crate::lane::Generation;

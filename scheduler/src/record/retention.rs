@@ -1,9 +1,9 @@
 //! Decides which rows a compaction may drop.
 //!
-//! Apply never deletes the id row of a trigger that was completed in a run. Once its position is before the lane's
-//! `forgotten` mark, readers treat the row as absent, and a compaction may drop it. The compaction must use the marks
-//! of the last *completed flush*: a crash returns the replica to that state, so the row must already be invisible
-//! there.
+//! Apply never deletes the id row of a trigger that was completed in a run (one row for many successes). Once its
+//! position is before the lane's `forgotten` mark, its retention has passed: readers treat the row as absent, and a
+//! compaction may drop it. The compaction must use the marks of the last *completed flush*: a crash returns the replica
+//! to that state, so the row must already be invisible there.
 
 use std::collections::BTreeMap;
 

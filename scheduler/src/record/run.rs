@@ -1,4 +1,4 @@
-//! Runs: the stored form of merged successes. `machine/run.rs` explains why they exist.
+//! Runs: rows that each record many successes, so that a burst needs few writes. See `machine/complete_run.rs`.
 //!
 //! A run holds triggers of one lane and due time that one entry scheduled and one entry completed. Its key has those
 //! four facts. So each success, an **item**, needs only its **place** in the scheduling entry to name its generation.
@@ -62,7 +62,7 @@ struct EncodedGroups {
 }
 
 impl Run {
-    /// Encodes the format byte, `visible_until`, `decided` and the groups, in that order.
+    /// Encodes the format byte, `visible_until`, `decided_at` and the groups, in that order.
     pub fn encode(&self) -> Vec<u8> {
         let mut value = Vec::with_capacity(64);
         value.push(FORMAT);

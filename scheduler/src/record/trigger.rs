@@ -114,10 +114,9 @@ impl Trigger {
 /// The history of a generation's attempts.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Progress {
-    /// The number of the class of its first attempt.
     #[prost(uint32, tag = "1")]
     pub class: u32,
-    /// Due time of the version, in milliseconds.
+    /// Due time of the first attempt, in milliseconds.
     #[prost(uint64, tag = "2")]
     pub due: u64,
     /// Time of the entry that fired it, in milliseconds.
@@ -126,7 +125,6 @@ pub struct Progress {
     /// Index of that entry.
     #[prost(uint64, tag = "4")]
     pub fired_index: u64,
-    /// Number of failed attempts.
     #[prost(uint32, tag = "5")]
     pub attempt: u32,
     /// The error of the last failed attempt.

@@ -24,8 +24,8 @@ pub(super) struct Claim {
 
 /// Returns the new grant of each partition. Increases use only the amount that no partition owns.
 ///
-/// Partitions take turns if the limit is too small to give one unit to each that wants it. They also do if
-/// `is_overdue`, which means that a starved partition has waited too long.
+/// The units rotate among the partitions if the limit is too small to give one to each that wants it, or if a partition
+/// `has_starved_too_long`.
 pub(super) fn divide(total: u32, claims: &[Claim], is_overdue: bool) -> Vec<u32> {
     let mut targets = fair_shares(total, claims);
     distribute_spare(total, claims, &mut targets);
@@ -33,7 +33,7 @@ pub(super) fn divide(total: u32, claims: &[Claim], is_overdue: bool) -> Vec<u32>
     let starved_count = claims.iter().filter(|claim| claim.starved_since.is_some()).count();
     let is_scarce = claims.iter().filter(|claim| claim.wanted > 0).count() > total as usize;
     if starved_count > free as usize && (is_scarce || is_overdue) {
-        // It is unknown whose work will end first, so every holder whose turn is over gives up one unit.
+        // It is unknown whose work will end first, so every holder that must yield gives up one unit.
         for (target, claim) in targets.iter_mut().zip(claims) {
             if claim.owned > 0 && claim.is_turn_over {
                 *target = (*target).min(claim.owned - 1);
@@ -43,6 +43,7 @@ pub(super) fn divide(total: u32, claims: &[Claim], is_overdue: bool) -> Vec<u32>
     // After a limit was lowered, running jobs may exceed it. Then no partition may reuse even its own slots.
     let is_exceeded = claims.iter().map(|claim| u64::from(claim.owned)).sum::<u64>() > u64::from(total);
     let mut grants: Vec<u32> = claims.iter().map(|claim| claim.granted).collect();
+    // Starved partitions get the free amount first, then those that want more, the smallest grants first.
     for index in indexes_by(claims, |_, claim| (waiting_order(claim), claim.wanted <= claim.granted, claim.granted)) {
         let claim = &claims[index];
         if !claim.is_fixed {
@@ -110,7 +111,6 @@ fn remaining(total: u32, parts: impl Iterator<Item = u32>) -> u32 {
     parts.fold(total, u32::saturating_sub)
 }
 
-/// Returns the indexes of the claims in the order of a key.
 fn indexes_by<K: Ord>(claims: &[Claim], key: impl Fn(usize, &Claim) -> K) -> Vec<usize> {
     let mut indexes: Vec<usize> = (0..claims.len()).collect();
     indexes.sort_by_key(|&index| key(index, &claims[index]));

@@ -6,8 +6,9 @@
 //! asks for the rate only when it has a free slot, so that two partitions cannot each hold one of the two limits and
 //! wait.
 //!
-//! The rate moves in units of one token. A limit of N per second has N/10 units, and at least one. A unit is idle when
-//! its token has been refilled, and the borrower gets that token. So all buckets together behave like one.
+//! Each partition enforces the rate with its own token bucket, so a move of rate must not create tokens. The rate is
+//! therefore divided into [units](super::rate_units) that each hold one token. A partition gives up a unit only when
+//! its token has been refilled, and the next partition gets the unit with that token.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +25,7 @@ const TURN_LENGTH: Delay = Delay::from_millis(100);
 /// makes all holders take turns.
 const WAIT_MAX: Delay = Delay::from_secs(1);
 
-/// The indexes of the two limits.
+/// The indexes of the two limits in arrays. Every parameter named `limit` is one of them.
 const SLOTS: usize = 0;
 const RATE: usize = 1;
 
@@ -34,7 +35,6 @@ const RATE: usize = 1;
 /// those that stay [`unconfirmed`](Self::unconfirmed).
 #[derive(Debug)]
 pub struct Coordinator {
-    /// The id of its latest assignment.
     last_id: AssignmentId,
     partitions: u32,
     /// By namespace and name.
@@ -47,7 +47,8 @@ struct TopicDivision {
     version: u64,
     /// By partition.
     partitions: Vec<PartitionView>,
-    /// The assignment that all partitions must commit before any gets more.
+    /// An assignment without grants, which invalidates those of earlier coordinators. All partitions must commit it
+    /// before any gets more.
     fence: Option<AssignmentId>,
     /// When to plan next.
     plan_at: Option<Uptime>,
@@ -59,7 +60,7 @@ struct PartitionView {
     /// The term and sequence number of its latest report.
     last_report: (u64, u64),
     state: Option<ShareState>,
-    /// Its latest assignment, until a report confirms it.
+    /// Its latest assignment, until a report confirms it. A fence has no grants.
     unconfirmed: Option<(AssignmentId, Option<Grants>)>,
     turn_began: Uptime,
     /// For each limit, since when it has wanted a share while owning none.
@@ -189,6 +190,7 @@ impl PartitionView {
         let Usage { part, wanted, .. } = usage(state, limit);
         let assigned = self.unconfirmed.and_then(|(_, grants)| grants);
         let granted = assigned.map_or(part.granted, |grants| [grants.slots, grants.rate][limit]);
+        // Owned is what no other partition may use. That includes an increase that is not confirmed yet.
         let owned = part.owned.max(granted);
         let held_for = now.since(self.turn_began);
         // A partition keeps its slots while it waits for the rate. Otherwise it might never have both at once.

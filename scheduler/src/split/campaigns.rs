@@ -1,4 +1,5 @@
-//! Divides the counts of campaigns among the children, which are the partitions that replace the one that is split.
+//! Divides the counts of campaigns among the children, which are the partitions that replace the one that is split. A
+//! campaign is a named group of a topic's triggers.
 //!
 //! Unfinished triggers are counted again for each child. Ended triggers have lost their labels, so they cannot be.
 //! Their counts all go to the child whose part of the campaign is likely to end last, and is thus retained longest.
@@ -25,7 +26,7 @@ struct CampaignPart {
 pub(super) struct CampaignDivider(BTreeMap<Vec<u8>, BTreeMap<usize, CampaignPart>>);
 
 impl CampaignDivider {
-    /// Adds a trigger to a child's part, or removes it.
+    /// Adds a trigger to a child's part if `delta` is 1, or removes it if `delta` is -1.
     pub fn count(&mut self, key: Vec<u8>, child: usize, is_dead: bool, due: Timestamp, delta: i64) {
         let part = self.0.entry(key).or_default().entry(child).or_default();
         let count = if is_dead { &mut part.dead } else { &mut part.waiting };

@@ -8,14 +8,16 @@
 //! A **slot** is a hash slot here: each child serves some of the parent's. Every table needs a rule. A row without one
 //! fails the split, and so does a row whose owner belongs to no child.
 //!
-//! The count of completions moves with the completions that still have rows. The rest stays with the parent's number.
+//! The count of completions moves with the completions that still have rows. The rest goes to the first child, which
+//! keeps the parent's partition number.
 //!
 //! Children continue the parent's time and generations. A trigger is in one child, under the same key and marks, so it
 //! has fired there exactly if it had fired in the parent. The split comes before the other steps of a restore, which
 //! raise the epoch, the term and the log index of every partition.
 //!
-//! Pending cross-partition steps need no change. A step names the wallet's user, and the wallet's stored answers move
-//! with it. No stored receipt or provider key contains a partition number.
+//! Pending cross-partition steps, such as the debit of a wallet, need no change. A step names the wallet's user, not a
+//! partition, and the wallet's stored responses move with the wallet. No stored receipt or provider key contains a
+//! partition number.
 
 mod campaigns;
 mod links;
@@ -42,7 +44,7 @@ const SUMS_MAX: usize = 4_096;
 pub enum Owner<'a> {
     /// An id whose hash decides the slot.
     Id { namespace: &'a str, id: &'a str },
-    /// The slot of an id that contains it.
+    /// The hash slot itself, for an id that has its slot encoded in it.
     Slot(u16),
 }
 
@@ -61,7 +63,8 @@ pub trait Children {
     fn write(&mut self, child: usize, change: Change<'_>) -> Result<(), StoreError>;
 }
 
-/// Divides all rows of `parent`. `domain_table` divides the table of a business, given its tag.
+/// Divides all rows of `parent`. `divide_domain_table` divides the table of a business, given its tag, which is the
+/// first byte of its keys.
 pub fn partition(
     parent: &dyn Read,
     children: &mut dyn Children,
@@ -106,7 +109,7 @@ enum TableRule {
     Topics,
     /// By the slot of the trigger.
     Triggers,
-    /// Each run is cut into one run for each child, by the slots of its items.
+    /// A run is a row that records many completed triggers. It is cut into one run for each child, by their slots.
     Runs,
     /// By the slot of the ended trigger.
     History,

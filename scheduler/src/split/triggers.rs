@@ -1,4 +1,7 @@
 //! Divides the triggers of a partition, with their id rows, runs, history and counters.
+//!
+//! The parent is the partition that is split, and the children replace it. An id row maps a trigger's id to its
+//! position. A run is one row that records many completions. A history row holds a trigger that ended outside a run.
 
 use std::collections::BTreeMap;
 
@@ -99,6 +102,7 @@ impl TriggerDivider {
         })
     }
 
+    /// Divides the index of history rows by the end of their retention.
     pub fn divide_expiries(&self, split: &mut Split<'_>) -> Result<(), StoreError> {
         split.each_row(keys::ENDED, |split, key, history_key| {
             let row = split.parent.get(history_key)?.ok_or_else(|| corrupt("history"))?;
@@ -134,7 +138,8 @@ impl TriggerDivider {
         let mut executors = executor_runs.flat_map(|(name, &count)| std::iter::repeat_n(name, count as usize));
         let RunGroup { fired_time, fired_index, epoch, term, .. } = *group;
         let empty_group = || RunGroup { fired_time, fired_index, epoch, term, ..RunGroup::default() };
-        // Each part has the token counter of its last item.
+        // For each child: its part of the group, and the fencing token's counter of that part's last item, because
+        // counters are stored as differences.
         let mut parts: BTreeMap<usize, (RunGroup, u64)> = BTreeMap::new();
         let mut counter = 0u64;
         for ((&place, id), &delta) in group.places.iter().zip(&group.ids).zip(&group.counter_deltas) {
@@ -146,6 +151,8 @@ impl TriggerDivider {
             let (part, last_counter) = parts.entry(trigger.child).or_insert_with(|| (empty_group(), 0));
             part.push(position.generation, id, executor, counter, std::mem::replace(last_counter, counter));
             move_completion(split, trigger)?;
+            // If the completed trigger still has its row, `divide_rows` has moved its id row and counted it as
+            // unfinished.
             if position >= floor
                 && let Some(row) = split.parent.get(&keys::trigger(lane, position))?
             {

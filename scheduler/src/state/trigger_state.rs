@@ -1,12 +1,14 @@
 //! Derives the state of a trigger from its rows and the watermark. All commands and queries use this module.
 //!
-//! Neither firing nor a completion in a run changes a trigger's own rows. So for a trigger in a first-attempt lane, the
-//! state follows from its position, the [marks of the lane](crate::lane), and the runs.
+//! Neither firing nor a completion in a run (one row that records many successes) changes a trigger's own rows. So for
+//! a trigger in a first-attempt lane, the state follows from its position, the [marks of the lane](crate::lane), and
+//! the runs. The module also builds **receipts**, which report the log's decision about a trigger, with its index and
+//! time.
 //!
-//! A row does not store the entry that fired it. That is the first entry that moved the watermark to the due time or
-//! beyond (table FIRED, one small row per timestamp), unless a release of a paused or rate-limited lane covers the row
-//! (table REL). It is never before the row's own entry, which matters because entries can share a millisecond. FIRED
-//! rows that are older than the oldest waiting trigger are deleted once a minute.
+//! A trigger's row does not store the entry that fired it, so that entry is looked up. In a paused or rate-limited
+//! lane, a **release** records the range of positions that an entry fired. Without one, it is the first entry that
+//! moved the watermark to the due time or beyond, and each such entry leaves a **fire record**. Fire records that are
+//! older than the oldest waiting trigger are deleted once a minute.
 
 use bytes::Bytes;
 
@@ -43,7 +45,7 @@ pub(crate) enum TriggerState {
     Retrying,
     /// A dead letter that can still be requeued.
     Dead,
-    /// Ended individually: cancelled, aborted, dropped, or completed outside a run.
+    /// Cancelled, aborted, dropped, or completed outside a run.
     Ended,
 }
 
@@ -60,7 +62,7 @@ impl TriggerState {
 
 /// Returns the state of an id's trigger, or `None` if it is past its retention.
 ///
-/// The result depends only on replicated rows and the watermark, not on whether the sweep or a compaction has run.
+/// The result depends only on replicated rows and the watermark, not on whether expired rows have been removed yet.
 pub(crate) fn state_of(
     store: &dyn Read,
     partition: PartitionState<'_>,
@@ -137,12 +139,12 @@ pub(crate) fn run_receipt(position: Position, completing_index: u64, run: &Run) 
     })
 }
 
-/// Reads the trigger row that an id row refers to. A missing row means corruption.
+/// Reads the id and the trigger from the row that an id row refers to. A missing row means corruption.
 pub(crate) fn row(store: &dyn Read, lane: LaneId, position: Position) -> Result<(String, Trigger), StoreError> {
     decode_trigger(&encoded_row(store, lane, position)?)
 }
 
-/// Like [`row`], without decoding it.
+/// Like [`read_row`], without decoding it.
 pub(crate) fn encoded_row(store: &dyn Read, lane: LaneId, position: Position) -> Result<Bytes, StoreError> {
     store.get(&keys::trigger(lane, position))?.ok_or_else(|| corrupt("trigger"))
 }

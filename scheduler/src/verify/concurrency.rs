@@ -1,6 +1,7 @@
 //! Checks the holders and the queues of concurrency keys against their triggers, in both directions.
 //!
-//! A parameter `key` is the stored key of the row that is being checked, not a concurrency key.
+//! A concurrency key has `limit` slots. Its **holders** are the triggers that have a slot, and its other **members**
+//! wait in its queue. A variable `key` is the stored key of the row that is being checked, not a concurrency key.
 
 use std::ops::ControlFlow;
 
@@ -127,7 +128,8 @@ impl Verifier<'_> {
     }
 }
 
-/// Returns the key in which a trigger must hold a slot, or wait for one.
+/// Returns the concurrency key in which a trigger must hold a slot, or wait for one. A dead letter keeps its slot only
+/// if the key is strict.
 fn joined_key(class: Class, links: &TriggerLinks) -> Option<&str> {
     let concurrency = links.concurrency.as_ref().filter(|_| !links.waits_for_triggers())?;
     (class != Class::Dead || concurrency.strict).then_some(&concurrency.key)

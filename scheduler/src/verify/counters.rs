@@ -1,4 +1,5 @@
-//! Checks the counters against the rows that they count.
+//! Checks the counters against the rows that they count. A **minute counter** has the number of a lane's triggers that
+//! are due in one minute.
 
 use crate::keys;
 use crate::lane::{Class, LaneId, Position, TopicId};
@@ -33,7 +34,7 @@ impl Verifier<'_> {
     }
 
     /// Compares a table with one counter for each topic to the sum of `count_in_lane` over the topic's lanes.
-    /// `predicate` describes the counted triggers in a report.
+    /// `counted_phrase` describes the counted triggers in a report, such as "have links".
     pub(super) fn check_topic_counters(
         &mut self,
         tag: u8,

@@ -18,7 +18,7 @@ pub const STAYS_BLOCKED: &str = "a trigger may stay blocked forever on this repl
 pub const FIRES_EARLY: &str = "a trigger may fire on this replica before its links allow it";
 pub const LISTS_WRONG: &str = "an ended trigger may be missing from lists, be listed twice, or never be deleted";
 
-/// Describes a key.
+/// Describes the row that has this key. `topics` is indexed by topic number, with `None` for an unreadable topic.
 pub fn row(key: &[u8], topics: &[Option<Topic>]) -> String {
     let lane_and_position = || match (keys::lane_of(key), keys::position_of(key)) {
         (Some(lane), Some(position)) => format!(" of {}, {}", self::lane(lane, topics), self::position(position)),

@@ -1,5 +1,6 @@
-//! Checks the rows of triggers that ended individually. Each has a **history row**, by which lists find it, and an
-//! **expiry row**, by which the sweep finds the history row.
+//! Checks the rows of triggers that ended individually, and not in a run (one row for many successes). Each has a
+//! **history row**, by which lists find it, and an **expiry row**, by which the sweep finds the history row to delete
+//! it after the retention.
 
 use crate::keys::{self, IdHash};
 use crate::lane::Position;
@@ -44,7 +45,8 @@ impl Verifier<'_> {
                 self.report(key, format!("refers to a missing row: {row}"), describe::LISTS_WRONG);
             }
         }
-        // This history row hides a run item of a restarted id. The run may be swept a few milliseconds earlier.
+        // If a trigger was completed in a run and its id was then restarted, the id row belongs to the new trigger, so
+        // it cannot match. The sweep may delete the run a few milliseconds before this row.
         if self.is_restarted(lane, position)?
             && (position < self.marks(lane).forgotten || self.is_in_a_run(lane, position, hash)?)
             && !self.id_ended_at(hash, position)?

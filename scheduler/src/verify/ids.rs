@@ -1,4 +1,5 @@
-//! Checks each id row, and checks by counting that the rows it refers to exist.
+//! Checks the id rows, which map the hash of a trigger's id to its lane and position. It checks by counting that the
+//! rows they refer to exist. The [parent module](super) describes those rows.
 
 use crate::keys::{self, IdHash};
 use crate::lane::{LaneId, Position};
@@ -12,7 +13,7 @@ use super::{ReferenceCounts, Verifier, describe};
 /// The row that an id row refers to.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum IdTarget {
-    /// A trigger row. If the feature level allows Clear, it may be an item of a run instead.
+    /// A trigger row. If the command `Clear` has deleted that row after its completion, it is an item of a run instead.
     TriggerRow,
     /// An item of a run, whose trigger row is deleted.
     RunItem,

@@ -18,7 +18,7 @@ use super::{Verifier, describe};
 /// A move that a stored follow-up will make. The hashes are those of ids and concurrency keys.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum PendingMove {
-    /// The dependent with this first generation gets the result of a dependency.
+    /// A dependent gets the result of a dependency. Its first generation identifies it, because that never changes.
     Result {
         dependency: [u8; 16],
         dependent: u64,

@@ -1,17 +1,21 @@
 //! Checks the rows of a partition for consistency: every row is readable, derived data matches its source, and every
 //! reference points to an existing row.
 //!
-//! It only reads a consistent store. Memory does not grow with the triggers: it holds the topics, a few sums per lane,
-//! waiting parent and unfinished campaign, the stored follow-ups, and the runs of one (lane, due, scheduling index) at
-//! a time.
+//! A trigger has a **trigger row** in its lane, and an **id row** that points there. When it ends, it becomes an
+//! **item** of a **run**, which is one row for many successes. Or it ends **individually**, with a **history row** and
+//! an **expiry row**. The **sweep** deletes these after the retention.
 //!
-//! Each table is scanned once, in key order. Each DUE, ENDED or HISTORY row and each run item costs one get of the row
-//! that it refers to, usually an id row. So *n* triggers cost *n* random gets and a full scan. References in the other
-//! direction, from id rows, are only counted. If the counts differ, the ids are scanned again with one get each, to
-//! find the wrong ones. Each link costs a few more gets.
+//! The check only reads a consistent store. Memory does not grow with the triggers: it holds the topics, a few sums per
+//! lane, waiting parent and unfinished campaign, the stored follow-ups, and the runs of one (lane, due, scheduling
+//! index) at a time.
 //!
-//! Data that is removed lazily is not a problem: expired ids and runs that the sweep has not reached, id rows before
-//! `forgotten` that no compaction has dropped, completed rows above the floor, and counters that are zero.
+//! Each table is scanned once, in key order. Each trigger, expiry or history row and each run item costs one get of the
+//! row that it refers to, usually an id row. So *n* triggers cost *n* random gets and a full scan. References in the
+//! other direction, from id rows, are only counted. If the counts differ, the ids are scanned again with one get each,
+//! to find the wrong ones. Each link costs a few more gets.
+//!
+//! Data that is removed lazily is not a problem: expired ids and runs that no sweep or compaction has reached,
+//! completed rows above the floor, and counters that are zero.
 
 mod campaigns;
 mod concurrency;
@@ -63,7 +67,6 @@ pub struct Summary {
     pub completed_in_runs: u64,
     /// Triggers that ended individually and are still retained.
     pub ended: u64,
-    /// Minute counters.
     pub minutes: u64,
     /// Rows of the business domains, which are counted but not checked.
     pub domain: u64,
@@ -121,15 +124,13 @@ pub fn rows(store: &dyn Read, on_problem: &mut dyn FnMut(Problem)) -> Result<Sum
 /// Sums of one lane.
 #[derive(Clone, Copy, Debug, Default)]
 struct LaneTally {
-    /// Trigger rows.
     rows: u64,
-    /// The part of `rows` that was completed in a run.
+    /// The part of `trigger_rows` that was completed in a run.
     completed: u64,
-    /// The part of `rows` that has links and has not ended.
+    /// The part of `trigger_rows` that has links and has not ended.
     linked: u64,
-    /// The part of `rows` that a campaign counts and that has not ended.
+    /// The part of `trigger_rows` that a campaign counts and that has not ended.
     in_campaigns: u64,
-    /// Items of runs.
     items: u64,
     /// Ids that were completed individually.
     completed_individually: u64,
@@ -139,11 +140,9 @@ struct LaneTally {
 /// then compared.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct ReferenceCounts {
-    /// Trigger rows.
     rows: u64,
     /// Run items before the floor.
     items: u64,
-    /// Expiry rows.
     ended: u64,
 }
 

@@ -1,5 +1,5 @@
-//! Checks runs against their ids, the floor, and the trigger rows above the floor. An **item** is one success of a run,
-//! and its **place** is its number in the entry that scheduled it.
+//! Checks runs against their ids, the floor, and the trigger rows above the floor. A **run** is one row that records
+//! many successes. An **item** is one of them, and its **place** is its number in the entry that scheduled it.
 
 use std::collections::BTreeSet;
 
@@ -105,13 +105,14 @@ impl Verifier<'_> {
         }
     }
 
-    /// Returns whether the id of a run's item was restarted, and so no longer refers to that item.
+    /// Returns whether the id of a run's item was restarted: it was scheduled again within its retention, and so no
+    /// longer refers to that item. A history row at the item's position marks this.
     pub(super) fn is_restarted(&self, lane: LaneId, position: Position) -> Result<bool, StoreError> {
         Ok(self.meta.feature_level >= LEVEL_0_3 && self.store.get(&keys::history(lane, position))?.is_some())
     }
 
-    /// Checks one success. Its id must refer to it while it is visible. Above the floor its row must exist, unless it
-    /// was cleared.
+    /// Checks one success. Its id must refer to it during its retention. Above the floor its trigger row must exist,
+    /// unless the feature level allows deleting completed rows early.
     fn check_run_item(
         &mut self,
         key: &[u8],

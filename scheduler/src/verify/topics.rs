@@ -188,7 +188,8 @@ impl Verifier<'_> {
         }
 
         let is_held = class.is_delivered() && topic.is_held();
-        // A topic that was held below feature level 4 gets the mark of such a lane with the lane's first row.
+        // Feature level 4 added lanes. If the topic was paused or rate-limited before that level, such a lane gets its
+        // released mark only with its first row.
         let is_unused = || crate::read::lane_counts(self.store, lane).is_ok_and(|(live, _)| live == 0);
         if is_held != released.is_some() && !(is_held && class.needs_level_0_4() && is_unused()) {
             let message = match is_held {

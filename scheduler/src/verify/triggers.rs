@@ -1,4 +1,5 @@
-//! Checks trigger rows against their ids, their runs and the minute counters.
+//! Checks trigger rows against their id rows, the runs that record their successes, and the counters of triggers that
+//! are due in each minute.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

@@ -1,9 +1,9 @@
 //! Forecasts how many triggers are due when, by topic, on a grid of time cells.
 //!
-//! Each partition's wheel yields a [`Part`]. Where the wheel is coarser than a cell (a split is pending, or the cells
-//! are narrower than the slots), the part lists a [`Gap`]. The caller counts the rows in each gap, so that the result
-//! is exact. A [`Forecast`] adds up the parts by topic name, because each partition numbers its topics independently.
-//! Retries count like first attempts, at their retry time.
+//! Each partition's wheel yields a [`PartitionForecast`], or **part**. If a wheel slot spans several cells, the wheel
+//! cannot tell which cell its triggers are in, so the part lists a [`Gap`]. The caller counts the rows in each gap, so
+//! that the result is exact. A [`Forecast`] adds up the parts by topic name, because each partition numbers its topics
+//! independently. Retries count like first attempts, at their retry time.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,6 @@ use super::{Level, Wheel};
 /// The cells of a forecast. They are adjacent and equally wide, and start at a multiple of their width since the epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Grid {
-    /// The start of the first cell, and the width of each, in milliseconds.
     start: u64,
     step: u64,
     cells: u64,
@@ -36,6 +35,7 @@ pub enum Error {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Part {
     grid: Grid,
+    /// `None` means all topics.
     topic: Option<TopicId>,
     as_of: Timestamp,
     /// By cell number.
@@ -163,7 +163,8 @@ impl Wheel {
     pub fn forecast(&self, grid: Grid, topic: Option<TopicId>) -> Part {
         let mut part =
             Part { grid, topic, as_of: self.now(), cells: BTreeMap::new(), beyond: BTreeMap::new(), gaps: Vec::new() };
-        // All triggers begin as "beyond". The visit below takes those within the grid out again.
+        // At first all triggers count as after the last cell, which `None` stands for. The visit below takes those
+        // within the grid out again.
         for (lane, count) in self.pending_by_lane().iter() {
             part.add(None, lane, count as i64);
         }
@@ -216,7 +217,7 @@ impl Part {
         &self.gaps
     }
 
-    /// Closes a gap with its row counts by lane and due time. They must come from a snapshot that has applied exactly
+    /// Fills a gap with its row counts by lane and due time. They must come from a snapshot that has applied exactly
     /// the entries that the wheel had when this part was taken. A due time may occur more than once.
     ///
     /// Panics if there is no such gap, or a due time is outside it.
@@ -231,7 +232,7 @@ impl Part {
         }
     }
 
-    /// Removes the triggers of a topic. Call it after closing the gaps.
+    /// Removes the triggers of a topic. Call it after filling the gaps.
     pub fn leave_out(&mut self, topic: TopicId) {
         for topics in self.cells.values_mut() {
             topics.remove(&topic);

@@ -16,7 +16,7 @@
 //! # Splits
 //!
 //! When a window advances over a slot of the next coarser level, that slot's counts must be distributed over finer
-//! slots. Only the rows have the exact due times. So the wheel lists such slots ([`Wheel::splits_owed`]), and the
+//! slots. Only the rows have the exact due times. So the wheel lists such slots ([`Wheel::slots_to_split`]), and the
 //! caller counts their rows. Counting may be slow, and needs no lock:
 //!
 //! 1. Under the lock, call [`Wheel::begin_split`], and take a snapshot of the store that has applied exactly the same
@@ -81,10 +81,10 @@ pub enum Level {
     Hour = 3,
 }
 
-/// A slot whose counts must be distributed over the next finer level.
+/// The level and the due times of a slot. It identifies the slot of a split.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Split {
-    /// The level of the slot; never [`Level::Millisecond`].
+    /// Never [`Level::Millisecond`] in a split.
     pub level: Level,
     /// The slot's first millisecond. It may be before the wheel's current time.
     pub from: Timestamp,
@@ -100,11 +100,11 @@ pub struct NextDue {
     /// If true, `lanes` is exactly what is due in the millisecond `at`. Otherwise `at` is the start of the earliest
     /// coarse slot, whose triggers may be due anywhere in it.
     pub exact: bool,
-    /// The time to which the wheel must be advanced to learn more. It equals `at` if `exact`. For a slot beyond the
+    /// The time to which the wheel must be advanced to learn more. It equals `at` if `is_exact`. For a slot beyond the
     /// finer level's window, it is up to two seconds earlier, so that the split can finish in time. While
-    /// [`Wheel::splits_owed`] returns any slots, split them before advancing.
+    /// [`Wheel::slots_to_split`] returns any slots, split them before advancing.
     pub wake: Timestamp,
-    /// The counts of the slot at `at`. Unless `exact`, they are only a hint about which lanes to check.
+    /// The counts of the slot at `at`. Unless `is_exact`, they are only a hint about which lanes to check.
     pub lanes: LaneCounts,
 }
 
@@ -417,7 +417,6 @@ impl Level {
     /// Finest first.
     pub const ALL: [Level; 4] = [Level::Millisecond, Level::Second, Level::Minute, Level::Hour];
 
-    /// Returns the width of this level's slots.
     pub const fn step(self) -> Delay {
         Delay::from_millis(self.width())
     }

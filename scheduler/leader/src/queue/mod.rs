@@ -53,13 +53,14 @@ pub struct Queue<R> {
     last_entry_at: Option<Duration>,
 }
 
-/// The place of a partition in the rounds of its node.
+/// The state of a partition in the rounds of its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RoundState {
     /// It has an entry in flight, or its proposer has not started.
     Busy,
     /// Its next command makes it join a round.
     Idle,
+    /// It waits for the next round.
     Joined,
     /// Its round has begun.
     Admitted,
@@ -107,7 +108,8 @@ impl<R> Queue<R> {
         joins
     }
 
-    /// Lets the partition propose, because its round begins. Returns the number of calls that it brings to the round.
+    /// Lets the partition propose, because its round begins. Returns the number of its waiting calls (groups of
+    /// commands), or 0 if it has not joined.
     pub fn admit(&mut self) -> usize {
         if self.round_state != RoundState::Joined {
             return 0;

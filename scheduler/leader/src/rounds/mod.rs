@@ -13,8 +13,9 @@
 //! C                joins .|== round 2 ==|
 //! ```
 //!
-//! A round *holds* back the next one until its first entry is decided, but at most for 1 ms per call and 10 ms in all.
-//! The callers of a busy round will probably call again, so the next round *lingers*: it waits briefly for them.
+//! A round *holds* back the next one until its first entry is decided (applied or failed), but at most for 1 ms per
+//! call and 10 ms in all. The callers of a busy round will probably call again, so the next round *lingers*: it waits
+//! briefly for them.
 //!
 //! Under light load, each job would need one round to fire and another to complete. So a success that nothing waits for
 //! is *deferred*: it starts no round, and is proposed together with the node's next entry.
@@ -72,7 +73,7 @@ pub struct Rounds<P> {
 }
 
 impl<P> Rounds<P> {
-    /// `busy_calls` is [`BUSY_CALLS`], or fewer to test lingering under light load.
+    /// `busy_round_calls` is [`BUSY_ROUND_CALLS`], or fewer to test lingering under light load.
     pub fn new(busy_calls: usize) -> Rounds<P> {
         let origin = Duration::ZERO;
         Rounds {

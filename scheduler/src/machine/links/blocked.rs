@@ -46,7 +46,8 @@ impl Linker<'_, '_, '_> {
     }
 }
 
-/// Returns the trigger with this id and first generation, if it is blocked.
+/// Returns the trigger with this id, if it is blocked. The first generation distinguishes it from a later trigger that
+/// reuses the id.
 pub(super) fn load_blocked(
     partition: &PartitionWriter<'_, '_>,
     namespace: &str,

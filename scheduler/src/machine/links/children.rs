@@ -7,9 +7,9 @@
 //! The counts have a small row of their own until they are final, so that a child does not rewrite the parent's
 //! payload.
 //!
-//! An output is stored in the history row, so a success with an output is a single `Complete`. That row also names the
-//! parent, or has a parent's first generation, so neither merges into a run. Listing ended children scans the history
-//! since the parent began.
+//! A child or a parent never completes in a run (one row for many successes), because it needs a history row of its
+//! own. A child's history row names its parent and stores any output, and a parent's has its first generation. Listing
+//! the ended children scans the history rows since the parent was created.
 
 use crate::command::{CloseChildren, Links};
 use crate::keys::{self, IdHash};
@@ -64,7 +64,8 @@ impl ApplyContext<'_, '_> {
             self.partition.notify_watchers(namespace, id);
         }
         if !request.is_empty() {
-            // A request id without a time is remembered from the time of its receipt.
+            // The deduplication window of a request id that contains no time begins at the time in the stored receipt,
+            // so that must be the current time.
             let receipt = Receipt { decided: self.partition.now, ..self.partition.receipt(&lookup)? };
             self.requests.remember(&mut lookup.record.extras, request, RequestKind::CloseChildren, &receipt);
             self.partition.put_id(lookup.hash, &lookup.record);

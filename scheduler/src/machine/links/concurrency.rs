@@ -1,7 +1,7 @@
 //! Concurrency keys: at most `limit` triggers with the same key may run at once.
 //!
 //! A key has `limit` **slots**. A **holder** has one, and lies in its usual lane. The other triggers are blocked, and
-//! wait in the key's **queue**. A trigger's **place** in the key is its due time and its first generation.
+//! wait in the key's **queue**. Both are ordered by **queue position**: the due time, then the first generation.
 //!
 //! Firing writes nothing, so a trigger must get its slot before it is due. An earlier trigger that arrives later takes
 //! the slot from a holder that has not fired:
@@ -84,8 +84,8 @@ impl Linker<'_, '_, '_> {
         Ok(gets_slot)
     }
 
-    /// Gives a restarted trigger the slot and the place that its strict dead letter has just left. One that waits for
-    /// other triggers gets neither, because those may need the slot.
+    /// Gives a restarted trigger the slot and the queue position that it has just given up as a dead letter of a strict
+    /// key. If it waits for other triggers it gets neither, because those may need the slot.
     pub(in crate::machine) fn inherit_slot(
         &mut self,
         command: &Schedule,

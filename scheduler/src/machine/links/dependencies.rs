@@ -118,6 +118,7 @@ fn add_dependent(
         let expected = "expected children of the same parent or triggers that have ended, because this is a child";
         return Err(invalid("depends_on", expected));
     }
+    // A replaced dependent registers again, so its earlier registration is removed.
     if dependent.relinked_generation > 0 {
         links.dependents.retain(|earlier| earlier.id != dependent.id);
     }

@@ -4,8 +4,9 @@
 //! queue these **moves**, and the entry runs them in order after its last command. A move may queue further ones. What
 //! exceeds the entry's budget is stored, and the next entries run it first.
 //!
-//! A Schedule with links or RESTART first passes on the results of the entry's earlier commands, within a second such
-//! bound for the entry.
+//! A Schedule with links or with `IfExists::Restart` must see the effects of the entry's earlier commands on their
+//! dependents. So before it runs, the queued results are passed to those dependents **early**. That work has a separate
+//! budget of the same size.
 
 use std::collections::VecDeque;
 

@@ -13,7 +13,7 @@
 //! ```
 //!
 //! A trigger first waits for its `dependencies` and `children`. Then it waits for a slot of its `concurrency` key, in
-//! the order of its **place**: a due time (`key_due`) and its first generation.
+//! the order of its **queue position**: a due time (`queue_due_ms`) and its first generation.
 //!
 //! This file has the functions that commands call. They update counts and slots at once. Other triggers are unblocked
 //! or cancelled later, in `follow_up`, which bounds that work. `blocked` moves the rows, and `rebind` renews the links
@@ -50,7 +50,7 @@ use dependencies::add_dependency;
 pub(super) use concurrency::strict_dead_letter_links;
 pub(super) use follow_up::FollowUpQueue;
 
-/// The `key_due` of a trigger that has no place in its key yet. It becomes the due time when the row is inserted.
+/// The `queue_due_ms` of a trigger that has no queue position yet. It becomes the due time when the row is inserted.
 const KEY_DUE_UNSET: u64 = u64::MAX;
 
 /// Updates the links of the trigger that a command changes. It can block other triggers and queue follow-ups, but it
@@ -154,7 +154,7 @@ impl Linker<'_, '_, '_> {
         add_to_linked_count(self.partition, record.lane.topic(), 1);
         links.class = record.lane.class() as u32;
         if links.concurrency.is_some() {
-            // A trigger that was already due keeps its place if it is made due now.
+            // A trigger that was already due keeps its queue position if it is made due now.
             links.key_due = links.key_due.min(record.position.due.as_millis());
         }
         let namespace = namespace_of(self.partition, record.lane)?;
@@ -165,7 +165,8 @@ impl Linker<'_, '_, '_> {
         Ok(())
     }
 
-    /// Takes a trigger out of its key and out of its topic's count of linked triggers. Call it before removing the row.
+    /// Takes a trigger out of its concurrency key and out of its topic's count of linked triggers. Call it before
+    /// removing the row.
     pub(super) fn withdraw_generation(&mut self, record: &IdRecord, links: &TriggerLinks) -> Result<(), StoreError> {
         add_to_linked_count(self.partition, record.lane.topic(), -1);
         self.leave_key(&namespace_of(self.partition, record.lane)?, links, record.stage)
@@ -261,17 +262,18 @@ impl Linker<'_, '_, '_> {
     }
 }
 
-/// Orders a trigger in its key by a new due time, if that is in the future. Call it after the trigger left the key.
+/// Orders a trigger in its concurrency key by a new due time, if that is in the future. Call it after the trigger left
+/// the key.
 pub(super) fn move_place_in_key(now: Timestamp, links: &mut TriggerLinks, due: Timestamp) {
     if links.concurrency.is_some() && due > now {
         links.key_due = due.as_millis();
     }
 }
 
-/// Moves a trigger's place in its key, for a bulk shift of its due time.
+/// Moves a trigger's queue position in its concurrency key, for a bulk shift of its due time.
 ///
-/// A target in the past moves the place too. A shift is applied page by page at different times, and the order in the
-/// key must not depend on those times.
+/// A new due time in the past moves the position too. A shift is applied page by page at different times, and the order
+/// in the queue must not depend on those times.
 pub(super) fn shift_place_in_key(
     partition: &PartitionWriter<'_, '_>,
     links: &mut TriggerLinks,
@@ -279,8 +281,8 @@ pub(super) fn shift_place_in_key(
     new_due_ms: u64,
 ) {
     if is_strict(links) && partition.level >= LEVEL_0_5 {
-        // An earlier repair may have left the place before the due time. A strict key keeps that distance, although the
-        // triggers behind this one then wait for it.
+        // A dead letter that was requeued or restarted keeps its queue position, which may then be before its due time.
+        // A strict key keeps that distance, although the triggers behind this one then wait for it.
         links.key_due = links.key_due.saturating_add(new_due_ms).saturating_sub(old_due_ms);
     } else {
         links.key_due = links.key_due.saturating_sub(old_due_ms.saturating_sub(new_due_ms));

@@ -21,7 +21,7 @@ pub const TOPICS_RESERVED: u32 = 32;
 /// Maximum number of namespaces that have topics.
 pub const NAMESPACES_MAX: u32 = 4_096;
 
-/// Maximum number of topics below feature level 4.
+/// Maximum number of topics below feature level 4. From that level on, it is the relaxed limit for one namespace.
 pub(crate) const TOPICS_MAX: u32 = 4_096;
 
 /// Returns how many topic numbers exist. From feature level 4 on, they cover all reserves, built-in topics, and deleted

@@ -1,7 +1,7 @@
 //! Settings of topics and namespaces: limits, pause and resume.
 //!
-//! A topic is **held** while it is paused or rate-limited. Its lanes then have a released mark, after which nothing
-//! fires. Settings are ordered by their version, and pauses and resumes by their stamp.
+//! A topic is **held back** while it is paused or rate-limited. Its lanes then have a released mark, after which
+//! nothing fires. Settings are ordered by their version, and pauses and resumes by their stamp.
 
 use crate::command::{SetNamespace, SetPause, SetTopic};
 use crate::keys;
@@ -104,7 +104,7 @@ pub(crate) fn set_pause(partition: &mut PartitionWriter<'_, '_>, command: &SetPa
 
 /// Finds or creates the topic that gets settings or a pause.
 ///
-/// Every partition must store them, even one that has reached the normal limits. So from feature level 4 on the wide
+/// Every partition must store them, even one that has reached the normal limits. So from feature level 4 on the relaxed
 /// limits apply here, and the leader of partition 0 checks the normal ones for a new topic.
 fn topic_for_settings(
     partition: &mut PartitionWriter<'_, '_>,

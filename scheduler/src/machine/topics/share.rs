@@ -12,6 +12,7 @@ pub(crate) fn set_share(
     partition: &mut PartitionWriter<'_, '_>,
     SetShare { topic, share }: SetShare,
 ) -> Result<Reply, CommandError> {
+    // Version 0 means that the topic was never configured.
     let id = TopicId(topic);
     let configured = partition.topics.topic(id).filter(|topic| topic.version > 0);
     let topic = configured.ok_or(Refusal::Invalid { field: "topic", expected: "a topic with settings" })?;
@@ -31,8 +32,8 @@ pub(crate) fn set_share(
 
 /// Adapts a topic's share to the settings that are about to replace its own.
 ///
-/// A limit that is new or lower takes effect at once: the partition may use none of it until the coordinator has
-/// divided it again.
+/// A limit that is new or lower takes effect at once: the partition may use none of it until the leader of partition 0
+/// has divided it again.
 pub(crate) fn adapt_to_settings(topic: &mut Topic, new: &TopicSettings, now: Timestamp) {
     if topic.share.is_none() && new.concurrency_total == 0 && new.rate_per_second_total == 0 {
         return;

@@ -31,6 +31,7 @@ impl ApplyContext<'_, '_> {
                 let is_withheld =
                     undelivered_generation == position.generation.number() || planted::is(Bug::ClaimsNeverDelivered);
                 // A requeue gives the same work a new generation, and an earlier one may have been delivered.
+                // `idempotency_generation` is 0 if the trigger was never requeued.
                 let is_undelivered = is_withheld && self.partition.read_trigger(&lookup.record)?.1.key_generation == 0;
                 (Outcome::Aborted, u32::from(!is_undelivered), lane)
             }

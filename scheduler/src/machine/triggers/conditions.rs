@@ -74,8 +74,8 @@ impl ApplyContext<'_, '_> {
         Ok(reply)
     }
 
-    /// Writes the replacement. The id keeps the fingerprint and reply of its first request, because a duplicate of that
-    /// request may still arrive.
+    /// Writes the replacement. The id row keeps the fingerprint (content hash) and reply of its first request, because
+    /// a duplicate of that request may still arrive.
     fn replace_existing(&mut self, lookup: IdLookup, mut command: Schedule) -> Result<Reply, CommandError> {
         let (class, when) = check::schedule(&command, self.partition.level)?;
         let has_ended = lookup.state.has_ended_or_is_dead();
@@ -116,6 +116,7 @@ impl ApplyContext<'_, '_> {
             self.partition.remove_row(record.lane, old_position);
         }
         self.campaigns.move_trigger(self.partition.cache, lane, &trigger, None, CampaignCount::Waiting);
+        // The request id is empty here, because `create_or_replace` stores it together with the fingerprint.
         self.write_new_generation(hash, &command.id, record, trigger, lane, due, &Bytes::new(), RequestKind::Replace)?;
         self.partition.notify_watchers(&command.namespace, &command.id);
         Ok(Reply::Existed { receipt, replayed: false, local: command.local })

@@ -34,7 +34,8 @@ impl ApplyContext<'_, '_> {
         };
         let DeadLetter { lookup, id, mut trigger, lane, .. } = letter;
         trigger.local = None;
-        // The work is the same, so receivers must see the same idempotency key as before.
+        // The work is the same, so receivers must see the same idempotency key as before. The field is 0 until the
+        // first requeue.
         if self.partition.level >= LEVEL_0_3 && trigger.key_generation == 0 {
             trigger.key_generation = lookup.record.position.generation.number();
         }

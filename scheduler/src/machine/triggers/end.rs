@@ -1,4 +1,4 @@
-//! The last step of a trigger that ends individually, that is outside a run.
+//! Ends a trigger individually: with a history row of its own, instead of in a run (one row for many successes).
 
 use crate::keys::IdHash;
 use crate::lane::{LaneId, Position};
@@ -31,6 +31,7 @@ impl ApplyContext<'_, '_> {
         let position = Position { due: receipt.due, generation: receipt.generation };
         let mut visible_until =
             trigger_state::visible_until(self.partition.now, self.partition.topic_of(lane)?.settings.retention_ms);
+        // An earlier trigger with this id may still have an expiry row, whose key must not be reused.
         if record.extras.restarted {
             visible_until = self.partition.unused_expiry_time(visible_until, hash)?;
         }

@@ -114,7 +114,7 @@ impl<'a> SimpleSchedule<'a> {
 
 impl ApplyContext<'_, '_> {
     /// Creates the trigger. Returns `None` and writes nothing if the id may be taken, the topic is new, or the due time
-    /// is beyond the horizon.
+    /// is too far in the future.
     pub(crate) fn schedule_fast(&mut self, schedule: &SimpleSchedule<'_>) -> Option<Reply> {
         if !self.partition.cache.ids.is_new(schedule.hash) {
             return None;
@@ -160,6 +160,7 @@ impl<'a> FieldParser<'a> {
     /// Returns the bytes after the field key, if the key matches.
     fn after_key(&self, tag: u8, wire_type: WireType) -> Option<&'a [u8]> {
         let key = tag << 3 | wire_type as u8;
+        // From tag 16 on, the key is a varint of two bytes. The second byte is 1 for all tags below 32.
         if tag < 16 { self.0.strip_prefix(&[key]) } else { self.0.strip_prefix(&[key, 1]) }
     }
 

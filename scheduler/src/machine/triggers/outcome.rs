@@ -30,7 +30,7 @@ struct AttemptFailure {
     token: Option<Token>,
     /// Number of failed attempts, including this one.
     attempt: u32,
-    /// See [`Progress::no_effect`].
+    /// Whether neither this delivery nor an earlier one had an effect.
     no_effect: bool,
 }
 

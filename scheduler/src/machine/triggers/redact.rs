@@ -7,8 +7,8 @@ use crate::machine::PartitionWriter;
 use crate::record::{Trigger, decode_trigger, encode_trigger};
 use crate::store::{Read, StoreError};
 
-/// Returns the payload of a trigger that still has a row. One that was completed in a run has it until the floor
-/// rises.
+/// Returns the payload of a trigger that still has a row. A trigger that was completed in a run (one row for many
+/// successes) keeps its own row until the floor rises.
 pub(crate) fn stored_payload(
     partition: &PartitionWriter<'_, '_>,
     namespace: &str,
@@ -37,6 +37,7 @@ pub(crate) fn redact(
     Ok(true)
 }
 
+/// Returns the key and the content of a trigger's row, if it still has one.
 fn stored_row(
     partition: &PartitionWriter<'_, '_>,
     namespace: &str,

@@ -25,8 +25,8 @@ impl ApplyContext<'_, '_> {
                 self.partition.overlay.delete(&keys::history(lane, position));
                 self.partition.overlay.delete(&keys::expiry(record.visible_until, hash));
             }
-            // A run is shared with other triggers and stays as it is. A history row at the same position hides this
-            // item for as long as the run is visible.
+            // The success is stored in a run, a row that it shares with other triggers and that stays as it is. A
+            // history row at the same position hides this success for as long as the run is visible.
             TriggerState::Completed(_) => {
                 let (_, run) =
                     trigger_state::find_run(self.partition.overlay, lane, position)?.ok_or_else(|| corrupt("run"))?;

@@ -127,8 +127,8 @@ pub(crate) fn build_trigger(
     trigger
 }
 
-/// Resolves a due time, and checks it against the horizon. A time in the past becomes the entry's time. The trigger
-/// then sorts after everything that has fired, so it fires at once and is never skipped.
+/// Resolves a due time, and rejects one that is more than `HORIZON` ahead. A time in the past becomes the entry's time.
+/// The trigger then sorts after everything that has fired, so it fires at once and is never skipped.
 pub(crate) fn resolve_due(now: Timestamp, when: When) -> Result<ResolvedDue, Refusal> {
     let requested_due = match when {
         When::At(ms) => planted::requested_due(Timestamp::from_millis(ms)),

@@ -44,7 +44,6 @@ struct FilterBuilder {
     filter: SizedFilter,
     /// The filter contains every id whose hash is below this.
     read_to: IdHash,
-    /// Number of rows read so far.
     rows: usize,
     /// Number of rows that may be read, earned by the commands applied since the last read.
     row_budget: usize,
@@ -75,7 +74,6 @@ impl IdFilter {
         Ok(ids)
     }
 
-    /// Returns true if the id is certainly unused.
     pub fn is_new(&self, hash: IdHash) -> bool {
         let is_new = |filter: &SizedFilter| !filter.bits.contains_hash(filter_input(hash));
         self.current.as_ref().is_some_and(is_new)

@@ -1,5 +1,8 @@
-//! In-memory summaries that save apply from reading the store: which lanes have no runs or releases, which topics
-//! have no links or campaigns, which ids are unused, from where a lane has lost no row, and the latest fire records.
+//! In-memory summaries that save apply from reading the store: which lanes have no runs or releases, which topics have
+//! no links or campaigns, which ids are unused, from where a lane has lost no row, and the latest fire records.
+//!
+//! A **run** is a row that merges many successes. A **release** records which triggers of a paused or rate-limited lane
+//! one entry fired. A **fire record** has the time and log index of an entry that advanced the watermark.
 //!
 //! Finding that a key range is empty is the most expensive read in an LSM store, because every file must be checked.
 //! Without this cache, a report about one trigger needs three such reads.
@@ -120,7 +123,7 @@ impl ApplyCache {
         self.fire_records.push_back(fired);
     }
 
-    /// Returns false if the lane certainly has no runs (rows that merge many successes).
+    /// Returns false if the lane certainly has no runs.
     pub fn may_have_runs(&self, lane: LaneId) -> bool {
         self.lanes_with_runs.contains(&lane)
     }
