@@ -1,4 +1,5 @@
-//! Retries a command whose generated code or link is already in use.
+//! Retries a command whose generated secret is already in use: a redemption code, or a gift's link (the recipient's
+//! secret URL).
 
 use domain::Reason;
 use node::error::Error;

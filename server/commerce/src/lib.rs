@@ -3,7 +3,8 @@
 //!
 //! # Invariants
 //!
-//! - A handler validates and normalizes input, and generates codes and links. Every state change is decided in apply.
+//! - A handler validates and normalizes input, and generates redemption codes and links (the secret URLs of gifts).
+//!   Every state change is decided in apply.
 //! - Codes and links are stored encrypted, are found by keyed hashes, and are never logged.
 //! - A node may lack the replica of a partition. Only a leader's handlers read rows directly. Other handlers use a
 //!   query (`node::cluster::queries`), or ask the leader if this node has no complete replica.
@@ -179,15 +180,16 @@ impl Commerce {
         if config.trial_page { pages.merge(sale::trial::router()) } else { pages }
     }
 
+    /// Returns the access to users and their sessions that authentication needs.
     pub fn customers(&self) -> Arc<dyn Customers> {
         Arc::new(self.users.clone())
     }
 
+    /// Returns the locks with which a backup blocks cross-partition steps.
     pub fn fences(&self) -> Arc<Fences> {
         self.steps.fences.clone()
     }
 
-    /// Reads the Kakao directory again.
     pub fn reload(&self) {
         if let Err(error) = self.gifts.directory.reload() {
             tracing::error!(%error, "the Kakao directory is rejected; the previous one stays in use");

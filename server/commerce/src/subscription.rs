@@ -29,12 +29,12 @@ pub(crate) struct Subscription {
     local_changes: RecordWatcher,
     /// The next query for the leader, unless only a local replica is watched.
     query: Option<NextChangeQuery>,
-    /// The query in flight. It outlives a cancelled call of `changed`.
+    /// The future of the row's next digest. It outlives a cancelled call of `changed`.
     pending: Option<BoxFuture<'static, u64>>,
 }
 
 impl Subscription {
-    /// Subscribes to a record. `record` is its id in the domain's change effects, and `key` is the key of its row.
+    /// Subscribes to a record, such as a gift or an order. `watch_id` is the id under which apply reports its changes.
     pub fn new(node: &Node, partition: &Partition, namespace: &str, record: String, key: Vec<u8>) -> Subscription {
         let local = Subscription::local(node, partition, namespace, &record);
         Subscription {

@@ -1,4 +1,5 @@
-//! Charges, debits and reads wallets. Orders are paid from wallets by cross-partition steps ([`crate::steps`]).
+//! Charges (tops up), debits and reads users' prepaid wallets. A *movement* is one change of a balance. Orders are paid
+//! from wallets by cross-partition steps ([`crate::steps`]).
 
 use std::collections::BTreeMap;
 

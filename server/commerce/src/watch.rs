@@ -29,7 +29,7 @@ pub(crate) trait WatchedRecord: Clone + Send + Sync + 'static {
 }
 
 /// Returns a stream of the results of `read` that are new. `read` receives the last state that was sent. If it exceeds
-/// the call timeout, the stream ends with the error of `timed_out`.
+/// the call timeout, that counts as the error that `timeout_error` returns.
 pub(crate) fn stream_changes<H: Handler, T: WatchedRecord, F: Future<Output = Result<T, Error>>>(
     handler: H,
     subscription: Subscription,

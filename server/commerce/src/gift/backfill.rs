@@ -1,4 +1,5 @@
-//! The task that brings the gifts of earlier releases up to date: it indexes them, and completes their erasures.
+//! The task that brings the gifts of earlier releases up to date: it indexes them, and completes earlier erasures of
+//! their personal data.
 
 use std::time::Duration;
 
@@ -41,6 +42,7 @@ async fn update_older_gifts(replica: &Replica) -> Result<(), Error> {
     Ok(())
 }
 
+/// Repeats a command that updates one batch of gifts, until it responds with `true` because none are left.
 async fn run_pass<B: Business<Command = (), Answer = bool>>(replica: &Replica) -> Result<(), Error> {
     while !replica.commit_as::<B>(DEFAULT_NAMESPACE, ()).await?.answer {
         tokio::time::sleep(COMMAND_PAUSE).await;

@@ -83,7 +83,7 @@ pub(crate) fn channel_to_proto(channel: Channel) -> v1::Channel {
     same_variant!(channel, Channel => v1::Channel, [Unspecified, Kakao, Sms, Email, Push, Operator])
 }
 
-/// Returns the receipt for the log entry that produced `reply`.
+/// Returns the API's receipt: the partition, log index and time of the entry that produced `reply`.
 pub(crate) fn receipt(partition: u32, reply: &Reply) -> v1::GiftReceipt {
     let decided = Some(proto_time(reply.time));
     v1::GiftReceipt { partition, log_index: reply.log_index, decided }
@@ -91,6 +91,9 @@ pub(crate) fn receipt(partition: u32, reply: &Reply) -> v1::GiftReceipt {
 
 /// Resolves the send time of a gift, given as a timestamp or a local time. A local time without a zone is in the
 /// recipient's `zone`. A date without a time means the start of that day.
+///
+/// Returns the timestamp in milliseconds, and the local time if one was given. `(0, None)` is a placeholder after a
+/// violation.
 pub(crate) fn resolve_send_time(
     v: &mut Violations,
     given: Option<v1::SendTime>,

@@ -1,5 +1,6 @@
-//! Derives a gift's first link and code, and the idempotency keys of its messages. They depend only on the gift and the
-//! gift key, so a restored cluster derives the same values.
+//! Derives a gift's first link (the recipient's secret URL) and redemption code, and the idempotency keys of its
+//! messages. They depend only on the gift and the cluster's secret gift key, so a cluster that is restored from a
+//! backup derives the same values.
 
 use domain::gift::{Gift, GiftSecrets};
 use node::replica::routing;
@@ -21,8 +22,11 @@ pub(super) fn first_secrets(
     derive_secrets(vault, namespace, gift, fingerprint_in_seed(gift, level), attempt_number)
 }
 
-/// Returns the fingerprint from which a gift's link is derived. An erasure sets it to 0, so from feature level 4 on it
-/// always counts as 0. The exception is a gift that a restore at an earlier level has marked.
+/// Returns the fingerprint (the hash of the reservation request) that goes into the seed of a gift's link.
+///
+/// Erasing personal data sets the stored fingerprint to 0, which would change the derived link. So from feature level 4
+/// on, the seed always has 0. The exception is a gift that was restored from a backup below that level, whose link may
+/// already have been sent.
 pub(super) fn fingerprint_in_seed(gift: &Gift, level: u32) -> u64 {
     let was_marked_earlier = gift.restored_at != 0 && gift.restored.is_none();
     if level < LEVEL_0_4 || was_marked_earlier { gift.fingerprint } else { 0 }
@@ -47,8 +51,8 @@ pub(super) fn derive_secrets(
     }
 }
 
-/// Returns the part of seeds and idempotency keys that changes when a gift is sent anew. Its message then has another
-/// link, and does not count as a duplicate.
+/// Returns the part of seeds and idempotency keys that changes when a gift is sent with a new link after a restore from
+/// a backup. Its message then does not count as a duplicate.
 fn send_edition(gift: &Gift) -> String {
     match gift.restored.as_ref().map_or(0, |restored| restored.sent_anew_at) {
         0 => gift.created_generation.to_string(),

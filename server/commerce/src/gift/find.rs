@@ -1,5 +1,5 @@
-//! FindGifts: finds gifts by a phone number, an e-mail address, a code or a link. These are personal data or secrets,
-//! so no error, log or `Debug` output quotes them.
+//! FindGifts: finds gifts by a phone number, an e-mail address, a redemption code or a link (the recipient's secret
+//! URL). These are personal data or secrets, so no error, log or `Debug` output quotes them.
 
 use std::fmt;
 

@@ -28,6 +28,7 @@ pub(crate) async fn watch(
     let changes = api.handler.watch_gift(message).map_err(|error| Problem::from(error).with_fields(path_field_name))?;
     let (mut first, rest) = permit.start(changes).await?;
     let already_seen = first.take_if(|gift| seen_version == Some(gift.version));
+    // A browser reconnects whenever the stream closes. Status 204 stops that, once it has seen the final state.
     if already_seen.is_some_and(|gift| gift.ended) {
         return Ok(StatusCode::NO_CONTENT.into_response());
     }

@@ -1,4 +1,6 @@
-//! The tokens in gift links. A token is the gift's hash slot and 128 unpredictable bits, in URL-safe base64.
+//! The tokens in gift links. A link is the secret URL of the recipient's page. Its token is the gift's hash slot and
+//! 128 unpredictable bits, in URL-safe base64. The module also encrypts and hashes tokens and redemption codes for
+//! storage.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -29,7 +31,7 @@ pub(crate) fn generate(slot: u16) -> String {
     generate_with(slot, rand::random)
 }
 
-/// Generates a token like [`generate`], with bytes from `source`.
+/// Generates a token like [`generate_token`], with bytes from `source`.
 pub(crate) fn generate_with(slot: u16, mut source: impl FnMut() -> [u8; RANDOM_BYTES]) -> String {
     loop {
         let random_bytes = source();
@@ -55,6 +57,7 @@ pub(crate) fn parse_bare_token(vault: &Vault, namespace: &str, text: &str) -> Re
         let slot = u16::from_be_bytes(*slot);
         (random_bytes.len() == RANDOM_BYTES && slot < SLOTS).then_some(slot)
     });
+    // A malformed token has no partition, so the error names partition 0.
     let slot = slot.ok_or_else(|| node::error::not_found(0, "link"))?;
     Ok(LinkToken { slot, hash: token_hash(vault, namespace, text) })
 }

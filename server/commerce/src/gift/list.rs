@@ -1,4 +1,4 @@
-//! Lists gifts by sender, shop or period, and the gifts that need manual review.
+//! Lists gifts by sender, shop or period, and the gifts that need manual review, which the API calls "attention".
 
 use domain::gift::{self, Gift};
 use node::call::Call;

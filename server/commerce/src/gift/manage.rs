@@ -65,10 +65,12 @@ impl GiftHandler {
         let zone = recipient.as_ref().map_or(stored.recipient().zone.clone(), |recipient| recipient.zone.clone());
         let (send_at, local) = match message.send.or_else(|| same_local_time(&stored, &zone)) {
             Some(send) => convert::resolve_send_time(&mut v, Some(send), &zone, zones),
+            // 0 leaves the send time unchanged.
             None => (0, None),
         };
         v.finish(())?;
-        // The new link and code are used only if the current link has not reached the recipient.
+        // The new link (the recipient's secret URL) and code are used only if the current link has not reached the
+        // recipient.
         let secrets = stored.state().is_held().then(|| random_secrets(vault, leader.namespace, &stored));
         let command = Kind::Edit(gift::Edit {
             secrets,
@@ -93,8 +95,8 @@ impl GiftHandler {
     }
 }
 
-/// Returns a checksum of the changes in a request. It outlives an erasure, so it is keyed and has only 16 bits: enough
-/// to detect a reused request id, and too few to determine a phone number or a name.
+/// Returns a checksum of the changes in a request. It is kept when personal data is erased, so it is keyed and has only
+/// 16 bits: enough to detect a reused request id, and too few to determine a phone number or a name.
 fn edit_checksum(vault: &Vault, namespace: &str, request: &v1::EditGiftRequest) -> u32 {
     let v1::EditGiftRequest { recipient, message, send, .. } = request.clone();
     let changes = v1::EditGiftRequest { recipient, message, send, ..Default::default() }.encode_to_vec();
@@ -145,6 +147,7 @@ impl LeaderHandler<v1::ResolveGiftRequest> for GiftHandler {
         let mut v = Violations::new();
         let operator = v.name("operator", &message.operator, 1..=64);
         v.require(operator != "provider", "operator", || "expected the operator's name; `provider` is reserved".into());
+        // With a shop, the operator reports a redemption that was lost in a restore from a backup.
         if !message.shop.is_empty() {
             return super::restored::record_lost_use(leader, v, operator, message).await;
         }
@@ -178,14 +181,15 @@ pub(super) fn check_id(gift: &str) -> Result<(), Error> {
     Violations::check(|v| check_gift_id(v, gift))
 }
 
-/// Validates the id, and returns the gift with a linearizable read. An empty `sender` matches every gift.
+/// Validates the id, and returns the gift with a linearizable read. An empty `sender_id` matches every gift.
 pub(super) async fn find_gift(leader: LeaderContext<'_>, id: &str, sender: &str) -> Result<Gift, Error> {
     check_id(id)?;
     let stored = leader.partition.find(|rows| gift::get(rows, leader.namespace, id)).await?;
     require_sender(leader.partition, stored, sender)
 }
 
-/// Returns the gift, or NOT_FOUND if it is missing or belongs to another sender. An empty `sender` matches every gift.
+/// Returns the gift, or NOT_FOUND if it is missing or belongs to another sender. An empty `sender_id` matches every
+/// gift.
 pub(super) fn require_sender(partition: &Partition, gift: Option<Gift>, sender: &str) -> Result<Gift, Error> {
     gift.filter(|gift| sender.is_empty() || gift.sender().id == sender)
         .ok_or_else(|| not_found(partition.number(), "gift"))

@@ -51,7 +51,7 @@ use crate::product::ProductHandler;
 #[derive(Clone)]
 pub(crate) struct GiftHandler {
     pub node: Node,
-    /// The directory that resolves Kakao ids. It is empty without `gift.key_file`.
+    /// Resolves the ids of KakaoTalk users to their message addresses. It is empty without `gift.key_file`.
     pub(crate) directory: KakaoDirectory,
     pub(crate) products: ProductHandler,
     pub(crate) settlement_pacer: sending::settle::SettlementPacer,

@@ -12,10 +12,9 @@ use node::validate::Violations;
 use parking_lot::RwLock;
 use proto::gift::v1;
 
-/// The default language.
 const DEFAULT_LANGUAGE: &str = "ko";
 
-/// A map from Kakao ids to the addresses that messages are sent to. It is cheap to clone.
+/// A map from the ids of KakaoTalk users to the addresses that messages are sent to. It is cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct KakaoDirectory(Option<Arc<DirectoryFile>>);
 

@@ -1,4 +1,7 @@
 //! The calls with which recipients open, accept and transfer gifts, and shops redeem them.
+//!
+//! A recipient has a **link**, a secret URL with a token. Accepting the gift reveals its **code**, which a shop
+//! redeems. The **holder** is the current recipient, and a **terminal** is a shop's device with its own secret.
 
 use bytes::Bytes;
 use domain::Kind;
@@ -142,6 +145,7 @@ impl AnyNodeHandler<v1::RedeemGiftRequest> for GiftHandler {
         let is_counted = terminal::check_fields(&mut v, vault, &message, &code);
         v.finish(())?;
         let at_terminal = !message.terminal.is_empty();
+        // A code of digits is short enough to guess, so it needs a terminal, whose attempts are limited.
         if !at_terminal && code.form == CodeForm::Digits {
             let partition = self.node.partition_of_slot(code.slot).number();
             return Err(Error::Domain { partition, refusal: domain::Refusal::not_authenticated() });
@@ -206,7 +210,6 @@ impl GiftHandler {
     }
 }
 
-/// Returns whether two people share an address.
 fn share_address(one: &Party, other: &Party) -> bool {
     let same = |one: &str, other: &str| !one.is_empty() && one.eq_ignore_ascii_case(other);
     same(&one.phone, &other.phone) || same(&one.kakao, &other.kakao) || same(&one.email, &other.email)

@@ -22,6 +22,7 @@ impl LeaderHandler<v1::ReserveRequest> for GiftHandler {
         message: v1::ReserveRequest,
     ) -> Result<v1::ReserveResponse, Error> {
         let LeaderContext { partition, namespace, call } = leader;
+        // Without the gift key, the gift could never be sent, so fail before it is paid.
         self.node.gift_vault()?;
         let mut v = Violations::new();
         check_id_with_min_length(&mut v, &message.gift_id, self.node.config().gift_id_length_min);
@@ -88,6 +89,7 @@ impl GiftHandler {
     /// written differently is recognized here, by comparing it with the stored gift.
     async fn reserve_once(&self, leader: LeaderContext<'_>, mut command: gift::Reserve) -> Result<Reply, Error> {
         let intake = TriggerIntake::for_namespace(&self.node, leader.partition, leader.namespace).await?;
+        // A new gift counts as one trigger against the namespace's quota, and a retry as none.
         let _admission =
             intake.admit(|rows| Ok(gift::get(rows, leader.namespace, &command.gift)?.is_none().into())).await?;
         let result = leader.partition.commit(leader.namespace, Kind::Reserve(command.clone())).await;

@@ -1,11 +1,12 @@
-//! Lets gifts survive a restore from a backup. The restored cluster generates the same link and code, and gives
-//! executors the keys to look up messages that were sent after the backup.
+//! Lets gifts survive a restore from a backup. The restored cluster derives the same link (the recipient's secret URL)
+//! and redemption code. It gives executors the idempotency keys with which they ask providers for messages that were
+//! sent after the backup.
 //!
 //! The *lost cluster* is the one that was backed up. It went on working after the backup, so it may have sent gifts
 //! that the restored rows still show as unsent.
 //!
-//! Executors search for every message key that the lost cluster could have used. `resumed` names only one channel and
-//! round, and would miss a gift that was sent after an outage.
+//! A key contains the channel and the retry round, and executors search for every key that the lost cluster could have
+//! used. The key of the current attempt alone would miss a gift that was sent in a later round, after an outage.
 
 use bytes::Bytes;
 use domain::gift::{self, Gift, GiftSecrets, State};
@@ -26,11 +27,12 @@ use super::derivation::{derive_secrets, fingerprint_in_seed, first_secrets, key_
 use crate::collisions::ATTEMPTS_MAX;
 use crate::times::proto_time;
 
-/// Returns the link and code that a lost cluster may have derived from the fingerprint of an unsent gift. `rows` are
-/// its last known rows, and `level` is their feature level.
+/// Returns another link and code that the lost cluster may have sent for a gift that `rows`, its last known rows, show
+/// as unsent.
 ///
-/// The rows cannot show whether an erasure or an upgrade came before the gift was sent, so a restore lets these work
-/// beside the ones that it derives without the fingerprint.
+/// Below feature level 4, a link is derived from the gift's fingerprint, the hash of its reservation request. After an
+/// upgrade or an erasure, 0 is used instead. The rows cannot show whether either happened before the gift was sent, so
+/// a restore lets both versions work. This is the version with the fingerprint.
 pub fn former_secrets(
     vault: &Vault,
     rows: &dyn Read,
@@ -40,7 +42,8 @@ pub fn former_secrets(
 ) -> Result<Option<GiftSecrets>, StoreError> {
     let Some((gift, prepared)) = gift::get_with_preparation(rows, namespace, id)? else { return Ok(None) };
     if let Some(prepared) = prepared {
-        // It may have been prepared before the level rose.
+        // These secrets were stored in advance, perhaps below level 4. They matter only if they differ from the usual
+        // ones, which have fingerprint 0 and attempt 1.
         let link = |secrets: &GiftSecrets| secrets.link.as_ref().map(|link| link.hash.clone());
         return Ok((link(&prepared) != link(&derive_secrets(vault, namespace, &gift, 0, 1))).then_some(prepared));
     }
@@ -77,8 +80,8 @@ pub(super) fn lost_sends(namespace: &str, gift: &Gift, resumed: bool) -> Option<
     })
 }
 
-/// Redeems a code. A restored cluster first accepts a SENT gift: only an acceptance reveals the code, so the restore
-/// has lost it.
+/// Redeems a code. Only accepting a gift reveals its code. So if a restored cluster gets the code of a gift that is
+/// still SENT, the restore has lost the acceptance, and this repeats it first.
 pub(super) async fn redeem(partition: &Partition, namespace: &str, command: gift::Redeem) -> Result<Reply, Error> {
     let result = partition.commit(namespace, Kind::Redeem(command.clone())).await;
     if !matches!(&result, Err(Error::Domain { refusal, .. }) if refusal.reason() == Reason::WrongState) {

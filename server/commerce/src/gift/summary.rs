@@ -103,6 +103,7 @@ fn add_to_summary(summary: &mut v1::SummarizeGiftsResponse, gift: &Gift, now: Ti
     // REFUNDED can follow several final states and does not show which, so use the state before it.
     let state = states().find(|state| *state != State::Refunded).unwrap_or(gift.state());
     let was_paid = gift.sending.is_some() || states().any(|state| state == State::Reserved);
+    // In the API, `due` counts gifts whose send time is still to come, and `waiting` those whose time has come.
     let counter = match state {
         State::PendingPayment if !gift.is_cancel_requested => &mut summary.pending_payment,
         State::Reserved if gift.send_at > now.as_millis() => &mut summary.due,

@@ -1,4 +1,5 @@
-//! The calls of customer support: resend a link, correct a number, and refund a gift.
+//! The calls of customer support: resend a gift's link (the recipient's secret URL), correct the recipient's phone
+//! number, and refund a gift.
 
 use domain::CommandOutcome;
 use domain::gift::{self, Correction, Support, SupportCommand, SupportKind};
@@ -19,7 +20,7 @@ impl LeaderHandler<v1::ResendGiftRequest> for GiftHandler {
         leader: LeaderContext<'_>,
         message: v1::ResendGiftRequest,
     ) -> Result<v1::ResendGiftResponse, Error> {
-        // The number is checked first. The CLI relies on that to recognize a node that would ignore it.
+        // The number is checked first, so that a client can detect an older node, which would ignore it.
         let phone = match people::contact(&message.phone) {
             _ if message.phone.is_empty() => None,
             Some(people::Contact::Phone(phone)) => Some(phone),
@@ -36,7 +37,7 @@ impl LeaderHandler<v1::ResendGiftRequest> for GiftHandler {
 }
 
 impl GiftHandler {
-    /// Commits a resend, with a new link and code if those of the gift were lost with the gift key.
+    /// Commits a resend. The gift gets a new link and code if the key that encrypted its old ones was lost.
     async fn resend(&self, leader: LeaderContext<'_>, mut command: SupportCommand) -> Result<SupportResult, Error> {
         let stored = leader.partition.find(|rows| gift::get(rows, leader.namespace, &command.gift)).await?;
         if let Some(gift) = stored.filter(gift::Gift::has_lost_link) {
@@ -53,8 +54,10 @@ impl GiftHandler {
         phone: String,
     ) -> Result<SupportResult, Error> {
         let vault = self.node.gift_vault()?;
+        // The empty sender id matches every gift.
         let gift = find_gift(leader, &command.gift, "").await?;
         let hash = vault.hash(&["correct", leader.namespace, &gift.id], &phone);
+        // 16 bits are enough to detect a reused request id, and too few to reveal the number.
         let checksum = u16::from_be_bytes([hash[0], hash[1]]).into();
         let attempt = |_| {
             let correction = Correction {

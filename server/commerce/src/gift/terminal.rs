@@ -1,4 +1,5 @@
-//! Redeems codes at terminals. Before the code is looked up, the terminal is authenticated, and an attempt with a
+//! Redeems codes at terminals, which are the devices of shops. Numeric codes could be guessed, so ten failed attempts
+//! in an hour lock a terminal. Before the code is looked up, the terminal is authenticated, and an attempt with a
 //! numeric code is counted as a failure.
 //!
 //! The leader of the shop's partition counts the attempt. It then calls the leader of the gift's partition with a proof
@@ -27,7 +28,8 @@ use crate::shop::secret::secret_hash;
 /// The maximum length of a terminal's secret in a request.
 const SECRET_BYTES_MAX: usize = 64;
 
-/// Validates the terminal fields of a request. Returns whether it carries a node's proof that the attempt was counted.
+/// Validates the terminal fields of a request. Returns whether its field `counted` has a node's proof (a keyed hash)
+/// that the terminal was authenticated and the attempt counted.
 pub(crate) fn check_fields(v: &mut Violations, vault: &Vault, message: &v1::RedeemGiftRequest, code: &Code) -> bool {
     if message.terminal.is_empty() {
         let expected = || "expected no value unless terminal is set".to_owned();

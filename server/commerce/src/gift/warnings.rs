@@ -14,6 +14,7 @@ pub(super) fn refund_warning(zones: &TimeZones, gift: &Gift, payment: Option<&Pa
     let Payment { refundable_until, method, .. } = with_deadline(payment?.clone());
     let sent = Timestamp::from_millis(gift.send_at);
     let expires_at = calendar::expiry_times(zones, &gift.recipient().zone, gift.product(), sent).ok()?.expires_at;
+    // A `refundable_until` of 0 means that no deadline is known.
     if gift.state() != State::Reserved || !(1..=expires_at).contains(&refundable_until) {
         return None;
     }

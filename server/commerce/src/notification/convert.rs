@@ -1,4 +1,7 @@
 //! Converts a notification to the public protocol, from its stored record and from its trigger while that is retained.
+//!
+//! In the protocol, `news` is the kind of notification, a `Way` is a channel with an address, `Told` means sent, and
+//! `Moot` means no longer needed.
 
 use domain::notification::{Notification, NotificationKind, NotificationStatus};
 use domain::triggers::{self, Purpose};

@@ -93,7 +93,7 @@ impl LeaderHandler<v1::RetryNotificationRequest> for NotificationHandler {
     }
 }
 
-/// Parses the id of a notification.
+/// Parses the id of a notification, which is also the id of its trigger. Its `subject` is the id of the gift or order.
 fn parse_id(id: &str) -> Result<ParsedTriggerId, Error> {
     let parsed_id = triggers::parse(id).filter(|parsed_id| parsed_id.purpose == Purpose::Notify);
     parsed_id.ok_or_else(|| Error::invalid("id", "expected the id of a notification, as ListNotifications returns it"))

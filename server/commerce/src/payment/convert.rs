@@ -40,6 +40,8 @@ pub(crate) fn payment_to_proto(payment: Payment) -> v1::Payment {
     }
 }
 
+/// Converts the sums of the ledger's accounts. Money is `held` until its gift is sent, `in_transit` while the gift or a
+/// refund is in flight, and `delivered` once the customer has what was paid for.
 pub(crate) fn report_to_proto(as_of: prost_types::Timestamp, report: Report) -> v1::ReconcileResponse {
     let day = |day: &DayReport| v1::DayBalance {
         date: format_day(day),

@@ -21,6 +21,7 @@ pub(crate) fn with_deadline(payment: Payment) -> Payment {
 /// Returns the deadline that the executors of release 0.3.0 reported for Toss Payments.
 fn deadline_from_method(payment: &Payment) -> Option<u64> {
     let paid = Timestamp::from_millisecond(payment.captured_at.try_into().ok()?).ok()?;
+    // Korean time, UTC+9.
     let paid = paid.to_zoned(TimeZone::fixed(Offset::constant(9)));
     let until = match (payment.provider.as_str(), payment.method.as_str()) {
         // Mobile phone billing.

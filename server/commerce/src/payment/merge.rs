@@ -19,6 +19,7 @@ pub(crate) async fn run(partition: Partition) {
         sleep_until_beat(LOOK_EVERY).await;
         let Some(replica) = partition.led_replica() else { continue };
         match pass(&replica).await {
+            // One successful pass is enough, so the task stays idle from now on.
             Ok(()) => return std::future::pending().await,
             Err(error) => {
                 tracing::debug!(partition = partition.number(), %error, "merging refunds failed, and will be retried");

@@ -21,7 +21,7 @@ pub(crate) use deadline::with_deadline;
 pub(crate) use merge::run as merge_refunds;
 pub(crate) use wait::await_payment;
 
-/// The only external payment provider that executors support.
+/// Toss Payments, the only external payment provider that executors support.
 pub(crate) const PROVIDER: &str = "toss";
 
 /// The handler of the calls about payments.

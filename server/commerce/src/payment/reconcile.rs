@@ -77,7 +77,7 @@ impl Query for LedgerQuery {
 
     async fn run(&self, replica: &Replica) -> Result<LedgerDays, Error> {
         let as_of = Timestamp::from_millis(self.as_of_ms);
-        // Another replica may have reported the watermark.
+        // The watermark from which `as_of` was chosen may come from another replica, which is ahead of this one.
         if replica.feed().watermark() < as_of {
             let reason = "its replica has not yet reached the time of the report".into();
             return Err(Error::NoQuorum { partition: replica.number(), reason });
@@ -93,7 +93,7 @@ pub(super) struct LedgerDays {
     days: Vec<LedgerDay>,
 }
 
-/// A [`DayReport`] as a message.
+/// A [`DayReport`] as a message. The amounts are the day's changes of the ledger's accounts, in won.
 #[derive(Message)]
 struct LedgerDay {
     #[prost(uint32, tag = "1")]

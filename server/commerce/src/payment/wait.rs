@@ -20,8 +20,8 @@ pub(crate) async fn await_payment<T>(
     read: impl Fn() -> Result<(T, Option<Payment>), Error>,
     is_unpaid: impl Fn(&T) -> bool,
 ) -> Result<(T, Option<Payment>), Error> {
-    // The command is committed. If the replica has moved away since, neither its rows nor its error may suggest that
-    // nothing happened.
+    // The replica may move to another node during the wait. Its missing rows or its error would then suggest that
+    // nothing happened, although the command is committed. So report an unknown outcome instead.
     let read = || {
         let current = read();
         let moved_away =

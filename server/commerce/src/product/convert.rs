@@ -16,6 +16,7 @@ pub(crate) fn product_from_proto(product: v1::Product) -> Product {
     let remind_days = match product.remind_days[..] {
         // A product with a version is a response that the caller sends back. There an empty list means no reminders.
         [] if product.version == 0 => DEFAULT_REMIND_DAYS.into_iter().filter(|days| *days < valid_days).collect(),
+        // An empty list asks for the default, so this special value asks for no reminders.
         [proto::NONE] => Vec::new(),
         _ => product.remind_days,
     };

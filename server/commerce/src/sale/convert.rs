@@ -12,7 +12,7 @@ use crate::times::{optional_proto_time, proto_time};
 
 /// Converts an order for a list, which shows no codes.
 pub(super) fn order_without_codes(order: Order, source: ListSource<'_>) -> v1::Order {
-    // The conversion fails only for an invalid index of a voucher, and it uses none.
+    // The namespace and the vault are needed only to decrypt codes. The conversion cannot fail without them.
     order_to_proto(order, source.now, source.replica.level_here(), "", None).unwrap_or_default()
 }
 
@@ -27,7 +27,7 @@ pub(super) fn order_to_proto(
     // An order that is being paid already has codes, but its vouchers exist only once the payment succeeds.
     let vouchers = (0..order.vouchers.len()).filter(|_| order.has_vouchers());
     let vouchers = vouchers.map(|index| {
-        // The buyer reads the order, and must not learn the code of a voucher that was passed on.
+        // The buyer reads the order, and must not learn the code of a voucher that was transferred to another user.
         let holder_id = order.vouchers[index].holder.clone();
         let converted = voucher_to_proto(&order, index, now, level, namespace, vault.filter(|_| holder_id.is_empty()));
         converted.map(|converted| v1::Voucher { holder_id, ..converted })
@@ -108,7 +108,8 @@ pub(super) fn voucher_to_proto(
     })
 }
 
-/// Decrypts a code. After the loss of its key it is empty, so that the order can still be read, refunded or reissued.
+/// Decrypts a voucher's code. Returns an empty code if the encryption key was lost, so that the order can still be
+/// read, refunded or reissued.
 pub(super) fn decrypt_code(vault: &Vault, namespace: &str, sale: &str, order: &str, ciphertext: &[u8]) -> String {
     vault.open_sealed(&code_context(namespace, sale, order), ciphertext).unwrap_or_else(|error| {
         tracing::error!(namespace, sale, order, %error, "cannot decrypt the code of a voucher; reissue the voucher");
@@ -121,7 +122,7 @@ pub fn code_context<'a>(namespace: &'a str, sale: &'a str, order: &'a str) -> [&
     ["voucher", namespace, sale, order]
 }
 
-/// Returns the receipt for the log entry that produced a reply.
+/// Returns the API's receipt: the partition, log index and time of the entry that produced `outcome`.
 pub(super) fn receipt<A>(partition: u32, outcome: &CommandOutcome<A>) -> v1::Receipt {
     v1::Receipt { partition, log_index: outcome.log_index, decided: Some(proto_time(outcome.time)) }
 }

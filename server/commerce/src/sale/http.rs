@@ -1,4 +1,5 @@
-//! Watches of orders and of places in a line, as server-sent events. Places can also be watched over WebSocket.
+//! Watches of orders and of places, as server-sent events. A place is a user's entry in the waiting line of a sale.
+//! Places can also be watched over WebSocket.
 
 use axum::extract::State;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
@@ -53,7 +54,6 @@ pub(crate) async fn watch_place(
     Ok(event_response(&api, "place", &uri, &headers, started))
 }
 
-/// Watches a place in a line over WebSocket.
 pub(crate) async fn place_socket(
     State(api): State<Api<SaleHandler>>,
     Path(sale): Path<(String, String)>,

@@ -13,7 +13,7 @@ const REQUESTS: &str = "bosingak_sale_requests_total";
 const UNITS: &str = "bosingak_sale_units";
 /// Orders, by `namespace`, `sale`, `item` and `state`.
 const ORDERS: &str = "bosingak_sale_orders";
-/// Users in lines, by `namespace`, `sale` and `state`: waiting, offered or active.
+/// Users in waiting lines, by `namespace`, `sale` and `state`: waiting, offered (may enter) or active.
 const PLACES: &str = "bosingak_line_places";
 /// Users who entered, by `namespace` and `sale`.
 const ENTERED: &str = "bosingak_line_entered_total";

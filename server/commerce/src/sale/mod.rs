@@ -158,7 +158,8 @@ impl LeaderHandler<v1::GetSaleRequest> for SaleHandler {
         let stored = leader.partition.read(|rows| sale::get(rows, leader.namespace, &message.sale_id)).await?;
         let stored = stored.ok_or_else(|| not_found(leader.partition.number(), "sale"))?;
         let reader = line::readers::SaleReader { user: &message.user_id, token: &message.token };
-        // A buyer still needs the date and the description of the show.
+        // A waiting line can hide the items from users who have not been let in. A user who has completed a purchase
+        // still sees them, for the date and the description of the show.
         let state = self.blocking_place_state(leader.namespace, &message.sale_id, reader, leader.call).await?;
         let is_hidden = state.is_some_and(|state| state != sale::PlaceState::Completed);
         let unknown = leader
@@ -215,8 +216,10 @@ impl PagedList for SaleList {
     }
 }
 
-/// Returns the time by which a list shows the state of a sale. No entry marks the opening, so a follower's clock may
-/// show it. Only log time closes a sale.
+/// Returns the time at which a read on any replica evaluates the state of a sale.
+///
+/// No log entry is written when a sale opens, so the log's time may still be before the opening. The node's own clock
+/// may therefore advance the result, but only up to the opening: only the log's time closes a sale.
 fn time_of_list(replica: &Replica, log_time: Timestamp, sale: &sale::Sale) -> Timestamp {
     log_time.max(replica.estimated_time().min(Timestamp::from_millis(sale.opens_at)))
 }

@@ -1,4 +1,4 @@
-//! Converts a sale, with its items and its line, between its stored form and the public protocol.
+//! Converts a sale, with its items and its waiting line, between its stored form and the public protocol.
 
 use std::cmp::Reverse;
 
@@ -32,7 +32,7 @@ const DEFAULT_APPROVE_WITHIN: Delay = Delay::from_secs(60);
 const DEFAULT_VALID_DAYS: u32 = 30;
 /// The default number of days for which a gift card is valid.
 const DEFAULT_CARD_VALID_DAYS: u32 = 365;
-/// The default terms of gift cards.
+/// The default refund terms of gift cards.
 const DEFAULT_CARD_TERMS: CardTerms = CardTerms { full_within_days: 7, spent_percent: 60, expired_percent: 90 };
 /// The default number of seats in a block without a section or rows.
 const DEFAULT_SEATS: u32 = 50;
@@ -46,6 +46,7 @@ pub(super) fn sale_from_proto(v: &mut Violations, given: v1::Sale, zones: &TimeZ
     let line = given.line.map(|line| line_from_proto(v, line, zones));
     let item = |(index, item)| item_from_proto(v, &format!("sale.items[{index}]"), item, zones);
     let items = given.items.into_iter().enumerate().map(item).collect();
+    // The default retention of orders is stored as 0.
     let keep_days = if given.keep_days == KEEP_DAYS { 0 } else { given.keep_days };
     let id = given.id;
     let title = v.name("sale.title", &given.title, 0..=100);

@@ -1,4 +1,5 @@
-//! Lists the dates of a concert with their free seats. The result may be slightly stale.
+//! Lists the shows of a sale, such as the dates of a concert, with their free seats. Each item of a show is one of its
+//! price classes. The result may be slightly stale.
 
 use std::collections::BTreeMap;
 
@@ -85,6 +86,7 @@ fn group_into_shows(sale: &Sale, items: &[ItemStock], now: Timestamp) -> v1::Lis
 }
 
 fn show_to_proto(sale: &Sale, id: &str, classes: &[(&Item, &ItemStock)], now: Timestamp) -> v1::Show {
+    // Offered means on sale or sold out.
     let is_offered = |stock: &&ItemStock| stock.availability(sale, now) <= Availability::SoldOut;
     let offered: Vec<&ItemStock> = classes.iter().map(|(_, stock)| *stock).filter(is_offered).collect();
     let class = |(item, item_stock): &(&Item, &ItemStock)| v1::PriceClass {
@@ -103,7 +105,7 @@ fn show_to_proto(sale: &Sale, id: &str, classes: &[(&Item, &ItemStock)], now: Ti
         free: sale::free_units(&offered),
         held: offered.iter().filter_map(|stock| stock.counts.as_ref()).map(|counts| counts.held).sum(),
         classes: classes.iter().map(class).collect(),
-        // The classes that set these agree.
+        // All classes that set a description or a duration have the same one, so any non-empty value will do.
         description: classes.iter().map(|(item, _)| &item.description).max().cloned().unwrap_or_default(),
         duration: classes.iter().find_map(|(item, _)| settings::duration(item.duration_ms)),
     }

@@ -1,5 +1,7 @@
-//! The remaining stock and seats of a sale, for users who wait or choose a seat. Each node caches them briefly, so
-//! they may be slightly stale.
+//! The remaining stock and seats of a sale, for users who wait or choose a seat. Each node caches them briefly, so they
+//! may be slightly stale.
+//!
+//! Units are **held** by a pending order, and **return** to the stock if it expires.
 
 use std::future::ready;
 

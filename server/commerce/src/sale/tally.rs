@@ -1,5 +1,6 @@
-//! Counts the order requests that were answered without a log entry, and commits the counts once a second.
-//! The first rejections of each second go with them, if the sale announces rejections.
+//! Counts the order requests that the leader answered without a log entry: duplicates and rejections. Once a second, it
+//! commits a sale's counts as one command, a *tally*. If the sale has a rejection topic, the tally also carries the
+//! first rejected orders of that second, for an event to the seller.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,6 +30,7 @@ type ResultCounts = BTreeMap<(String, String), u64>;
 struct PendingTally {
     counts: ResultCounts,
     rejections: Vec<Rejection>,
+    /// The number of `CLOSED` rejections by a sale that closed early because it sold out.
     closed_as_sold_out: u64,
 }
 
@@ -37,7 +39,7 @@ struct PendingTally {
 pub(crate) struct Tallies(Arc<Mutex<BTreeMap<SaleKey, PendingTally>>>);
 
 impl Tallies {
-    /// Counts one response. `result` is `repeated`, or the reason of a rejection.
+    /// Counts one response. `result` is `repeated` for a duplicate request, or else the reason of the rejection.
     pub fn count(&self, leader: LeaderContext<'_>, order: &PlaceOrder, result: &str) {
         let key = (leader.namespace.to_owned(), order.sale.clone());
         let is_sold_out = result == "CLOSED" && is_closed_as_sold_out(leader, &order.sale);
@@ -78,6 +80,7 @@ impl Tallies {
 
 /// Returns whether a sale would still be open if it had not sold out.
 fn is_closed_as_sold_out(leader: LeaderContext<'_>, id: &str) -> bool {
+    // Only the sale's own row is needed, so the user id is empty.
     let status = leader.partition.find_local(|rows| sale::line_status(rows, leader.namespace, id, "")).ok().flatten();
     status.is_some_and(|status| {
         status.sale.sold_out_at != 0 && leader.partition.current_time().as_millis() < status.sale.closes_at

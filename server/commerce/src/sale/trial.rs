@@ -1,4 +1,4 @@
-//! `/try`: the trial page of `bosingakd dev`.
+//! Serves `/try`, the page of `bosingakd dev` on which a developer can try out a sale in a browser.
 
 use axum::extract::DefaultBodyLimit;
 use axum::http::StatusCode;

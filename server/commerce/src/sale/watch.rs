@@ -1,5 +1,5 @@
-//! Streams an order or a place in a line: its current state, and then each change until the state is final. Any node
-//! serves the stream.
+//! Streams an order, or a *place*, which is a user's entry in a sale's waiting line: its current state, and then each
+//! change until the state is final. Any node serves the stream.
 
 use std::time::Duration;
 

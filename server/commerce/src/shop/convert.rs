@@ -16,7 +16,7 @@ pub(super) fn terminal(terminal: Terminal, now: Timestamp) -> v1::Terminal {
     v1::Terminal {
         added: Some(proto_time(terminal.added)),
         revoked: optional_proto_time(terminal.revoked),
-        // A terminal has at most ten counted failures.
+        // The number always fits, because ten failed attempts lock a terminal.
         failures: u32::try_from(terminal.failures(now)).unwrap_or(u32::MAX),
         locked_until: terminal.locked_until(now).map(timestamp_to_proto),
         id: terminal.id,

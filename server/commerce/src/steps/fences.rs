@@ -1,7 +1,8 @@
 //! Blocks incoming cross-partition steps while a backup takes its checkpoints.
 //!
-//! Each partition takes its checkpoint at another moment. A step that ran in between could be finished in its source,
-//! but missing from its target. So the backup first *holds* the fence of every partition, and steps wait to *pass* it.
+//! Each partition takes its checkpoint at a different time. A step that ran in between could be finished in its source,
+//! but missing from its target. So each partition has a lock, its *fence*. The backup first holds all fences
+//! exclusively, and incoming steps wait until it releases them.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -30,14 +31,14 @@ struct Hold {
 }
 
 impl Fences {
-    /// Waits until steps may change the partition. No hold begins while the guard lives.
+    /// Waits until steps may change the partition. No backup can block steps while the returned guard lives.
     pub async fn pass(&self, partition: u32) -> OwnedRwLockReadGuard<()> {
         self.lock_of(partition).read_owned().await
     }
 
     /// Blocks the incoming steps of a partition until `release` is called or the hold expires.
     pub async fn hold(self: Arc<Self>, partition: u32, id: u64, term: u64) {
-        // The release of a hold from an earlier term went to another leader, and that backup has failed.
+        // Drop a hold from an earlier term: its backup has failed, and sent the release to another leader.
         self.0.lock().entry(partition).or_default().hold.take_if(|hold| hold.term < term);
         let guard = self.lock_of(partition).write_owned().await;
         self.0.lock().entry(partition).or_default().hold = Some(Hold { id, term, _guard: guard });

@@ -39,6 +39,7 @@ async fn erase_everywhere(
 ) -> Result<(), Error> {
     let users::Erasure { namespace, user, due, .. } = erasure;
     for partition in 0..handler.node.partitions().len() as u32 {
+        // `before` is a cursor over the gifts that the user sent. It starts at 0, and is 0 again after the last batch.
         let mut step =
             v1::EraseGiftsRequest { namespace: namespace.clone(), partition, user_id: user.clone(), before: 0 };
         loop {
@@ -83,6 +84,7 @@ async fn erase_received(partition: &Partition, namespace: &str, user: &str) -> R
     while let Some(after) = position {
         let search = |rows: &dyn Read| {
             let (gifts, next) = person.gifts(rows, namespace, &after)?;
+            // `true` erases the person as the recipient, not as the sender.
             Ok((person.erasure(rows, namespace, &gifts, true)?, next))
         };
         let (erase, next) = partition.read(search).await?;

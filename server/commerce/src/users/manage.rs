@@ -44,7 +44,7 @@ impl AnyNodeHandler<v1::SetPasswordRequest> for UserHandler {
         let password = self.memory.hasher.acquire(call).await?.hash(password).await?;
         let user = self.change_user(partition, namespace, &user.id, Kind::SetPassword(password)).await?.user;
         self.memory.throttle.reset(&user.login);
-        // A restore brings the old password back. Operators find the affected users by this log line.
+        // A restore from backup brings the old password back. Operators find the affected users by this log line.
         tracing::info!(namespace, user = user.id, "a password was replaced");
         Ok(v1::SetPasswordResponse { user: Some(user_to_proto(partition, user)?) })
     }
@@ -83,7 +83,7 @@ impl AnyNodeHandler<v1::EraseUserRequest> for UserHandler {
         }
         let user = find_user(partition, namespace, &name).await?;
         self.change_user(partition, namespace, &user.id, Kind::Erase(())).await?;
-        // After a restore, operators use this log line to repeat erasures.
+        // After a restore from backup, operators use this log line to repeat erasures.
         tracing::info!(namespace, user = user.id, "a user was erased");
         Ok(v1::EraseUserResponse { user_id: user.id })
     }

@@ -1,6 +1,6 @@
 //! The handlers of `UserService`: sign-up and login (`login`), session tokens (`sessions`), the permissions of a token
-//! (`rights`), and user management (`manage`, `erasure`). The leader of the user's partition serves each call; `names`
-//! finds that partition.
+//! (`rights`), and user management (`manage`, `erasure`). The leader of the user's partition serves each call;
+//! `user_ref` finds that partition.
 
 mod customers;
 mod erasure;
@@ -78,7 +78,7 @@ impl UserHandler {
     }
 }
 
-/// Returns the cluster epoch.
+/// Returns the cluster epoch, which a restore from backup raises.
 fn epoch(partition: &Replica) -> Result<u64, Error> {
     Ok(partition.find_local(scheduler::read::meta)?.epoch)
 }

@@ -1,4 +1,4 @@
-//! Parses logins and user ids, and maps each to its partition.
+//! Parses logins (the names with which users sign in) and user ids, and maps each to its partition.
 
 use bytes::Bytes;
 use domain::users::{self, User};

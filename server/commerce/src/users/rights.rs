@@ -1,5 +1,5 @@
-//! Restricts a user's requests to that user's own data. A call without a rule here is rejected, regardless of its
-//! declaration.
+//! Restricts a user's requests to that user's own data. A call without a rule here is rejected, even if its `.proto`
+//! file allows users to make it.
 
 use bytes::Bytes;
 use node::error::Error;

@@ -26,7 +26,7 @@ use crate::subscription::Subscription;
 const BATCH_MAX: usize = 256;
 const WAITING_MAX: usize = 16_384;
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
-/// A stream's session is checked this often, and whenever the user changes.
+/// The session of an open stream is checked this often, and whenever the user's row changes.
 const RECHECK_EVERY: Duration = Duration::from_secs(5);
 /// A stream ends when its session could not be checked for this long.
 const UNCHECKED_MAX: Duration = Duration::from_secs(15);
@@ -57,6 +57,7 @@ pub(super) async fn run(handler: &UserHandler, partition: u32) {
     let mut batch = Vec::new();
     while queue.recv_many(&mut batch, BATCH_MAX).await > 0 {
         let (tokens, callers): (_, Vec<_>) = batch.drain(..).unzip();
+        // The call's namespace is empty, because each token contains its own.
         let answer = handler.handle_on_any_node(
             "",
             v1::CheckSessionsRequest { partition, tokens },

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use node::error::Error;
 use parking_lot::Mutex;
 
-/// After this many attempts within `WINDOW`, the next one must wait for `PAUSE`.
+/// After this many attempts within `ATTEMPT_WINDOW`, the next one must wait for `THROTTLE_DELAY`.
 const FREE_ATTEMPTS: usize = 10;
 const WINDOW: Duration = Duration::from_secs(15 * 60);
 const PAUSE: Duration = Duration::from_secs(10);

@@ -1,4 +1,7 @@
 //! The three pages that transfer a gift to another person: the empty form, the review, and the confirmation.
+//!
+//! The **holder** is the gift's current recipient. Each form carries a **nonce**, a keyed hash that is valid only for
+//! that holder.
 
 use axum::body::Bytes;
 use axum::extract::{FromRequest, Request, State};
@@ -96,7 +99,8 @@ impl TransferInput {
     }
 }
 
-/// Returns whether the holder of the opened link can transfer the gift.
+/// Returns whether the visitor can transfer the gift. A gift can be transferred only once, and `passed_on` means that
+/// the visitor's link is from before that transfer.
 fn can_transfer(opened: &v1::OpenGiftResponse) -> bool {
     let gift = opened.gift.as_ref();
     !opened.passed_on

@@ -2,7 +2,8 @@
 //! data and handles the forms.
 //!
 //! GET and HEAD change nothing, because messengers fetch links to show previews. Every change is a POST with the page's
-//! nonce. Links are secrets, so nothing here logs a path. Errors, including rate limiting, are returned as pages too.
+//! nonce, a keyed hash that is valid only for the gift's current recipient. The page's URL, called the gift's link, is
+//! a secret, so nothing here logs a path. Errors, including rate limiting, are returned as pages too.
 
 mod forms;
 mod view;
@@ -230,7 +231,7 @@ impl PageState {
 /// The way to continue after a POST has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PostFailure {
-    /// The nonce is an earlier holder's, or invalid. Show the page again.
+    /// The nonce is an earlier recipient's, or invalid. Show the page again.
     Stale,
     /// The gift's state has changed, or the outcome is unknown. Redirect to the gift's page.
     StateChanged,

@@ -82,7 +82,7 @@ fn page_state(opened: &v1::OpenGiftResponse) -> GiftState {
         }
         ProtoState::Used => GiftState::Used { at: opened.used_at.as_ref().map_or(0, millis) },
         ProtoState::Expired => GiftState::Expired { at: expires_at },
-        // The refund of these gifts is open, and may have failed.
+        // The refund of these gifts is not complete, and may have failed.
         ProtoState::Cancelled | ProtoState::Failed => GiftState::Cancelled,
         ProtoState::Refunded => GiftState::Refunded,
     }

@@ -1,5 +1,6 @@
-//! Erases a sender or a recipient from gifts. The node that receives the call visits the partitions in steps, and each
-//! partition's leader searches its own rows.
+//! Erases the personal data of a sender or a recipient from gifts. The node that receives the call visits the
+//! partitions one after the other. A step is one request to a partition's leader, which searches and erases one page of
+//! its gifts.
 
 use domain::gift::{Privacy, PrivacyCommand, PrivacyKind};
 use node::call::Call;
@@ -61,17 +62,19 @@ impl AnyNodeHandler<v1::EraseGiftDataStepRequest> for GiftHandler {
         }
         let person = person::parse_subject(&message.request.unwrap_or_default(), &self.directory)?;
         let (gifts, next) = partition.read(|rows| person.gifts(rows, namespace, &message.after)).await?;
+        // A gift that is still in use is erased when it ends. Until then it counts as pending.
         let erased = gifts.iter().filter(|gift| gift.has_ended()).count() as u32;
         let pending = gifts.len() as u32 - erased;
         for as_recipient in [true, false] {
             let erase =
                 partition.replica()?.read_local(|rows| person.erasure(rows, namespace, &gifts, as_recipient))?;
-            // The partition's last command is proposed even without gifts, so that its old files are purged.
+            // The partition's last command is proposed even without gifts, so that the nodes scrub its old files.
             let is_last = !as_recipient && next.is_none();
             if erase.gifts.is_empty() && !is_last {
                 continue;
             }
             let command = PrivacyCommand { kind: Some(PrivacyKind::Erase(erase)) };
+            // `false` means that a gift has changed since it was read, so the same page is requested again.
             if !partition.commit_as::<Privacy>(namespace, command).await?.answer {
                 return Ok(v1::EraseGiftDataStepResponse { next: Some(message.after), ..Default::default() });
             }

@@ -7,7 +7,7 @@ use proto::gift::v1;
 
 use crate::gift::KakaoDirectory;
 
-/// Returns the subject of an erasure. No error quotes it, so that an address cannot reach a log.
+/// Returns the person that a request names. No error quotes the input, so that an address cannot reach a log.
 pub(crate) fn parse_subject(request: &v1::EraseGiftDataRequest, directory: &KakaoDirectory) -> Result<Person, Error> {
     match (
         request.sender_id.as_str(),

@@ -23,7 +23,8 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause after each read and each command, which leaves the partition to other work.
 const STEP_PAUSE: Duration = Duration::from_millis(20);
 const ROWS_PER_READ: usize = 1_000;
-/// Gifts are deleted once this many are found. A batch with a transferred gift costs one search of all links.
+/// Gifts are deleted once this many are found. Batches are large, because one with a transferred gift costs a scan of
+/// the whole index of links (the recipients' secret URLs).
 const BATCH_GIFTS: usize = 50_000;
 /// The hours of the Korean day in which passes run. Most gifts are sent, and all expire, at midnight.
 const WORKING_HOURS: Range<u64> = 2..23;
@@ -55,6 +56,7 @@ impl LeaderHandler<v1::SetGiftRetentionRequest> for GiftHandler {
 /// Runs a pass over each namespace that has a retention period, once a day and whenever the period changes. A pass
 /// stores no progress, so a new leader starts from the beginning.
 pub(crate) async fn run(handler: GiftHandler, partition: Partition) {
+    // By namespace: the day of its last complete pass, and the retention in days that it used.
     let mut passed: BTreeMap<String, (Day, u32)> = BTreeMap::new();
     loop {
         sleep_until_beat(LOOK_EVERY).await;
@@ -141,7 +143,8 @@ impl DeletionPass<'_> {
         }
     }
 
-    /// Returns the hash of the first link of each transferred gift, by gift id. It has to search all links.
+    /// Returns the hash of the link that each gift had before its transfer, by gift id. The gift no longer stores that
+    /// hash, so this scans the index of all links.
     async fn first_links(&self, transferred: &BTreeSet<String>) -> Result<BTreeMap<String, Bytes>, PassAborted> {
         let mut links = BTreeMap::new();
         let mut next = Some(Bytes::new());
@@ -162,6 +165,7 @@ impl DeletionPass<'_> {
             let old = |id: &String| OldGift { id: id.clone(), first_link: links.remove(id).unwrap_or_default() };
             let delete = Delete { keep_days, gifts: chunk.iter().map(old).collect() };
             let command = PrivacyCommand { kind: Some(PrivacyKind::Delete(delete)) };
+            // A command deletes a limited number of rows, and responds with `true` when the chunk is done.
             loop {
                 self.pause().await?;
                 self.confirm_retention().await?;

@@ -1,4 +1,6 @@
-//! Starts a send attempt (a turn) of a gift that is not prepared, and serves the other calls of executors.
+//! Starts a turn of a gift, and serves the other calls of executors. A **turn** is the permission for one executor to
+//! try to send the gift's link (the recipient's secret URL) on one channel. Prepared gifts have a faster path, in
+//! `turns`.
 
 use domain::Kind;
 use domain::gift::{self, Gift, GiftSecrets, SendAttempt, Turn};
@@ -87,6 +89,7 @@ impl GiftHandler {
         let reply = collisions::retry(attempt).await?;
         let turn = reply.turn.unwrap_or_default();
         let gift = reply.gift.unwrap_or_default();
+        // `over` means that nothing is left to send, and `later` that the executor must try again later.
         if turn.over {
             return Ok(v1::BeginSendResponse { over: true, ..Default::default() });
         }
@@ -171,8 +174,10 @@ impl LeaderHandler<v1::GetLinkRequest> for GiftHandler {
         message: v1::GetLinkRequest,
     ) -> Result<v1::GetLinkResponse, Error> {
         self.node.gift_vault()?;
+        // The empty sender id matches every gift.
         let gift = find_gift(leader, &message.gift_id, "").await?;
         let attempt = gift.sending.clone().and_then(|sending| sending.begun.or(sending.sent)).unwrap_or_default();
+        // `holder` numbers the gift's successive recipients, and 0 means the current one.
         let is_current_holder = message.holder == 0 || message.holder == gift.holder;
         let link = if gift.state().is_held() && is_current_holder && !gift.has_lost_link() {
             self.link_url(leader.namespace, &gift.id, gift.secrets.as_ref())?

@@ -1,4 +1,5 @@
-//! The task that prepares the gifts of a burst in the hour before it.
+//! The task that prepares the gifts of a burst in the hour before it. A burst is a minute in which many gifts are due.
+//! Preparing stores their links and codes in advance, so that sending them costs less.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -25,7 +26,8 @@ type ReadPositions = BTreeMap<(LaneId, Timestamp), Position>;
 
 /// Prepares gifts whenever this node leads the partition. A gift that is missed is sent in the usual way.
 pub(crate) async fn run(node: Node, partition: Partition) {
-    // An advance of a virtual clock returns when all due work is done, and does not wait for gifts to be settled.
+    // 0 turns preparation off. A virtual clock needs that: its advance returns when all due triggers are done, and
+    // would not wait for the task that settles prepared gifts.
     let least = if node.clock().is_virtual() { 0 } else { node.config().gift_prepare_from };
     let mut progress = ReadPositions::new();
     loop {
@@ -84,6 +86,7 @@ async fn prepare_minute(
         let now = replica.current_time();
         let page = replica.read_local(|rows| prepared::due_gifts(rows, namespace, (lane, *from), now, GIFTS_MAX))?;
         let (gifts, Some(last)) = page else { break };
+        // 1 is the first attempt to derive secrets that no other gift has.
         let secrets_of = |gift| Some(first_secrets(vault, namespace, gift, replica.write_level(), 1));
         let to_prepare = |gift| Prepare { secrets: secrets_of(gift), gift: gift.id.clone() };
         let prepare: Vec<Prepare> = gifts.iter().map(to_prepare).collect();

@@ -1,4 +1,6 @@
-//! The task that settles prepared gifts after they were sent. It gives way to gifts that still have to be sent.
+//! The task that settles prepared gifts after they were sent. To be fast, sending a prepared gift changes only a small
+//! extra row. **Settling** does the rest later: it rewrites the gift's own row, and schedules its reminder and
+//! notifications. The task gives way to gifts that still have to be sent.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +16,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 const BATCH_GIFTS: usize = 50;
 /// The longest wait for the batches of other partitions. One of those may have lost its majority.
 const BATCH_WAIT_MAX: Duration = Duration::from_secs(1);
-/// A burst counts as running for this long after a turn.
+/// A burst, in which many gifts are sent, counts as running for this long after a send attempt.
 const BURST_GAP: Duration = Duration::from_millis(500);
 /// During a burst, the pause after each batch is this multiple of the time that it took. A batch is fast if the
 /// partition has time to spare, so settling keeps up with a slow provider, and falls behind a fast one.
@@ -25,7 +27,7 @@ const PAUSE_STEP: Duration = Duration::from_millis(100);
 /// Limits how much of a node's time goes into settling. Its partitions share it through clones.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SettlementPacer {
-    /// The time at which this node last began turns of prepared gifts.
+    /// The time at which this node last began send attempts of prepared gifts.
     last_turn: Arc<Mutex<Option<Instant>>>,
     running_batch: Arc<tokio::sync::Mutex<()>>,
 }
@@ -56,7 +58,7 @@ impl SettlementPacer {
 
 /// Settles gifts whenever this node leads the partition.
 pub(crate) async fn run(pacer: SettlementPacer, partition: Partition) {
-    // Every gift with a lower number is settled. Skipping them avoids a scan over their deleted rows.
+    // A position in the queue of unsettled gifts. Starting there avoids a scan over the deleted rows before it.
     let mut settled = 0;
     loop {
         sleep_until_beat(CHECK_EVERY).await;
@@ -93,6 +95,7 @@ async fn settle_batch(replica: &Replica, mut batch: Vec<UnsettledGift>) -> Resul
     batch.sort_by(|one, other| one.namespace.cmp(&other.namespace));
     for gifts in batch.chunk_by(|one, other| one.namespace == other.namespace) {
         if settle(replica, gifts).await?.is_err() {
+            // One gift can make the whole command fail, so try each alone.
             for gift in gifts.chunks(1) {
                 rejected = settle(replica, gift).await?.err().or(rejected);
             }

@@ -10,7 +10,6 @@ use proto::gift::v1::BeginSendRequest;
 /// The maximum number of channels in each list of a request.
 const CHANNELS_MAX: usize = 8;
 
-/// Checks the lengths of the request's lists.
 pub(crate) fn check_lengths(request: &BeginSendRequest) -> Result<(), Error> {
     let lengths = [
         ("rejected", request.rejected.len()),
@@ -23,9 +22,10 @@ pub(crate) fn check_lengths(request: &BeginSendRequest) -> Result<(), Error> {
     }
 }
 
-/// Returns the channels that the turn passes over if it can.
+/// Returns the channels that the turn skips if it can, because the executor has no provider for them.
 ///
-/// A gift of a restored cluster keeps its last channels, because it may have been sent there and must not simply fail.
+/// If no channel is left, the gift fails. A gift that was restored from a backup must not fail this way, because it may
+/// already have been sent. So nothing is skipped in that case.
 pub(crate) fn channels_to_skip(request: &BeginSendRequest, gift: &Gift) -> Vec<Channel> {
     let channels = unconfigured_channels(request);
     let may_have_been_sent = gift.restored_at != 0 && gift.next_channel(&channels).channel.is_none();
@@ -36,12 +36,12 @@ fn unconfigured_channels(request: &BeginSendRequest) -> Vec<Channel> {
     request.without_provider.iter().map(|channel| channel_from_proto(*channel)).collect()
 }
 
-/// Returns the channel of the turn, if the executor has no capacity on it or leaves it to others. A stale `gift` can
-/// only postpone the turn.
+/// Returns the gift's next channel if the executor cannot send on it now: it has no capacity there, or it has no
+/// provider and leaves the gift to other executors. A stale `gift` can only postpone the turn.
 pub(crate) fn busy_channel(request: &BeginSendRequest, gift: &Gift, without_provider: &[Channel]) -> Option<Channel> {
     let round = gift.sending.as_ref().map_or(1, |sending| sending.round);
     let gets_turn = matches!(gift.state(), State::Reserved | State::Sending) && round == request.round;
-    // Rejections must reach the log, because they end the previous turn.
+    // A provider's rejections must reach the log, because they end the previous turn.
     if !request.rejected.is_empty() || !gets_turn {
         return None;
     }

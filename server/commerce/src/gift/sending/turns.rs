@@ -1,4 +1,5 @@
-//! The calls that start send attempts (turns). The first turns of prepared gifts share one command per partition.
+//! The calls that start send attempts (turns). A prepared gift got its link (the recipient's secret URL) and code in
+//! advance, so the first turns of such gifts can share one command per partition.
 
 use std::collections::BTreeMap;
 
@@ -119,8 +120,8 @@ impl GiftHandler {
         results.drain(..).flatten().chain(remaining).collect()
     }
 
-    /// Begins the first turns of the group's prepared gifts, and takes those gifts. Returns an element for each item,
-    /// which is `None` if it still needs a turn.
+    /// Begins the first turns of the group's prepared gifts, and takes those out of `gifts`. Returns an element for
+    /// each item, which is `None` if it still needs a turn.
     async fn begin_prepared_turns(
         &self,
         group: &LocalItems,
@@ -147,6 +148,7 @@ impl GiftHandler {
                     nonce: item.nonce,
                     expires_at: expiry.expires_at,
                     remind_at: expiry.remind_at,
+                    // 0 means the recipient's first channel.
                     channel: if next.passed_over.is_empty() { 0 } else { channel.into() },
                     passed_over: next.passed_over.into_iter().map(i32::from).collect(),
                 });

@@ -54,7 +54,7 @@ impl Default for PlaceRateLimit {
 }
 
 impl PlaceRateLimit {
-    /// Counts a call against its token's quota. Calls without a token are not limited here.
+    /// Counts a call against its token's quota. Calls without a token, which have generation 0, are not limited here.
     pub fn take(&self, kind: LineCall, sale: &str, place_ref: &PlaceRef) -> Result<(), Error> {
         if place_ref.created_generation == 0 {
             return Ok(());
@@ -141,11 +141,12 @@ impl SaleHandler {
         let (now, from_replica) = match partition.complete_replica() {
             _ if place_ref.created_generation == 0 => (Timestamp::MIN, None),
             Some(replica) => (replica.log_time(), replica.find_local(read).ok().flatten()),
-            // A forwarded request would be counted against the token's quota at the leader too.
+            // Query the rows instead of forwarding the request, which would count against the token's quota at the
+            // leader too.
             None => Box::pin(self.find_place(partition, namespace, &request.sale_id, &place_ref.user, call)).await?,
         };
-        // The caller was already offered entry (position 0). If this replica disagrees, either it lags, or the user
-        // missed the offer and waits again. Only the leader knows which.
+        // `seen` is the last position that the caller got, so 0 means that it was already offered entry. If this
+        // replica disagrees, either it lags, or the user missed the offer and waits again. Only the leader knows which.
         let agrees = |stored: &LineStatus| {
             request.seen != Some(0) || stored.place.as_ref().is_some_and(|place| stored.line.position(place) == 0)
         };
@@ -174,7 +175,7 @@ impl SaleHandler {
         self.place_to_proto(namespace, &stored, request.seen.unwrap_or(0), now, call).await
     }
 
-    /// Returns the log time and a user's status from another node's replica.
+    /// Returns the log time and a user's status from a replica, which may be on another node.
     pub(super) async fn find_place(
         &self,
         partition: &Partition,
@@ -191,6 +192,7 @@ impl SaleHandler {
         ))
     }
 
+    /// Converts a user's status. `seen_position` is the last position that the caller got, or 0 for none.
     async fn place_to_proto(
         &self,
         namespace: &str,
@@ -249,6 +251,7 @@ impl LeaderHandler<v1::JoinLineRequest> for SaleHandler {
     ) -> Result<v1::JoinLineResponse, Error> {
         let vault = self.node.gift_vault()?;
         let v1::JoinLineRequest { sale_id: sale, user_id: user, priority, .. } = message;
+        // The user has no token yet.
         let mut place_ref = self.identify_place(leader.namespace, &sale, "", &user)?;
         let (status, replayed) = self
             .move_in_line(leader, MoveInLine { sale, user, what: Move::Join.into(), created_generation: 0, priority })

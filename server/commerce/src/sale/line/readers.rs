@@ -1,4 +1,5 @@
-//! The setting `restrict_reads` of a line: users need an ACTIVE place to read dates and seats.
+//! Enforces the setting `restrict_reads` of a sale's waiting line: users may read its dates and seats only while their
+//! place (their entry in the line) is ACTIVE, which means that they have been let in.
 
 use domain::sale::{self, PlaceState, State};
 use node::call::Call;
@@ -42,7 +43,8 @@ impl SaleHandler {
         Err(Error::Domain { partition, refusal: sale::not_admitted(state) })
     }
 
-    /// Returns the state of the reader's place, if the reader may not see the dates and seats of a sale.
+    /// Returns the state of the reader's place if the reader may not see the dates and seats of a sale, and otherwise
+    /// `None`. The state is `Unspecified` for a reader who has no place.
     pub(crate) async fn blocking_place_state(
         &self,
         namespace: &str,
@@ -64,6 +66,7 @@ impl SaleHandler {
 
     async fn restricts_reads(&self, namespace: &str, sale: &str, call: Call) -> Result<bool, Error> {
         let read = || async move {
+            // Only the sale's settings are needed, so the user is empty.
             let (now, status) =
                 self.find_place(self.node.partition_of(namespace, sale), namespace, sale, "", call).await?;
             let sale = status.map(|status| status.sale).filter(|sale| sale.state(now) != State::Closed);

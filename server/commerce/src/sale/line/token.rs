@@ -1,5 +1,5 @@
-//! The tokens of places in a line. A token holds the user, the generation of the place, and a 128-bit keyed hash over
-//! these and the sale.
+//! The tokens that identify a user's place in the waiting line of a sale. A token holds the user, the generation of the
+//! place, and a 128-bit keyed hash over these and the sale.
 //!
 //! Any node can verify a token without reading a row. So a forged token never reaches the leader, and the rows hold no
 //! secret.

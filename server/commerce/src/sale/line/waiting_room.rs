@@ -1,4 +1,5 @@
-//! `/wait/{namespace}/{sale}`: the waiting room. The crate `pages` renders it; this module checks the return address.
+//! `/wait/{namespace}/{sale}`: the waiting room, a web page that shows a user's position in the waiting line of a sale.
+//! The crate `pages` renders it; this module checks the URL to which the user returns afterwards.
 //!
 //! The page reads no rows, so a node serves it without a quorum, and it reveals nothing about a sale. It has no rate
 //! limit per address, because many phones share one. The calls that its script makes are limited per line token.

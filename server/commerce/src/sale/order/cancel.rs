@@ -18,6 +18,7 @@ impl LeaderHandler<v1::CancelOrderRequest> for SaleHandler {
         message: v1::CancelOrderRequest,
     ) -> Result<v1::CancelOrderResponse, Error> {
         let mut v = Violations::new();
+        // `units` is the number of units to cancel, and 0 means that it is not given.
         v.require(message.units == 0 || !message.request_id.is_empty(), "request_id", || {
             "expected a request id when units is set, so that a retry does not cancel more units".into()
         });
@@ -52,6 +53,7 @@ impl LeaderHandler<v1::QuoteCancelRequest> for SaleHandler {
             refund_obstacle: obstacle.into(),
             refund_won: quote.refund_won(),
             fee_won: quote.fee_won,
+            // The API numbers vouchers from 1.
             vouchers: quote.units.iter().map(|(unit, _)| convert::saturating_u32(*unit as u64 + 1)).collect(),
         })
     }

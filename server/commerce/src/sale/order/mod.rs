@@ -39,6 +39,7 @@ impl LeaderHandler<v1::PlaceOrderRequest> for SaleHandler {
                 message.units
             },
             seats: message.seats.into_iter().map(convert::normalize_seat).collect(),
+            // The operator's name, if the order is issued manually and free of charge.
             given_by: v.name("given_by", &message.given_by, 0..=64),
             codes: Vec::new(),
         };
@@ -94,6 +95,7 @@ impl SaleHandler {
             Evaluation::Fits(_) => {}
         }
         let intake = TriggerIntake::for_namespace(&self.node, leader.partition, leader.namespace).await?;
+        // A new order counts as one trigger against the namespace's quota.
         let _admission = intake.admit(|rows| Ok(matches!(evaluate(rows)?, Evaluation::Fits(_)).into())).await?;
         let command = |codes| Kind::PlaceOrder(PlaceOrder { codes, ..order.clone() });
         self.commit_with_codes(leader, vault, (&order.sale, &order.id), order.units, command).await
@@ -121,6 +123,7 @@ impl AnyNodeHandler<v1::ListOrdersRequest> for SaleHandler {
         message: v1::ListOrdersRequest,
         call: Call,
     ) -> Result<v1::ListOrdersResponse, Error> {
+        // `attention` asks for the orders that need manual review.
         let v1::ListOrdersRequest { sale_id, user_id, order_id, .. } = &message;
         if !order_id.is_empty() {
             let mut v = Violations::new();
@@ -160,7 +163,7 @@ impl AnyNodeHandler<v1::ListOrdersRequest> for SaleHandler {
     }
 }
 
-/// The orders of a sale, of a user, or of a user in a sale.
+/// The orders of a sale, of a user, or of a user in a sale. An empty id matches all.
 #[derive(Clone, prost::Message)]
 pub(super) struct OrderList {
     #[prost(string, tag = "1")]
@@ -183,7 +186,7 @@ impl PagedList for OrderList {
         let cursor_of =
             |order: &Order| if self.user.is_empty() { order.id.clone() } else { order.created_generation.to_string() };
         let convert_if_wanted = |order: Order| {
-            // A user's index also has other users' orders, whose vouchers were passed to this one.
+            // A user's index also has other users' orders, whose vouchers were transferred to this one.
             let is_own = self.user.is_empty() || order.user == self.user;
             let is_wanted = is_own && (self.sale.is_empty() || order.sale == self.sale);
             is_wanted.then(|| convert::order_without_codes(order, source))

@@ -33,6 +33,7 @@ impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
         let v1::PayOrderRequest { sale_id: sale, order_id: id, payment_key, amount_won, .. } = message;
         let order = find_order(leader, &sale, &id).await?;
         let subject = subject::of_order(&sale, &id);
+        // Only a payment from a wallet may lack a key. Its key is the wallet's user.
         let payment_key = if has_key { payment_key } else { order.user.clone() };
         let payment = payment::PaymentAuthorization { provider, payment_key, order_id: subject.clone(), amount_won };
         // Subscribe before proposing, so that no change is missed.
@@ -46,6 +47,7 @@ impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
         let (order, payment) =
             await_payment(leader.partition, leader.call, changes, || read_order_and_payment(leader, &order), is_unpaid)
                 .await?;
+        // The payment was removed again, because its request never reached the provider.
         if payment.is_none() && order.state_at(leader.partition.current_time()) == OrderState::Pending {
             return Err(Error::PaymentNotReached { partition: leader.partition.number() });
         }

@@ -1,5 +1,5 @@
-//! Returns a redeemed gift. A shop's cash register voids a receipt with one call, whether its code was that of a
-//! voucher or of a gift.
+//! Handles `ReturnVoucher` for the code of a gift: it undoes the gift's redemption. So a shop's cash register can void
+//! a purchase with the same call, whether the code was that of a voucher or of a gift.
 
 use domain::Reason;
 use domain::gift::{Return, Returns, State};
@@ -23,7 +23,8 @@ impl SaleHandler {
         ReturnVoucher { request, shop_key, .. }: ReturnVoucher,
     ) -> Result<v1::ReturnVoucherResponse, Error> {
         let code = rpc::codes::parse_field(code)?;
-        // No terminal counts this call, so it must not show a shop whether a guessed numeric code exists.
+        // A terminal is locked after too many wrong codes, but this call has no such limit. So it must not show a shop
+        // whether a guessed numeric code exists.
         let is_guessable = code.form == CodeForm::Digits && shop_key.is_some();
         let unknown_code = Err(not_found(leader.partition.number(), "voucher"));
         let has_id = !request.is_empty();

@@ -23,6 +23,7 @@ impl LeaderHandler<v1::ListVoucherUsesRequest> for SaleHandler {
     ) -> Result<v1::ListVoucherUsesResponse, Error> {
         let mut v = Violations::new();
         let size = v.page_size("page_size", message.page_size);
+        // Uses are numbered from 1 and listed newest first. 0 starts at the newest.
         let before = if message.page_token.is_empty() { Some(0) } else { message.page_token.parse::<u32>().ok() };
         v.require(before.is_some(), "page_token", || "expected the next_page_token of the previous page".into());
         let before = v.finish(before.unwrap_or_default())?;

@@ -1,4 +1,5 @@
-//! Reads, uses and returns vouchers by their codes.
+//! Handles the calls that find a voucher by its code: `GetVoucher`, `UseVoucher`, and `ReturnVoucher`, which undoes one
+//! use. A voucher is what a buyer gets for each unit of an order, such as a ticket or a coupon.
 
 pub(crate) mod codes;
 mod gift_return;
@@ -54,7 +55,8 @@ impl SaleHandler {
         })
     }
 
-    /// Commits a use or a return. Returns the voucher, the receipt, and whether the request was a duplicate.
+    /// Commits a use or its return. Returns the voucher, the `Receipt` (the partition, log index and time of the
+    /// command), and whether the request was a duplicate.
     async fn change_voucher(
         &self,
         leader: LeaderContext<'_>,
@@ -70,7 +72,8 @@ impl SaleHandler {
     }
 }
 
-/// Returns the error for the return of an unknown use. Only one that was named by its id is remembered.
+/// Returns the error for an attempt to undo a use that is not recorded. `is_remembered` means that the caller gave the
+/// use's id, which is now stored so that the use is rejected if it arrives late.
 fn no_such_use(leader: LeaderContext<'_>, is_remembered: bool) -> Error {
     let outlook = if is_remembered { "; if it arrives later, it will be rejected" } else { "" };
     let details = [Detail::text("state", "ISSUED"), Detail::text("remembered", is_remembered)];
@@ -88,7 +91,8 @@ impl LeaderHandler<v1::GetVoucherRequest> for SaleHandler {
         let stored = leader.partition.find(|rows| sale::voucher(rows, leader.namespace, &code_hash)).await?;
         let stored = stored.ok_or_else(|| not_found(leader.partition.number(), "voucher"))?;
         let mut response = self.voucher_response(leader, stored.answer(), &code_hash)?;
-        // A key that this node does not know may be that of a shop.
+        // Shops must not see the order id. Only `Ok(None)` proves that the caller is not a shop: `Err` means that this
+        // node does not know the API key.
         if !matches!(self.node.api_keys().shop_key(leader.call.key_id()), Ok(None)) {
             response.order_id.clear();
         }

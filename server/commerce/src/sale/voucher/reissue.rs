@@ -1,4 +1,4 @@
-//! Replaces the code of a voucher, or passes the voucher to another user.
+//! Replaces the code of a voucher, or transfers the voucher to another user.
 
 use domain::sale::{self, Kind, ReissueVoucher};
 use node::cluster::queries::Query;
@@ -40,8 +40,9 @@ impl LeaderHandler<v1::ReissueVoucherRequest> for SaleHandler {
 }
 
 impl SaleHandler {
-    /// Rejects a new holder who could never read the code. Only the ids of `UserService` can be checked, and a buyer
-    /// with such an id shows that the namespace uses them.
+    /// Rejects a transfer to a user who does not exist, and so could never read the code. Only ids that `UserService`
+    /// issued can be looked up. Any other id is accepted, unless the buyer's id shows that the namespace uses
+    /// `UserService`.
     async fn check_holder(&self, leader: LeaderContext<'_>, command: &ReissueVoucher) -> Result<(), Error> {
         let buyer = find_order(leader, &command.sale, &command.order).await?.user;
         if command.user.is_empty() || command.user == buyer {
