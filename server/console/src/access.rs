@@ -6,9 +6,11 @@ use rpc::auth::caller::Caller;
 /// An entry of the navigation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tab {
+    /// The overview of upcoming and recent deliveries.
     Tonight,
     Triggers,
     Series,
+    /// Dead letters, and the gifts and orders that need manual review.
     Attention,
     Sales,
     Import,
@@ -64,7 +66,7 @@ pub fn find_screen(name: &str) -> Option<(&'static str, Option<Tab>)> {
     SCREENS.iter().find_map(|(tab, _, names)| Some((*names.iter().find(|known| **known == name)?, *tab)))
 }
 
-/// Returns whether a person may open a screen. A caller without a key is an operator.
+/// Returns whether a caller may open the screen `name`. A caller without an API key is an operator.
 pub fn allows(caller: &Caller, name: &str) -> bool {
     let role = caller.role().unwrap_or(Role::Operator);
     SCREENS.iter().filter(|(_, _, names)| names.contains(&name)).any(|(tab, roles, _)| {
@@ -73,7 +75,7 @@ pub fn allows(caller: &Caller, name: &str) -> bool {
     })
 }
 
-/// Returns whether a person's key is for all namespaces.
+/// Returns whether a caller's API key is valid for all namespaces.
 pub fn sees_all_namespaces(caller: &Caller) -> bool {
     caller.scope().is_none_or(|scope| scope.namespaces.is_empty())
 }

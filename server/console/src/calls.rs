@@ -1,10 +1,10 @@
 //! API calls in the name of the signed-in person.
 //!
 //! A screen calls in one of three ways: `call` is audited, `call_unaudited` belongs to an action that is audited
-//! already, and `call_shared` serves live panels. `read_list` and `retry` are loops around the first two.
+//! already, and `call_cached` serves live panels. `read_list` and `retry` are loops around the first two.
 //!
-//! A **live** page reloads its content by itself, and its **panels** are the parts that readers may see too. The
-//! refreshes of a live page are audited once an hour on each node.
+//! A **live** page reloads its content by itself. Its **panels** are the parts that the role `reader` may see too, and
+//! their calls are not audited. The other calls of its refreshes are audited once an hour on each node.
 
 use std::time::{Duration, Instant};
 
@@ -23,7 +23,7 @@ use crate::memo;
 
 /// The timeout of a live panel's call. A page must load while the cluster has no quorum.
 const PANEL_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a step of a long change is retried, for example during an election.
+/// How long one call of a long change, such as an import, is retried, for example during an election.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(20);
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 /// How long a list keeps following pages that are short or empty. A search gets longer, because it has no next page.
@@ -42,21 +42,22 @@ impl Cx {
         decode(self.send(R::CALL.path, self.encode(request), false).await?)
     }
 
-    /// Makes the call of a live panel. People of one role who make the same call at once share the response.
+    /// Makes the call of a live panel. The response is cached briefly, for all callers with the same role.
     pub async fn call_shared<R: Request>(&self, request: R) -> Result<R::Response, Error> {
         assert!(R::CALL.roles.contains(&"reader"), "{} is audited", R::CALL.name);
         decode(self.send_shared(R::CALL.path, self.encode(request)).await?)
     }
 
-    /// Returns up to `count` items of a list from the page `token` on, and the token of the rest. `request` builds a
-    /// request from a token and a page size.
+    /// Returns up to `count` items of a list, starting at the page `token`, and the page token of the rest.
+    /// `build_request` gets a page token and a page size.
     pub async fn read_list<R: Request, T: Send>(
         &self,
         (mut token, count): (String, u32),
         request: impl Fn(String, u32) -> R + Send,
         split_response: impl Fn(R::Response) -> (Vec<T>, String) + Send,
     ) -> Result<(Vec<T>, String), Error> {
-        // Only a screen's own list is audited. The lists of a search are parts of its entry.
+        // Audit only the first page, and only for a GET. A POST is a search, which has one audit entry for all its
+        // lists.
         let mut items = Vec::new();
         let began = Instant::now();
         let mut is_audited = !self.is_post;
@@ -73,7 +74,7 @@ impl Cx {
         }
     }
 
-    /// Runs an action under one audit entry. `subject` must not hold personal data.
+    /// Runs an action under one audit entry. `subject` describes the action's target, and must not hold personal data.
     pub async fn with_audit_entry<T>(
         &self,
         method: &str,
@@ -91,6 +92,7 @@ impl Cx {
             namespace.clone_from(&self.namespace);
         }
         if let Some(id) = request.request_id().filter(|id| id.is_empty()) {
+            // Every POST form has a generated request id in the hidden field `request`.
             self.param("request").clone_into(id);
         }
         request.encode_to_vec().into()
@@ -112,7 +114,7 @@ impl Cx {
         let gateway = self.console.gateway.clone();
         let caller = self.caller()?.clone();
         gateway.authorize(path, &caller, &message)?;
-        // The response depends on the role: a reader gets no errors of jobs.
+        // The response depends on the role: the role `reader` does not get the error texts of jobs.
         let role = caller.role().map_or("", |role| role.name());
         let key = memo::hash_parts([path.as_bytes(), role.as_bytes(), &message]);
         let work = async move {
@@ -124,7 +126,7 @@ impl Cx {
     }
 }
 
-/// Repeats an idempotent call while its error allows a retry, for a step of a long change.
+/// Repeats an idempotent call while its error allows a retry, for at most `RETRY_TIME_MAX`.
 pub async fn retry<T, F: Future<Output = Result<T, Error>>>(call: impl Fn() -> F) -> Result<T, Error> {
     let began = Instant::now();
     loop {

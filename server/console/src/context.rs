@@ -28,7 +28,7 @@ pub struct Console {
     pub panel_responses: SharedTasks<Bytes>,
     /// The submitted forms, so that a double click counts once.
     pub submitted_forms: SharedTasks<Reply>,
-    /// The live pages that each sign-in has opened with an audit entry. Their refreshes get none.
+    /// The live pages that each sign-in has opened with an audit entry. Refreshes of these pages are not audited again.
     pub audited_pages: ExpiringSet,
     /// A node runs one import at a time.
     pub import: tokio::sync::Mutex<ImportWorker>,
@@ -62,7 +62,6 @@ pub struct Cx {
     pub namespace: String,
     /// The query of a GET, or the form of a POST.
     pub params: Vec<(String, String)>,
-    /// The uploaded file.
     pub file: Arc<Upload>,
     pub is_post: bool,
     /// The request refreshes a live page whose calls are in the audit log already.
@@ -136,12 +135,12 @@ impl Cx {
         self.person.as_ref().is_some_and(access::sees_all_namespaces)
     }
 
-    /// Returns the person's name for the history of a gift or an order.
+    /// Returns the name under which the history of a gift or an order records a change: the id of the API key.
     pub fn author(&self) -> &'static str {
         self.person.as_ref().map(Caller::key_id).filter(|id| !id.is_empty()).unwrap_or("console")
     }
 
-    /// Returns the relative URL of a screen. It stays in the namespace, unless `params` has `ns`.
+    /// Returns the relative URL of a screen. It keeps the request's namespace, unless `params` sets another with `ns`.
     pub fn url(&self, screen: &str, params: &[(&str, &str)]) -> String {
         let mut query = form_urlencoded::Serializer::new(String::new());
         if self.namespace != "default" && !params.iter().any(|(name, _)| *name == "ns") {

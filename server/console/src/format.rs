@@ -41,8 +41,8 @@ impl Cx {
         from_proto_time(at).map(|at| at.to_zoned(self.zone.clone()))
     }
 
-    /// Formats a time as a form accepts it: `2030-03-01 12:00`. A time in a repeated hour gets its offset, and a
-    /// `T` so that it does not look like a range of times.
+    /// Formats a time as a form accepts it: `2030-03-01 12:00`. A time that occurs twice because the clocks go back
+    /// gets its UTC offset, and a `T` so that it does not look like a range of times.
     pub fn time_for_input(&self, at: OptionalTime) -> String {
         let Some(at) = self.zoned(at) else { return String::new() };
         let time = at.strftime(if at.second() == 0 { "%F %R" } else { "%F %T" }).to_string();

@@ -17,7 +17,8 @@ const REASON_CHARS_MAX: usize = 200;
 impl Cx {
     /// Returns a form that changes something. `hidden` has the values that the person does not type.
     pub fn post_form(&self, screen: &'static str, hidden: &[(&str, &str)], button: impl Into<String>) -> Form {
-        // The cluster rejects a UUIDv7 by its age in the cluster's time, which may be virtual.
+        // The cluster rejects a request id whose timestamp is too old. So take the timestamp from the cluster's clock,
+        // which may be virtual.
         let now = self.now();
         let now = uuid::Timestamp::from_unix(uuid::NoContext, now.as_second() as u64, now.subsec_nanosecond() as u32);
         let request_id = uuid::Uuid::new_v7(now).to_string();
@@ -35,8 +36,8 @@ impl Cx {
         Form { action: screen, hidden, button: button.into(), ..Form::default() }
     }
 
-    /// Adds a checkbox to each row of a table. A button opens the screen `selected` with its `action`, with `hidden`,
-    /// and with the key of each checked row as `id`.
+    /// Adds a checkbox to each row of a table. Each of `buttons` is an action, a text and a tone. It opens the screen
+    /// `selected` with its `action`, with `hidden`, and with the key of each checked row as `id`.
     pub fn with_checkboxes(
         &self,
         mut table: Block,
@@ -96,13 +97,13 @@ impl Cx {
         self.field("reason", self.t("사유", "Reason")).required().hint(hint)
     }
 
-    /// Returns a page with one form, below the blocks that explain it. `back` is the URL for leaving it.
+    /// Returns a page with one form, below the blocks that explain it.
     pub fn form_page(&self, title: impl Into<String>, mut blocks: Vec<Block>, form: Form, back: String) -> Reply {
         blocks.push(Form { back: Some(Link::new(self.t("돌아가기", "Back"), back)), ..form }.into());
         Page::new(title, vec![Section { is_narrow: true, ..Section::new("", blocks) }]).into()
     }
 
-    /// Returns a page that repeats the input in `facts`. Its button sends the same form again with `confirmed`.
+    /// Returns a page that shows a `summary` of the input. Its button sends the same form again with `confirmed=yes`.
     pub fn confirmation_page(&self, title: impl Into<String>, facts: Block, button: impl Into<String>) -> Reply {
         let entered = self.params.iter().filter(|(name, _)| !GENERATED_PARAMS.contains(&name.as_str()));
         let entered: Vec<_> = entered.map(|(name, value)| (name.as_str(), value.as_str())).collect();

@@ -146,7 +146,7 @@ impl Cx {
         }
     }
 
-    /// Describes the pause that holds a topic: what is paused, why, by whom and since when.
+    /// Describes the pause that stops a topic: what is paused, why, by whom and since when.
     pub fn pause_text(&self, pause: &Pause, topic: &str) -> String {
         let target = match pause.namespace.as_str() {
             "" => tr!(self, "토픽 {topic}", "Topic {topic}"),
@@ -157,7 +157,7 @@ impl Cx {
         join_details(parts)
     }
 
-    /// Returns the link that ends the pause that holds a topic.
+    /// Returns the link that ends a pause of the topic, of its namespace, or of all namespaces (`*`).
     pub fn resume_link(&self, pause: &Pause, namespace: &str, topic: &str) -> Option<Link> {
         let params = match pause.namespace.as_str() {
             "" => vec![("ns", namespace), ("topic", topic)],

@@ -12,9 +12,10 @@ use crate::view::{Form, Link, Notice, NoticeLine, Page, Tone};
 
 pub struct Frame {
     tabs: Vec<NavigationEntry>,
-    /// An id of the sign-in, by which a script notices that it has ended.
+    /// An id of the sign-in, by which the page's script notices that the sign-in has ended.
     session: String,
     cluster: String,
+    /// The displayed name of the signed-in person.
     person: &'static str,
     role: &'static str,
     time: String,
@@ -22,7 +23,7 @@ pub struct Frame {
     /// The URL from which a page that is not live refreshes the time and the pauses.
     header_url: String,
     sign_out: Option<Form>,
-    /// `None` if the cluster did not answer.
+    /// The notices about paused topics and namespaces, or `None` if the cluster did not answer.
     pauses: Option<Vec<Notice>>,
 }
 
@@ -30,7 +31,7 @@ pub struct Frame {
 struct NavigationEntry {
     link: Link,
     is_current: bool,
-    /// A count that is not zero, with its tone and its description.
+    /// The badge beside the link: a formatted count that is not zero, its tone and its description.
     count: Option<(String, Tone, String)>,
 }
 
@@ -48,6 +49,7 @@ pub fn render(cx: &Cx, frame: Option<Frame>, page: Page, notice: Option<Notice>)
     // The form of a POST may hold a secret or a search text, which must not get into a URL.
     let kept = cx.params.iter().filter(|(name, _)| !cx.is_post && name != "lang");
     let mut params: Vec<_> = kept.map(|(name, value)| (name.as_str(), value.as_str())).collect();
+    // The order is reversed on purpose: the link leads to the other language.
     params.push(("lang", cx.t("en", "ko")));
     let other_language_url = cx.url(if cx.is_post { "./" } else { cx.screen }, &params);
     Layout { cx, frame, page, notice, other_language_url }.render()
@@ -109,6 +111,7 @@ fn tab_count(cx: &Cx, tab: Tab, topics: &[Topic]) -> Option<(String, Tone, Strin
         Tab::Attention => (sum(|counts| counts.dead_lettered), Tone::Bad, cx.t("데드 레터", "Dead letters")),
         _ => return None,
     };
+    // `unconfirmed` lists the partitions that did not answer.
     let is_complete = topics.iter().all(|topic| topic.unconfirmed.is_empty());
     (count > 0 && is_complete).then(|| (grouped(count), tone, format!("{name}: {}", grouped(count))))
 }

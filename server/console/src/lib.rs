@@ -1,21 +1,22 @@
 //! The web console at `/console/`. `docs/operations/console.md` describes it for users.
 //!
 //! A screen is a function that makes API calls and returns blocks, such as tables and forms. Templates turn the blocks
-//! into HTML. Every text stands in the code in Korean and English, so a missing translation does not compile.
+//! into HTML. Every text is written in the code in both Korean and English, so a missing translation does not compile.
 //!
 //! # Invariants
 //!
-//! - Every call passes the gateway with the person's key, so the console allows nothing that the API would deny.
-//! - A GET changes nothing in the cluster. A POST has a CSRF token, and is safe to repeat.
+//! - Every call passes the API gateway with the signed-in person's API key, so the console allows nothing that the API
+//!   would deny.
+//! - A GET changes nothing in the cluster. A POST has a CSRF token, and is idempotent.
 //! - All pages are in one folder and all links are relative, so a proxy may add a path prefix.
-//! - A live page is audited when it is opened, and then once an hour on each node.
+//! - A live page, which refreshes itself, is audited when it is opened, and then once an hour on each node.
 //!
 //! # Modules, in reading order
 //!
 //! - `view`: the blocks and their templates.
 //! - `access`: the screens that each role may open.
-//! - `context`: one request, with its person, language and parameters. `calls`, `forms`, `format`, `labels` and
-//!   `failure` add the tools of a screen. `memo` shares results between requests.
+//! - `context`: `Cx`, one request with its caller, language and parameters. `calls`, `forms`, `format`, `labels` and
+//!   `failure` add the methods that screens use. `cache` shares results between requests.
 //! - `upload`: the files that a node holds. `worker`: the thread that reads them.
 //! - `screens`: one file for each screen or group of forms.
 //! - `session`: cookies and sign-in. `layout`: the frame around a screen. `serve`: the path of a request.

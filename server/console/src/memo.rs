@@ -1,4 +1,4 @@
-//! Remembers recent work, so that it is done once for all requests that ask for it within a time.
+//! Short-lived caches, so that work is done only once for all requests that need it at about the same time.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};

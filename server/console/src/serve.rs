@@ -1,8 +1,8 @@
 //! The path of a request: identify the person, check the role and the form, run the screen, and add the headers.
 //!
-//! A few small scripts refresh live pages, send forms, and clear a tab when its sign-in ends. A refresh is taken back
-//! before the browser paints if it has changed the control under the pointer. JavaScript never parses a number or a
-//! time.
+//! A few small scripts refresh live pages, send forms, and clear a tab when its sign-in ends. A refresh must not make a
+//! click hit another control. So if it changes the control under the pointer, the script undoes it before the browser
+//! paints. JavaScript never parses a number or a time.
 
 use std::sync::Arc;
 
@@ -131,6 +131,7 @@ impl<'a> RequestHandler<'a> {
         if !cx.node().api_keys().has_file() {
             cx.person = Some(session::local_person(head, cx.address)?);
         }
+        // The node limits the memory for request bodies by how much it trusts the caller.
         if let Some((person, meter)) = cx.person.as_ref().zip(head.extensions.get::<BodyMeter>()) {
             let is_operator = person.role().is_none_or(|role| role == Role::Operator);
             meter.set_trust(if is_operator { CallerTrust::Essential } else { CallerTrust::Key });
@@ -141,11 +142,14 @@ impl<'a> RequestHandler<'a> {
         if name.is_empty() || name == "sign-in" && cx.person.is_some() && !cx.is_post {
             return Ok(Some(cx.url(home, &[])));
         }
+        // If the screen is not found, the error page uses the navigation of the home screen.
         cx.screen = home;
         cx.screen =
             access::find_screen(name).filter(|_| !cx.is_hidden(name)).ok_or_else(|| failure::no_such("page"))?.0;
         if cx.person.is_none() && name != "sign-in" {
             let next = head.uri.query().map_or_else(|| name.to_owned(), |query| format!("{name}?{query}"));
+            // A GET continues at `next` after the sign-in. A POST is lost, and `form` makes the sign-in page report
+            // that.
             let param = match name {
                 _ if !cx.is_post => ("next", next.as_str()),
                 "sign-out" => ("next", ""),
@@ -262,7 +266,8 @@ impl<'a> RequestHandler<'a> {
             if matches!(result, Ok(Reply::Redirect { .. })) { None } else { layout::load_frame(&self.cx).await };
         match result {
             Ok(reply) => self.reply(frame, reply, StatusCode::OK, None),
-            // These forms only read, or hold a file that a page cannot send again.
+            // Offer to send the form again, except for forms that only read, or that have a file which a page cannot
+            // resend.
             Err(error) if is_outcome_unknown(&error) && !["import", "customers", "gift"].contains(&self.cx.screen) => {
                 self.resend_page(frame, &error)
             }
@@ -270,6 +275,7 @@ impl<'a> RequestHandler<'a> {
         }
     }
 
+    /// Deletes the cookies of all sign-ins, sets the new one unless `session` is empty, and redirects to `url`.
     fn replace_session(&mut self, session: &str, url: String) -> Reply {
         self.cookies.extend(self.sign_ins.iter().map(|old| session::set_cookie(self.head, &old.name, "", 0)));
         if !session.is_empty() {
@@ -283,8 +289,8 @@ impl<'a> RequestHandler<'a> {
         Reply::Redirect { url, notice: String::new() }
     }
 
-    /// Runs a form in a task of its own, so that it ends even if the tab is closed. A duplicate gets the same reply,
-    /// unless that reports a state which may have changed since.
+    /// Runs a form in a task of its own, so that it completes even if the tab is closed. A duplicate, such as a double
+    /// click, gets the cached reply. Only redirects stay cached, and not those of `TOGGLE_FORMS`.
     async fn submit_once(&self) -> Result<Reply, Error> {
         let cx = self.cx.clone();
         let console = &self.cx.console;
@@ -348,7 +354,8 @@ impl<'a> RequestHandler<'a> {
         self.head.headers.contains_key("console-script")
     }
 
-    /// A script gets the URL in a header, because `fetch` would follow a redirection and use up the notice.
+    /// Redirects to `url`. A script gets the URL in a header instead: `fetch` would follow the redirect, and so consume
+    /// the one-time notice that is meant for the next page.
     fn redirect(&self, url: &str) -> Response {
         match self.is_scripted() {
             true => (StatusCode::NO_CONTENT, [("console-location", url)]).into_response(),

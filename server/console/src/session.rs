@@ -86,14 +86,14 @@ pub fn csrf_token(session: &str) -> String {
     hex::encode(memo::hash_parts([&b"csrf"[..], session.as_bytes()]))
 }
 
-/// Returns the session cookie for a key.
+/// Returns the value of a new session cookie for an API key.
 pub fn signed_cookie_value(node: &Node, key: &ApiKey) -> String {
     let expiry_s = node.current_time().as_millis() / 1_000 + LIFETIME_S;
     let text = format!("{expiry_s}.{}-{}", short_hash(&node.config().cluster), nonce());
     format!("{}.{text}.{}", key.id, node.api_keys().sign(key, &text).unwrap_or_default())
 }
 
-/// Returns the person on a node without keys.
+/// Identifies the caller on a node without API keys, which accepts only direct requests from its own machine.
 pub fn local_person(request: &Parts, address: Option<IpAddr>) -> Result<Caller, Error> {
     // A proxy on this machine makes every client look local.
     let is_proxied =

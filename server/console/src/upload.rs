@@ -24,7 +24,7 @@ pub const BUSY: Error =
 const FILE_BYTES_MAX: usize = (tables::spreadsheet::FILE_MIB_MAX as usize) << 20;
 /// The limit on the bytes that the parser buffers while it looks for the start of a field.
 const UNPARSED_BYTES_MAX: usize = 1 << 20;
-/// The cost of a field, without its name and value.
+/// The bytes that each field counts towards `FORM_BYTES_MAX`, in addition to its name and value.
 const FIELD_BYTES: usize = 64;
 
 /// An uploaded file. It keeps its permit until the import has ended and the response is sent.
@@ -38,7 +38,8 @@ pub struct Upload {
 }
 
 impl Upload {
-    /// Returns the body of a response that keeps the permit. The result file makes such a page large.
+    /// Turns `page` into a response body that keeps the upload's permit until it is sent. The page embeds the result
+    /// file, so it may be large too.
     pub fn hold(self: Arc<Self>, page: String) -> Bytes {
         struct PageWithUpload(String, #[expect(dead_code, reason = "it is only dropped")] Arc<Upload>);
         impl AsRef<[u8]> for PageWithUpload {
@@ -92,7 +93,8 @@ pub async fn receive(
                 let Some(chunk) = part.chunk().await.map_err(unreadable)? else { break };
                 unparsed.store(0, Ordering::Relaxed);
                 if upload.is_discarded {
-                    // This releases its bytes, which would otherwise crowd out the files that have a permit.
+                    // Release the bytes read so far from the node's budget for request bodies. They would otherwise
+                    // crowd out the files that have a permit.
                     drop(meter.map(BodyMeter::retain));
                 } else {
                     hash.update(&chunk);
@@ -111,8 +113,8 @@ pub async fn receive(
     }
 }
 
-/// Returns the chunks of a body with a pause before each, because the parser buffers all that are ready. Fails when the
-/// count in `unparsed` exceeds its limit.
+/// Returns the chunks of a body, and yields before each, because the parser buffers all chunks that are ready. Fails
+/// when `unparsed`, the bytes since the parser last made progress, exceeds its limit.
 fn paced_chunks(body: Body, unparsed: Arc<AtomicUsize>) -> impl Stream<Item = Result<Bytes, axum::Error>> {
     let pause = |chunk| async {
         tokio::task::yield_now().await;

@@ -26,6 +26,7 @@ impl Cx {
         } else if violations::is_console_text(&detail) {
             return Notice::new(Tone::Bad, title, [detail]);
         }
+        // `command` is displayed as code. Here it holds the API's untranslated text.
         let line = match self.cause(error, &problem) {
             Some(text) if self.is_staff() => NoticeLine::from(text),
             Some(text) => NoticeLine { command: detail, ..text.into() },
@@ -52,7 +53,8 @@ impl Cx {
         self.person.as_ref().is_some_and(Caller::is_staff)
     }
 
-    /// Returns a section with the blocks, or with the error. A live section that fails keeps its earlier figures.
+    /// Returns a section with the blocks, or with the error. If a section of a live page fails during a refresh, the
+    /// browser keeps its earlier content.
     pub fn section_or_error(&self, title: impl Into<String>, blocks: Result<Vec<Block>, Error>) -> Section {
         let has_failed = blocks.is_err();
         let blocks = blocks.unwrap_or_else(|error| vec![self.error_notice(&error).into()]);

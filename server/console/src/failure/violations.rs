@@ -1,15 +1,15 @@
-//! Explains an invalid field.
+//! Translates a *violation*, the API's English description of an invalid field, for the person who filled in a form.
 //!
-//! A range comes with the violation, so that its numbers are not repeated here. Any other violation is replaced by the
-//! rule of its field.
+//! If the violation states a range, the translation takes the numbers from it, so that the limits are not repeated
+//! here. Any other violation is replaced by a fixed text that describes the field's valid values.
 
 use node::validate::{Expectation, RangeUnit};
 use pages::Language;
 
 use crate::context::Cx;
 
-/// The names of API fields, in the form that [`normalized_name`] returns, with the name of their form field and their
-/// labels.
+/// Maps API fields to form fields. Each entry has the API names as [`normalized_name`] returns them, the name of the
+/// form field, and its Korean and English labels.
 const FIELDS: &[(&[&str], &str, &str, &str)] = &[
     (&["id", "saleid", "giftid", "orderid"], "id", "ID", "Id"),
     (&["namespace"], "ns", "네임스페이스", "Namespace"),
@@ -50,7 +50,8 @@ pub fn is_form_field(path: &str, name: &str) -> bool {
         || FIELDS.iter().any(|(names, field, ..)| *field == name && names.contains(&api_name.as_str()))
 }
 
-/// Returns whether a text is the console's own, and thus in the person's language. The API's have no final period.
+/// Returns whether an error text comes from the console, and so is in the person's language already. The console's
+/// texts end with a period, and the API's texts do not.
 pub fn is_console_text(text: &str) -> bool {
     text.ends_with('.')
 }
@@ -75,7 +76,7 @@ impl Cx {
         }
     }
 
-    /// Returns a violation with the label of its field, for a place other than that field.
+    /// Returns a violation prefixed with the label of its field, for a notice that is not shown beside that field.
     pub(super) fn labelled_violation(&self, field: &str, description: &str) -> String {
         let text = self.violation_text(field, description);
         let name = normalized_name(field);

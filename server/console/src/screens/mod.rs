@@ -23,6 +23,7 @@ pub fn show(cx: &Cx) -> BoxFuture<'_, ScreenResult> {
     match cx.screen {
         "sign-in" => ready(Ok(sign_in::show(cx))),
         "settings" => settings::show(cx).boxed(),
+        // An empty page, from which other pages refresh the time and the pauses in their header.
         "header" => ready(Ok(Page::new("Bosingak", Vec::new()).into())),
         "tonight" => tonight::show(cx).boxed(),
         "gifts-today" => tonight::gifts(cx).boxed(),
@@ -60,8 +61,8 @@ pub fn show(cx: &Cx) -> BoxFuture<'_, ScreenResult> {
     }
 }
 
-/// The forms that set a state which can be switched back. A stored reply to one could be out of date, so a duplicate
-/// runs again, and is checked against the current state.
+/// The forms that set a state which can be switched back, such as a pause. When one is sent twice, the cached reply
+/// could be out of date. So the duplicate runs again, and is checked against the current state.
 pub const TOGGLE_FORMS: [&str; 5] = ["pause", "resume", "rate", "series-change", "sale-state"];
 
 pub fn submit(cx: &Cx) -> BoxFuture<'_, ScreenResult> {

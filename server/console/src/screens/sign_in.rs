@@ -16,22 +16,23 @@ pub fn show(cx: &Cx) -> Reply {
         cx.field("id", cx.t("키 ID", "Key id")).input(Input::Username).required(),
         cx.field("secret", cx.t("시크릿", "Secret")).input(Input::Password).required().hint(hint),
     ]);
-    // Without a namespace, the person starts in the first one of the key.
+    // Without a namespace, the person starts in the first one that the API key lists.
     form.hidden.retain(|(name, _)| name != "ns");
     let why = cx.t(
         "방금 보낸 양식은 처리되지 않았습니다. 로그인한 뒤 다시 입력해 주세요.",
         "The form that you have just sent was not accepted. Sign in, and fill it in again.",
     );
     let ended = Notice::new(Tone::Warning, cx.t("로그인이 만료되었습니다", "Your sign-in has ended"), [why.to_owned()]);
+    // The parameter `form` means that a POST was redirected here.
     let blocks = cx.has_param("form").then(|| Block::from(ended)).into_iter().chain([form.into()]).collect();
     Page::new(cx.t("콘솔 로그인", "Sign in to the console"), vec![Section::new("", blocks)]).into()
 }
 
-/// Returns the key, and the URL of the page that the person wanted.
+/// Checks the credentials. Returns the API key, and the URL of the page that the person wanted.
 pub async fn submit(cx: &Cx) -> Result<(Arc<ApiKey>, String), Error> {
     let id = input::text::normalize_ascii(cx.param("id")).to_lowercase();
     let secret = input::text::normalize_ascii(cx.param("secret"));
-    // People paste the whole key.
+    // People often paste the whole `ID.SECRET` into the secret's field.
     let secret = secret.strip_prefix(&format!("{id}.")).unwrap_or(&secret);
     let Ok(CallerIdentity::Key(key)) =
         cx.node().api_keys().identify_caller(Some(format!("Bearer {id}.{secret}").as_bytes()))

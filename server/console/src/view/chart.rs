@@ -35,7 +35,7 @@ impl Bar {
         format!("{:.2}%", 1.0 + self.position.clamp(0.0, 1.0) * 98.0)
     }
 
-    /// Returns the side of its label that is at the bar, so that the label stays inside the chart.
+    /// Returns the SVG `text-anchor` that keeps the bar's label inside the chart.
     fn anchor(&self) -> &'static str {
         match self.position {
             ..0.3 => "start",
@@ -55,7 +55,7 @@ impl Chart {
         self.bars.iter().rev().max_by_key(|bar| bar.count)
     }
 
-    /// Returns the values on the value axis, each with its position.
+    /// Returns the labels of the value axis, each with its y coordinate.
     fn levels(&self) -> Vec<(String, String)> {
         let (step, top) = scale(self.peak().map_or(0, |bar| bar.count));
         let level =
@@ -63,13 +63,14 @@ impl Chart {
         (0..=top / step).map(|number| level(number * step)).collect()
     }
 
-    /// Returns each bar with the position of its top. The smallest bar is still visible.
+    /// Returns each bar with the y coordinate of its top. The smallest bar is still visible.
     fn tops(&self) -> Vec<(&Bar, String)> {
         let top = scale(self.peak().map_or(0, |bar| bar.count)).1 as f64;
         let top_of = |bar: &Bar| format!("{:.0}", TIME_AXIS_Y - (bar.count as f64 / top * PLOT_HEIGHT).max(2.0));
         self.bars.iter().map(|bar| (bar, top_of(bar))).collect()
     }
 
+    /// Returns the labels of the time axis that fit into the chart, as bars without a count.
     fn labels(&self) -> Vec<Bar> {
         let inside = self.ticks.iter().filter(|(position, _)| (0.0..0.95).contains(position));
         inside.map(|(position, label)| Bar { position: *position, count: 0, label: label.clone() }).collect()

@@ -10,14 +10,17 @@ pub struct Form {
     /// The screen that receives the form.
     pub action: &'static str,
     pub is_post: bool,
+    /// The names and values of the hidden fields.
     pub hidden: Vec<(String, String)>,
     pub fields: Vec<Field>,
-    /// Fields that few people need, under a heading that unfolds them.
+    /// A heading, and the rarely needed fields that are collapsed below it.
     pub more: Option<(&'static str, Vec<Field>)>,
+    /// The text of the submit button. `tone` is its colour.
     pub button: String,
     pub tone: Tone,
+    /// The link that leaves the form without sending it.
     pub back: Option<Link>,
-    /// The fields stand side by side.
+    /// The fields are laid out side by side.
     pub is_row: bool,
     /// The result appears without leaving the page, so that a chosen file stays chosen.
     pub is_in_place: bool,
@@ -28,6 +31,7 @@ impl Form {
         Form { fields: fields.into_iter().collect(), ..self }
     }
 
+    /// Styles the submit button as that of a destructive action.
     pub fn dangerous(self) -> Form {
         Form { tone: Tone::Bad, ..self }
     }
@@ -36,7 +40,7 @@ impl Form {
         Form { is_row: true, ..self }
     }
 
-    /// Returns whether the folded fields must be shown, because one of them is wrong.
+    /// Returns whether the collapsed fields must be shown, because one of them has an error.
     fn is_unfolded(&self) -> bool {
         self.more.iter().flat_map(|(_, fields)| fields).any(|field| !field.error.is_empty())
     }
@@ -59,6 +63,7 @@ pub struct Field {
     pub label: String,
     pub input: Input,
     pub value: String,
+    /// The placeholder text.
     pub example: &'static str,
     pub hint: String,
     pub error: String,
@@ -71,6 +76,7 @@ pub enum Input {
     Text,
     Username,
     Password,
+    /// A text area with several lines.
     Lines,
     File,
     /// Whether it is checked.

@@ -1,4 +1,4 @@
-//! JSON as a tree that folds. Values are copied from the text, so long numbers and the order of keys stay as they are.
+//! JSON as a collapsible tree. Values are copied from the text, so long numbers and the order of keys stay as they are.
 
 use askama::Template;
 
@@ -34,6 +34,7 @@ impl Json {
         let mut is_escaped = false;
         // The kind of the current line, unless it ends with an opening bracket.
         let mut line_kind: fn(String) -> Line = Line::Value;
+        // Returns `None` when the document has too many lines.
         let mut end_line = |line: &mut String, kind: fn(String) -> Line| {
             if !line.is_empty() {
                 lines.push(kind(std::mem::take(line)));

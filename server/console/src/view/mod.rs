@@ -44,7 +44,7 @@ pub struct Page {
     pub title: String,
     pub actions: Vec<Link>,
     pub sections: Vec<Section>,
-    /// The URL from which the page is refreshed. Empty if the page is not live.
+    /// The URL from which the browser refreshes the page. Empty if the page does not refresh itself.
     pub refresh_url: String,
 }
 
@@ -81,10 +81,10 @@ pub struct Section {
     pub note: String,
     pub actions: Vec<Link>,
     pub blocks: Vec<Block>,
-    /// The id by which a refresh finds the section again. Without one, it goes by the title.
+    /// The id by which a page refresh matches the section with its new version. If it is empty, the title is used.
     pub refresh_id: &'static str,
     pub has_failed: bool,
-    /// The blocks bring their own frames.
+    /// Whether the section is drawn without a frame, because its blocks have their own.
     pub is_bare: bool,
     pub is_narrow: bool,
     /// The section is the result of a form, and gets the focus.
@@ -136,9 +136,10 @@ pub enum Block {
     Links(Vec<Link>),
     /// A heading that unfolds the blocks.
     Details(&'static str, Vec<Block>),
-    /// A button that submits the form of a screen again, with the parameter `checked`.
+    /// A button that submits the form of a screen again, to confirm a dry run.
     Resubmit {
         screen: &'static str,
+        /// The token of the dry run, which is sent as the form parameter `checked`.
         checked: String,
         button: String,
     },
@@ -154,7 +155,7 @@ impl Block {
         )
     }
 
-    /// Returns a table. `label` names it for screen readers, and `empty` replaces it if it has no rows.
+    /// Returns a table. `label` names it for screen readers, and `empty_text` replaces it if it has no rows.
     pub fn table<const N: usize>(
         label: &'static str,
         headers: [&'static str; N],
@@ -236,7 +237,7 @@ impl Cell {
         Cell::Number(Tone::Plain, grouped(number.into()))
     }
 
-    /// Returns the buttons of a row. Screen readers add `subject` to the text of each.
+    /// Returns the buttons of a row. Screen readers add `row_name` to the text of each.
     pub fn actions(subject: &str, links: impl IntoIterator<Item = Option<Link>>) -> Cell {
         Cell::Actions(links.into_iter().flatten().map(|link| Link { subject: subject.to_owned(), ..link }).collect())
     }

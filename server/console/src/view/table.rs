@@ -11,17 +11,19 @@ pub struct Table {
     pub(super) headers: Vec<&'static str>,
     /// The key and the cells of each row.
     pub(super) rows: Vec<(String, Vec<Cell>)>,
+    /// The text that replaces a table without rows.
     pub(super) empty: &'static str,
     pub selection: Option<Selection>,
 }
 
 impl Table {
+    /// Returns the CSS class of a column, which is that of its first cell.
     fn class_of(&self, column: &usize) -> &'static str {
         self.rows.first().map_or("", |(_, cells)| cells[*column].class())
     }
 }
 
-/// A row with the key by which a refresh finds it again.
+/// The key and the cells of a row. A page refresh uses the key to match the row with its new version.
 pub struct Row<const N: usize>(pub(super) String, pub(super) [Cell; N]);
 
 impl<const N: usize> From<(String, [Cell; N])> for Row<N> {
@@ -49,9 +51,11 @@ impl<const N: usize> From<[Cell; N]> for Row<N> {
 /// The form that sends the keys of the checked rows to the screen `selected`.
 #[derive(Clone)]
 pub struct Selection {
+    /// The names and values of the form's hidden fields.
     pub hidden: Vec<(String, String)>,
     /// The value of `action`, the text and the tone of each button.
     pub buttons: Vec<(&'static str, &'static str, Tone)>,
+    /// The label of each row's checkbox.
     pub select: &'static str,
     pub select_all: &'static str,
     pub heading: &'static str,

@@ -174,7 +174,7 @@ fn warning(cx: &Cx, campaigns: &[Campaign], topics: &[CampaignTopic]) -> Option<
     (!lines.is_empty()).then(|| Notice::new(Tone::Warning, title, lines).into())
 }
 
-/// Returns the percentage that was sent, rounded down, and its two numbers. Cancelled triggers are left out.
+/// Returns the percentage that was sent (rounded down), the number sent, and the total without cancelled triggers.
 fn share_sent(campaign: &Campaign) -> (u64, u64, u64) {
     let total = campaign.completed + campaign.failed + campaign.waiting;
     (campaign.completed * 100 / total.max(1), campaign.completed, total)
@@ -202,7 +202,8 @@ fn waiting_link(cx: &Cx, campaign: &Campaign) -> Option<Link> {
     list_link(cx, campaign, campaign.waiting, "").filter(|_| campaign.waiting > 0)
 }
 
-/// Returns the link to the dead letters. Dropped ones have lost their labels, as have all ended triggers.
+/// Returns the link to the campaign's dead letters. Dropped ones cannot be listed, because an ended trigger loses its
+/// labels.
 fn failed_link(cx: &Cx, campaign: &Campaign) -> Option<Link> {
     list_link(cx, campaign, campaign.failed, "DEAD_LETTERED").filter(|_| campaign.dead_lettered > 0)
 }

@@ -46,7 +46,7 @@ pub async fn search(cx: &Cx) -> ScreenResult {
         sections.push(Section::new("", remarks).without_frame());
     }
     sections.push(Section::new(cx.t("선물", "Gifts"), vec![gift_table(cx, &results.gifts)]));
-    // A search that continues is about gifts only.
+    // Only the search for gifts has further pages.
     if !cx.has_param("page") {
         sections.push(Section::new(cx.t("주문", "Orders"), vec![order_table(cx, &results.orders, no_orders)]));
     }
@@ -133,6 +133,7 @@ fn order_table(cx: &Cx, orders: &[Order], empty: &'static str) -> Block {
 }
 
 fn order_row(cx: &Cx, order: &Order) -> [Cell; 6] {
+    // `SALE=ORDER` identifies an order across all sales.
     let id =
         cx.id_cell(&format!("{}={}", order.sale_id, order.id), "order", &[("sale", &order.sale_id), ("id", &order.id)]);
     [

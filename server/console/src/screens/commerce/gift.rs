@@ -1,4 +1,5 @@
-//! One gift: its people, masked unless they are revealed, its timeline, and the forms that change it.
+//! The page of one gift: its sender and recipient, masked unless they are revealed, its timeline, and the forms that
+//! change it.
 
 use node::error::Error;
 use node::security::api_keys::Right;
@@ -58,7 +59,8 @@ fn facts(cx: &Cx, gift: &Gift, is_revealed: bool) -> Block {
     ])
 }
 
-/// Returns the actions that a gift's state and the person's key allow, with their buttons.
+/// Returns the actions that a gift's state and the person's API key allow: the value of `action`, and the button's
+/// text.
 fn actions(cx: &Cx, gift: &Gift) -> Vec<(&'static str, String)> {
     let price = price(cx, gift);
     let mut actions = match gift.state() {
@@ -74,6 +76,7 @@ fn actions(cx: &Cx, gift: &Gift) -> Vec<(&'static str, String)> {
         }
         _ => Vec::new(),
     };
+    // `trouble` describes the gift's current problem, such as a message that could not be sent.
     let has_undelivered_transfer = gift.state() == GiftState::Accepted && gift.transferred && !gift.trouble.is_empty();
     if (matches!(gift.state(), GiftState::Reserved | GiftState::Sent) || has_undelivered_transfer)
         && cx.has_right(Right::FullData)

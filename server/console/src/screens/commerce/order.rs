@@ -1,4 +1,4 @@
-//! One order: its vouchers without their codes, its timeline, and the forms that cancel and reissue them.
+//! The page of one order: its vouchers without their codes, its timeline, and the forms that cancel and reissue them.
 
 use node::error::Error;
 use node::security::api_keys::Right;
@@ -30,6 +30,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
 
 async fn page(cx: &Cx) -> Result<Page, Error> {
     let order = get_order(cx).await?;
+    // This identifies the order across all sales, and is also the id of its payment.
     let id = format!("{}={}", order.sale_id, order.id);
     let payment = match order.price_won {
         0 => None,
@@ -72,6 +73,7 @@ async fn page(cx: &Cx) -> Result<Page, Error> {
     let reissue = cx
         .link(cx.t("재발급 또는 양도", "Reissue or pass on"), "order-reissue", &cx.params_named(ORDER_PARAMS))
         .filter(|_| order.vouchers.iter().any(can_be_reissued));
+    // `attention` means that the order needs manual review.
     let settle = cx.link(cx.t("처리", "Settle"), "settle", &[("id", &id)]).filter(|_| order.attention);
     Ok(Page::new(tr!(cx, "주문 {id}", "Order {id}"), sections).actions([reissue, cancel, settle]))
 }
@@ -167,7 +169,8 @@ pub async fn reissue(cx: &Cx) -> ScreenResult {
         return Err(Error::invalid("user_id", expected));
     }
     if !user_id.is_empty() {
-        // An old form must not take a voucher from the user to whom a colleague has passed it.
+        // An outdated form must not take a voucher from the user to whom a colleague has transferred it. The parameter
+        // `was` is the fingerprint of the holders that the form showed.
         let order = cx.call_unaudited(get_request(cx)).await?.order.unwrap_or_default();
         let is_resubmission = (1..)
             .zip(&order.vouchers)

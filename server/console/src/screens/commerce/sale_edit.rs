@@ -1,7 +1,7 @@
 //! The form that changes a sale, or one of its items.
 //!
-//! Each field `NAME` comes with `was-NAME`, the fingerprint of the value that it first showed. Only a field that
-//! differs from its fingerprint is applied, and only while the sale still has that value.
+//! Each field `NAME` comes with a hidden field `was-NAME`, the fingerprint (a short hash) of the value that it first
+//! showed. Only a field that differs from its fingerprint is applied, and only while the sale still has the old value.
 //!
 //! For example, one person changes the title while a colleague raises the stock. Both changes are kept. If both edit
 //! the stock, the second sees the new value, and must submit again.
@@ -21,7 +21,7 @@ use crate::view::{Block, Cell, Field, Form, ScreenResult};
 
 /// The parameter with the state that the sale had when the form was shown.
 const WAS_STATE: &str = "was-state";
-/// The number of times that the edits are applied to a sale that keeps changing.
+/// The maximum number of attempts to apply the edits, if other callers keep changing the sale.
 const ATTEMPTS_MAX: u32 = 3;
 
 /// Returns the index of the item that the parameter `item` names, if it is given.
@@ -38,7 +38,8 @@ fn fingerprint_if_edited<'a>(cx: &'a Cx, sale: &Sale, setting: SaleSetting) -> O
     (!shown_fingerprint.is_empty() && fingerprint(typed) != shown_fingerprint).then_some(shown_fingerprint)
 }
 
-/// Returns the message for a field whose edit rests on something that has changed since.
+/// Returns the error message for an edited field whose stored value has changed since the form was shown. For a field
+/// that can open or close the sale, a change of the sale's state is a conflict too.
 fn conflict_message(cx: &Cx, sale: &Sale, setting: SaleSetting) -> Option<String> {
     let shown_fingerprint = fingerprint_if_edited(cx, sale, setting)?;
     if setting.affects_state() && cx.param(WAS_STATE) != sale.state().as_str_name() {
@@ -60,7 +61,8 @@ fn conflict_message(cx: &Cx, sale: &Sale, setting: SaleSetting) -> Option<String
     })
 }
 
-/// Returns the form. Edited fields keep their input, and the others show the sale as it is now.
+/// Returns the form for the sale, or for its item with the index `item`. Edited fields keep their input, and the others
+/// show the sale as it is now.
 pub fn form(cx: &Cx, sale: &Sale, item: Option<usize>) -> Form {
     let item_id = item.map_or("", |index| &sale.items[index].id);
     let hidden = [("id", &*sale.id), ("item", item_id), (WAS_STATE, sale.state().as_str_name())];
@@ -142,7 +144,8 @@ fn merge_edits(cx: &Cx, before: &Sale) -> Result<(Sale, Vec<SaleSetting>), Error
         let mut next = after.clone();
         setting.read_into(cx, &mut next)?;
         let value = setting.input_value(cx, &next);
-        // The old value was only spelled differently, or the sale has the new one already, as after a repeat.
+        // The old value was only spelled differently, or the sale has the new one already, as when a form is sent
+        // twice.
         if fingerprint(&value) == shown_fingerprint || value == setting.input_value(cx, before) {
             continue;
         }

@@ -1,4 +1,4 @@
-//! The forms that create a coupon campaign, and open or close a sale.
+//! The forms that open or close a sale, and that create a *coupon campaign*: a sale with one free item.
 
 use node::error::Error;
 use proto::sale::v1::{CloseSaleRequest, GetSaleRequest, Item, OpenSaleRequest, PutSaleRequest, Sale, SaleState};
@@ -10,7 +10,7 @@ use crate::context::Cx;
 use crate::format::{OptionalTime, from_proto_time};
 use crate::view::{Block, Cell, Reply, ScreenResult};
 
-/// The id of a campaign's only item.
+/// The id of a coupon campaign's only item.
 const COUPON_ITEM_ID: &str = "coupon";
 
 /// Returns the sale that the parameter `id` names.
@@ -118,7 +118,7 @@ pub async fn create(cx: &Cx) -> ScreenResult {
     Ok(cx.redirect_with_notice(notice, "sale", &[("id", &id)]))
 }
 
-/// Returns the fingerprint of all that opening or closing a sale replaces.
+/// Returns the fingerprint of the values that opening or closing a sale replaces. The form sends it back as `was`.
 fn state_fingerprint(sale: &Sale) -> String {
     let [opens, closes] =
         [sale.opens_at, sale.closes_at].map(|at| from_proto_time(at).unwrap_or_default().as_millisecond());
@@ -179,7 +179,7 @@ pub async fn change_state(cx: &Cx) -> ScreenResult {
     };
     let done = cx.redirect_with_notice(notice, "sale", &[("id", id)]);
     if cx.param("was") != state_fingerprint(&sale) {
-        // This is a repeat, or a colleague has been faster.
+        // The sale has changed since the form was shown: the form was sent twice, or a colleague was faster.
         let is_done = sale.state() == target_state && (closes_at.is_none() || closes_at == sale.closes_at);
         return if is_done { Ok(done) } else { Err(changed_meanwhile(cx)) };
     }

@@ -24,7 +24,9 @@ pub enum SaleSetting {
     ClosesAt,
     Title,
     CloseWhenSoldOut,
+    /// How often a user whose time has run out may rejoin the waiting line.
     Rejoins,
+    /// Only users who were admitted from the waiting line may see the seats.
     RestrictReads,
     Description(usize),
     Duration(usize),
@@ -43,12 +45,10 @@ impl SaleSetting {
         stocks.chain(of_sale).chain(of_line).collect()
     }
 
-    /// Returns whether a change can open or close the sale.
     pub fn affects_state(self) -> bool {
         matches!(self, SaleSetting::OpensAt | SaleSetting::ClosesAt | SaleSetting::CloseWhenSoldOut)
     }
 
-    /// Returns the name of the field.
     pub fn name(self, sale: &Sale) -> String {
         String::from(match self {
             SaleSetting::Stock(index) => return format!("stock-{}", sale.items[index].id.replace('.', ":")),
@@ -120,7 +120,7 @@ impl SaleSetting {
         }
     }
 
-    /// Returns the field, without regard to its value.
+    /// Returns the form field. The caller must fill in the sale's current value.
     pub fn field(self, cx: &Cx, sale: &Sale) -> Field {
         let name = self.name(sale);
         let label = self.label(cx, sale);
@@ -130,7 +130,7 @@ impl SaleSetting {
             SaleSetting::Stock(_) | SaleSetting::Rejoins => field.required(),
             SaleSetting::Title | SaleSetting::Duration(_) => field,
             SaleSetting::Description(_) => field.input(Input::Lines),
-            // A list is always sent, unlike a checkbox. So a missing parameter never means "no".
+            // A browser always sends a drop-down list, unlike a checkbox. So a missing parameter never means "no".
             SaleSetting::CloseWhenSoldOut | SaleSetting::RestrictReads => {
                 cx.select_field(&name, &label, &[("no", cx.t("아니요", "No")), ("yes", cx.t("예", "Yes"))])
             }
@@ -169,7 +169,8 @@ pub fn item_name(item: &Item) -> &str {
     if item.name.is_empty() { &item.id } else { &item.name }
 }
 
-/// Returns an item with the other price classes of its show, which must agree on the description and the running time.
+/// Returns an item and the other items of the same show (performance). They are its price classes, and must agree on
+/// the description and the running time.
 fn price_classes(sale: &mut Sale, index: usize) -> impl Iterator<Item = &mut Item> {
     let id = sale.items[index].id.clone();
     let show = sale.items[index].show.clone();

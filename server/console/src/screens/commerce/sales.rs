@@ -1,4 +1,4 @@
-//! Sales: the list, one sale live, and the export of its orders.
+//! Sales: their list, the self-refreshing page of one sale, and the export of its orders.
 
 use std::collections::BTreeMap;
 
@@ -133,7 +133,8 @@ fn sale_figures(cx: &Cx, sale: &Sale, orders: u64, rate: Option<u64>, export: Op
     };
     let state = unavailability(sale).map_or_else(|| cx.state_name(sale.state()), |obstacle| cx.state_name(obstacle));
     let mut figures = vec![Figure::new(cx.t("상태", "State"), state).remark(countdown)];
-    // The price classes of a show share their seats, so their free units cannot be added up.
+    // Items with a `show` are price classes of one performance. They share their seats, so their free units cannot be
+    // added up.
     if sale.items.iter().all(|item| item.show.is_empty()) {
         figures.push(
             Figure::new(cx.t("남은 수량", "Free"), sum(|item| item.free))

@@ -1,4 +1,5 @@
-//! Finds the gifts and orders of a text that a customer reads out, by trying each meaning that it can have.
+//! Finds the gifts and orders for a text that a customer reads out to support staff. The text is tried as a code, as a
+//! gift's *link* (the recipient's secret URL), as an id, and as a phone number or e-mail address.
 
 use std::time::{Duration, Instant};
 
@@ -12,7 +13,7 @@ use proto::sale::v1::{GetOrderRequest, GetVoucherRequest, ListOrdersRequest, Lis
 use crate::calls::error_reason;
 use crate::context::Cx;
 
-/// The most gifts or orders that one meaning of the text lists.
+/// The maximum number of gifts or orders that are read from one list.
 const RESULTS_MAX: usize = 200;
 /// The time after which a search starts no further page of a list.
 const SEARCH_TIME_MAX: Duration = Duration::from_millis(600);
@@ -27,11 +28,11 @@ pub struct SearchResults {
     pub is_partial: bool,
     /// The page token with which the search for a phone number or an e-mail address continues.
     pub next_token: String,
-    /// Some results are those of an id in another spelling.
+    /// Some results were found under another spelling of the id.
     pub is_similar: bool,
-    /// The text is a code or a link, which the page must not repeat.
+    /// The text is a code or a link, which the result page must not show.
     pub is_secret: bool,
-    /// The text has the shape of a code, but not its check character.
+    /// The text has the shape of a code, but its check character is wrong.
     pub is_mistyped_code: bool,
 }
 
@@ -194,7 +195,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Makes a call. A text that cannot have this meaning is like one that is not found.
+    /// Makes a call. Returns an empty response if nothing is found, or if the text is not valid for this call.
     async fn call_or_empty<R: Request>(&self, request: R) -> Result<R::Response, Error> {
         let error = match self.cx.call_unaudited(request).await {
             Ok(response) => return Ok(response),
@@ -217,7 +218,8 @@ fn link_tokens(text: &str) -> Vec<String> {
     links
 }
 
-/// Returns the other ids that a person may mean: without a label, with other separators, and in one case.
+/// Returns the other ids that a person may mean: without surrounding punctuation or Korean words, with other
+/// separators, and in lower or upper case.
 fn spellings(text: &str) -> Vec<String> {
     let bare = text.trim_matches(|c: char| !c.is_ascii_alphanumeric());
     let words: Vec<_> = bare.split([' ', '-']).filter(|word| !word.is_empty()).collect();
@@ -242,7 +244,7 @@ fn hyphenated(id: &str) -> String {
     }
 }
 
-/// Returns an id as it is, and in each case. The sale and the order of a receipt may differ in case.
+/// Returns an id as it is, in lower case and in upper case. The two parts of `SALE=ORDER` may differ in case.
 fn case_variants(id: &str) -> Vec<String> {
     let mut all = vec![id.to_ascii_lowercase(), id.to_ascii_uppercase(), id.to_owned()];
     if let Some((sale, order)) = id.split_once('=') {

@@ -162,7 +162,8 @@ async fn get_payment(cx: &Cx) -> Result<Payment, Error> {
         .unwrap_or_default())
 }
 
-/// Records whether a gift was sent. The call has no request id, so the gift's history shows whether this is a repeat.
+/// Records whether a gift was sent. The call has no request id, so a form that is sent twice is recognized by the event
+/// that it left in the gift's history.
 async fn resolve_gift(cx: &Cx, gift_id: String, was_sent: bool, operator: String) -> Result<(), Error> {
     let request = GetGiftRequest { gift_id: gift_id.clone(), ..Default::default() };
     let gift = cx.call_unaudited(request).await?.gift.unwrap_or_default();

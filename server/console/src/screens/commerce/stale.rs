@@ -1,4 +1,5 @@
-//! Recognizes a form that is older than its record. The form carries what it showed, so any node can check it.
+//! Detects that a record has changed since its form was shown. The form carries a fingerprint of the values that it
+//! showed in a hidden field, so any node can check it.
 
 use node::error::Error;
 

@@ -13,7 +13,8 @@ pub type TimelineEvent = (OptionalTime, Cell, String);
 pub fn section(cx: &Cx, mut events: Vec<TimelineEvent>, payment: Option<&Payment>) -> Section {
     if let Some(payment) = payment {
         let details = format!("{} {}", cx.format_won(payment.captured_won), payment_method(cx, payment));
-        // Among events of the same time, the payment precedes all that it has caused.
+        // The sort is stable. So among events of the same time, this puts the payment after the first event, and before
+        // those that the payment has caused.
         events.insert(events.len().min(1), (payment.captured_at, cx.badge(Tone::Good, "결제", "Payment"), details));
         events.push((payment.refunded_at, cx.badge(Tone::Good, "환불", "Refund"), cx.format_won(payment.refunded_won)));
     }
@@ -45,11 +46,14 @@ pub fn notification_event(cx: &Cx, notification: &Notification) -> TimelineEvent
         NotificationState::Dead => cx.badge(Tone::Bad, "알림 실패", "Message failed"),
         _ => cx.badge(Tone::Warning, "알림 대기", "Message waiting"),
     };
+    // `News` is the kind of the notification.
     let subject = match notification.news() {
         News::Reserved => cx.t("예약 안내", "Reservation"),
         News::Sent => cx.t("발송 안내", "Gift sent"),
         News::Received => cx.t("수락 안내", "Gift accepted"),
         News::Failed => cx.t("실패 안내", "Gift failed"),
+        // Both carry the gift's secret URL. `PassOn` asks the sender to forward it to a recipient who has no address.
+        // `Arrived` goes to the recipient, after a transfer or when the URL is sent again.
         News::PassOn | News::Arrived => cx.t("선물 링크", "Link to the gift"),
         News::Refunded => cx.t("환불 안내", "Refund"),
         News::ExpiresSoon => cx.t("만료 예정 안내", "Expiry reminder"),
@@ -57,6 +61,7 @@ pub fn notification_event(cx: &Cx, notification: &Notification) -> TimelineEvent
         News::Declined => cx.t("결제 거절 안내", "Payment declined"),
         News::Attention | News::TerminalLocked | News::Unspecified => cx.t("운영자 알림", "Alert for operators"),
     };
+    // `ways` lists the channels that may be tried, each with an address.
     let route =
         notification.ways.iter().find(|route| route.channel == notification.channel).or(notification.ways.first());
     let error = cx.translate_event(&notification.last_error);

@@ -13,6 +13,7 @@ const AUDIT_PAGE_SIZE: u32 = 200;
 
 pub async fn show(cx: &Cx) -> ScreenResult {
     let status = cx.call_shared(StatusRequest {}).await?;
+    // `review_alarms` are about gifts and orders that need manual review.
     let alarms = [&status.alarms[..], &status.review_alarms].concat();
     let mut notices = vec![match alarms.len() as u64 {
         0 => Notice::new(Tone::Good, cx.t("경보가 없습니다", "There is no alarm"), Vec::<String>::new()),
@@ -99,10 +100,12 @@ fn partition_table(cx: &Cx, status: &StatusResponse) -> Block {
 }
 
 fn partition_row(cx: &Cx, partition: &PartitionStatus) -> [Cell; 7] {
+    // `unknown` names the fields whose values the answering node could not get.
     let count_if_known = |field: &str, count: u64| match partition.unknown.iter().any(|name| name == field) {
         true => Cell::Number(Tone::Muted, cx.t("알 수 없음", "unknown").into()),
         false => cx.count_cell(count, Tone::Plain),
     };
+    // A canary is an end-to-end test trigger that each partition runs regularly.
     let age = cx.format_duration(duration_ms(partition.canary_age));
     [
         Cell::text(partition.partition.to_string()),
@@ -126,6 +129,7 @@ fn partition_row(cx: &Cx, partition: &PartitionStatus) -> [Cell; 7] {
 
 fn executors_note(cx: &Cx, status: &StatusResponse) -> String {
     let numbers = status.partitions.iter().map(|partition| partition.partition);
+    // `executor_partitions` lists the partitions whose leaders reported their executors.
     let missing: Vec<_> = numbers
         .filter(|partition| !status.executor_partitions.contains(partition))
         .map(|partition| partition.to_string())

@@ -1,4 +1,4 @@
-//! The counts of a topic's triggers, each with the list that it counts.
+//! The counts of a topic's triggers by state, each with a link to the list of those triggers.
 
 use input::number::grouped;
 use jiff::SignedDuration;
@@ -11,6 +11,7 @@ use crate::view::{Cell, Figure, Link, Tone};
 pub enum CountKind {
     Scheduled,
     Blocked,
+    /// Due, and waiting for an executor.
     Waiting,
     Retrying,
     DeadLetters,
@@ -29,7 +30,8 @@ impl CountKind {
 
     /// Returns the link to the list. An empty `topic` means the whole namespace.
     pub fn link(self, cx: &Cx, topic: &str, count: u64) -> Option<Link> {
-        // Due work is in several states, because a pause or a rate limit keeps it scheduled.
+        // Waiting triggers are selected by due time, not by state: a pause or a rate limit keeps a due trigger in
+        // SCHEDULED.
         let due = cx.time_for_input(to_proto_time(cx.now() + SignedDuration::from_secs(1)));
         let (screen, filter) = match self {
             CountKind::Scheduled => ("triggers", ("state", "SCHEDULED")),

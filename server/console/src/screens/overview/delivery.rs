@@ -1,7 +1,7 @@
 //! The forms that pause and resume delivery, and set the rate and the lateness target of a topic.
 //!
-//! Each form carries the state that it showed. It may set the state that it asks for again, but it never overrides a
-//! later change, so it is safe to repeat.
+//! Each form carries the state that it showed, in a hidden field. A form that is sent twice may set the same state
+//! again, but it never overrides a change that was made after it was shown.
 
 use std::time::Duration;
 
@@ -34,6 +34,7 @@ fn target_name(cx: &Cx) -> String {
     }
 }
 
+/// Returns the namespace to pause or resume, or `*` for all.
 fn target_namespace(cx: &Cx) -> String {
     if cx.has_param("all") && !cx.has_param("topic") { "*" } else { &cx.namespace }.to_owned()
 }
@@ -53,7 +54,8 @@ fn return_to_origin(cx: &Cx, notice: String) -> Reply {
     cx.redirect_with_notice(notice, screen, &params)
 }
 
-/// Returns whether the target has a pause of its own, and a text that changes with every pause and resume.
+/// Returns whether the topic or namespace has a pause of its own, and a version text that changes with every pause and
+/// resume. The form sends that text back as `seen`.
 async fn pause_state(cx: &Cx) -> Result<(bool, String), Error> {
     let node = cx.node();
     tokio::join!(
@@ -61,7 +63,7 @@ async fn pause_state(cx: &Cx) -> Result<(bool, String), Error> {
         pause_sync::compare_with_peers(node, PAUSE_SYNC_TIMEOUT)
     );
     let newest = pause_sync::newest_pause(node, &target_namespace(cx), cx.param("topic"))?;
-    // A pause from before release 0.4.0 has the stamp 0.
+    // A pause from before release 0.4.0 has the stamp 0, so its start time is needed to distinguish it.
     Ok((newest.pause.is_some(), format!("{}-{}", newest.stamp, newest.pause.map_or(0, |pause| pause.since))))
 }
 
@@ -103,7 +105,7 @@ pub async fn pause(cx: &Cx) -> ScreenResult {
     let namespace = target_namespace(cx);
     let name = cx.param("topic").to_owned();
     let reason = cx.required_reason()?;
-    // An empty reason keeps that of the pause in force.
+    // If it was paused after the form was shown, an empty reason keeps the reason of that pause.
     let reason = if check_pause_state(cx, true).await? { String::new() } else { reason };
     let (outstanding, unconfirmed) = if name.is_empty() {
         let paused = cx.call(PauseNamespaceRequest { namespace, reason }).await?;
@@ -204,7 +206,8 @@ pub async fn set_rate(cx: &Cx) -> ScreenResult {
     let rate = cx.required_number::<u32>("rate_per_second")?;
     let (Topic { mut version, target: current_target, .. }, current) = topic_with_rate(cx, &name).await?;
     let target = if cx.has_param("target") { cx.required_duration("target")?.try_into().ok() } else { current_target };
-    // The API cannot check version 0, which a topic has until it is first configured.
+    // Compare the versions here. A topic has version 0 until it is first configured, and the API reads an expected
+    // version of 0 as "any".
     if (rate != current || target != current_target) && version != cx.required_number::<u64>("version")? {
         let current = grouped(current.into());
         let text = tr!(

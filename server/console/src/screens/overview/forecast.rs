@@ -12,12 +12,12 @@ use crate::context::Cx;
 use crate::format::{from_proto_time, to_proto_time};
 use crate::view::{Block, Cell, Link, Tone};
 
-/// The most steps that a forecast has.
+/// The number of minutes or seconds that a chart covers. It is the API's maximum.
 const STEPS: i64 = 1_440;
-/// The table lists the busiest cells.
+/// The table below the chart lists only the busiest minutes or seconds.
 const ROWS_MAX: usize = 30;
 
-/// The width of a chart's bars: a minute for 24 hours, or a second for 24 minutes.
+/// The time that one bar covers, in seconds. A chart by minute spans 24 hours, and one by second spans 24 minutes.
 #[derive(Clone, Copy)]
 pub enum Resolution {
     Minute = 60,

@@ -13,7 +13,7 @@ const TICKS: i64 = 6;
 pub struct Timeline {
     pub start: Timestamp,
     pub span_s: i64,
-    /// The format of a bar's time.
+    /// The `strftime` format of a bar's time.
     pub format: &'static str,
 }
 

@@ -1,4 +1,4 @@
-//! Tonight: the verdict, what is due, the state of each topic, and what was late.
+//! The overview page, called Tonight: the verdict, what is due, the state of each topic, and what was late.
 //!
 //! The **verdict** predicts whether the work of the next 24 hours will start on time.
 
@@ -33,10 +33,11 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         OptionFuture::from(sees_all.then(|| cx.call_shared(Resolution::Minute.request()))),
         OptionFuture::from(sees_all.then(|| cx.call_shared(Resolution::Second.request()))),
         OptionFuture::from(sees_all.then(|| cx.call_shared(ListLateRequest { node: 0, limit: LATE_SHOWN }))),
+        // `*` means all namespaces, and an empty one means that of the page.
         cx.call_shared(ListBacklogRequest { namespace: if sees_all { "*" } else { "" }.into(), ..Default::default() }),
         cx.call_shared(ListTopicsRequest::default()),
     );
-    // Sums without a partition would be too low.
+    // `unconfirmed` lists the partitions that did not answer. Without them, the sums would be too low.
     let backlog = backlog.and_then(|backlog| match backlog.unconfirmed.first() {
         Some(partition) => Err(Error::NoQuorum { partition: *partition, reason: "its leader did not answer".into() }),
         None => Ok(backlog),
@@ -57,6 +58,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
             "모든 네임스페이스, {zone} 기준. 링크는 네임스페이스 {namespace}의 목록을 엽니다.",
             "All namespaces, in {zone}. Links open the lists of the namespace {namespace}."
         );
+        // `index` is the chart's position among the sections.
         for (index, id, title, step, forecast) in [
             (2, "day", cx.t("앞으로 24시간, 분 단위", "The next 24 hours, by minute"), Resolution::Minute, by_minute),
             (
@@ -83,7 +85,8 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     Ok(cx.live_page(page))
 }
 
-/// The forecast covers all namespaces. The other figures are those of the page's namespace, like their lists.
+/// Returns the row of key numbers. The forecast covers all namespaces. The other numbers cover only the page's
+/// namespace, like the lists to which they link.
 fn figures(cx: &Cx, day: Option<ForecastResponse>, backlog: &ListBacklogResponse) -> Block {
     let (this_namespace, other_namespaces): (Vec<_>, Vec<_>) =
         backlog.topics.iter().partition(|entry| entry.namespace == cx.namespace);

@@ -17,7 +17,7 @@ use crate::context::Cx;
 use crate::format::{duration_ms, from_proto_time, to_proto_time};
 use crate::view::{Block, Cell, Figure, Link, Notice, NoticeLine, Page, ScreenResult, Section, Tone};
 
-/// The charts show the shortest of these spans that covers the figures.
+/// The charts show the shortest of these spans that covers the recorded activity.
 const SPANS_S: [i64; 3] = [3_600, 3 * 3_600, 6 * 3_600];
 /// The period of one row in the table below the charts.
 const ROW_S: i64 = 900;
@@ -70,7 +70,8 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     ])))
 }
 
-/// The page of a topic that does not exist. A series or a sale may have work for it, and so `findings`.
+/// Returns the page of a topic that does not exist. The verdict may still have `findings` (reasons why work may be
+/// late), because a series or a sale may have work for the topic.
 fn unknown_topic_page(
     cx: &Cx,
     name: &str,
@@ -108,6 +109,7 @@ pub fn state_badge(cx: &Cx, topic: &Topic, backlog: &TopicBacklog) -> Cell {
     match &topic.pause {
         Some(_) => cx.badge(Tone::Warning, "일시 중지", "Paused"),
         None if lacks_executor(topic, backlog) => cx.badge(Tone::Bad, "실행기 없음", "No executor"),
+        // `past_target` is how far waiting work has exceeded the topic's lateness target.
         None if duration_ms(backlog.past_target) > 0 => cx.badge(Tone::Bad, "지연", "Late"),
         None if backlog.executors > 0 => cx.badge(Tone::Good, "가동 중", "Active"),
         None => cx.badge(Tone::Muted, "유휴", "Idle"),
@@ -193,6 +195,7 @@ fn error_blocks(cx: &Cx, activity: &GetTopicActivityResponse) -> Vec<Block> {
 }
 
 fn recent_work_blocks(cx: &Cx, name: &str, activity: &GetTopicActivityResponse) -> Vec<Block> {
+    // A step holds the counts of one minute.
     let steps: Vec<_> = activity.steps.iter().filter_map(|step| Some((from_proto_time(step.start)?, step))).collect();
     let (Some((first, _)), Some(end)) = (steps.first(), from_proto_time(activity.as_of)) else {
         return vec![Block::Text(cx.t("이 기간에는 작업이 없었습니다.", "There was no work in this time.").into())];
@@ -219,7 +222,7 @@ fn recent_work_blocks(cx: &Cx, name: &str, activity: &GetTopicActivityResponse) 
     let names = [cx.t("완료", "Completed"), cx.t("실패한 시도", "Failed attempts"), cx.t("최대 대기", "Most waiting")];
     let label = cx.t("15분 단위 수치", "By quarter hour");
     let headers = [cx.t("시각", "Time"), names[0], names[1], names[2]];
-    // Lists select by due time, so this one leaves out work that was due before the figures begin.
+    // The linked list filters by due time, so it omits work that was due before the recorded activity begins.
     let since = cx.time_for_input(activity.since);
     let completed = cx.link("", "triggers", &[("topic", name), ("state", "COMPLETED"), ("from", &since)]);
     let errors = Link::new("", "#errors".into());

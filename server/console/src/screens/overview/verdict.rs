@@ -1,4 +1,5 @@
-//! Shows the verdict on the next 24 hours: each finding with its remedy, and the peaks.
+//! Shows the verdict, which predicts whether the work of the next 24 hours will start on time: each finding with its
+//! remedy, and the peaks of due work.
 //!
 //! A **finding** is a reason why work will or may be late. A certain one is a **problem**, and an uncertain one a
 //! **doubt**.
@@ -12,10 +13,11 @@ use crate::context::Cx;
 use crate::format::{OptionalTime, duration_ms, from_proto_time, to_proto_time};
 use crate::view::{Block, Cell, Link, Notice, NoticeLine, Section, Tone};
 
-/// The most problems, and the most doubts, that are listed.
+/// The limit on the listed findings of each kind.
 const SHOWN_MAX: usize = 20;
 
-/// Returns the verdict and its peaks. `status` is absent if the key is limited to namespaces.
+/// Returns the sections of the verdict and of its peaks. `status` is `None` if the API key is limited to some
+/// namespaces.
 pub async fn sections(cx: &Cx, status: Option<&Result<StatusResponse, Error>>) -> [Section; 2] {
     let namespace = if cx.sees_all_namespaces() { "*" } else { "" }.into();
     let verdict = cx.call_shared(GetVerdictRequest { namespace }).await;
@@ -111,6 +113,7 @@ fn finding_line(cx: &Cx, finding: &Finding, is_certain: bool) -> NoticeLine {
         limit => ((limit * 100.0).round() / 100.0).to_string(),
     };
     let late = lateness_text(cx, finding, is_certain);
+    // Each link below uses only the leading parameters that its screen needs.
     let params = [("ns", namespace.as_str()), ("topic", topic), ("blocked", "yes")];
     let topic_link = || cx.link(cx.t("토픽 보기", "Show topic"), "topic", &params[..2]);
     let (text, link) = match finding.kind() {
@@ -277,6 +280,7 @@ fn peak_row(cx: &Cx, peak: &Peak) -> [Cell; 5] {
         _ if peak.not_before.is_some() => tr!(cx, "빨라도 {not_before}", "Not before {not_before}"),
         _ => cx.t("알 수 없음", "Unknown").to_owned(),
     };
+    // The factor that limits how fast the peak is worked off.
     let bound = match peak.bound() {
         FindingKind::Paused => cx.t("일시 중지", "Paused"),
         FindingKind::NoExecutor => cx.t("연결된 실행기 없음", "It has no executor"),

@@ -1,4 +1,4 @@
-//! The changes of a single trigger, and the triggers for which the API accepts each.
+//! The actions that change a single trigger, and the conditions under which the API accepts each.
 
 use domain::triggers::{self as business, TriggerOwner};
 use node::error::Error;
@@ -21,6 +21,7 @@ pub enum TriggerAction {
     Cancel,
     Abort,
     Drop,
+    /// Declares that a parent gets no further children.
     Close,
 }
 
@@ -84,7 +85,8 @@ impl TriggerAction {
         }
     }
 
-    /// Returns whether the action is allowed for the owner of a trigger: a caller, a business or the server.
+    /// Returns whether the action is allowed on the trigger with this id. The id shows whether an API caller, a
+    /// business such as gifts, or the server created it.
     pub fn fits_owner(self, id: &str) -> bool {
         match self {
             TriggerAction::Move | TriggerAction::Run | TriggerAction::Close => !id.starts_with(RESERVED_PREFIX),
@@ -147,7 +149,7 @@ impl TriggerAction {
         Some(NoticeLine::new(text.to_owned(), link))
     }
 
-    /// Changes a trigger if it still has this generation. The call has the form's request id, so it is safe to repeat.
+    /// Changes a trigger if it still has this generation. The call has the form's request id, so it is idempotent.
     pub async fn apply(self, cx: &Cx, id: String, expected_generation: u64) -> Result<(), Error> {
         match self {
             TriggerAction::Move => {
@@ -192,6 +194,7 @@ pub fn is_caller_owned(id: &str) -> bool {
 
 /// Returns the link to the gift, order or sale that a trigger belongs to.
 pub fn owner_link(cx: &Cx, id: &str) -> Option<Link> {
+    // The subject is a gift id, `SALE=ORDER`, or `SALE=` for a sale.
     let subject = business::parse(id)?.subject;
     match domain::subject::parse_order(&subject) {
         None => cx.link(tr!(cx, "선물 {subject}", "Gift {subject}"), "gift", &[("id", &subject)]),

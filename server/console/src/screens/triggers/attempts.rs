@@ -1,4 +1,6 @@
-//! The attempts of a trigger. The cluster stores their number, and the details of the latest outcome.
+//! The attempts of a trigger. The cluster stores their number, but details only of the latest outcome.
+//!
+//! A **snooze** is an executor's request to run the trigger again later. It does not count as a failed attempt.
 
 use proto::v1::{Trigger, TriggerState};
 
@@ -7,6 +9,7 @@ use crate::view::{Block, Cell, Section, Tone};
 
 /// Returns the section about a trigger's attempts, unless it has had none.
 pub fn section(cx: &Cx, trigger: &Trigger) -> Option<Section> {
+    // The receipt has the time and the executor of the latest outcome.
     let receipt = trigger.receipt.clone().unwrap_or_default();
     let row = |numbers: String, outcome: Cell, time: String, executor: &str, error: &str| {
         (
@@ -21,8 +24,9 @@ pub fn section(cx: &Cx, trigger: &Trigger) -> Option<Section> {
     // After a snooze, the stored details may be those of the snooze, and not of the last failure.
     let is_last_known = has_details && trigger.attempt > 0 && (trigger.snoozes == 0 || trigger.retry_at.is_none());
     let mut rows = Vec::new();
+    // One row stands for all failed attempts without details.
     match trigger.attempt - u32::from(is_last_known) {
-        // An abort counts a snooze as an attempt.
+        // The count of an aborted trigger may include a snooze, so it is not shown as failures.
         _ if trigger.state() == TriggerState::Aborted => {}
         0 => {}
         1 => rows.push(row("1".into(), failed(), String::new(), "", "")),

@@ -1,4 +1,5 @@
-//! Attention: dead letters, parents that were not closed, and the gifts and orders that need manual review.
+//! The page Attention: dead letters, open parents, and the gifts and orders that need manual review. An *open* parent
+//! still accepts children, and cannot fire until it is closed.
 
 use futures::future::{OptionFuture, join};
 use input::number::grouped;
@@ -21,7 +22,8 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let reviews = OptionFuture::from(cx.may_open("settle").then(|| join(gift_reviews(cx), order_reviews(cx))));
     let topics_and_parents = async {
         let topics = list_topics(cx).await;
-        // An open parent is blocked. The list of topics has also checked that the person may see the namespace.
+        // An open parent is blocked, so search only if some trigger is. A successful list of topics also proves that
+        // the person may see the namespace.
         let has_blocked = topics.iter().flatten().any(|topic| topic.counts.is_some_and(|counts| counts.blocked > 0));
         (
             topics.map(|topics| dead_letters_by_topic(cx, &topics)),
@@ -54,7 +56,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
 
 async fn list_topics(cx: &Cx) -> Result<Vec<Topic>, Error> {
     let topics = cx.call_unaudited(ListTopicsRequest::default()).await?.topics;
-    // Counts without a partition would be too low.
+    // `unconfirmed` lists the partitions that did not answer. Without them, the counts would be too low.
     if let Some(partition) = topics.iter().find_map(|topic| topic.unconfirmed.first()) {
         return Err(Error::NoQuorum { partition: *partition, reason: "its leader did not answer".into() });
     }
@@ -77,7 +79,8 @@ fn dead_letters_by_topic(cx: &Cx, topics: &[Topic]) -> Vec<Block> {
     vec![Block::table(cx.t("토픽", "Topics"), headers, topics.iter().filter_map(row), empty)]
 }
 
-/// No call lists open parents, so their ids come from the node. Each is then read with the person's key.
+/// No API call lists open parents, so their ids come directly from the node. Each is then read with the person's API
+/// key.
 async fn open_parent_table(cx: &Cx) -> Result<Vec<Block>, Error> {
     let node = cx.node();
     let ids = open_parents::find(node, &cx.namespace, Call::with_timeout(node.config().call_timeout)).await?;

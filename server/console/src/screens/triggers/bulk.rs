@@ -1,4 +1,5 @@
-//! Bulk changes. A GET previews the change in its URL, and the form below the preview applies it.
+//! Bulk changes of all triggers that match a filter. A GET previews the change in its URL, and the form below the
+//! preview applies it. A *shift* moves the due times by a fixed duration.
 
 use std::collections::BTreeMap;
 
@@ -25,8 +26,10 @@ const ACTIONS: [(&str, BulkAction, &str, &str); 7] = [
     ("drop", BulkAction::Drop, "데드 레터 폐기", "Drop dead letters"),
 ];
 
-/// Returns the actions that the person may take, and that stay within the list which led here.
+/// Returns the actions that the person may take, and that would change only triggers of the list from which the person
+/// came.
 fn offered_actions(cx: &Cx) -> impl Iterator<Item = &'static (&'static str, BulkAction, &'static str, &'static str)> {
+    // Marketers may not open the list of triggers.
     let allowed = if cx.may_open("triggers") { &ACTIONS[..] } else { &ACTIONS[..3] };
     let covering = filter::bulk_actions(cx);
     allowed.iter().filter(move |(name, ..)| covering.contains(name))
@@ -128,6 +131,7 @@ struct Preview {
     earliest: Vec<BulkSample>,
     /// The token with which the change is applied.
     token: String,
+    /// Shifts that were started earlier, which the person may be about to repeat by mistake.
     earlier_shifts: Vec<BulkShift>,
     left_alone: LeftAlone,
 }
@@ -150,6 +154,7 @@ async fn read_preview(cx: &Cx, change: &BulkChange) -> Result<Preview, Error> {
         let page = retry(|| cx.call_unaudited(request.clone())).await?;
         let Preview { topics, earliest, left_alone, .. } = &mut preview;
         page.topics.into_iter().for_each(|(topic, count)| *topics.entry(topic).or_default() += count);
+        // The API's `kept` counts unchanged triggers, including those of debounced calls and series.
         left_alone.kept += page.kept.saturating_sub(page.kept_debounced + page.kept_series);
         left_alone.debounced += page.kept_debounced;
         left_alone.series += page.kept_series;
@@ -284,7 +289,7 @@ pub async fn apply(cx: &Cx) -> ScreenResult {
     let token = cx.required_text("token")?;
     let reason = cx.required_reason()?;
     let mut request = ApplyBulkRequest { change: Some(change), token, reason, ..Default::default() };
-    // The first page has the audit entry.
+    // The API applies the change page by page. Only the call for the first page is audited.
     let mut page = match cx.call(request.clone()).await {
         Err(error) if error.may_retry(RetryHorizon::Soon) => retry(|| cx.call_unaudited(request.clone())).await?,
         page => page?,
@@ -298,7 +303,8 @@ pub async fn apply(cx: &Cx) -> ScreenResult {
             break;
         }
         request.page_token = page.next_page_token;
-        // Some pages are applied. A new preview would shift them again, so only this request may be repeated.
+        // Earlier pages are applied already, and a new preview would shift their triggers again. So report an unknown
+        // outcome, for which the console offers to send this same request again.
         let unfinished = |error: Error| Error::OutcomeUnknown { reason: format!("the change is unfinished: {error}") };
         page = retry(|| cx.call_unaudited(request.clone())).await.map_err(unfinished)?;
     }

@@ -1,4 +1,5 @@
-//! Dead letters: their errors in groups, and the list in the order in which they died.
+//! Dead letters: a summary by error, and the list in the order in which they were dead-lettered. The parameter `group`
+//! selects one *error group*: errors whose texts differ only in ids and long numbers.
 
 use input::number::grouped;
 use node::error::Error;
@@ -119,6 +120,7 @@ async fn list_section(cx: &Cx, conditions: &DeadLetterFilter) -> Result<Section,
         let cells = [
             links::id_cell(cx, &trigger.id),
             cx.topic_cell(&trigger.topic),
+            // The time at which it was dead-lettered.
             cx.time_cell(trigger.receipt.as_ref().and_then(|receipt| receipt.decided)),
             match trigger.blocks_others {
                 true => Cell::Flagged(cx.t("다른 작업 차단", "Blocks others"), error),

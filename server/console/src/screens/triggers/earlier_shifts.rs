@@ -1,6 +1,5 @@
-//! The earlier shifts that a preview warns of, because applying it would move their triggers again.
-//!
-//! A **shift** is a bulk change that moves due times by a duration.
+//! Warns of earlier shifts in the preview of a new one. A **shift** is a bulk change that moves due times by a
+//! duration. It is not idempotent: a second one would move the same triggers again.
 
 use node::error::Error;
 use prost::Message;
@@ -10,10 +9,9 @@ use crate::context::Cx;
 use crate::format::duration_ms;
 use crate::view::{Block, Notice, Tone};
 
-/// The most finished shifts that a preview lists.
 const FINISHED_SHOWN: usize = 3;
 
-/// Returns the change of a form that finishes an earlier shift.
+/// Returns the change of the interrupted shift that the submitted form finishes, or `None` for any other form.
 pub fn posted_change(cx: &Cx) -> Option<Result<BulkChange, Error>> {
     let change = hex::decode(cx.param("change")).ok().and_then(|bytes| BulkChange::decode(&bytes[..]).ok());
     let invalid = || cx.invalid_field("action", "미리 보기를 다시 여세요.", "Open the preview again.");

@@ -1,4 +1,5 @@
-//! The filter that the lists and bulk changes share, so that a change covers the list from which it was started.
+//! The trigger filter that lists and bulk changes share, so that a bulk change affects the triggers of the list from
+//! which it was started.
 
 use domain::triggers::{GIFT_FIND, GIFT_SEND, PAYMENT_CONFIRM, PAYMENT_QUERY, PAYMENT_REFUND, PAYMENT_REFUND_PART};
 use node::error::Error;
@@ -50,7 +51,7 @@ pub fn topic(cx: &Cx) -> String {
     input::text::normalize_ascii(cx.param("topic"))
 }
 
-/// Returns the single state that the request selects, if there is one.
+/// Returns the single state that the request selects, if there is one. `UNSPECIFIED` is the choice "Any".
 pub fn state(cx: &Cx) -> Result<Option<TriggerState>, Error> {
     let invalid = || cx.invalid_field("state", "상태를 다시 선택하세요.", "Choose the state again.");
     match cx.param("state") {
@@ -86,7 +87,7 @@ fn period(cx: &Cx, from: &str, to: &str) -> Result<(OptionalTime, OptionalTime),
     Ok((start, end))
 }
 
-/// Returns the bulk actions that change nothing outside the list of the request.
+/// Returns the bulk actions that would change only triggers which the request's filter lists.
 pub fn bulk_actions(cx: &Cx) -> &'static [&'static str] {
     bulk_actions_for(&cx.params_named(&PARAMS))
 }
@@ -109,7 +110,8 @@ fn param_value<'a>(params: &[(&str, &'a str)], name: &str) -> &'a str {
     params.iter().find(|(given, _)| *given == name).map_or("", |(_, value)| *value)
 }
 
-/// Returns the link to a bulk change of the list with these parameters, if one can cover it. They may have an `action`.
+/// Returns the link to a bulk change of the triggers that `params` select, if a bulk change applies to them. `params`
+/// may preselect an `action`.
 pub fn bulk_link(cx: &Cx, text: &str, params: &[(&str, &str)]) -> Option<Link> {
     let topic = param_value(params, "topic");
     let actions = bulk_actions_for(params);
@@ -118,7 +120,8 @@ pub fn bulk_link(cx: &Cx, text: &str, params: &[(&str, &str)]) -> Option<Link> {
         "requeue" if RUN_ONCE_TOPICS.contains(&topic) => false,
         action => actions.contains(&action),
     };
-    // A bulk change covers neither all pending work of a namespace nor a topic of the server.
+    // A bulk change needs a filter narrower than all pending work of a namespace, and cannot touch the server's own
+    // topics.
     let is_narrow = param_value(params, "state") == DEAD_LETTERED
         || ["topic", "label", "from", "to"].iter().any(|name| !param_value(params, name).is_empty());
     cx.link(text, "bulk", params).filter(|_| is_offered && is_narrow && !topic.starts_with(RESERVED_PREFIX))

@@ -14,11 +14,10 @@ use crate::calls::if_found;
 use crate::context::Cx;
 use crate::view::{Block, Cell, Figure, Link, Notice, NoticeLine, Section, Tone};
 
-/// The most triggers that are read to follow the obstacles of one.
+/// The limit on the triggers that are read to explain why one is blocked.
 const FOLLOWED_MAX: usize = 200;
-/// The most dead letters that are searched for the children of a parent.
+/// The limit on the dead letters that are searched for the children of a parent.
 const SEARCHED_MAX: u32 = 1_000;
-/// The most causes that a notice names.
 const NAMED_MAX: usize = 5;
 
 /// Returns a trigger, unless it is past its retention.
@@ -31,7 +30,7 @@ pub fn id_cell(cx: &Cx, id: &str) -> Cell {
     cx.id_cell(id, "trigger", &[("id", id)])
 }
 
-/// Returns the badge of a trigger, which tells blocked and blocking triggers from the others of their state.
+/// Returns the state badge of a trigger. Blocked, dropped and blocking triggers have their own badges.
 pub fn state_badge(cx: &Cx, trigger: &Trigger) -> Cell {
     match trigger.blocked {
         Some(_) => cx.badge(Tone::Warning, "차단됨", "Blocked"),
@@ -41,7 +40,7 @@ pub fn state_badge(cx: &Cx, trigger: &Trigger) -> Cell {
     }
 }
 
-/// Returns the button that closes a parent, if it is open.
+/// Returns the button that closes a parent to further children, if it is still open.
 pub fn close_link(cx: &Cx, trigger: &Trigger) -> Option<Link> {
     TriggerAction::Close.link(cx, trigger).map(|link| Link { text: cx.t("마감", "Close").into(), ..link })
 }
@@ -54,7 +53,8 @@ fn obstacles(trigger: &Trigger) -> impl Iterator<Item = &String> {
     trigger.blocked.iter().flat_map(|blocked| blocked.dependencies.iter().chain(&blocked.key_holders))
 }
 
-/// Explains why a trigger is blocked: the causes at the ends of its obstacles, and then the obstacles themselves.
+/// Explains why a trigger is blocked: first the root causes at the ends of its chains of obstacles, and then its direct
+/// obstacles.
 pub async fn explain_blocking(cx: &Cx, trigger: &Trigger) -> Result<Vec<Section>, Error> {
     let (mut chain, is_complete) = follow_obstacles(cx, trigger).await?;
     let row = |id: &String| {
@@ -67,6 +67,7 @@ pub async fn explain_blocking(cx: &Cx, trigger: &Trigger) -> Result<Vec<Section>
     };
     let rows: Vec<_> = obstacles(trigger).filter_map(row).collect();
     let last = chain.last().filter(|_| !is_complete).map(|last| last.id.clone());
+    // Keep the root causes: triggers that are not blocked themselves, and parents that wait for their children.
     chain.retain(|linked| linked.blocked.as_ref().is_none_or(|blocked| blocked.children));
     // The causes that need an operator come first.
     chain.sort_by_key(|linked| (linked.state() != TriggerState::DeadLettered, !is_open_parent(linked)));
@@ -225,7 +226,7 @@ pub fn caution(cx: &Cx, trigger: &Trigger, action: TriggerAction) -> Option<Bloc
             "이 트리거에 의존하는 트리거가 있으면 함께 취소됩니다. 자식 트리거는 취소되지 않습니다.",
             "Any triggers that depend on it are cancelled too. Its children are not.",
         ),
-        // A trigger does not show its dependents.
+        // The API does not list a trigger's dependents, so always warn.
         TriggerAction::Cancel => cx.t(
             "이 트리거에 의존하는 트리거가 있으면 함께 취소됩니다.",
             "Any triggers that depend on it are cancelled too.",

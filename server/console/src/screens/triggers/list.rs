@@ -40,13 +40,14 @@ async fn results(cx: &Cx) -> Result<Option<Section>, Error> {
     let title = cx.t("결과", "Results");
     let mut conditions = filter::read(cx)?;
     let mut params = cx.params_named(&filter::PARAMS);
+    // By default, list the triggers that have not ended. `UNSPECIFIED` is the choice "Any".
     if conditions.states.is_empty() && cx.param("state") != "UNSPECIFIED" {
         conditions.states = vec![TriggerState::Scheduled.into(), TriggerState::Fired.into()];
         params.retain(|(name, _)| *name != "state");
         params.push(("state", filter::NOT_ENDED));
     }
     if conditions.states().eq([TriggerState::DeadLettered]) {
-        // This leaves out the dropped ones.
+        // A dead-letter filter, even an empty one, excludes dropped dead letters.
         conditions.dead_letters.get_or_insert_default();
     }
     let request = |Paging { page_token, page_size, with_total }| ListRequest {

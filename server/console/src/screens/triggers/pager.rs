@@ -1,4 +1,4 @@
-//! The pages of a list. The API only goes forward, so the URL keeps the tokens of the last pages as `before`.
+//! The pages of a list. The API only pages forward, so the URL keeps the tokens of the previous pages as `before`.
 
 use std::sync::OnceLock;
 
@@ -78,12 +78,11 @@ impl TriggerPage {
         Ok(TriggerPage { triggers, next_token, total: total.into_inner().unwrap_or_default() })
     }
 
-    /// Returns whether the whole list is empty.
     pub fn is_empty(&self, cx: &Cx) -> bool {
         self.triggers.is_empty() && self.next_token.is_empty() && !cx.has_param("page")
     }
 
-    /// Returns the length of the whole list.
+    /// Returns a text with the length of the whole list.
     pub fn note(&self, cx: &Cx) -> String {
         let count = cx.format_trigger_count(self.total.count.max(self.triggers.len() as u64));
         match self.total.at_least {

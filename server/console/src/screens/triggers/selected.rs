@@ -1,4 +1,4 @@
-//! Actions on the selected rows of a list. A GET confirms them, and a POST applies them.
+//! Actions on the selected rows of a list. A GET asks for confirmation, and a POST applies them.
 //!
 //! The key of a row has its generation, so an action never changes a trigger that was moved or replaced after the
 //! person saw it.
@@ -147,7 +147,7 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
     if action == TriggerAction::Drop {
         cx.required_reason()?;
     }
-    // Each trigger remembers its own request ids, so all calls can have that of the form.
+    // Request ids are deduplicated per trigger, so all calls can use the form's request id.
     let calls: Vec<_> = rows.iter().map(|(id, generation)| action.apply(cx, (*id).to_owned(), *generation)).collect();
     let results = join_all(calls).await;
     let count = cx.format_trigger_count(results.iter().flatten().count() as u64);

@@ -1,4 +1,4 @@
-//! Series: the list, and the form that pauses or resumes one.
+//! Series (recurring schedules): their list, and the form that pauses or resumes one.
 
 use input::number::grouped;
 use node::call::Call;
@@ -87,7 +87,7 @@ async fn revision(cx: &Cx) -> Result<Option<SeriesRevision>, Error> {
     series_revision::find(node, &cx.namespace, cx.param("id"), Call::with_timeout(node.config().call_timeout)).await
 }
 
-/// The form carries the revision that it showed, so that a late repeat does not undo a later change.
+/// The form carries the series' revision as `seen`, so that sending it again does not undo a later change.
 pub async fn change_form(cx: &Cx) -> ScreenResult {
     let id = cx.param("id");
     let (title, text) = match cx.param("action") {

@@ -49,6 +49,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
 }
 
 fn details(cx: &Cx, trigger: &Trigger) -> Block {
+    // The receipt has the time and the log position of the latest decision about the trigger.
     let receipt = trigger.receipt.clone().unwrap_or_default();
     let campaign = trigger.labels.get("campaign").filter(|name| !name.is_empty());
     let campaign = campaign.map(|name| cx.id_cell(name, "campaigns", &[("name", name), ("topic", &trigger.topic)]));
@@ -117,7 +118,7 @@ pub async fn explain_waiting(cx: &Cx, trigger: &Trigger) -> Result<Notice, Error
     let mut lines = Vec::new();
     if !trigger.delivered && !topic.starts_with("bosingak.") {
         let mut response = cx.call_unaudited(ListBacklogRequest { topic: topic.clone(), ..Default::default() }).await?;
-        // Sums without a partition would be too low.
+        // `unconfirmed` lists the partitions that did not answer. Without them, the sums would be too low.
         let backlog = response.topics.pop().filter(|_| response.unconfirmed.is_empty());
         let settings = cx
             .call_unaudited(GetTopicRequest { name: topic.clone(), ..Default::default() })

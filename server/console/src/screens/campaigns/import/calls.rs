@@ -1,7 +1,8 @@
 //! Compares the rows with the triggers that have their ids, and schedules them.
 //!
-//! A row keeps its id when it is corrected. So a cancelled trigger is restarted, and one that an executor may have
-//! received keeps its row from being sent again.
+//! A row keeps its id when it is corrected, so a trigger with that id may exist. If it was cancelled before any
+//! executor received it, the import can *restart* it: schedule it again under the same id. If an executor may have
+//! received it, the row is not sent again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -135,7 +136,7 @@ fn result_for_existing(cx: &Cx, stored: &Trigger, request: &ScheduleRequest, due
     let state = stored.state();
     let campaign = stored.labels.get("campaign");
     let why = match (difference.as_ref().map(|field| field.text(audience(cx))), campaign) {
-        // A trigger without a campaign is not this person's to cancel.
+        // Do not advise cancelling a trigger without a campaign: no import created it.
         (_, None) if state == TriggerState::Scheduled => tr!(
             cx,
             "캠페인에 속하지 않은 트리거가 이미 사용 중인 ID입니다. ‘ID 접두사’를 입력하세요.",
@@ -147,7 +148,7 @@ fn result_for_existing(cx: &Cx, stored: &Trigger, request: &ScheduleRequest, due
             "It is scheduled with another {field} in the campaign {name}. To correct it, cancel that campaign, and \
              check the file again.",
         ),
-        // A cancellation of this campaign would miss it.
+        // The content is equal, but cancelling the campaign of this import would not cancel that trigger.
         (None, Some(name)) if state == TriggerState::Scheduled && campaign != request.labels.get("campaign") => {
             tr!(cx, "다른 캠페인({name})에 이미 있습니다.", "It exists in another campaign ({name}).")
         }
@@ -210,7 +211,7 @@ pub async fn send(cx: &Cx, rows: &mut ImportRows, worker: &mut ImportWorker) -> 
 struct GatewaySender<'a> {
     cx: &'a Cx,
     file: &'a Arc<ImportFile>,
-    /// See [`ImportRows::restarts`].
+    /// See [`ImportRows::restartable_rows`].
     restarts: &'a BTreeMap<usize, u64>,
     worker: &'a mut ImportWorker,
     first_error: Option<Error>,
@@ -238,20 +239,21 @@ impl BatchSender for GatewaySender<'_> {
     }
 }
 
-/// `cancelled_generation` is the generation of the cancelled trigger that the row may replace.
+/// Schedules one row. `cancelled_generation` is the generation of the cancelled trigger that the row may replace.
 async fn schedule(
     cx: &Cx,
     mut request: ScheduleRequest,
     cancelled_generation: Option<u64>,
 ) -> Result<RowResult, Error> {
-    // RESTART is not conditional, and the check of a large file is minutes old by now. If the trigger has changed, a
-    // plain request is either a retry or rejected.
+    // `IfExists::Restart` takes no expected generation, and the check of a large file is minutes old by now. So read
+    // the trigger again. If it has changed, send a plain request, which the cluster treats as a duplicate or rejects.
     if let Some(checked_generation) = cancelled_generation
         && let Some(stored) = find_trigger(cx, &request.id)
             .await?
             .filter(|trigger| trigger.generation == checked_generation && can_restart(trigger))
     {
-        // Every node derives the same id, so a request that arrives late cannot restart the trigger a second time.
+        // Every node derives the same request id, so a request that arrives late cannot restart the trigger a second
+        // time.
         let generation = stored.generation.to_be_bytes();
         let content = request.encode_to_vec();
         request.request_id = hex::encode(memo::hash_parts([&generation[..], &content[..]]));

@@ -1,4 +1,4 @@
-//! The form of an import. The messages of `tables` name its fields by their labels.
+//! The form of an import. The error messages of the crate `tables` quote the labels of its fields, so keep them equal.
 
 use node::error::Error;
 use pages::Language;
@@ -11,7 +11,7 @@ use crate::context::Cx;
 use crate::memo;
 use crate::view::{Form, Input, Page, Reply, Section};
 
-/// A message may quote a header of any length.
+/// The length to which messages are cut, because one may quote a column header of any length.
 pub const MESSAGE_CHARS_MAX: usize = 2_000;
 /// The limit on an option that applies to every row.
 const OPTION_BYTES_MAX: usize = 255;
@@ -94,7 +94,7 @@ pub fn page(cx: &Cx, result: Option<Section>) -> Reply {
     Page::new(cx.t("가져오기", "Import"), sections).actions([progress, change]).into()
 }
 
-/// Returns the names and prefixes of the topics that the person's key lists.
+/// Returns the names and prefixes of the topics that the person's API key lists.
 pub fn allowed_topics(cx: &Cx) -> &[String] {
     cx.person.as_ref().and_then(|caller| caller.scope()).map(|scope| &scope.topics[..]).unwrap_or_default()
 }
@@ -161,19 +161,20 @@ pub fn read_settings(cx: &Cx) -> Result<Settings, Error> {
     })
 }
 
-/// Returns a hash of the file and the options.
+/// Returns a hash of the file and the options, which shows whether they have changed since the dry run.
 pub fn digest(cx: &Cx) -> String {
     let values = FIELDS.iter().chain(&["ns", "zone"]).map(|name| cx.param(name).as_bytes());
     hex::encode(memo::hash_parts(values.chain([&cx.file.sha256[..]])))
 }
 
-/// Returns the value of a button that schedules the new rows, and the cancelled ones that have this fingerprint.
+/// Returns the token that a confirm button sends as the parameter `checked`. With an empty `restarts`, the button
+/// schedules only the new rows. With the fingerprint of the previously cancelled rows, it schedules those too.
 pub fn button_value(digest: &str, restarts: &str) -> String {
     if restarts.is_empty() { digest.to_owned() } else { format!("{digest}-{restarts}") }
 }
 
-/// Returns the fingerprint of the pressed button, which is empty for only the new rows. `None` if the file is only
-/// checked.
+/// Returns the fingerprint of the cancelled rows from the pressed button's [`confirmation_token`]: `Some("")` if only
+/// the new rows were confirmed, and `None` in a dry run. Fails if the file or the options have changed.
 pub fn confirmed_fingerprint<'a>(cx: &'a Cx, digest: &str) -> Result<Option<&'a str>, Error> {
     let (checked, restarts) = cx.param("checked").split_once('-').unwrap_or((cx.param("checked"), ""));
     if cx.has_param("checked") && checked != digest {

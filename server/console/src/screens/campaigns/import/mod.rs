@@ -3,8 +3,8 @@
 //! `form` reads the options, `rows` the file, and `calls` compares the rows with the cluster and sends them. `topics`
 //! warns about topics that would deliver nothing, and `report` shows the result.
 //!
-//! The browser sends the file twice: for the check, and then with the button that confirms it. A **restart** is a row
-//! whose trigger was cancelled before, and that the import would schedule again.
+//! The browser sends the file twice: for the dry run, which the page calls the check, and then with the button that
+//! confirms it. A **restart** is a row whose trigger was cancelled before, and that the import would schedule again.
 
 mod calls;
 mod form;
@@ -29,8 +29,10 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
     let campaign = form::read_campaign(cx)?;
     let settings = form::read_settings(cx)?;
     let digest = form::digest(cx);
+    // `None` in a dry run, and `Some("")` if only the new rows are confirmed. Any other value identifies the cancelled
+    // rows that are confirmed as well.
     let confirmed = form::confirmed_fingerprint(cx, &digest)?;
-    // This task outlives a request that is dropped, so the lock is held as long as the rows are.
+    // This task goes on if the browser disconnects, so the lock is held for as long as the rows are in memory.
     let mut worker = cx.console.import.try_lock().map_err(|_| upload::BUSY)?;
     let file = cx.file.clone();
     let name = campaign.clone();
@@ -42,7 +44,8 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
     let wrong_count = rows.count(Outcome::Wrong);
     let stage = match confirmed {
         _ if wrong_count > 0 && !cx.has_param("skip-wrong") => ImportStage::HasWrongRows,
-        // A cancellation after the check needs a new confirmation, so that a repeated form does not undo it.
+        // Rows that were cancelled after the dry run change the fingerprint, and need a new confirmation. Otherwise a
+        // form that is sent twice would undo their cancellation.
         Some(fingerprint)
             if fingerprint.is_empty() || rows.restarts.is_empty() || fingerprint == rows.restarts_fingerprint() =>
         {
@@ -62,7 +65,7 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
         let repeated = if restarts == 0 { String::new() } else { format!(" repeated={restarts}") };
         let subject =
             format!("sha256={sha256} new={new}{repeated} existing={existing} wrong={wrong_count} campaign={campaign}");
-        // The rows show an error, so it goes only to the audit log.
+        // A failure to send is already in the results of the rows, so the returned error is only audited.
         let _ = cx.with_audit_entry("Import", &subject, calls::send(cx, &mut rows, &mut worker)).await;
     }
     let mut blocks = report::blocks(cx, &rows, stage, topic_warning);
@@ -95,6 +98,7 @@ fn confirm_buttons(cx: &Cx, rows: &ImportRows, digest: &str) -> Vec<Block> {
     let restarts = rows.restarts.len();
     let [all, new, restarted] = [ready, ready - restarts, restarts].map(|count| cx.format_trigger_count(count as u64));
     let fingerprint = rows.restarts_fingerprint();
+    // Each button is a fingerprint and a text. An empty fingerprint confirms only the new rows.
     let texts = match (ready - restarts, restarts) {
         (0, 0) => vec![],
         (_, 0) => vec![("", tr!(cx, "{all} 예약", "Schedule {all}"))],
@@ -109,6 +113,7 @@ fn confirm_buttons(cx: &Cx, rows: &ImportRows, digest: &str) -> Vec<Block> {
     };
     let button = |(fingerprint, button)| Block::Resubmit {
         screen: "import",
+        // The token of this dry run, which the browser sends back with the file.
         checked: form::button_value(digest, fingerprint),
         button,
     };

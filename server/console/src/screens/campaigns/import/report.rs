@@ -1,4 +1,4 @@
-//! The result of a check or an import, on the page and as a file.
+//! The result of a dry run or an import, on the page and as a file.
 
 use std::collections::BTreeMap;
 
@@ -15,14 +15,14 @@ use crate::format::to_proto_time;
 use crate::view::{Block, Cell, Figure, Notice, NoticeLine, Tone};
 
 const ROWS_SHOWN: usize = 50;
-/// The limit on the ids and causes of wrong rows in the result file, which is a part of the page.
+/// The limit on the ids and error texts of invalid rows in the result file, which is embedded in the page.
 const CAUSES_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum ImportStage {
-    /// Wrong rows keep the others from being sent.
+    /// Nothing is sent, because some rows are invalid.
     HasWrongRows,
-    /// The rows wait for a confirmation.
+    /// The dry run has passed.
     Checked,
     Sent,
 }
@@ -204,7 +204,7 @@ fn outcome_names(outcome: Outcome) -> (&'static str, &'static str) {
     }
 }
 
-/// Returns the result file as a URL. In English, it has the columns and the results of the CLI's file.
+/// Returns the result file as a `data:` URL. In English, it has the same columns and values as the CLI's result file.
 pub fn file_url(rows: ImportRows) -> std::io::Result<String> {
     let ImportRows { source, mut entries, .. } = rows;
     let is_korean = source.settings.audience == Audience::Korean;
@@ -221,7 +221,7 @@ pub fn file_url(rows: ImportRows) -> std::io::Result<String> {
     Ok(url)
 }
 
-/// Removes the ids and the causes of the wrong rows that follow the first `bytes_max` of them.
+/// Clears the ids and error texts of the failed rows, once those before them have used up `bytes_max`.
 fn drop_causes_beyond(entries: &mut [ReportEntry], bytes_max: usize) {
     let mut bytes = 0;
     for entry in entries.iter_mut().filter(|entry| !entry.outcome.is_good()) {

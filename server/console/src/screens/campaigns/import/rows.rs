@@ -13,7 +13,8 @@ use tables::message::Message;
 use crate::memo;
 use crate::worker::ImportWorker;
 
-/// A file that has been read. Its requests are built when they are needed, because all payloads may be far larger.
+/// A parsed file. Its requests are built only when needed, because all payloads together may be far larger than the
+/// file.
 pub struct ImportFile {
     pub list: ImportTable,
     pub settings: Settings,
@@ -26,7 +27,8 @@ pub struct ImportRows {
     pub source: Arc<ImportFile>,
     pub entries: Vec<ReportEntry>,
     pub warnings: Vec<Message>,
-    /// The indexes of the ready rows whose trigger was cancelled before any executor received it, with its generation.
+    /// The ready rows whose trigger was cancelled before any executor received it. Maps the row's index to that
+    /// trigger's generation.
     pub restarts: BTreeMap<usize, u64>,
     /// The number of rows that exist already as dead letters.
     pub dead_letter_count: u64,

@@ -10,7 +10,7 @@ use crate::screens::campaigns::progress::undeliverable_reason;
 use crate::view::{Notice, Tone};
 
 const LINES_MAX: usize = 10;
-/// The number of changes within which the name of an existing topic may be a typing error.
+/// The largest edit distance at which the name of an existing topic is suspected to be a typo of another.
 const TYPO_CHANGES_MAX: usize = 2;
 
 /// Returns a warning if one of the topics was never used, has no executor, or is paused.
@@ -18,7 +18,7 @@ pub async fn warning(cx: &Cx, names: &BTreeSet<String>) -> Option<Notice> {
     if names.is_empty() {
         return None;
     }
-    // The response has only the topics that the person's key may use.
+    // The list of campaigns comes with the state of the topics that the person's API key may use.
     let existing_topics = match cx.call_unaudited(ListCampaignsRequest { page_size: 1, ..Default::default() }).await {
         Ok(response) => response.topics,
         Err(error) => {
@@ -44,7 +44,7 @@ pub async fn warning(cx: &Cx, names: &BTreeSet<String>) -> Option<Notice> {
 fn problem_text(cx: &Cx, name: &str, existing_topics: &[CampaignTopic]) -> Option<String> {
     let (text, changes_max) = match existing_topics.iter().find(|topic| topic.name == name) {
         Some(topic) if topic.has_executor => return undeliverable_reason(cx, name, existing_topics),
-        // An earlier import may have created it by the same mistake.
+        // The topic exists without an executor. An earlier import may have created it with the same typo.
         Some(_) => (undeliverable_reason(cx, name, existing_topics)?, TYPO_CHANGES_MAX),
         None => {
             let text = tr!(
