@@ -3,8 +3,8 @@
 //!
 //! Every call that stores a caller's payload, or creates triggers for a caller, goes through a [`TriggerIntake`].
 //!
-//! A namespace is **sealed** if its payloads are stored encrypted. A **fingerprint** is the hash of a request by which
-//! apply recognizes a retry.
+//! A namespace is **sealed** if its payloads are stored encrypted. A **fingerprint** is the hash of a request, by which
+//! the state machine recognizes a retry.
 
 use std::sync::Arc;
 
@@ -73,8 +73,9 @@ impl<'a> TriggerIntake<'a> {
         ))
     }
 
-    /// Like [`check_topic`](Self::check_topic), but accepts a request that cannot create a trigger because its id is
-    /// taken. The topic may have been free when the request was first sent. `prefix` is the path of the request.
+    /// Like [`Self::check_topic_not_reserved`], but accepts a request that cannot create a trigger because its id is
+    /// taken. It may be a retry, first sent before the topic was reserved. `field_prefix` starts the field path in the
+    /// error.
     pub async fn check_schedule(&self, prefix: &str, command: &Schedule) -> Result<(), Error> {
         if !self.is_reserved(&command.topic).await {
             return Ok(());
@@ -100,7 +101,7 @@ impl<'a> TriggerIntake<'a> {
         Ok(Some(key))
     }
 
-    /// Like [`seal`](Self::seal), and also replaces the request's fingerprint with a keyed hash. With a plain
+    /// Like [`Self::encrypt_payload`], and also replaces the request's fingerprint with a keyed hash. With a plain
     /// fingerprint, a reader of the disk could confirm a guessed payload.
     pub fn seal_schedule(&self, command: &mut Schedule) -> Result<(), Error> {
         if command.if_exists() != IfExists::Same {
@@ -112,7 +113,7 @@ impl<'a> TriggerIntake<'a> {
         Ok(())
     }
 
-    /// Like [`seal_schedule`](Self::seal_schedule), for cases in which only apply can detect a retry: conditional
+    /// Like [`Self::encrypt_schedule`], for cases in which only the state machine can detect a retry: conditional
     /// requests and transactions. A request that was first sent before the namespace was sealed keeps its plain
     /// fingerprint, which is already stored.
     pub fn seal_operation(&self, command: &mut Schedule) -> Result<(), Error> {
@@ -130,8 +131,8 @@ impl<'a> TriggerIntake<'a> {
 
     /// Counts the triggers that a call creates against the quotas. Keep the result until the command has its reply.
     ///
-    /// `count_new` returns their number. It leaves out triggers that exist, so that a retry is never rejected. For
-    /// the rate, they count as one schedule.
+    /// `count_new` returns their number. It leaves out triggers that exist, so that a retry is never rejected. The
+    /// quota of schedules per second counts them all as one schedule.
     pub async fn admit(
         &self,
         count_new: impl Fn(&dyn Read) -> Result<u64, StoreError> + Sync,
@@ -160,13 +161,14 @@ impl<'a> TriggerIntake<'a> {
         Box::pin(check.admit(schedules_max, &count_new)).await
     }
 
-    /// Like [`admit`](Self::admit), for these triggers, each of which is a schedule. Alerts for operators are never
+    /// Like [`Self::reserve_quota`], but each new trigger counts as one schedule. Alerts for operators are never
     /// rejected.
     pub async fn admit_schedules(&self, commands: &[&Schedule]) -> Result<QuotaReservation, Error> {
         self.admit_transaction(commands, &[]).await
     }
 
-    /// Like [`admit_schedules`](Self::admit_schedules), for commands that share the request id of their transaction.
+    /// Like [`Self::reserve_quota_for_schedules`], for commands that share the request id of their transaction. If that
+    /// id is empty, each command's own request id is used.
     pub async fn admit_transaction(&self, commands: &[&Schedule], request: &[u8]) -> Result<QuotaReservation, Error> {
         let alerts_namespace = self.node.config().alerts_namespace.as_ref();
         let count_new = |rows: &dyn Read| {

@@ -11,7 +11,7 @@ use crate::deadline;
 use crate::error::Error;
 use crate::wire::trace::{self, TraceParent};
 
-/// The metadata that forwards [`Call::can_wait`].
+/// The metadata that forwards [`Call::is_deferrable`].
 const CAN_WAIT: &str = "bosingak-can-wait";
 
 /// The context of a call, apart from its request message.

@@ -1,13 +1,14 @@
 //! Ends reads when their time is up.
 //!
 //! A read of rows blocks its task. If the caller waited in the same task, it could neither time out nor notice a closed
-//! connection. So a call that may read much runs in a task of its own ([`detach`]), and its rows have two limits:
+//! connection. So a call that may read much runs in a task of its own ([`spawn_cancellable`]), and its reads have two
+//! limits:
 //!
-//! - After most of the call's time ([`with_time_limit`]), they report `Read::is_out_of_time`. A list then ends its
-//!   page.
-//! - When the caller has stopped waiting, they fail. That ends any loop over rows, and frees its thread and snapshot.
+//! - After most of the call's time ([`with_time_limit`]), `Read::is_out_of_time` returns true. A list then ends its
+//!   page early.
+//! - When the caller has stopped waiting, reads fail. That ends any loop over rows, and frees its thread and snapshot.
 //!
-//! Both limits belong to the task. Apply and the background tasks have none.
+//! Both limits are task-local. The state machine and the background tasks have none.
 
 use std::cell::Cell;
 use std::ops::ControlFlow;
@@ -21,7 +22,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::error::Error;
 
-/// A scan checks for its caller after this many rows.
+/// After this many rows, a scan checks whether its caller is still waiting.
 const CHECK_EVERY_ROWS: u32 = 64;
 
 tokio::task_local! {
@@ -49,8 +50,8 @@ where
     }
 }
 
-/// Runs `work`, whose result is needed within `time`. Its lists leave a quarter of that for their last rows and the
-/// response.
+/// Runs `work`, whose result is needed within `time`. Lists end their page after three quarters of it, which leaves
+/// time for their last rows and the response.
 pub fn with_time_limit<F: Future>(time: Duration, work: F) -> impl Future<Output = F::Output> {
     PAGE_DEADLINE.scope(Instant::now() + time * 3 / 4, work)
 }
@@ -81,7 +82,7 @@ pub fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
     result.expect("`run` calls its argument once")
 }
 
-/// Rows with the limits of the current task.
+/// A view of the rows that observes the current task's page deadline and cancellation.
 pub(crate) struct LimitedRows<'a> {
     rows: &'a dyn Read,
     is_interrupted: Cell<bool>,

@@ -63,7 +63,7 @@ pub enum Error {
         /// The name of the option.
         what: &'static str,
     },
-    /// The namespace is sealed or about to be sealed, and this node lacks its key. The call had no effect.
+    /// The namespace encrypts its payloads or is about to, and this node lacks its key. The call had no effect.
     #[error("node {node} cannot seal payloads: {why}")]
     NoPayloadKey { node: u64, why: PayloadKeyError },
     /// A quota of the namespace is exhausted. The call had no effect.
@@ -110,7 +110,7 @@ pub enum Error {
     StaleCursor,
     #[error("the clock of this node is not virtual")]
     ClockNotVirtual,
-    /// Replicated time is held, and the command has a time that is relative to now.
+    /// The leader's clock has jumped and no majority confirms it, so a time that is relative to now cannot be resolved.
     #[error("replicated time is held: {reason}")]
     ClockHeld { reason: String },
     /// Members that run an older release would not understand the command. The call had no effect.

@@ -24,8 +24,8 @@ impl DrainedNodes {
         self.nodes.lock().contains(&node)
     }
 
-    /// Makes the marker file show the present state of this node, even if earlier calls still wait for the disk.
-    /// Blocks.
+    /// Makes the marker file match the current state of this node. The state is read under the lock, so concurrent
+    /// calls cannot leave an older one on disk. Blocks.
     pub fn save(&self, own_id: u64, dir: &Path) -> io::Result<()> {
         let _saving = self.saving.lock();
         write_marker(dir, self.contains(own_id))

@@ -79,11 +79,12 @@ impl PeerLevels {
         })
     }
 
-    /// Returns the reason why this node must stop: it has met an outdated member, and the cluster has not moved on to a
-    /// newer release. `others` are the other members, and `level_in_force` is the highest level in this node's
-    /// replicas.
+    /// Returns the reason why this node must stop: another member is outdated, and the cluster has not been upgraded
+    /// past that member's release. `others` are the other members, and `level_in_force` is the highest level in this
+    /// node's replicas.
     ///
-    /// A majority of upgraded nodes is about to move on, or has done so while this node was down.
+    /// The cluster also counts as upgraded if a majority of its nodes is. They are about to raise the level, or have
+    /// done so while this node was down.
     fn reason_to_stop(&self, others: &[u64], level_in_force: u32) -> Option<String> {
         let problem = others.iter().find_map(|node| self.describe_if_outdated(*node))?;
         let upgraded = 1 + others.iter().filter(|node| self.reported_by(**node) > Some(LEVEL_PREVIOUS)).count();

@@ -49,7 +49,7 @@ impl Fitness {
         let _ = self.own_cause.subscribe().wait_for(Option::is_some).await;
     }
 
-    /// See [`FitnessMonitor::has_bad_link`].
+    /// See [`FitnessMonitor::has_bad_connection_to`].
     pub fn has_bad_link(&self, node: u64) -> bool {
         self.monitor().has_bad_link(node)
     }

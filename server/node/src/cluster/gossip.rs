@@ -11,7 +11,8 @@ use super::protocol::{Opcode, WireFormat};
 use crate::replica::machine::PartitionMachine;
 use crate::time::clock::sleep_until_beat;
 
-/// A new leader starts to balance leaderships after 5 s, and must know the pins by then.
+/// A new leader starts to balance leaderships after 5 s. By then it must know which leaders an operator has pinned to a
+/// node.
 const SEND_EVERY: Duration = Duration::from_secs(2);
 const SEND_WITHIN: Duration = Duration::from_millis(500);
 
@@ -65,7 +66,7 @@ impl<T: Gossip> GossipedValue<T> {
         Ok(())
     }
 
-    /// Saves the value, and sends it to the other nodes. The next round makes up for a failure.
+    /// Saves the value, and sends it to the other nodes. [`Self::run`] repeats this, so a failure is not returned.
     pub async fn publish(&self, raft: &raft::Node<PartitionMachine>) {
         let value = T::clone(&self.value.lock());
         let this = self.clone();

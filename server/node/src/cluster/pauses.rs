@@ -2,8 +2,8 @@
 //! `peers::pause_sync` keeps it up to date.
 //!
 //! Each pause or resume has a **stamp**, and the higher stamp wins. In a **comparison**, a node asks the other members
-//! for their pauses. A node whose process was **frozen** may have missed a pause, so it compares before its partitions
-//! fire again.
+//! for their pauses. A node whose process was **frozen** (suspended, or given no CPU time) may have missed a pause, so
+//! it compares before its partitions fire again.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -88,7 +88,8 @@ impl KnownPauses {
         self.0.lock().newest.values().cloned().collect()
     }
 
-    /// Returns a hash of the stamps. Another build may calculate another one, which only costs a longer message.
+    /// Returns a hash of the stamps, so that nodes can compare their pauses without sending them. Another build may
+    /// calculate a different hash, which only costs a longer message.
     pub(crate) fn digest(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
         self.0.lock().newest.iter().for_each(|(key, newest)| (key, newest.stamp).hash(&mut hasher));

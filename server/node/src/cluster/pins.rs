@@ -1,4 +1,5 @@
-//! The leaders that an operator chose with `transfer-leader`. The balancer prefers them to its own choice.
+//! Leader pins. A **pin** names the node that an operator chose with `transfer-leader` to lead a partition. The leader
+//! balancer prefers it to its own choice.
 //!
 //! The leader of a partition changes its pin, and the pins are gossiped. Of two pins the newer wins, by the leader's
 //! term and then by a sequence number.

@@ -14,7 +14,8 @@
 //!     type Response = u64;
 //!
 //!     async fn run(&self, replica: &Replica) -> Result<u64, Error> {
-//!         Ok(replica.feed().topics().iter().filter(|topic| topic.namespace == self.namespace).count() as u64)
+//!         let topics = replica.published_state().topics();
+//!         Ok(topics.iter().filter(|topic| topic.namespace == self.namespace).count() as u64)
 //!     }
 //! }
 //!
@@ -25,11 +26,11 @@
 //! let total: u64 = node.query_all_partitions(&query, call).await?.into_iter().sum();
 //! ```
 //!
-//! - **Place.** A query runs on this node's replica if that is [complete](Replica::is_complete). Nothing is encoded or
-//!   copied then. Otherwise, and while this node stands aside as unfit, it runs on the partition's leader.
+//! - **Node.** A query runs on this node's replica if that is [complete](Replica::is_complete). Nothing is encoded or
+//!   copied then. Otherwise, and while this node is unfit and a majority serves, it runs on the partition's leader.
 //! - **Lists** with page tokens implement `rpc::pagination::PagedList` instead.
 //! - **Freshness.** A leader answers with every write that it has acknowledged. A follower may be some milliseconds
-//!   behind, so call `peers::read_index::catch_up` first if the caller must see its own writes.
+//!   behind, so call `read_index::wait_for_acknowledged_writes` first if the caller must see its own writes.
 //! - **Retries.** A query may run more than once. It is retried for two election timeouts while the partition has no
 //!   reachable leader, and then fails with [`Error::NoQuorum`]. It never returns a partial or an empty result instead.
 //! - **Errors** of another node arrive as [`Error::Remote`]. Test for one with `Reason::matches`.
@@ -236,7 +237,8 @@ impl QueryRouter {
         .boxed()
     }
 
-    /// Answers the queries of this type from `state`, which must not hold the node.
+    /// Answers the queries of this type from `state`. The node owns this router, so a state that holds the node would
+    /// be a reference cycle.
     pub fn serve_node<Q: NodeQuery>(&self, state: Q::State) {
         let state = Arc::new(state);
         let handler: NodeHandler = Arc::new(move |partition, query| run_on_node::<Q>(state.clone(), partition, query));
@@ -343,7 +345,8 @@ fn response_body(name: &str, answer: Bytes) -> Result<Bytes, Error> {
     }
 }
 
-/// Converts the last of the transient errors. A client must not take it for a redirection of its own call.
+/// Converts the last retryable error to `NoQuorum`. A client would take a `NotLeader` for a redirection of its own
+/// call.
 fn unavailable(partition: &Partition, error: Error) -> Error {
     match error {
         Error::NoQuorum { .. } => error,

@@ -64,8 +64,8 @@ impl Fitness {
         reason
     }
 
-    /// Fails a whole batch if this node is unfit and all items are unavailable. A client would retry single items at
-    /// this node, but it takes a failed call to another one.
+    /// Fails a whole batch if this node is unfit and all items are unavailable. A client retries failed items at the
+    /// same node, but it retries a failed call at another one.
     pub fn check_batch<'a>(&self, item_errors: impl Iterator<Item = Option<&'a pb::Status>>) -> Result<(), Error> {
         let unavailable = item_errors.map(|error| error.filter(|error| error.code == tonic::Code::Unavailable as i32));
         let errors: Vec<_> = unavailable.collect::<Option<_>>().unwrap_or_default();

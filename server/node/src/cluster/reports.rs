@@ -1,4 +1,4 @@
-//! The latest warnings, key hashes and zone data version of each node.
+//! The latest warnings of each node, the hashes of its key files, and the version of its time zone data.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,11 +19,11 @@ pub struct NodeReports(Arc<Mutex<ReportTable>>);
 pub struct ReportTable {
     pub own: Option<WarningReport>,
     pub others: BTreeMap<u64, PeerReport>,
-    /// The number of reports so far whose zone data differed from this node's.
+    /// The number of reports so far whose time zone data differed from this node's.
     pub zone_differences: u64,
     /// The alarm about each member whose client port has failed this node's latest probe.
     pub forwarding_alarms: BTreeMap<u64, String>,
-    /// The latest counts for this node's health report.
+    /// The number of gifts that need manual review, by namespace, for this node's health report.
     pub gifts_in_review: BTreeMap<String, u64>,
     pub orders_in_review: BTreeMap<String, u64>,
 }

@@ -131,7 +131,7 @@ impl Query for BusinessesQuery {
 }
 
 fn businesses_with_records(replica: &Replica, namespace: &str) -> Result<BusinessBits, Error> {
-    // Other calls use the cached result, so this read must not depend on its own caller.
+    // Other calls use the cached result, so this read must not be cut short by its own caller's deadline.
     replica.find_local(|rows| {
         let mut businesses = 0;
         for (table, business) in [(PRODUCT, PRODUCTS), (SALE, SALES), (SHOP, SHOPS)] {

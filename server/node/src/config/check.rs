@@ -85,8 +85,9 @@ impl Config {
             seller_name: seller_name(values)?,
             waiting_room: WaitingRoomConfig::check(values)?,
             wallet_enabled: values.is_true("wallet.enabled")?,
-            // A running cluster calls its members at least once per election timeout. With port 0, it cannot know this
-            // node's address, so waiting is useless.
+            // Before it bootstraps, a node waits to learn whether its cluster already runs. A running cluster calls its
+            // members at least once per election timeout. With port 0, the cluster cannot know this node's address, so
+            // waiting is useless.
             founder_wait: if values.address("listen.peers")?.port() == 0 { Duration::ZERO } else { election_max * 2 },
             waits_max: 10_000,
             trial_page: false,

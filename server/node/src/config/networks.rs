@@ -26,6 +26,7 @@ pub fn parse(text: &str) -> Option<Ipv6Net> {
     let Some((address, length)) = text.split_once('/') else { return Some(to_ipv6(text.parse().ok()?).into()) };
     let address: IpAddr = address.parse().ok()?;
     let length = length.parse::<u8>().ok().filter(|_| !length.starts_with('+'))?;
+    // An IPv4-mapped address starts with 96 fixed bits.
     let length = length.checked_add(if address.is_ipv4() { 96 } else { 0 })?;
     Ipv6Net::new(to_ipv6(address), length).ok().filter(|network| network.trunc() == *network)
 }

@@ -30,7 +30,8 @@ impl PortLimits {
         if has_little_memory && values.is_default("limits.body_budget") {
             budget = budget / 4 * 3;
         }
-        // The default grows, so that a configuration that only raises the message size stays valid.
+        // A default budget that is too small is raised below, so that a configuration that only raises the message size
+        // stays valid.
         if budget < budget_min && !values.is_default("limits.body_budget") {
             let expected = format!("at least twice limits.message_bytes_max, {}", units::format_size(budget_min));
             return Err(values.invalid_value("limits.body_budget", expected));

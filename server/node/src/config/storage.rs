@@ -74,6 +74,7 @@ fn memory_bytes(root: &Path) -> Option<u64> {
         limits.lines().find_map(|line| line.strip_prefix("Max data size")?.split_whitespace().next()?.parse().ok());
     lowest_limit = lowest_limit.min(data_limit.unwrap_or(u64::MAX));
     for line in read(Path::new("proc/self/cgroup")).unwrap_or_default().lines() {
+        // A line without a controller is cgroup v2. One with the memory controller is cgroup v1.
         let (folder, file, group) = match line.splitn(3, ':').collect::<Vec<_>>()[..] {
             [_, "", group] => ("sys/fs/cgroup", "memory.max", group),
             [_, "memory", group] => ("sys/fs/cgroup/memory", "memory.limit_in_bytes", group),

@@ -3,8 +3,8 @@
 //!
 //! The words before the colon identify an alarm in the log, so details that change belong after it.
 //!
-//! With `is_placed`, the cluster has a replica count, so a node stores only some partitions. Otherwise every node
-//! should store all of them.
+//! `has_partial_placement` means that the cluster has a replica count, so a node stores only some partitions. Otherwise
+//! every node should store all of them. A **survey** is the health reports of the nodes, by node id.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::cluster::fitness::Cause;
 use crate::cluster::{add_command, partition_list, replace_command};
 use crate::node::{Node, SILENT_MAX};
 
-/// Returns the alarm for an overdue canary.
+/// Returns the alarm for a partition whose canary, a periodic end-to-end test trigger, has not completed in time.
 pub fn overdue_canary(partition: u32, age: Duration) -> String {
     format!("partition {partition} may not be firing: no canary has completed for {} s", age.as_secs())
 }
@@ -70,7 +70,8 @@ pub fn from_survey(node: &Node, survey: &Survey) -> Vec<String> {
         }
     }
     alarms.extend(node.compare_clocks().alarms);
-    // Both nodes of a pair report a difference, so one list is enough. A node without a gift key has none.
+    // When the gift keys of two nodes differ, both report it, so one node's list is enough. The list of a node without
+    // a gift key is empty.
     let own_first = survey.get(&node.raft().id()).into_iter().chain(survey.values()).flatten();
     let gift_key_alarms = own_first.map(|report| &report.gift_key_alarms).find(|texts| !texts.is_empty());
     alarms.extend(gift_key_alarms.into_iter().flatten().cloned());
@@ -146,7 +147,8 @@ fn catching_up_alarm(node: u64, groups: &[raft::GroupStatus]) -> Option<String> 
     (!partitions.is_empty()).then(|| format!("node {node} is catching up: it {state} in {list}. Stop no other node"))
 }
 
-/// Returns a node's own alarms, and the connections that it lacks although this node has them.
+/// Returns the alarms in a node's report, and alarms about the nodes and leaders that it cannot reach although this
+/// node can.
 fn reported_alarms(groups: &[raft::GroupStatus], unreachable: &[u64], node: u64, report: &HealthReport) -> Vec<String> {
     let mut alarms = report.alarms.clone();
     let cut_off = report.unreachable.iter().filter(|other| !unreachable.contains(other));
@@ -171,7 +173,7 @@ pub fn lost_replicas(groups: &[raft::GroupStatus], node: u64, report: &HealthRep
 }
 
 /// Returns the alarm for a member that has lost its data, or that was not completely added or removed. With
-/// `is_placed`, a member votes only in some partitions.
+/// `has_partial_placement`, a member votes only in some partitions.
 fn cannot_vote_alarm(
     groups: &[raft::GroupStatus],
     member: &raft::Member,
@@ -201,8 +203,8 @@ fn cannot_vote_alarm(
     })
 }
 
-/// Returns the alarm for a partition without a leader. It mentions a lost majority. With `is_placed`, it also covers
-/// the partitions of other nodes.
+/// Returns the alarm for a partition without a leader. It mentions a lost majority. With `has_partial_placement`, it
+/// also covers the partitions of other nodes.
 fn no_leader_alarm(status: &raft::GroupStatus, unreachable: &[u64], is_placed: bool) -> Option<String> {
     let is_elsewhere = is_placed && status.health == raft::Health::Vacant;
     if status.led || !(is_elsewhere || status.health == raft::Health::Running) {

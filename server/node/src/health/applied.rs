@@ -1,4 +1,5 @@
-//! Measures which replicas keep up right now, from the indexes that nodes of every release report.
+//! Measures which replicas keep up with their partition right now. It uses applied indexes, because nodes of every
+//! release report them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,8 +10,8 @@ use super::report::{self, SHORT_SURVEY_TIMEOUT};
 use crate::cluster::protocol;
 use crate::node::Node;
 
-/// A replica keeps up if it needs at most this long to store and apply what any other has applied. A partition
-/// that comes to depend on it then stalls no longer than in a failover.
+/// A replica keeps up if it needs at most this long to store and apply what any other has applied. If a partition's
+/// majority then needs this replica, commits stall no longer than in a failover.
 const KEEPS_UP_WITHIN: Duration = Duration::from_secs(1);
 const ASK_EVERY: Duration = Duration::from_millis(50);
 
@@ -47,7 +48,7 @@ impl ReplicaProgress {
     }
 
     /// Lowers each index to what the leader knows to be on that node's disk. A follower with a stalled disk still
-    /// applies entries, but commits none. The survey must be newer than the indexes.
+    /// applies entries, but cannot help to commit any. The survey must be newer than the indexes.
     pub fn limit_to_stored(&mut self, survey: &report::Survey) {
         for report in survey.values().flatten() {
             let Some(leader_indexes) = self.by_node.get(&report.node).cloned() else { continue };

@@ -12,7 +12,8 @@ use super::report::{self, HealthReport, ReplicaReport, Survey};
 use crate::cluster::partition_list;
 use crate::node::Node;
 
-/// How long a request waits for a replica that is catching up. It usually follows a restart at once.
+/// How long an operator's request waits for a replica that is catching up. Such a request often comes right after the
+/// restart of another node.
 pub const CATCH_UP_WITHIN: Duration = Duration::from_secs(10);
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 
@@ -45,7 +46,7 @@ pub async fn check_stop(node: &Node, id: u64, wait_max: Duration) -> Result<(), 
     }
 }
 
-/// Like [`check_stop`], for the removal of a node from all partitions.
+/// Like [`check_safe_to_stop`], for the removal of a node from all partitions.
 pub async fn check_removal(node: &Node, id: u64, wait_max: Duration) -> Result<(), String> {
     let mut voters = voters_with(node, id, &report::survey(node, report::LONG_SURVEY_TIMEOUT).await);
     voters.iter_mut().for_each(|(_, voters)| voters.retain(|voter| *voter != id));
@@ -95,7 +96,7 @@ fn voting_replica(survey: &Survey, node: u64, partition: u32) -> Option<&Replica
     report_of(survey, node)?.replica(partition).filter(|replica| replica.votes || replica.behind.is_some())
 }
 
-/// Returns the reason against stopping `node` that only an operator can remove.
+/// Returns an objection to stopping `node` that does not pass by waiting, so that an operator must act.
 fn lasting_objection(node: u64, voters: &VotersByPartition, survey: &Survey) -> Option<String> {
     let mut lost = Vec::new();
     let mut absent = Vec::new();
@@ -120,7 +121,7 @@ fn lasting_objection(node: u64, voters: &VotersByPartition, survey: &Survey) -> 
     if others.all(|(_, report)| report.as_ref().is_ok_and(|report| report.drained)) {
         return Some(format!("all other nodes are drained; run `bosingak cluster undrain {first}` first"));
     }
-    // Stopping a node that is unfit itself loses no leader.
+    // If the node must not lead anyway, stopping it removes no possible leader.
     report_of(survey, node).filter(|report| report.unfit.is_empty())?;
     voters.iter().find_map(|(partition, voters)| {
         let usable_voters =
@@ -163,6 +164,7 @@ fn stall_cause(
             None => usable_voters.push(voter),
         }
     }
+    // The partition does not stall if one possible leader is connected to a majority.
     for leader in &usable_voters {
         let is_cut_off = |other: &&u64| cannot_reach(*leader, **other) || cannot_reach(**other, *leader);
         let cut_off: Vec<&u64> = usable_voters.iter().filter(is_cut_off).collect();

@@ -1,4 +1,4 @@
-//! Finds the start and the end of each alarm or warning in a series of their current texts.
+//! Detects when each alarm or warning starts and ends, from the list of current texts that each check produces.
 //!
 //! An **episode** is the time for which one alarm lasts. Its text may change meanwhile, so it is identified by its
 //! **subject**: "node 2 is silent for 4 s" and "node 2 is silent for 15 s" are the same alarm.
@@ -72,6 +72,7 @@ fn subject(text: &str) -> String {
         if !is_number(word) || matches!(subject_words.last(), Some(&("node" | "partition"))) {
             subject_words.push(word);
         } else if !matches!(subject_words.last(), Some(&("nodes" | "partitions"))) {
+            // Skip the unit after a quantity.
             words.next();
         }
     }

@@ -1,7 +1,7 @@
 //! Warns about nodes whose configuration would bootstrap a second cluster if they lost their disk.
 //!
-//! An empty node asks only the nodes in its `cluster.members`. The others find it by their own calls, which may come
-//! too late if they are down or cut off.
+//! Before it bootstraps, a node with an empty disk asks only the nodes in its `cluster.members` whether a cluster
+//! exists. It learns of other members only when they call it, which may be too late if they are down or cut off.
 
 use std::collections::BTreeMap;
 

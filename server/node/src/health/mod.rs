@@ -1,8 +1,8 @@
 //! The health of the cluster: `report` collects it from all nodes, and `alarms`, `warnings` and `drain` evaluate it.
 //!
-//! - `forwarding` probes the client ports of the other nodes, and `applied` measures the lag of their replicas.
+//! - `forwarding` probes the client ports of the other nodes, and `replica_progress` measures their replicas' lag.
 //! - `open_parents` finds the parent triggers that were not closed.
-//! - `review` counts the gifts and orders that need manual review.
+//! - `manual_review` counts the gifts and orders that need manual review.
 //! - `watch` logs alarms and raises alerts. `episodes` finds the start and the end of each.
 
 pub mod alarms;

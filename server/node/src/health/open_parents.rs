@@ -1,4 +1,5 @@
-//! Finds the parents that were not closed. Such a parent never fires, and usually means that its producer has failed.
+//! Finds the parent triggers that have been open for long. A parent accepts children until its creator closes it, and
+//! cannot fire before that. One that stays open usually means that its creator has failed.
 
 use std::collections::BTreeMap;
 
@@ -38,7 +39,7 @@ pub struct OpenParentsQuery {
 
 #[derive(prost::Message)]
 pub struct OpenParents {
-    /// The creation time of each, in milliseconds.
+    /// The creation time of each parent.
     #[prost(btree_map = "string, uint64", tag = "1")]
     created: BTreeMap<String, u64>,
 }

@@ -141,7 +141,7 @@ pub fn group_statuses(node: &Node, survey: &Survey) -> Vec<raft::GroupStatus> {
     }
     for group in groups.iter_mut().filter(|group| !group.leadership.we_lead) {
         let views = survey.values().flatten().filter_map(|report| report.replica(group.partition));
-        // Only a leader reports the lag.
+        // Prefer the leader of the newest term. Only a leader reports how far the replicas are behind.
         let best_view = views
             .filter(|replica| !replica.voters.is_empty())
             .max_by_key(|replica| (replica.term, !replica.lag.is_empty(), replica.led));
@@ -188,6 +188,7 @@ pub async fn survey(node: &Node, timeout: Duration) -> Survey {
 
 async fn fetch_report(node: &Node, member: &raft::Member, timeout: Duration) -> Result<HealthReport, MissingReport> {
     match protocol::HEALTH.ask(node.raft(), member.node, &(), timeout).await {
+        // Another node has taken over the member's address.
         Ok(report) if report.node != member.node => Err(MissingReport::Unreachable),
         Ok(report) => Ok(report),
         Err(raft::CallError::Unreachable(_)) => Err(MissingReport::Unreachable),

@@ -82,8 +82,8 @@ fn zone_difference(node: &Node) -> Option<String> {
         .then(|| format!("zone data differs between nodes: {}. Install the newest on all", versions.join("; ")))
 }
 
-/// Returns `None` unless all members are known to have this node's time zone data. The returned number changes whenever
-/// a node reports different data.
+/// Returns `None` unless all members are known to have this node's time zone data. Otherwise returns the number of
+/// differing reports so far: if two calls return the same number, no node reported other data between them.
 pub fn zone_agreement(node: &Node) -> Option<u64> {
     let members = node.raft().members();
     let reports = node.cluster().reports.lock();
@@ -134,6 +134,7 @@ pub async fn exchange(node: Node) {
 fn own_report(node: &Node) -> WarningReport {
     WarningReport {
         keys: node.config().api_keys_file.as_deref().and_then(keys_hash).unwrap_or_default(),
+        // A keyed hash of a constant identifies the key without revealing it.
         gift_key: node.gift_vault().map(|vault| vault.hash(&["comparison of nodes"], "")).unwrap_or_default(),
         warnings: local_warnings(node),
         zone_data: node.zones().version().to_owned(),
@@ -189,7 +190,7 @@ pub fn about_config(config: &Config) -> Vec<String> {
     warnings
 }
 
-/// Returns the warnings about this node's keys of sealed namespaces.
+/// Returns the warnings about this node's keys for the namespaces whose payloads are encrypted.
 fn payload_key_warnings(node: &Node) -> Vec<String> {
     let Ok(settings_replica) = node.settings_replica() else { return Vec::new() };
     let namespaces = settings_replica.feed().namespaces().all();

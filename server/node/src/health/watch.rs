@@ -11,9 +11,9 @@ use crate::time::clock::sleep_until_beat;
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// The interval after a check without alarms. Each check asks all nodes about all partitions.
 const QUIET_CHECK_EVERY: Duration = Duration::from_secs(4);
-/// An alarm must last this long to be logged. A shorter one is a start or an election.
+/// An alarm must last this long to be logged. A node's startup or an election causes shorter ones.
 const LOG_AFTER: Duration = Duration::from_secs(5);
-/// An alarm must last this long to raise an alert. A shorter one is a restart.
+/// An alarm must last this long to raise an alert. A node's restart causes shorter ones.
 const ALERT_AFTER: Duration = Duration::from_secs(30);
 
 /// Watches the alarms and the warnings about the cluster until dropped.

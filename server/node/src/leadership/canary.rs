@@ -79,8 +79,8 @@ impl CanaryAge {
     /// Returns the time since the newest completed canary was due, or since the node started. `None` if canaries are
     /// off.
     ///
-    /// It uses the monotonic clock, because replicated time may be held. On a virtual clock it is at most the real time
-    /// since the clock last moved, because a jump of a day is not a fault.
+    /// It uses the monotonic clock, because the partition's time may stand still. On a virtual clock it is at most the
+    /// real time since the clock last moved, because a jump of a day is not a fault.
     pub fn age(&self) -> Option<Duration> {
         self.interval?;
         let age = (millis(self.clock.mono()) - self.last_due_ms.load(Ordering::Relaxed)).max(0);
@@ -192,6 +192,7 @@ fn settings() -> TopicSettings {
         initial_backoff_ms: 100,
         max_backoff_ms: 5_000,
         multiplier_percent: 200,
+        // The stored value is the percentage plus one, so this is 20 %.
         jitter_percent_plus_one: 21,
     };
     TopicSettings { lease_ms: 5_000, retention_ms: 1_000, retry: Some(retry), ..record::default_settings() }
@@ -217,8 +218,9 @@ fn id_prefix(partition: u32, partition_count: u32) -> String {
     tags.find(|id| routing::partition(NAMESPACE, id, partition_count) == partition).expect("slots are many and spread")
 }
 
-/// Returns the time until the node's uptime is the next multiple of `interval`, so that the canaries of all its
-/// partitions share their rounds. A timer that fires slightly early still counts for its own beat.
+/// Returns the time until the node's uptime is the next multiple of `interval`, so that all its partitions propose
+/// their canaries together. A multiple that is less than a tenth of an interval away is skipped, so a timer that fires
+/// slightly early does not cause a second canary.
 fn until_next_beat(uptime: Delay, interval: Delay) -> Delay {
     let earliest_ms = uptime.as_millis() + interval.as_millis() / 10;
     Delay::from_millis(earliest_ms.next_multiple_of(interval.as_millis()) - uptime.as_millis())

@@ -3,8 +3,8 @@
 use parking_lot::Mutex;
 use scheduler::upgrade::LEVEL_PREVIOUS;
 
-/// The feature level that all members of a partition support, and the term in which the leader determined it. It is
-/// invalid in other terms, because members may have been added.
+/// A term, and the feature level that the leader found all members of the partition to support in that term. The level
+/// is invalid in other terms, because members may have been added.
 #[derive(Debug, Default)]
 pub struct CommonLevel(Mutex<(u64, u32)>);
 

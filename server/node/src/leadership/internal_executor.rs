@@ -30,7 +30,7 @@ pub async fn run(partition: u32, feed: &ReplicaFeed, dispatcher: watch::Receiver
     execute(partition, feed, dispatcher, domain::triggers::INTERNAL, |_, _, command| succeed(command)).await;
 }
 
-/// Completes a trigger at once, with a business command unless `business` is empty.
+/// Completes a trigger at once. The encoded `business_command` is applied with the completion, unless it is empty.
 pub(super) async fn succeed(business: Bytes) -> WorkResult {
     WorkResult::success(business)
 }
@@ -51,7 +51,7 @@ pub async fn execute<F: Future<Output = WorkResult>>(
     for_each_namespace(feed.topics_changed(), topic, || feed.topics(), serve).await;
 }
 
-/// Calls `serve` once for each namespace that has a topic called `name`, as soon as the topic exists.
+/// Calls `serve` once for each namespace that has a topic called `topic_name`, as soon as the topic exists.
 async fn for_each_namespace<F: Future<Output = ()>>(
     mut changes: watch::Receiver<()>,
     name: &str,
@@ -91,7 +91,8 @@ pub(super) struct BuiltInExecutor {
 }
 
 impl BuiltInExecutor {
-    /// Runs `handler` for each delivery and `on_verdict` for each verdict, and reopens the session whenever it ends.
+    /// Runs `handler` for each delivery, and `on_verdict` for the dispatcher's response to each reported outcome.
+    /// Reopens the session whenever it ends.
     pub async fn serve<F: Future<Output = WorkResult>>(
         self,
         mut dispatcher: watch::Receiver<Option<DispatcherHandle>>,

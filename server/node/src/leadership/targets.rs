@@ -1,7 +1,7 @@
 //! Lateness targets: how late a topic's triggers may be delivered before alerts count them.
 //!
 //! Users set the target of a topic, and the built-in topics have their own. Any other topic has the default target
-//! while it waits for its executors. If the cluster itself delays it, the stricter `late.bound` applies.
+//! while it waits for its executors. If the cluster itself delays it, the stricter option `late.bound` applies.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -63,8 +63,8 @@ impl LatenessTargets {
         self.0.get(&topic).filter(|entry| due > entry.held_until).map(|entry| entry.target)
     }
 
-    /// Returns how many first attempts among these deliveries met their target, and how many missed it. A trigger
-    /// that an executor has returned counts again only when it has missed its target since.
+    /// Returns how many first attempts among these deliveries met their target, and how many missed it. A trigger that
+    /// an executor has handed back counts again only if its target has passed since its previous delivery.
     pub fn count_met_and_missed(&self, deliveries: &[Delivery], now: Timestamp) -> (u64, u64) {
         let mut met = 0;
         let mut missed = 0;
@@ -81,6 +81,7 @@ impl LatenessTargets {
     fn has_missed_target(&self, delivery: &Delivery, now: Timestamp) -> bool {
         let due = delivery.row.position.due;
         self.target(delivery.topic.id, due).is_some_and(|target| match delivery.late_cause {
+            // The cluster caused the delay, so `late.bound` applies. A cause is set only when that bound is exceeded.
             Some(LateCause::NoLeader | LateCause::Consensus | LateCause::DispatchQueue)
                 if specific_target(&delivery.topic.name, &delivery.topic.settings).is_none() =>
             {

@@ -24,7 +24,7 @@ impl MetricsPage {
         self.begin(name, help, "gauge");
     }
 
-    /// Starts a counter, like [`gauge`](Self::gauge).
+    /// Starts a counter, like [`Self::begin_gauge`].
     pub fn counter(&mut self, name: &'static str, help: &str) {
         self.begin(name, help, "counter");
     }

@@ -34,7 +34,7 @@ impl LatenessHistogram {
         }
     }
 
-    /// Returns one count for each of [`BOUNDS_MS`], and one for everything later.
+    /// Returns one count for each of [`BUCKET_BOUNDS_MS`], and one for everything later.
     pub fn counts(&self) -> &[u64] {
         &self.0
     }

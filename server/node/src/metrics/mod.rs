@@ -245,7 +245,7 @@ pub fn record_target_results(partition: u32, (met, missed): (u64, u64)) {
     }
 }
 
-/// Records the lateness of dispatched canaries.
+/// Records the lateness of dispatched canaries, the end-to-end test triggers of each partition.
 pub fn record_canary_deliveries(now: Timestamp, deliveries: &[Delivery]) {
     let lateness_histogram = histogram!(CANARY_LATENESS, "stage" => "dispatched");
     for delivery in deliveries.iter().filter(|delivery| delivery.row.attempt == 1) {
@@ -269,7 +269,8 @@ pub fn record_lateness_events(events: &LatenessEvents) {
     counter!(LEASES_EXPIRED).increment(events.leases_expired);
 }
 
-/// Counts the verdicts on outcomes, and records the lateness of completed first attempts.
+/// Counts the server's verdicts on the outcomes that executors reported, and records the lateness of completed first
+/// attempts.
 pub fn record_outcomes(results: &[OutcomeResult]) {
     let lateness_histogram = histogram!(LATENESS, "stage" => "acked");
     let name = |result: &OutcomeResult| match result.verdict {

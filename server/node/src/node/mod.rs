@@ -128,7 +128,7 @@ impl Node {
         &self.0.ports
     }
 
-    /// Returns the keys of sealed payloads.
+    /// Returns the keys that encrypt the payloads of namespaces.
     pub fn keyring(&self) -> &Keyring {
         self.0.partitions[0].keyring()
     }
@@ -146,12 +146,13 @@ impl Node {
         &self.0.parts.late_triggers
     }
 
-    /// Returns the key that encrypts codes and links. Fails if `gift.key_file` is not set.
+    /// Returns the key that encrypts the codes of gifts and vouchers, and the recipients' secret URLs. Fails if
+    /// `gift.key_file` is not set.
     pub fn gift_vault(&self) -> Result<&Vault, Error> {
         self.0.gift_vault.as_ref().ok_or(Error::NotConfigured { what: "gift.key_file" })
     }
 
-    /// Links the nodes of one process to each other. Later calls have no effect.
+    /// Lets each of the nodes that run in one process find the others. Later calls have no effect.
     pub fn link_process_nodes(nodes: &[Node]) {
         for node in nodes {
             let process_nodes = nodes.iter().map(|other| Arc::downgrade(&other.0)).collect();
@@ -187,13 +188,14 @@ impl Node {
         self.partitions().iter().map(|partition| *partition.group().applied().borrow()).collect()
     }
 
-    /// Returns the partitions whose canary is overdue, each with the canary's age.
+    /// Returns the partitions whose canary (their periodic end-to-end test trigger) is overdue, each with the canary's
+    /// age.
     pub fn overdue_canaries(&self) -> Vec<(u32, Duration)> {
         let overdue = |partition: &Partition| Some((partition.number(), partition.canary_overdue()?));
         self.partitions().iter().filter_map(overdue).collect()
     }
 
-    /// Returns the ids of the members that have been silent for longer than `SILENT_MAX`.
+    /// Returns the ids of the members that have been silent for longer than `PEER_SILENCE_MAX`.
     pub fn unreachable_members(&self) -> Vec<u64> {
         let silences = self.0.raft.silences().into_iter();
         silences.filter(|(_, silence)| *silence > SILENT_MAX).map(|(node, _)| node).collect()

@@ -37,8 +37,10 @@ impl Node {
         self.0.raft.groups().iter().all(|group| group.behind().is_none())
     }
 
-    /// Returns whether a load balancer should send calls to this node, and an orchestrator may stop another one. With
-    /// placement, some partitions can fail while others work. Every node sees that, and must keep serving the others.
+    /// Returns whether a load balancer should send calls to this node, and an orchestrator may stop another one.
+    ///
+    /// If nodes store only some partitions, one partition can fail while the others work. Then no node is ready, so a
+    /// node stays available as long as it can serve any partition.
     pub fn is_available(&self) -> bool {
         let partitions = self.partitions();
         let serves_some = || partitions[0].complete_replica().is_some() && partitions.iter().any(Partition::has_leader);

@@ -118,7 +118,7 @@ impl Node {
         decode::<R>(self.forward_encoded(endpoint, R::CALL.path, message.encode_to_vec().into(), call).await?)
     }
 
-    /// Boxes `Fitness::await_leader`, which would otherwise be compiled into every call.
+    /// Boxes `Fitness::await_leader_response`, which would otherwise be compiled into every call.
     fn await_encoded<'a>(&'a self, partition: &'a Partition, response: EncodedResponse<'a>) -> EncodedResponse<'a> {
         self.fitness().await_leader(partition, response).boxed()
     }

@@ -1,4 +1,5 @@
-//! Measures the triggers of a partition that wait for delivery: why they wait, and for how long. Canaries are left out.
+//! Measures the triggers of a partition that wait for delivery: why they wait, and for how long. Canaries, the
+//! partition's own test triggers, are left out.
 //!
 //! The dispatcher does not read topics that have no executor. For those, this module reads the rows itself.
 
@@ -32,13 +33,14 @@ pub struct Backlog {
     pub in_flight: usize,
     /// The time since the oldest fired trigger that has not ended was due.
     pub oldest: Option<Delay>,
-    /// Like `oldest`, but only for waiting triggers that no pause, rate limit or concurrency limit holds back.
+    /// Like `oldest_overdue_age`, but only for undelivered triggers that no pause, rate limit or concurrency limit
+    /// holds back.
     pub oldest_waiting: Option<Delay>,
 }
 
 impl Backlog {
-    /// Computes the backlog from a dispatcher's status. `unread` returns the first waiting position of a lane that the
-    /// dispatcher has not read.
+    /// Computes the backlog from a dispatcher's status. `read_first_waiting` returns the first waiting position of a
+    /// lane that the dispatcher has not read.
     pub fn from_status(
         status: &dispatcher::Status,
         now: Timestamp,

@@ -12,11 +12,11 @@ use super::{Partition, Replica};
 use crate::error::Error;
 
 /// How often the scans start from the beginning again. In rare cases a trigger becomes blocked with a due time before
-/// its topic's mark, for example when it yields its concurrency slot in a paused topic. Only such a rescan finds it.
+/// its topic's cursor, for example when it yields its concurrency slot in a paused topic. Only such a rescan finds it.
 const RESCAN_EVERY: Duration = Duration::from_secs(600);
 
-/// The due time at which the next scan of each topic's blocked lane starts. Without the marks, every scan would pass
-/// the tombstones of all triggers that were unblocked.
+/// The time of the last reset, and the due time at which the next scan of each topic's blocked lane starts. Without
+/// these cursors, every scan would pass the tombstones of all triggers that were unblocked.
 #[derive(Default)]
 pub(super) struct ScanMarks(Mutex<Option<(Instant, BTreeMap<TopicId, Timestamp>)>>);
 
@@ -35,6 +35,7 @@ impl Replica {
         let partition: &Partition = self;
         let now = self.estimated_time();
         let marks = &partition.0.blocked_marks;
+        // A topic without a cursor is scanned from the beginning.
         let scan_from = marks.with(|marks| marks.get(&topic).copied()).unwrap_or(Timestamp::MIN);
         let (first, watermark) = self.read_local(|rows| {
             Ok((read::first_blocked(rows, topic, scan_from, now)?, read::meta(rows)?.watermark()))

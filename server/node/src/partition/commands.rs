@@ -42,8 +42,8 @@ impl Partition {
         self.commit_with_room(namespace, kind, B::triggers(&command)).await?.own::<B>().map_err(undecodable_reply)
     }
 
-    /// Like [`commit_as`](Self::commit_as), for small commands that must succeed while the disk is low, such as an
-    /// audit entry or the end of a session.
+    /// Like [`Self::commit_business_command`], for small commands that must succeed while the disk is nearly full, such
+    /// as an audit entry or the end of a session.
     pub async fn commit_despite_disk<B: Business>(
         &self,
         namespace: &str,

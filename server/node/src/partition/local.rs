@@ -35,8 +35,8 @@ impl Partition {
         self.leads().then(|| Replica(self.clone()))
     }
 
-    /// Returns the replica on this node, for work that only a leader does. Fails with the leader's address if there is
-    /// none.
+    /// Returns the replica on this node, for work that only a leader does. It does not check that this node leads. If
+    /// there is no replica here, it fails with the leader's address.
     pub fn replica(&self) -> Result<Replica, Error> {
         self.led_replica().or_else(|| self.local_replica()).ok_or_else(|| self.not_leader())
     }

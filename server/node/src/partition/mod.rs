@@ -1,7 +1,9 @@
 //! One partition as this node sees it: its Raft group, its command queue and its terms as leader.
 //!
-//! Every node has a [`Partition`] for each partition, but it has no rows. Only a [`Replica`] reads rows, the feed and
-//! the wheel, and a node has one only for some partitions.
+//! Every node has a [`Partition`] for each partition, but that type gives no access to rows. Only a [`Replica`] reads
+//! rows, the state machine's published state and the wheel, and a node has one only for some partitions.
+//!
+//! A **canary** is an end-to-end test trigger, which the leader of each partition runs periodically.
 
 pub mod backlog;
 mod blocked;
@@ -78,7 +80,6 @@ struct Shared {
 /// The parts of a node that all its partitions share.
 #[derive(Clone)]
 pub(crate) struct NodeParts {
-    /// The id of the node.
     pub node: u64,
     pub disk: DiskGuard,
     pub rounds: Arc<SharedRounds>,
@@ -90,7 +91,7 @@ pub(crate) struct NodeParts {
 }
 
 impl Partition {
-    /// Creates the partition of a Raft group. `feed` publishes its applied entries.
+    /// Creates the partition of a Raft group.
     pub(crate) fn new(
         group: raft::Group<PartitionMachine>,
         feed: Arc<ReplicaFeed>,
@@ -157,7 +158,7 @@ impl Partition {
         &self.0.proposer
     }
 
-    /// Returns this node's keys of sealed payloads.
+    /// Returns this node's keys that encrypt the payloads of namespaces.
     pub fn keyring(&self) -> &Keyring {
         &self.0.keyring
     }
@@ -189,7 +190,7 @@ impl Partition {
         Ok(())
     }
 
-    /// Like [`catch_up`](Self::catch_up), and fails with [`Error::NoQuorum`] if that takes longer than `timeout`.
+    /// Like [`Self::wait_until_leader_ready`], and fails with [`Error::NoQuorum`] if that takes longer than `timeout`.
     pub async fn catch_up_within(&self, timeout: Duration) -> Result<(), Error> {
         if self.has_caught_up() {
             return Ok(());
@@ -273,7 +274,7 @@ impl Partition {
         }
     }
 
-    /// Returns the clock alarm of this leader, such as the reason why time is held.
+    /// Returns the clock alarm of this leader, such as the reason why the partition's time does not follow its clock.
     pub fn clock_alarm(&self) -> Option<String> {
         self.leader_clock().and_then(|clock| clock.alarm())
     }
@@ -309,7 +310,8 @@ impl Partition {
         self.0.proposer.is_leading()
     }
 
-    /// Accepts this node's clock. Fails if this node does not lead.
+    /// Makes the partition's time follow this node's clock on an operator's request, even if no majority of clocks
+    /// agrees with it. Returns the new time. Fails if this node does not lead.
     pub fn accept_clock(&self) -> Result<Timestamp, Error> {
         self.leader_clock().map(|clock| clock.accept()).ok_or_else(|| self.not_leader())
     }
@@ -338,6 +340,7 @@ impl Partition {
         if let Some(clock) = self.leader_clock() {
             clock.set_voters(self.clock_voters());
             clock.record_sample(node, sample);
+            // Reading the clock updates its hold reason with the new sample.
             clock.now();
             self.0.proposer.set_hold_reason(clock.hold_reason());
         }

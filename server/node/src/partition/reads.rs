@@ -21,7 +21,7 @@ impl Partition {
         self.replica()?.read_local(read)
     }
 
-    /// Like [`read`](Self::read), for a few rows with known keys. See [`find_local`](Replica::find_local).
+    /// Like [`Self::read_linearizable`], for a few rows with known keys. See [`Replica::point_read_local`].
     pub async fn find<T>(&self, read: impl Fn(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
         self.read_barrier().await?;
         self.replica()?.find_local(read)

@@ -1,7 +1,8 @@
 //! Runs the tasks of a leader for each term in which this node leads the partition.
 //!
-//! A term begins in this order: apply the entries of earlier terms, start the term's clock, and propose any missed
-//! pauses. Then the proposer, the dispatcher, the canary and the executor of internal triggers run side by side.
+//! A term begins in this order: apply the entries of earlier terms, start the term's clock, and propose the pauses that
+//! the partition missed while it had no leader. Then the proposer, the dispatcher, the canary (a periodic test trigger)
+//! and the executor of internal triggers run side by side.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use crate::leadership::leader_clock::LeaderClock;
 use crate::leadership::proposer::{FindMissedCommands, TermContext};
 use crate::leadership::{canary, dispatch, internal_executor};
 
-/// How long the sessions of an ended term wait for the address of the new leader.
+/// How long the executors' sessions of an ended term wait for the address of the new leader.
 const LEADER_KNOWN_WITHIN: Duration = Duration::from_millis(500);
 
 /// How long a failed leader waits for its term to end before it tries again to end it.
@@ -79,7 +80,7 @@ impl Partition {
     }
 
     /// Runs a built-in executor for `topic` whenever this node leads, until dropped. See
-    /// [`internal_executor::execute`].
+    /// [`internal_executor::serve_topic`].
     pub async fn run_built_in_executor<F: Future<Output = WorkResult>>(
         &self,
         topic: &'static str,
@@ -118,8 +119,9 @@ impl Partition {
         if self.is_only_member() {
             self.0.common_level.set(term, build_level());
         }
-        // Not earlier: without the term's clock, handlers would take the watermark for the present.
+        // This must come after the clock has started. Otherwise handlers would take the watermark for the current time.
         self.0.caught_up.send_replace(true);
+        // `true` means that this is the start of a term.
         while self.0.proposer.propose_missed(&self.term_context(term, &clock, &**find_missed), true).await.is_err() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }

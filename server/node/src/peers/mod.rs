@@ -1,5 +1,5 @@
-//! Answers the requests that other nodes send outside Raft, and polls their clocks, canary ages and drain state.
-//! `cluster::protocol` lists the requests.
+//! Answers the requests that other nodes send outside Raft. Polls their clocks, their drain state, and the ages of
+//! their canaries (end-to-end test triggers). `cluster::protocol` lists the requests.
 
 pub mod pause_sync;
 pub mod probes;
@@ -98,7 +98,8 @@ pub async fn poll_clocks(node: Node) {
     let own_id = node.raft().id();
     let started = tokio::time::Instant::now();
     loop {
-        // Poll faster at first: the other nodes are starting too, and time is held until a majority has responded.
+        // Poll faster at first: the other nodes are starting too, and a leader does not trust its clock until a
+        // majority has responded.
         let has_just_started = started.elapsed() < FAST_POLLS_FOR;
         tokio::time::sleep(if has_just_started { ASK_EVERY / 16 } else { ASK_EVERY }).await;
         let members = node.raft().members();

@@ -3,6 +3,8 @@
 //!
 //! Every node asks the others for the newest ones in their replicas, and proposes them in the partitions that it leads.
 //! Partition 0 stores them as a new version of the settings, which [`settings_sync`](super::settings_sync) then copies.
+//!
+//! A [`SetPause`] whose field `pause` is `None` is a resume.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +38,7 @@ pub(crate) fn serve(node: &Node) {
 pub(crate) async fn run(node: Node) {
     loop {
         compare_with_peers(&node, ANSWER_WITHIN).await;
-        // A leader without a majority waits for its proposal until its term ends.
+        // Without the timeout, a leader that has lost its majority would wait for its proposal until its term ends.
         let _ = tokio::time::timeout(
             COMPARE_EVERY,
             join_all(node.led_replicas().iter().map(|replica| store_known_pauses(&node, replica))),
@@ -46,8 +48,8 @@ pub(crate) async fn run(node: Node) {
     }
 }
 
-/// Finds the pauses that a partition of this leader has [missed](crate::leadership::proposer::FindMissedCommands). It
-/// waits for other nodes only if this node has just started, was cut off, or was frozen.
+/// Finds the pauses that a partition of this leader has [missed](crate::leadership::proposer::FindMissedPauses). It
+/// waits for other nodes only if this node has just started or was cut off, or if its process was frozen.
 pub(crate) fn find_missed(
     node: &Node,
     partition: &Partition,
@@ -116,9 +118,10 @@ fn read_replicas(pauses: &KnownPauses, partitions: &[Partition]) {
 async fn store_known_pauses(node: &Node, replica: &Replica) {
     let mut known = node.cluster().pauses.all();
     let stored = KnownPauses::from_replica(replica);
-    // A deletion has the stamp of a resume, which must not create the topic again.
+    // The deletion of a topic looks like a resume. Storing that resume must not create the topic again.
     known.retain(|newest| !stored.covers(newest) && (newest.pause.is_some() || has_subject(replica, newest)));
-    // The leader of partition 0 sends a resume after the settings that preceded it, such as a lower rate.
+    // A resume must not overtake the settings that preceded it, such as a lower rate. So if this partition lacks some
+    // settings, leave the resume to the leader of partition 0, which sends it with them.
     if let Some(settings_replica) =
         node.partitions()[0].local_replica().filter(|settings_replica| settings_replica.has_leader())
     {

@@ -14,8 +14,8 @@ use crate::cluster::protocol;
 use crate::health::forwarding;
 use crate::node::Node;
 
-/// Probes until dropped. The rounds run on Raft's threads, so a node whose request handlers are stuck still stands
-/// aside.
+/// Probes until dropped. The rounds run on Raft's threads, so a node whose request handlers are stuck can still find
+/// itself unfit.
 pub async fn run(node: Node) {
     let rounds = node.raft().runtime().spawn(run_rounds(node.clone(), Handle::current()));
     let _ = AbortOnDropHandle::new(rounds).await;
@@ -50,8 +50,9 @@ async fn run_rounds(node: Node, handler_runtime: Handle) {
     }
 }
 
-/// Records how late this task runs, after one wait for a thread of each runtime. A busy node still runs some tasks at
-/// once, so a long delay fades over the next rounds.
+/// Records how late this task runs. That includes one wait for a thread of Raft's runtime, and one for a thread of the
+/// handlers' runtime. Even a busy node runs some tasks at once, so a short delay does not replace a long one, which
+/// fades over the next rounds instead.
 async fn measure_task_delay(task_delay: watch::Sender<Duration>, due: Instant) {
     task_delay.send_modify(|delay| *delay = due.elapsed().max(*delay * 2 / 3));
 }
@@ -63,7 +64,8 @@ async fn probe_peer_port(node: Node, peer: u64, round: u64, timeout: Duration) {
     let mut monitor = node.fitness().monitor();
     match response {
         Ok(report) => monitor.record_report(peer, report),
-        // A node that is starting, or that runs release 0.4.0, has no report. Its link works all the same.
+        // A node that is starting, or that runs release 0.4.0, has no report. Its rejection still shows that the
+        // connection works.
         Err(CallError::Refused(_)) => {}
         Err(_) => return,
     }

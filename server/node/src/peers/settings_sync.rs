@@ -71,7 +71,8 @@ impl SettingsChange {
         .await;
     }
 
-    /// Offers the change to a partition until it is applied: by this node's replica, or else by the leader.
+    /// Asks a partition's leader to propose the change, until it has been applied. That is checked on this node's
+    /// replica, or on the leader if there is none here.
     pub async fn offer_until_applied(&self, node: &Node, partition: &Partition) {
         while !self.is_applied(node, partition).await {
             self.offer(node, partition).await;
@@ -84,7 +85,7 @@ impl SettingsChange {
         let mut progress = partition.complete_replica().map(|replica| replica.feed().progress());
         while !self.is_applied(node, partition).await {
             match &mut progress {
-                // The feed lives as long as the partition.
+                // This cannot fail, because the sender lives as long as the partition.
                 Some(progress) => drop(progress.changed().await),
                 None => tokio::time::sleep(ASK_EVERY).await,
             }

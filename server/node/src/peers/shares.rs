@@ -185,6 +185,7 @@ pub async fn settle(node: &Node, leaders: &[Replica]) -> Option<Vec<Timestamp>> 
     for partition in leaders {
         // Advancing the clock takes many steps, and most clusters have no limits.
         if partition.feed().topics().iter().any(has_limit) {
+            // `true` asks for all reports, instead of waiting for changed ones.
             found.push(fetch_reports(partition, &partition.dispatcher()?, true).await?);
         }
     }

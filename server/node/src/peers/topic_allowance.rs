@@ -1,11 +1,12 @@
-//! Limits the number of topics that an API key with a list of topics can create, so that it cannot use up those of its
-//! namespace.
+//! Limits the number of topics that an API key can create if the key is restricted to topic patterns. Otherwise one key
+//! could use up all the topics that its namespace may have.
 //!
-//! No owner is stored: a key's topics are those that its patterns match, in all partitions. The leader of partition 0
-//! grants each new name, and counts it until a partition has it. So concurrent calls cannot exceed the limits.
+//! A topic does not record its creator: a key's topics are those that its patterns match, in all partitions. A call
+//! **claims** its topic names from the leader of partition 0. That leader grants each new name, and counts it until a
+//! partition reports it. So concurrent calls cannot exceed the limits.
 //!
-//! Scheduling must not depend on other partitions. Without that leader each node grants names itself, and a partition
-//! that does not respond counts with its last response.
+//! Scheduling must not depend on other partitions. Without that leader each node grants names itself, and for a
+//! partition that does not respond, its last response is used.
 //!
 //! A **survey** asks every partition for the topics that a key's patterns match.
 
@@ -29,7 +30,7 @@ use crate::validate::Violations;
 
 /// A key creates no topic while this many of its topics have triggers that have not ended.
 pub const ACTIVE_MAX: usize = 128;
-/// The same, including the topics that only retain ended triggers. They keep their place in the namespace too.
+/// The same, including the topics that only retain ended triggers. They count against the namespace's limit too.
 pub const RETAINED_MAX: usize = 256;
 
 /// How long the names of a survey are accepted without a new one.
@@ -83,9 +84,9 @@ impl DeniedTopics {
 
 /// The topics that count against the limits of a key.
 pub struct TopicUsage {
-    /// See [`ACTIVE_MAX`].
+    /// See [`ACTIVE_TOPICS_MAX`].
     pub active: usize,
-    /// See [`RETAINED_MAX`].
+    /// See [`TOTAL_TOPICS_MAX`].
     pub retained: usize,
     /// The namespace that has more than half of them, if there is one.
     pub namespace: Option<String>,
@@ -173,7 +174,7 @@ struct KeyTopics {
     partitions: BTreeMap<usize, MatchingTopics>,
     /// The highest state of each topic in any partition.
     states: BTreeMap<String, TopicState>,
-    /// The new names that no partition has reported, each with the time at which its call has ended.
+    /// The granted names that no partition has reported yet, each with the time by which its call must have ended.
     granted: BTreeMap<String, Instant>,
 }
 
@@ -212,7 +213,7 @@ impl KeyTopics {
         self.granted.retain(|name, until| *until > began && !self.states.contains_key(name));
     }
 
-    /// Returns the counts for [`ACTIVE_MAX`] and [`RETAINED_MAX`].
+    /// Returns the counts for [`ACTIVE_TOPICS_MAX`] and [`TOTAL_TOPICS_MAX`].
     fn counts(&self) -> (usize, usize) {
         let count = |wanted| self.states.values().filter(|state| **state == wanted).count();
         let active = count(TopicState::Active) + self.granted.len();
@@ -251,7 +252,7 @@ struct TopicPatterns {
     topics: Vec<String>,
 }
 
-/// The names of topics. Those that are deleted, or that only wait for the sweep, are left out.
+/// The names of topics. Deleted topics are left out, and so are empty ones that only wait for their automatic removal.
 #[derive(prost::Message)]
 struct MatchingTopics {
     /// All their triggers have ended.

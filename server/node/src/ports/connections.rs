@@ -1,7 +1,9 @@
 //! The connections of one port, and the choice of which one to close when the port is full.
 //!
-//! `anonymous_budget` counts 8 KiB for each request in flight, its headers and body, and responses that the caller has
-//! not read.
+//! A connection is *anonymous*, and may be closed, until a request with an API key makes it *protected*.
+//!
+//! Anonymous connections share the memory of `limits.anonymous_budget`. It counts 8 KiB for each request in flight, its
+//! headers and body, and responses that the caller has not read.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -218,8 +220,9 @@ impl Connection {
         self.is_protected.load(Relaxed)
     }
 
-    /// Exempts the connection from eviction, if the share of such callers has room. The last eighth of the port is
-    /// never protected, so a new caller can always get in.
+    /// Exempts the connection from eviction, unless too many are protected already: 6/8 of the port's limit for a
+    /// caller with an API key, or 7/8 for an essential one. The last eighth is never protected, so a new caller can
+    /// always get in.
     pub(super) fn protect(&self, trust: CallerTrust) {
         let eighths = match trust {
             _ if self.is_protected() => return,

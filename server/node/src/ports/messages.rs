@@ -1,7 +1,8 @@
 //! Splits the body of a gRPC request into messages, and admits each one before any decoder sees it.
 //!
-//! A message counts against the budget as soon as it is announced, so two half-received messages cannot keep each other
-//! from finishing. When it is complete, it is decompressed, and its lists are counted.
+//! A message counts against `limits.body_budget` in full as soon as its length prefix arrives. Otherwise two
+//! half-received messages could fill the budget, and neither could finish. A complete message is decompressed, and the
+//! lengths of its lists (repeated fields) are checked.
 
 use std::io::{self, Read};
 
@@ -114,6 +115,7 @@ impl MessageSplitter {
         };
         self.announced_size = None;
         self.has_returned_message = true;
+        // The first byte is the compression flag.
         if message[0] == 1 {
             message = self.decompress(&message[PREFIX_BYTES..], meter)?;
         }
@@ -153,7 +155,7 @@ impl MessageSplitter {
         meter: &BodyMeter,
         too_large: impl FnOnce(usize) -> Status,
     ) -> Result<(), Status> {
-        // The meter rejects it, with an error that names the caller's own limit.
+        // Over the anonymous limit, the meter rejects the message next, with an error that names that limit.
         if meter.anonymous_bytes_max().is_some_and(|max| size > max) {
             return Ok(());
         }

@@ -6,23 +6,14 @@
 //! unanswered items hold 1/24 of the budget, or earlier if the budget is half full. A forwarded call counts on both
 //! nodes.
 //!
-//! Each kind of body may fill a share of the budget, so large uploads cannot block small requests:
+//! Large uploads must not block small requests, such as the reports of executors. So each kind of body may fill the
+//! budget only up to a ceiling:
 //!
 //! | caller | body up to 128 KiB, and 1 MiB with its items | larger body |
 //! |---|---|---|
-//! | anonymous, on a connection that a proxy shares with keys | 8/16 | 8/16 |
-//! | with a key | 15/16 | 12/16 |
-//! | node, executor, operator | 16/16 | 13/16 |
-//!
-//! Large bodies must not lock out the reports of executors. So each kind of request may fill the budget only up to a
-//! ceiling:
-//!
-//! ```text
-//! caller        large body   small body
-//! anonymous        8/16         8/16
-//! with a key      12/16        15/16
-//! essential       13/16        16/16
-//! ```
+//! | anonymous, on a proxy's connection that also carries API keys | 8/16 | 8/16 |
+//! | with an API key | 15/16 | 12/16 |
+//! | essential: a node, an executor or an operator | 16/16 | 13/16 |
 //!
 //! An anonymous caller on an anonymous connection uses `limits.anonymous_budget` instead.
 
@@ -71,7 +62,7 @@ impl BodyBudget {
         if self.used() < self.bytes / 2 { self.bytes / 24 } else { self.bytes / 1_024 }
     }
 
-    /// Takes `bytes` for a body. Returns false if this caller's share is used up.
+    /// Reserves `bytes` for a body. Returns false if that would exceed the ceiling for this kind of body.
     fn take(&self, bytes: usize, is_small: bool, trust: CallerTrust) -> bool {
         let sixteenths = match (trust, is_small) {
             (CallerTrust::Anonymous, _) => 8,
@@ -170,7 +161,7 @@ impl BodyMeter {
     }
 
     /// Moves the newest message of a stream to a meter of its own, and adds the memory of its decoded form. Unlike a
-    /// [retained](Self::retain) message, it does not hold up the stream.
+    /// [retained](Self::retain_message) message, it does not hold up the stream.
     pub fn detach(&self, decoded_bytes: usize) -> Result<BodyMeter, BodyRejection> {
         self.add_decoded(decoded_bytes)?;
         let bytes: usize = std::mem::take(&mut self.0.state.lock().budgeted_bytes);
@@ -226,7 +217,7 @@ impl Shared {
         &self.connection.port.bodies
     }
 
-    /// Takes `bytes` of memory, of which `more_body_bytes` belong to the body itself.
+    /// Charges `bytes` of memory, of which `more_body_bytes` belong to the body itself.
     fn take(&self, state: &mut MeterState, bytes: usize, more_body_bytes: usize) -> Result<(), BodyRejection> {
         let connection = &self.connection;
         let body_bytes = state.body_bytes + more_body_bytes;

@@ -10,9 +10,10 @@
 //! - `request`: a request body that reports to its meter.
 //! - `peers`: the same limits on the peer port.
 //!
-//! The replicas on a node get a quarter of the files, and at least 32 each. If they need more than that quarter, the
-//! node lowers the limit of the client port by the difference, to no less than 16. It closes the connections above the
-//! new limit, those of operators and executors last. With 1,024 files and 16 replicas, 128 connections are left.
+//! Connections and the replicas' stores share the process's limit of open files. The stores get a quarter of it, and at
+//! least 32 files each. If they need more than that quarter, the node lowers the connection limit of the client port by
+//! the difference, to no less than 16. It closes the connections above the new limit, those of operators and executors
+//! last. With 1,024 files and 16 replicas, 128 connections are left.
 
 pub mod connections;
 mod messages;

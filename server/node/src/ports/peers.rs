@@ -32,6 +32,7 @@ impl PeerTransport {
         let accepted = unless_evicted
             .ok_or(io::ErrorKind::ConnectionAborted)?
             .inspect_err(|_| self.port.record_limit_hit(PortLimit::FirstByte))??;
+        // `node` is set if a certificate identifies the caller as a node.
         let trust = if accepted.node.is_some() { CallerTrust::Essential } else { CallerTrust::Key };
         let stream = GuardedStream::expecting(accepted.stream, slot, deadline, PREFACE_BYTES, trust);
         Ok(AcceptedConnection { stream: Box::new(stream), node: accepted.node, guard: accepted.guard })

@@ -1,4 +1,5 @@
-//! The recent changes of a partition, kept once for all of its watches.
+//! The recent changes of a partition, kept once for all of its watches. A watch is a client's stream of trigger events.
+//! Every `index` here is a log index.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};

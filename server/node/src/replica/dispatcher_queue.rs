@@ -6,7 +6,7 @@ use tokio::sync::{mpsc, watch};
 /// The number of entries and effects that may wait for the dispatcher's next wake-up.
 const WAITING_MAX: usize = 1_024;
 
-/// The feed's end of the queue.
+/// The end of the queue that publishes applied entries.
 pub(crate) struct Sender {
     entries: mpsc::UnboundedSender<Vec<AppliedEntry>>,
     wake: watch::Sender<()>,

@@ -60,7 +60,7 @@ struct FeedState {
 }
 
 impl ReplicaFeed {
-    /// Creates the feed of a partition. `recounter` counts the rows for splits of the wheel.
+    /// Creates an empty state for a partition. `recounter` counts the rows for splits of the wheel.
     pub fn new(partition: u32, recounter: Recounter) -> Arc<ReplicaFeed> {
         Arc::new(ReplicaFeed {
             partition,
@@ -86,7 +86,7 @@ impl ReplicaFeed {
     }
 
     /// Subscribes to the replica's progress. Subscribers are also notified, with an unchanged value, when the result of
-    /// [`ReplicaFeed::next_entry`] may have changed.
+    /// [`PublishedState::next_entry_needed`] may have changed.
     pub fn progress(&self) -> watch::Receiver<ApplyProgress> {
         self.progress.subscribe()
     }
@@ -111,7 +111,7 @@ impl ReplicaFeed {
         &self.namespaces
     }
 
-    /// Marks the start of apply. Until `publish`, the store may be ahead of the feed.
+    /// Marks the start of apply. Until `publish`, the store may be ahead of the published state.
     pub(crate) fn begin_apply(&self) {
         self.lock().is_applying = true;
     }
@@ -178,7 +178,7 @@ impl ReplicaFeed {
         }
     }
 
-    /// Reloads the feed after the store was replaced.
+    /// Reloads the published state after the store was replaced.
     pub fn reload<D>(self: &Arc<Self>, store: &raft::Store, machine: &Machine<D>) -> Result<(), StoreError>
     where
         D: scheduler::domain::Domain,
@@ -200,7 +200,7 @@ impl ReplicaFeed {
         Ok(())
     }
 
-    /// Counts a state machine that publishes here, until [`detach`](Self::detach).
+    /// Counts a state machine that publishes here, until [`detach_machine`](Self::detach_machine).
     pub(super) fn attach(&self) {
         self.machine_count.send_modify(|count| *count += 1);
     }
@@ -223,6 +223,7 @@ impl ReplicaFeed {
                 self.namespaces.clear();
                 let mut state = self.lock();
                 state.dues.clear();
+                // Marks every change as dropped, so that no watch can continue.
                 state.changes.restart(u64::MAX);
                 state.is_applying = false;
                 state.dispatcher = None;
@@ -230,6 +231,7 @@ impl ReplicaFeed {
                 self.progress.send_replace(ApplyProgress::default());
                 self.record_watchers.wake_all();
             }
+            // The count is unchanged.
             false
         });
     }
@@ -281,7 +283,7 @@ impl ReplicaFeed {
         self.lock().topics.clone()
     }
 
-    /// Subscribes to changes of [`ReplicaFeed::topics`].
+    /// Subscribes to changes of [`PublishedState::topics`].
     pub(crate) fn topics_changed(&self) -> watch::Receiver<()> {
         self.topics_changed.subscribe()
     }
@@ -348,7 +350,8 @@ impl FeedState {
     }
 }
 
-/// Returns the lanes that have now fired further at `watermark` than before, each with its previous position.
+/// Returns the lanes in which a resume or a rate limit has let overdue triggers fire, each with the position up to
+/// which it had fired before.
 fn released_since(old_topics: &[Topic], new_topics: &[Topic], watermark: Timestamp) -> Vec<(LaneId, Position)> {
     let mut released = Vec::new();
     // If a topic's id was reused, the new topic has no triggers that were held back.

@@ -39,7 +39,7 @@ pub struct PartitionMachine {
 }
 
 impl PartitionMachine {
-    /// Creates a state machine that publishes its applied entries to `feed`.
+    /// Creates a state machine that publishes its applied entries to `published_state`.
     pub fn new(feed: Arc<ReplicaFeed>) -> PartitionMachine {
         feed.attach();
         PartitionMachine {

@@ -1,5 +1,5 @@
-//! The replica of a partition on any node. `machine` applies log entries, and `feed` publishes the results to the rest
-//! of the node.
+//! The replica of a partition on any node. `machine` applies log entries, and the `PublishedState` in `feed` makes the
+//! results available to the rest of the node.
 
 pub(crate) mod canary_topic;
 pub mod change_buffer;

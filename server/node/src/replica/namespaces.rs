@@ -36,7 +36,7 @@ struct TriggerCounts {
 }
 
 impl NamespaceView {
-    /// Returns the settings of a namespace, or `None` if it has no quota and is not sealed.
+    /// Returns the settings of a namespace, or `None` if it has neither a quota nor payload encryption.
     pub fn settings(&self, namespace: &str) -> Option<Arc<NamespaceSettings>> {
         self.settings.lock().get(namespace).cloned()
     }

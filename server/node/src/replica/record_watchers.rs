@@ -6,9 +6,10 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+/// The namespace and the id.
 type RecordKey = (String, String);
 
-/// The watchers of each record.
+/// The watchers of each record. A channel holds the log index of the record's latest change.
 #[derive(Clone, Debug, Default)]
 pub struct RecordWatchers(Arc<Mutex<HashMap<RecordKey, watch::Sender<u64>>>>);
 

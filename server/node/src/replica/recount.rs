@@ -9,7 +9,7 @@ use super::machine::RaftRows;
 
 /// A request to count the rows of one slot.
 pub struct RecountRequest {
-    /// The feed that receives the result.
+    /// The state of the replica that receives the result.
     pub feed: Arc<ReplicaFeed>,
     pub counting: SplitTask,
     /// The rows as they were when the split began.

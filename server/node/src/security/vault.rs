@@ -1,10 +1,12 @@
-//! Encrypts and hashes secrets. Gift codes and link tokens are stored encrypted ("sealed"), and looked up by keyed
-//! hashes. All nodes of a cluster have the same key.
+//! Encrypts and hashes secrets. Gift codes and the tokens in recipients' secret URLs are stored encrypted, and looked
+//! up by keyed hashes. All nodes of a cluster have the same key.
+//!
+//! Every operation takes `names`: strings that identify the purpose and the record, such as `["payload", namespace]`.
 //!
 //! Encryption is XChaCha20-Poly1305 (draft-irtf-cfrg-xchacha) with a random 24-byte nonce, so that no nonce counter is
-//! needed. The names of the record are the associated data, so that a secret cannot be moved to another record. Hashes
-//! and page nonces are HMAC-SHA-256 (RFC 2104), truncated to 16 bytes. Each use has its own key, derived from the key
-//! in the file.
+//! needed. The names are the associated data, so that a secret cannot be moved to another record. Hashes and signed
+//! tokens are HMAC-SHA-256 (RFC 2104), truncated to 16 bytes. Each use has its own key, derived from the key in the
+//! file.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -20,7 +22,7 @@ use hmac::{Hmac, Mac};
 use sha2::Sha256;
 
 const KEY_BYTES: usize = 32;
-/// The first byte of sealed data. There is only one format.
+/// The first byte of encrypted data. There is only one format.
 const FORMAT: u8 = 1;
 const NONCE_BYTES: usize = 24;
 const HASH_BYTES: usize = 16;
@@ -42,7 +44,7 @@ impl std::fmt::Debug for Vault {
     }
 }
 
-/// The error for sealed data that belongs to another cluster or record, or is damaged.
+/// The error for encrypted data that belongs to another cluster or record, or is damaged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("cannot decrypt the data: it was encrypted with another key, or it is damaged")]
 pub struct DecryptError;
@@ -93,12 +95,12 @@ impl Vault {
         [&[FORMAT][..], &nonce, &sealed].concat().into()
     }
 
-    /// Decrypts a text that was sealed with this key and these names.
+    /// Decrypts a text that was encrypted with this key and these names.
     pub fn open_sealed(&self, names: &[&str], sealed: &[u8]) -> Result<String, DecryptError> {
         String::from_utf8(self.open_bytes(names, sealed)?).map_err(|_| DecryptError)
     }
 
-    /// Decrypts bytes that were sealed with this key and these names.
+    /// Decrypts bytes that were encrypted with this key and these names.
     pub(crate) fn open_bytes(&self, names: &[&str], sealed: &[u8]) -> Result<Vec<u8>, DecryptError> {
         let (format, rest) = sealed.split_first().ok_or(DecryptError)?;
         let (nonce, rest) = rest.split_first_chunk::<NONCE_BYTES>().ok_or(DecryptError)?;
@@ -125,7 +127,8 @@ impl Vault {
         hex::encode(&mac(&self.0.nonce, &[&join_names(names)])[..HASH_BYTES])
     }
 
-    /// Returns whether `given` is the [`nonce`](Self::nonce) of these names. The comparison takes constant time.
+    /// Returns whether `given` is the [`signed_token`](Self::signed_token) of these names. The comparison takes
+    /// constant time.
     pub fn is_nonce(&self, names: &[&str], given: &str) -> bool {
         use subtle::ConstantTimeEq;
         self.nonce(names).as_bytes().ct_eq(given.as_bytes()).into()

@@ -83,7 +83,7 @@ const ALIASES: &[(&str, &str)] = &[
 pub struct ResolvedTime {
     /// A time before 1970 becomes the start of 1970.
     pub timestamp: Timestamp,
-    /// The local time, written in full and with a solar date.
+    /// The local time, written in full. A lunar date has been converted to the Gregorian calendar.
     pub date_time: String,
     /// The canonical name of the zone.
     pub zone: String,
@@ -255,7 +255,7 @@ impl TimeZones {
     }
 }
 
-/// Parses a solar or a lunar local time.
+/// Parses a local time with a Gregorian (solar) or a lunar date.
 fn parse(text: &str) -> Result<DateTime, Error> {
     if let Some(solar) = input::time::date_time(text) {
         return Ok(solar);

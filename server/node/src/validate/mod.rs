@@ -129,7 +129,7 @@ impl Violations {
         });
     }
 
-    /// Rejects the server's own namespace, which the counts that users see leave out.
+    /// Rejects the server's own namespace. Triggers in it would be missing from the counts that users see.
     pub fn not_reserved_namespace(&mut self, field: &str, namespace: &str) {
         self.require(namespace != RESERVED_NAMESPACE, field, || {
             format!("expected a namespace other than {RESERVED_NAMESPACE}, which is reserved")
@@ -146,8 +146,8 @@ impl Violations {
         });
     }
 
-    /// Checks the id of an existing trigger like [`not_reserved`](Self::not_reserved), but allows the ids that the
-    /// server generates for callers' work.
+    /// Checks the id of an existing trigger like [`reject_reserved_name`](Self::reject_reserved_name), but allows the
+    /// ids that the server generates for callers' work.
     pub fn not_internal_id(&mut self, field: &str, id: &str) {
         if !GENERATED_ID_PREFIXES.iter().any(|prefix| id.starts_with(prefix)) {
             self.not_reserved(field, id);
@@ -165,7 +165,7 @@ impl Violations {
         self.text(field, given, chars, input::text::normalize_line)
     }
 
-    /// Does the same as [`name`](Self::name) for a text that may have several lines.
+    /// Does the same as [`check_name`](Self::check_name) for a text that may have several lines.
     pub fn message(&mut self, field: &str, given: &str, chars_max: usize) -> String {
         self.text(field, given, 0..=chars_max, input::text::normalize_lines)
     }
@@ -183,6 +183,7 @@ impl Violations {
             return String::new();
         }
         let text = normalize(given);
+        // `count` is in visible characters, each of which may consist of many code points.
         let count = input::text::count(&text);
         let code_points = text.chars().count();
         let code_points_max = max * CODE_POINTS_PER_CHAR;
@@ -206,7 +207,7 @@ impl Violations {
         self.not_sealed(field, payload);
     }
 
-    /// Rejects a payload that would be mistaken for a sealed one.
+    /// Rejects a payload that would be mistaken for an encrypted ("sealed") one.
     pub fn not_sealed(&mut self, field: &str, payload: &[u8]) {
         self.require(!scheduler::command::sealed::is_sealed(payload), field, || {
             "expected a plain payload, got one that begins with the marker of sealed payloads".into()

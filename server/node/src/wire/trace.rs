@@ -60,7 +60,7 @@ impl Violations {
     }
 }
 
-/// Does the same as [`Violations::traceparent`], for a request whose other fields are checked elsewhere.
+/// Does the same as [`Violations::check_traceparent`], for a request whose other fields are checked elsewhere.
 pub fn check_traceparent(text: &str) -> Result<String, Error> {
     Violations::check(|violations| violations.traceparent(text))
 }

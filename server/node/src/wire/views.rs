@@ -12,6 +12,7 @@ use scheduler::reply::{ChildCounts, Outcome, Receipt, Reply};
 use super::{delay_to_proto, timestamp_to_proto, token_to_proto};
 use crate::error::Error;
 
+/// Converts a receipt: a trigger's outcome, with the log index and time at which it was decided.
 pub fn receipt(partition: u32, receipt: &Receipt) -> v1::Receipt {
     v1::Receipt {
         partition,

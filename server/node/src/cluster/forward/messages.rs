@@ -7,7 +7,8 @@ use tonic_types::pb;
 use crate::error::Error;
 use crate::wire::status;
 
-/// The size limit of a request on the stream, and of one part of a response. Other calls wait for at most this much.
+/// The size limit of a request on the stream, and of one part of a response. It keeps a large message from delaying the
+/// other calls on the stream.
 pub const PART_BYTES_MAX: usize = 16 << 10;
 
 /// The most calls in flight on one stream.
@@ -19,7 +20,7 @@ pub struct ForwardedCall {
     /// The number of the call. Calls are sent in ascending order, from 1.
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    /// The gRPC path of a declared call.
+    /// The gRPC path of the call's method.
     #[prost(bytes = "bytes", tag = "2")]
     pub path: Bytes,
     #[prost(bytes = "bytes", tag = "3")]

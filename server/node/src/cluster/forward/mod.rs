@@ -1,7 +1,7 @@
 //! Forwards calls to the node that leads a partition. A call is forwarded at most once.
 //!
-//! Declared calls share one [`CallStream`] to each node. A call that the stream does not take is a unary gRPC call on
-//! the same connection: a large request, a batch, and any call while no stream is open.
+//! Most unary calls share one [`CallStream`] to each node. A call that the stream does not take is a separate gRPC call
+//! on the same connection: a large request, a batch, and any call while no stream is open.
 
 mod messages;
 mod stream;

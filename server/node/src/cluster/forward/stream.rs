@@ -48,7 +48,7 @@ struct StreamState {
     waiting: HashMap<u64, WaitingCaller>,
     /// The waiting calls that the connection has not taken yet.
     unsent: BTreeMap<u64, ForwardedCall>,
-    /// The calls that were sent, and whose cancellation has not been.
+    /// The ids of calls that were cancelled after they had been sent.
     cancelled: Vec<u64>,
     is_writer_idle: bool,
 }

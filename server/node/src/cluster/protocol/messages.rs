@@ -42,7 +42,7 @@ pub struct HealthReport {
     /// Why it hands leadership to other nodes, as in "it is drained". Empty if it does not.
     #[prost(string, tag = "5")]
     pub unfit: String,
-    /// Its alarms about gift keys that differ.
+    /// Its alarms about nodes whose gift encryption key differs from its own.
     #[prost(string, repeated, tag = "6")]
     pub gift_key_alarms: Vec<String>,
     // Tag 7 was in use, and is reserved.
@@ -86,10 +86,10 @@ pub struct ReplicaReport {
     /// The replica is in contact with a leader.
     #[prost(bool, tag = "3")]
     pub led: bool,
-    /// The entries that each replica lacks. Empty unless the node leads.
+    /// The number of log entries that each node's replica lacks. Empty unless the reporting node leads.
     #[prost(btree_map = "uint64, uint64", tag = "4")]
     pub lag: BTreeMap<u64, u64>,
-    /// The leader's clock alarm, or empty.
+    /// Why the partition's time does not follow the leader's clock, or empty.
     #[prost(string, tag = "5")]
     pub clock_hold: String,
     #[prost(uint64, tag = "6")]
@@ -99,7 +99,7 @@ pub struct ReplicaReport {
     pub voters: Vec<u64>,
     #[prost(uint64, repeated, tag = "8")]
     pub learners: Vec<u64>,
-    /// See [`raft::Group::behind`].
+    /// See [`raft::Group::entries_behind`].
     #[prost(uint64, optional, tag = "65")]
     pub behind: Option<u64>,
 }
@@ -183,7 +183,7 @@ pub struct AssignmentBatch {
     pub assignments: Vec<shares::Assignment>,
 }
 
-/// The pin of one partition. Ordered from older to newer.
+/// An operator's choice of the leader of one partition, with its version. Ordered from older to newer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Pin {
     pub term: u64,
@@ -216,12 +216,12 @@ impl WireFormat for PinTable {
 /// A node's time, and the state that is polled with it.
 #[derive(Debug, PartialEq)]
 pub struct ClockReport {
-    /// In eight bytes.
+    /// Encoded as milliseconds, in eight bytes.
     pub wall: Timestamp,
-    /// For each partition that the node leads and that has canaries: its number and the canary's age in milliseconds,
-    /// in four bytes each.
+    /// For each partition that the node leads and that runs canaries (end-to-end test triggers): its number and the age
+    /// of its last canary. Encoded in four bytes each, the age in milliseconds.
     pub canaries: Vec<(u32, Duration)>,
-    /// A last byte `d`, if it is true.
+    /// Encoded as a final byte `d`, which is absent if this is false.
     pub drained: bool,
 }
 

@@ -80,7 +80,7 @@ impl<Q: WireFormat, R: WireFormat> Opcode<Q, R> {
 }
 
 impl<Q: WireFormat> Opcode<Q, ()> {
-    /// Like [`answer`](Self::answer), for a handler that cannot fail.
+    /// Like [`Self::answer_if_matches`], for a handler that returns nothing and cannot fail.
     pub(crate) fn receive(&self, request: &[u8], handler: impl FnOnce(Q)) -> Option<Result<Bytes, String>> {
         Some(Q::from_bytes(request.strip_prefix(&[self.0])?).map(handler).map(|()| Bytes::new()))
     }

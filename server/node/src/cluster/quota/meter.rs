@@ -20,7 +20,7 @@ pub(super) struct QuotaMeter {
     filled_at: Duration,
     /// The tokens taken on this node since the last report.
     unreported: u64,
-    /// The tokens taken on all nodes in the current period. `periods` has those of earlier periods.
+    /// The tokens taken on all nodes in the current period.
     current_period: u64,
     periods: [u64; PERIODS],
 }

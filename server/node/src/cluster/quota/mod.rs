@@ -53,13 +53,14 @@ struct NamespaceUsage {
     call_finished: Notify,
     /// Queues the calls that wait for `call_finished`, so that a notification wakes only the first.
     wait_queue: tokio::sync::Mutex<()>,
-    /// Locked while the partitions are asked, so that the calls that wait share the next round.
+    /// Locked while the partitions are asked for their counts, so that the calls that wait share the next result.
     count_lock: tokio::sync::Mutex<()>,
-    /// The result of the latest round.
+    /// The result of the latest count.
     counts: Mutex<Option<Arc<PendingCounts>>>,
 }
 
-/// The quota reserved for one call's triggers, until they count as pending or turn out not to be new.
+/// The quota reserved for one call's triggers, until they count as pending or turn out not to be new. It holds the
+/// namespace's usage and the number of triggers, or `None` if nothing is reserved.
 #[derive(Default)]
 #[must_use = "the reserved quota is released when this is dropped"]
 pub struct QuotaReservation(Option<(Arc<NamespaceUsage>, u64)>);
@@ -145,6 +146,7 @@ impl QuotaCheck<'_> {
                     }
                 }
                 Err(exceeded) if counts.as_ref().is_some_and(|counts| counts.is_exact_since(arrived)) => exceeded,
+                // The counts may be stale, so refresh them before rejecting the call.
                 Err(_) => {
                     self.recent_counts(&usage, arrived, count).await?;
                     continue;
@@ -180,8 +182,8 @@ impl QuotaCheck<'_> {
         counts: Option<&PendingCounts>,
         count: u64,
     ) -> Result<(QuotaReservation, u64), ExceededQuota> {
-        // Count under the lock. A trigger becomes pending before its admission ends, so at least one of the two numbers
-        // includes it.
+        // Count under the lock. A trigger becomes pending before its reservation ends, so the pending count or the
+        // reserved count always includes it.
         let mut meter = usage.meter.lock();
         let reserved_earlier = meter.in_flight();
         if let Some(counts) = counts {

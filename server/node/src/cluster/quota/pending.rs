@@ -1,8 +1,8 @@
 //! Counts the pending triggers of a namespace in all partitions.
 //!
-//! Near the limit, every call waits for a round that asks the other leaders for their counts and reservations. Further
-//! away, replicas on this node are counted for every call. The counts of the other partitions come from their leaders,
-//! and are reused for longer the further the namespace is from its limit.
+//! Near the limit, every call waits until the other leaders have reported their counts and reservations. Further from
+//! the limit, only the replicas on this node are counted for every call. The counts of the other partitions come from
+//! their leaders, and are reused for longer the further the namespace is from its limit.
 //!
 //! The quota can be exceeded only in these cases:
 //!

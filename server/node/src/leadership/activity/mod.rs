@@ -1,10 +1,10 @@
 //! The recent work of each topic, in the partitions that this node has led. It is kept only in memory.
 //!
-//! Dispatchers count by minute, and hand their minutes over on request and at the end of their term. The sum over all
-//! nodes therefore does not depend on changes of leaders.
+//! Each dispatcher keeps a topic's counters for each minute, and hands them over on request and at the end of its term.
+//! The sum over all nodes therefore does not depend on changes of leaders.
 //!
-//! A topic's **evidence** is the few minutes that show its speed and its latest outcomes. They outlast the retention,
-//! so the speed of a topic that runs once a night is still known the next night.
+//! A topic's **reference minutes** are the few minutes that show its speed and its latest outcomes. They are kept
+//! beyond the retention, so the speed of a topic that runs once a night is still known the next night.
 
 mod summary;
 #[cfg(test)]
@@ -25,7 +25,7 @@ pub const RETENTION: Delay = Delay::from_secs(6 * 3_600);
 /// The interval between the samples of waiting triggers.
 pub const SAMPLE_MS: u64 = 10_000;
 
-/// The limits for all topics together. The minutes that are a topic's evidence come on top.
+/// The limits for all topics together. Reference minutes are kept in addition.
 const LIMITS: HistoryLimits = HistoryLimits { topics: 20_000, minutes: 131_072, errors: 20_000 };
 
 struct HistoryLimits {
@@ -46,7 +46,7 @@ type TopicName = (Arc<str>, Arc<str>);
 
 #[derive(Debug, Default)]
 struct TopicHistory {
-    /// In order.
+    /// Oldest first.
     minutes: Vec<MinuteActivity>,
     /// Minutes before this time were dropped to make room.
     complete_from_ms: u64,
@@ -67,6 +67,7 @@ impl ActivityHistory {
     /// Adds a partition's sample of the triggers that are due and not dispatched.
     pub fn record_waiting(&self, namespace: &str, topic: &str, now: Timestamp, count: u64) {
         let mut minute = MinuteActivity::at(now);
+        // The list has one item per sample interval of the minute. Zeros move this sample to its index.
         minute.waiting = vec![0; (now.as_millis() % MinuteActivity::MS / SAMPLE_MS) as usize];
         minute.waiting.push(count);
         self.add(namespace.into(), topic.into(), [minute]);
@@ -105,7 +106,8 @@ impl ActivityHistory {
             .collect()
     }
 
-    /// Drops what is too old, and then the oldest figures of the topics that exceed an equal share of the limits.
+    /// Drops what is too old, and then the oldest minutes and errors of the topics that exceed an equal part of the
+    /// limits.
     pub fn trim(&self, now: Timestamp) {
         self.trim_to(now, &LIMITS);
     }

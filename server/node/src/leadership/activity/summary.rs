@@ -1,8 +1,8 @@
-//! Derives a topic's speed, run time and failures from its minutes.
+//! Derives a topic's speed, run time and failures from its counters of each minute.
 //!
-//! A topic may be idle for a day, and its figures must still be known then. So every period ends at the topic's latest
-//! attempt, and not now. A minute is **saturated** if the executors were full for at least half of its attempts. Only
-//! such minutes show the executors' top speed.
+//! A topic may be idle for a day, and these values must still be known then. So every period ends at the topic's latest
+//! attempt, and not now. A minute is **saturated** if the executors had no free capacity for at least half of its
+//! attempts. Only such minutes show the executors' top speed.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -13,17 +13,18 @@ use scheduler::dispatcher::{ErrorCount, MinuteActivity};
 const OUTCOMES_MS: u64 = 15 * MinuteActivity::MS;
 /// The period that shows the speed: two nights.
 const SPEED_MS: u64 = 50 * 60 * MinuteActivity::MS;
-/// This many newer attempts replace earlier failures if none fails, and earlier run times if they are slower.
+/// The number of new attempts that make older results obsolete. Earlier failures are ignored if these attempts all
+/// succeed, and earlier run times if these attempts are slower.
 const REPLACED_AFTER: u64 = 3;
 /// The number of failures that the retries of one trigger can explain.
 const FAILURES_PER_TRIGGER: u64 = 10;
 /// The run time is that of the latest minutes with at least this many attempts.
 const RUN_TIME_ATTEMPTS: u64 = 1_000;
-/// The number of minutes with full executors from which the speed is calculated.
+/// The number of saturated minutes from which the speed is calculated.
 const SATURATED_MINUTES: usize = 5;
-/// With fewer attempts, those minutes do not show a limit.
+/// With fewer attempts, the saturated minutes do not show the top speed.
 const SATURATED_ATTEMPTS_MIN: u64 = 8;
-/// The number of the busiest minutes that are kept as evidence.
+/// The number of the busiest minutes that are kept as reference minutes.
 const BUSIEST_MINUTES: usize = 3;
 /// Shorter run times consist mostly of round trips, so a change in them does not show slower handlers.
 const RUN_MS_MIN: f64 = 100.0;
@@ -46,7 +47,7 @@ pub struct RecentActivity {
 /// The speed that the executors of a topic have shown together.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ExecutorSpeed {
-    /// Attempts per second in which any was in flight.
+    /// Measured only over the time in which an attempt was in flight.
     pub per_second: f64,
     /// True if work waited for the executors meanwhile. Otherwise they may be able to go faster.
     pub is_limit: bool,
@@ -126,13 +127,14 @@ impl ActivitySummary {
     }
 }
 
-/// Returns the minutes from `length_ms` before the latest attempt on.
+/// Returns the minutes that start at most `length_ms` before the minute of the latest attempt.
 fn latest_period(minutes: &[MinuteActivity], length_ms: u64) -> &[MinuteActivity] {
     let latest = minutes.iter().rfind(|minute| minute.ended + minute.completed + minute.failed > 0);
     super::minutes_since(minutes, latest.map_or(u64::MAX, |minute| minute.start_ms.saturating_sub(length_ms)))
 }
 
-/// Returns the minutes whose outcomes have not been replaced, newest first.
+/// Returns the latest minutes with outcomes, newest first. If the topic has recovered from failures, returns only the
+/// minutes after the last failure.
 fn latest_outcomes(minutes: &[MinuteActivity]) -> impl Iterator<Item = &MinuteActivity> {
     let minutes =
         latest_period(minutes, OUTCOMES_MS).iter().rev().filter(|minute| minute.completed + minute.failed > 0);
@@ -150,8 +152,8 @@ fn has_begun_to_fail(minutes: &[MinuteActivity]) -> bool {
     failures_since_success >= (earlier_failures + REPLACED_AFTER) * FAILURES_PER_TRIGGER
 }
 
-/// Returns the starts of the minutes that are evidence: the busiest ones, the latest ones with full executors, and
-/// those of the latest outcomes.
+/// Returns the start times of the reference minutes, which are kept beyond the retention: the busiest ones, the latest
+/// saturated ones, and those of the latest outcomes.
 pub(super) fn evidence_starts(minutes: &[MinuteActivity]) -> BTreeSet<u64> {
     let mut latest: Vec<&MinuteActivity> =
         latest_period(minutes, SPEED_MS).iter().rev().filter(|minute| minute.ended > 0).collect();
@@ -166,16 +168,16 @@ fn is_saturated(minute: &MinuteActivity) -> bool {
     minute.saturated * 2 >= minute.ended.max(1)
 }
 
-/// Returns the speed of the latest minutes with full executors, unless a later minute was faster. Without such minutes,
-/// it is that of the fastest minute. `run_ms` is the mean of the latest run times.
+/// Returns the speed of the latest saturated minutes, unless a later minute was faster. Without such minutes, it is
+/// that of the fastest minute. `run_ms` is the mean of the latest run times.
 fn estimate_speed(minutes: &[MinuteActivity], run_ms: f64) -> Option<ExecutorSpeed> {
     let saturated: Vec<&MinuteActivity> = minutes.iter().filter(|minute| is_saturated(minute)).collect();
-    // Speeds of different capacities are not averaged.
+    // Use only the minutes since the number of handlers last changed, because the speed depends on it.
     let saturated = saturated.chunk_by(|one, next| one.handlers == next.handlers).next_back().unwrap_or_default();
     let (before, saturated) = saturated.split_at(saturated.len().saturating_sub(SATURATED_MINUTES));
     let limit = measure_speed(saturated, before.last().map_or(0, |minute| minute.last_ms), run_ms, true)
         .filter(|_| saturated.iter().map(|minute| minute.ended).sum::<u64>() >= SATURATED_ATTEMPTS_MIN);
-    // A few attempts are not enough to overrule a limit.
+    // A few attempts are not enough to overrule a measured top speed.
     let may_overrule = |minute: &&MinuteActivity| {
         limit
             .and(saturated.last())
@@ -198,7 +200,8 @@ fn measure_speed(
     let mut busy_ms = 0;
     for minute in minutes {
         let first_ms = minute.first_ms.max(counted_until_ms);
-        // Both are upper bounds: one includes the gaps between attempts, and the other rounds up to seconds.
+        // Take the smaller of two upper bounds on the busy time. The span from the first to the last attempt includes
+        // idle gaps, and `by_seconds` rounds up to whole seconds.
         let by_seconds = minute.start_ms.saturating_sub(first_ms) + u64::from(minute.busy_seconds.count_ones()) * 1_000;
         busy_ms += minute.last_ms.saturating_sub(first_ms).min(by_seconds);
         counted_until_ms = minute.last_ms;
@@ -207,7 +210,7 @@ fn measure_speed(
     let speed = ExecutorSpeed { per_second, is_limit, handlers };
     let run_ms = (run_ms as f64 / attempts.max(1) as f64).max(1.0);
     (attempts > 0).then(|| match recent_run_ms > RUN_MS_MIN.max(run_ms * 2.0) {
-        // The handlers have become slower since, so only the speed of one is known.
+        // The handlers have become much slower since these minutes, so only the speed of a single handler is known.
         true => ExecutorSpeed { per_second: 1_000.0 / recent_run_ms, is_limit: false, ..speed },
         false => speed,
     })

@@ -86,7 +86,8 @@ pub struct TermContext<'a> {
 /// Finds the pauses that a partition has missed while it had no working leader. They must apply before its time
 /// advances, or paused triggers would fire.
 ///
-/// The argument is true at the start of a term. Within a term, the result is `None` unless the node was just frozen.
+/// The argument is true at the start of a term. Within a term, the result is `None` unless the node's process has just
+/// resumed after it was frozen.
 pub type FindMissedCommands = dyn Fn(bool) -> Option<BoxFuture<'static, Vec<Kind>>> + Send + Sync;
 
 impl TermContext<'_> {
@@ -114,7 +115,7 @@ impl Proposer {
     /// Queues a client's command.
     ///
     /// Fails without any effect if this node does not lead, if the queue or the disk is full, or if the command has a
-    /// relative due time while time is held.
+    /// relative due time while the [leader's clock](super::leader_clock) is held.
     pub fn propose(&self, kind: Kind) -> Result<PendingReply, Error> {
         self.propose_with_room(kind, 0)
     }
@@ -145,13 +146,14 @@ impl Proposer {
         self.propose_internal_with_room(kind, 0)
     }
 
-    /// Like [`propose_with_room`](Self::propose_with_room), for the node's own commands.
+    /// Like [`Self::propose_with_extra_triggers`], for the node's own commands.
     pub fn propose_internal_with_room(&self, kind: Kind, triggers: usize) -> Result<PendingReply, Error> {
         let (reply, pending) = ReplyTo::for_command(ReplyTo::Node);
         self.enqueue(Commands::of(kind).with_room_for(triggers), reply).map(|()| pending)
     }
 
-    /// Like [`propose_internal`](Self::propose_internal), for a command that [starts no round](leader::rounds).
+    /// Like [`propose_internal`](Self::propose_internal), for a command that may wait for a later entry instead of
+    /// starting a [round](leader::rounds) of its own.
     pub fn propose_deferred(&self, kind: Kind) -> Result<PendingReply, Error> {
         let (reply, pending) = ReplyTo::for_command(ReplyTo::Node);
         if self.push(Commands::of(kind), reply)? {
@@ -246,7 +248,7 @@ impl Proposer {
         self.0.wake.notify_one();
     }
 
-    /// Runs a future that calls [`run`](Self::run) on the threads of the node's rounds.
+    /// Spawns a future that calls [`run`](Self::run). It must run on the same runtime as the node's rounds.
     pub fn spawn(&self, run: impl Future<Output = ()> + Send + 'static) -> AbortOnDropHandle<()> {
         AbortOnDropHandle::new(self.0.rounds.runtime().spawn(run))
     }
@@ -295,8 +297,8 @@ impl Proposer {
         }
     }
 
-    /// Drops the commands that their clients no longer wait for, then calls [`Queue::next`]. Joins the next round if
-    /// the remaining commands must wait for it.
+    /// Drops the commands that their clients no longer wait for, then calls [`Queue::take_batch_if_ready`]. Joins the
+    /// next round if the remaining commands must wait for it.
     fn next_batch(&self, in_flight: usize) -> Option<Vec<QueuedCommands<ReplyTo>>> {
         let mut state = self.0.state.lock();
         for _ in 0..state.queue.forget(ReplyTo::is_abandoned) {
@@ -324,8 +326,8 @@ impl Proposer {
         time
     }
 
-    /// Proposes the [missed commands](FindMissedCommands) with the time of the previous entry, so that nothing fires
-    /// before them, and waits until they are applied.
+    /// Proposes the [missed pauses](FindMissedPauses) with the time of the previous entry, so that nothing fires before
+    /// them, and waits until they are applied.
     pub async fn propose_missed(&self, term: &TermContext<'_>, is_new_term: bool) -> Result<(), raft::ProposeError> {
         let Some(missed) = (term.find_missed)(is_new_term) else { return Ok(()) };
         let mut proposed = Vec::new();
@@ -335,7 +337,7 @@ impl Proposer {
             proposed.push(term.group.submit(term.term, payload).await?);
         }
         for pending in proposed {
-            // After a freeze, this fails until the lease is renewed.
+            // After the process was frozen, this fails until a majority has renewed the leader's lease.
             pending.outcome().await?;
         }
         Ok(())

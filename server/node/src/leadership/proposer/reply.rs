@@ -43,7 +43,7 @@ impl PendingReply {
 pub struct PendingReplies(oneshot::Receiver<Result<Vec<Reply>, Error>>);
 
 impl PendingReplies {
-    /// Like [`PendingReply::answer`], with one reply for each command, in order. An error applies to all commands.
+    /// Like [`PendingReply::wait`], with one reply for each command, in order. An error applies to all commands.
     pub async fn replies(self) -> Result<Vec<Reply>, Error> {
         self.0.await.unwrap_or_else(|_| Err(term_over()))
     }

@@ -1,6 +1,7 @@
 //! Runs the [rounds](leader::rounds) of a node: adds the lock, the timer and the task.
 //!
 //! In a **round**, all partitions that this node leads propose together, so that their entries share a sync of the log.
+//! In a **deferral**, the successes that executors report wait for an entry that is needed soon anyway.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -73,7 +74,8 @@ impl SharedRounds {
         self.end_deferral();
     }
 
-    /// Returns whether deferrals are not suspended, and a partition of this node fires soon enough for one.
+    /// Returns whether commands may be deferred: deferrals are not suspended, and a partition of this node will soon
+    /// propose an entry to fire triggers.
     pub fn allows_deferral(&self, now: Timestamp) -> bool {
         self.state.lock().allows_deferral(now)
     }
@@ -96,7 +98,8 @@ impl SharedRounds {
         self.change(|rounds, now| rounds.decided(now, proposed_at));
     }
 
-    /// Wakes the task only if a round is due or the timer must move. Most calls therefore wake no thread.
+    /// Changes the state under the lock. Wakes the task only if a round is due or the timer must move, so most calls
+    /// wake no thread.
     fn change(&self, change: impl FnOnce(&mut leader::rounds::Rounds<Proposer>, Duration)) {
         let mut rounds = self.state.lock();
         let now = self.now();

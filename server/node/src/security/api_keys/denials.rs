@@ -1,6 +1,7 @@
 //! The rights that a key of the role `support` can be denied.
 //!
-//! The node that receives a call enforces them, so they hold whichever release leads the partition.
+//! The node that receives a call enforces the denials, so they apply even if the partition's leader runs an older
+//! release.
 
 use serde::Deserialize;
 

@@ -100,6 +100,8 @@ pub struct ApiKey {
     pub denied: Vec<Right>,
     /// The shop that a key of the role `shop` is bound to, or empty.
     shop: String,
+    /// Cancelled when a reload removes the key, changes its secret or role, or narrows its scope. This ends its
+    /// streams.
     pub revoked: CancellationToken,
 }
 

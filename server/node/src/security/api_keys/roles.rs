@@ -1,5 +1,6 @@
-//! The methods that each role may call. A declared call lists its roles in its .proto file, and the table here covers
-//! the others. Only operators and nodes may call an unlisted method. A test checks that every method is listed.
+//! The methods that each role may call. Most calls are *declared*: an option in the .proto file lists their roles. The
+//! table here covers the others. Only operators and nodes may call an unlisted method. A test checks that every method
+//! is listed.
 
 use Role::{Executor, Marketer, Reader, Service, Shop};
 use proto::calls::CALLS;

@@ -19,7 +19,8 @@ pub(super) fn check(role: Role, shop: Option<String>) -> Result<String, String> 
 }
 
 impl ApiKeys {
-    /// Returns the key with this id if its role is `shop`. An empty id stands for a call without a key.
+    /// Returns the key with this id if its role is `shop`. Returns `Ok(None)` for any other role, and for an empty id,
+    /// which stands for a call without a key.
     ///
     /// A forwarded call carries only the id, so the role and the shop come from this node's file. An id that is not in
     /// it is denied: it could be that of a shop key.

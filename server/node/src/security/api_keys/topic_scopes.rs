@@ -1,14 +1,14 @@
-//! Looks up the keys that can create only the topics that they list.
+//! Looks up topic-limited API keys: those that can create only the topics that they list.
 
 use super::{ApiKey, ApiKeys, KeyScope, Role};
 
 impl ApiKeys {
-    /// Returns the scope of the key with this id, if it is such a key. A forwarded call carries only the id.
+    /// Returns the scope of the key with this id, if it is topic-limited. A forwarded call carries only the id.
     pub fn topic_scope(&self, id: &str) -> Option<KeyScope> {
         self.file()?.keys.get(id).filter(|key| creates_listed_topics(key)).map(|key| key.scope.clone())
     }
 
-    /// Returns the ids and scopes of all such keys, sorted by id.
+    /// Returns the ids and scopes of all topic-limited keys, sorted by id.
     pub fn topic_scopes(&self) -> Vec<(&'static str, KeyScope)> {
         let Some(file) = self.file() else { return Vec::new() };
         let keys = file.keys.values().filter(|key| creates_listed_topics(key));

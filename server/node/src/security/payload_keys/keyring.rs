@@ -34,7 +34,7 @@ struct CachedKey {
 
 impl Keyring {
     /// Opens the directory, if there is one. Fails if it cannot be read: a node that started without its keys would
-    /// dead-letter all sealed work.
+    /// dead-letter all triggers with encrypted payloads.
     pub fn from_directory(directory: Option<&Path>) -> anyhow::Result<Keyring> {
         if let Some(path) = directory
             && let Err(error) = std::fs::read_dir(path)
@@ -74,13 +74,13 @@ impl Keyring {
         Ok(key)
     }
 
-    /// Returns a stored payload as its caller sent it. Fails if it is sealed and this node lacks its key.
+    /// Returns a stored payload as its caller sent it. Fails if it is encrypted and this node lacks its key.
     pub fn unseal(&self, namespace: &str, payload: Bytes) -> Result<Bytes, DecryptError> {
         if !is_sealed(&payload) {
             return Ok(payload);
         }
         let key = self.key(namespace).map_err(|_| DecryptError)?;
-        // The right file may have just been restored.
+        // The cached key may be wrong, and the operator may have just put the right file in place. So read it again.
         key.unseal(&payload).or_else(|_| self.read(namespace).map_err(|_| DecryptError)?.unseal(&payload))
     }
 

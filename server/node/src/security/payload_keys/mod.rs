@@ -1,4 +1,5 @@
-//! Sealed payloads: a leader encrypts them before it proposes, and nodes decrypt them for executors and readers.
+//! Encrypted payloads, which the API calls "sealed". A leader encrypts them before it proposes, and nodes decrypt them
+//! for executors and readers.
 //!
 //! The keys are files that the operator places on every node. No log, snapshot or backup contains them, so deleting
 //! them destroys the payloads.
@@ -40,7 +41,8 @@ impl PayloadKey {
         [&MARK[..], &self.vault.seal_repeatably(&["payload", &self.namespace], id, payload)].concat().into()
     }
 
-    /// Returns the keyed fingerprint that is stored instead of a request's plain one.
+    /// Returns the keyed hash that is stored instead of a request's plain fingerprint, the hash by which a duplicate
+    /// request is recognized.
     pub fn fingerprint(&self, plain: u64) -> u64 {
         let hash = self.vault.hash(&["fingerprint", &self.namespace], &plain.to_string());
         u64::from_le_bytes(*hash.first_chunk().expect("a hash has 16 bytes"))

@@ -18,7 +18,8 @@ const CA: &str = "tls.ca_file";
 const CERTIFICATE: &str = "tls.certificate_file";
 const PUBLIC: &str = "tls.public_certificate_file";
 
-/// The node's own certificate and the public one. An invalid file for one does not block the renewal of the other.
+/// The node's own certificate, and the optional one for a public host name on the client port. An invalid file for one
+/// does not block the renewal of the other.
 pub(super) struct Certificates {
     own: WatchedFiles<NodeTlsConfigs>,
     public: Option<Arc<WatchedFiles<PublicCertificate>>>,
@@ -31,6 +32,7 @@ pub(super) struct NodeTlsConfigs {
     pub connector: Connector,
     /// The name of the CA file in error messages.
     pub ca_origin: String,
+    /// Each configuration option, with the Unix time at which the first certificate in its file expires.
     expires: [(&'static str, i64); 2],
 }
 

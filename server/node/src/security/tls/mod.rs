@@ -213,7 +213,8 @@ fn refusal(reason: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
 }
 
-/// The plain connections of one port. Each open one holds a clone.
+/// Counts the connections without TLS on one port. The value is the total so far. Each open connection holds a clone,
+/// so the reference count gives the open ones.
 #[derive(Clone, Default)]
 pub struct PlainCount(Arc<AtomicU64>);
 

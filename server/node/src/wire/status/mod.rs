@@ -2,7 +2,10 @@
 //!
 //! Every error carries `google.rpc.ErrorInfo` with the domain `bosingak` and a reason from [`REASONS`]. That list is
 //! closed, so clients may branch on it. Invalid fields add `BadRequest`, retryable errors add `RetryInfo`, and
-//! rejections that concern a trigger add its `bosingak.v1.Receipt`.
+//! rejections that concern a trigger add its `bosingak.v1.Receipt`: its outcome, with the log index and time of the
+//! decision.
+//!
+//! A *status message* is the protobuf `google.rpc.Status`. A tonic `Status` carries it, encoded, as its details.
 
 use std::collections::HashMap;
 
@@ -351,6 +354,7 @@ impl ErrorDetails {
         let info =
             pb::ErrorInfo { reason: reason.text().into(), domain: DOMAIN.into(), metadata: self.metadata.clone() };
         self.push("google.rpc.ErrorInfo", &info);
+        // Put `ErrorInfo` first.
         self.others.rotate_right(1);
         pb::Status { code: reason.code() as i32, message, details: self.others }
     }
