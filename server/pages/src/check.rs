@@ -1,4 +1,4 @@
-//! Validation of views before they are rendered.
+//! Validation of views, the data that pages show, before they are rendered.
 
 use jiff::{Timestamp, tz::TimeZone};
 

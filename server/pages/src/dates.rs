@@ -26,7 +26,7 @@ pub(crate) fn deadline(time: Timestamp, zone: &TimeZone, language: Language) -> 
     format_in_zones(time, zone, language, true)
 }
 
-/// Formats the time of a past event, in the same zones as [`deadline`].
+/// Formats the time of a past event, in the same zones as [`format_deadline`].
 pub(crate) fn past_event(time: Timestamp, zone: &TimeZone, language: Language) -> Vec<FormattedTime> {
     format_in_zones(time, zone, language, false)
 }

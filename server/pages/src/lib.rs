@@ -1,4 +1,5 @@
-//! The web page that a gift's recipient sees after opening its link, and the waiting room and trial page of sales.
+//! The web page that a gift's recipient sees after opening the gift's link, a secret URL. Also the waiting room and the
+//! trial (demo) page of sales.
 //!
 //! This crate only renders: it turns a view into a [`Page`] with a status, headers and HTML. It does not use the
 //! network, storage or a clock. The server supplies the data and serves the result.
@@ -10,8 +11,8 @@
 //!   valid once.
 //! - **`Origin` is `null`** on those POSTs, because the pages send no referrer. The nonce, not a header, protects
 //!   against forged requests.
-//! - A POST that changes something returns a 303 to [`paths::gift`] ([`see_other`]), so that a reload does not repeat
-//!   it.
+//! - A POST that changes something returns a 303 to [`paths::gift_url`] ([`redirect_to_gift`]), so that a reload does
+//!   not repeat it.
 //! - All headers of a [`Page`] are sent unchanged. Without them, a code could end up in a cache or a frame.
 //!
 //! # Why the style sheet is inline
@@ -26,7 +27,7 @@
 //! - [`paths`]: routes and form fields.
 //! - `check`, `render`, `templates`: validate a view, and fill in its template.
 //! - `language`, `texts`, `dates`: localization.
-//! - `symbols`: bar codes and QR codes.
+//! - `barcodes`: bar codes and QR codes.
 //! - [`waiting_room`], `palette`: the waiting room, and its colours.
 //! - [`trial`]: the files of the trial page.
 

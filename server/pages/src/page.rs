@@ -56,8 +56,8 @@ impl Page {
     }
 }
 
-/// Returns the headers that keep the link secret, since it gives access to the gift: no caching, no indexing and no
-/// referrer.
+/// Returns the headers that keep the page's URL secret, since it gives access to the gift: no caching, no indexing and
+/// no referrer.
 fn privacy_headers() -> Vec<(&'static str, String)> {
     [
         ("cache-control", "no-store"),

@@ -4,7 +4,8 @@ type Rgb = [u8; 3];
 
 const BLACK: Rgb = [0; 3];
 const WHITE: Rgb = [255; 3];
-/// The backgrounds in `waiting_room/style.css` that give accented text the least contrast: `--well` in each scheme.
+/// The backgrounds in `waiting_room/style.css` that give accented text the least contrast: the CSS variable `--well` in
+/// the light and the dark colour scheme.
 const LIGHT_BACKGROUND: Rgb = [0xf2, 0xf3, 0xf6];
 const DARK_BACKGROUND: Rgb = [0x2a, 0x2d, 0x36];
 /// The contrast that level AA requires of small text.

@@ -1,17 +1,17 @@
-//! The routes and form fields of the pages. `{token}` is the opaque secret in the recipient's link.
+//! The routes and form fields of the pages. `{token}` is the opaque secret in the recipient's URL.
 //!
 //! | route | method | form fields | response |
 //! |---|---|---|---|
-//! | [`GIFT`] | GET | | [`crate::gift`], in any state |
-//! | [`ACCEPT`] | POST | [`NONCE`] | accepts the gift, then [`crate::see_other`] |
-//! | [`TRANSFER`] | GET | | [`crate::transfer`], the empty form |
-//! | [`TRANSFER`] | POST | [`NONCE`], [`NAME`], [`CONTACT`] | [`crate::confirm_transfer`]; changes nothing |
-//! | [`CONFIRM`] | POST | the same | transfers the gift, then [`crate::see_other`] |
+//! | [`GIFT`] | GET | | [`crate::render_gift`], in any state |
+//! | [`ACCEPT`] | POST | nonce | accepts the gift, then [`crate::redirect_to_gift`] |
+//! | [`TRANSFER`] | GET | | [`crate::render_transfer_form`], the empty form |
+//! | [`TRANSFER`] | POST | nonce, name, contact | [`crate::render_transfer_confirmation`]; changes nothing |
+//! | [`CONFIRM`] | POST | the same | transfers the gift, then [`crate::redirect_to_gift`] |
 //!
-//! A POST to [`TRANSFER`] returns the form again if the input is invalid, or if [`EDIT`] is set.
+//! A POST to [`TRANSFER`] returns the form again if the input is invalid, or if [`EDIT_FIELD`] is set.
 //!
-//! Every URL may have `?lang=` ([`LANG`]), and the links and forms of a page keep its language. GET routes accept a
-//! trailing slash, because some programs append one to every link.
+//! Every URL may have `?lang=` ([`LANG_PARAMETER`]), and the links and forms of a page keep its language. GET routes
+//! accept a trailing slash, because some programs append one to every link.
 
 use crate::Language;
 
@@ -32,7 +32,7 @@ pub const NAME: &str = "name";
 pub const CONTACT: &str = "contact";
 /// Form field: present only if the user goes back from the confirmation page to change the input.
 pub const EDIT: &str = "edit";
-/// Query parameter: language of the page, see [`crate::negotiate`].
+/// Query parameter: language of the page, see [`crate::negotiate_language`].
 pub const LANG: &str = "lang";
 
 /// The path prefix of all gift pages, on a node without a proxy.

@@ -76,6 +76,7 @@ impl<'a> Frame<'a> {
 pub(crate) struct ArrivedPage<'a> {
     pub frame: Frame<'a>,
     pub sender_line: String,
+    /// The line that names the author of the message.
     pub signature: String,
     pub notice: Option<&'static str>,
     pub product: &'a ProductView,
@@ -109,6 +110,7 @@ pub(crate) struct TransferPage<'a> {
     pub frame: Frame<'a>,
     pub notice: Option<&'static str>,
     pub product: &'a ProductView,
+    /// The URL to which the form is posted.
     pub action: String,
     pub back_url: String,
     pub nonce: &'a str,
@@ -126,8 +128,10 @@ pub(crate) struct FormField<'a> {
     pub id: &'static str,
     pub label: &'static str,
     pub hint: &'static str,
+    /// The `maxlength` attribute.
     pub max: usize,
     pub value: &'a str,
+    /// The `aria-describedby` attribute: the element ids of the hint and the errors.
     pub described_by: String,
     pub errors: Vec<String>,
 }

@@ -18,7 +18,7 @@ pub const QR_PATH: &str = "/try/qr";
 /// The maximum size of that body.
 pub const QR_BYTES_MAX: usize = 64;
 
-/// Returns the width of a QR code in modules, and the SVG path of its dark modules. Returns `None` if the text is too
+/// Returns the width of a QR code in squares, and the SVG path of its dark squares. Returns `None` if the text is too
 /// long for a QR code.
 pub fn qr(code: &str) -> Option<(usize, String)> {
     crate::symbols::qr(code).ok().map(|drawing| (drawing.width, drawing.path))

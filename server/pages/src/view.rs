@@ -6,9 +6,9 @@ use crate::Language;
 /// A gift as its recipient may see it.
 #[derive(Debug, Clone)]
 pub struct GiftView {
-    /// The secret of the link: 1 to 128 of `A-Z a-z 0-9 - _`.
+    /// The secret in the recipient's URL: 1 to 128 of `A-Z a-z 0-9 - _`.
     pub token: String,
-    /// The prefix of the page's links, from [`crate::paths::base_from`].
+    /// The prefix of the page's links, from [`crate::paths::relative_base_url`].
     pub base: String,
     /// The name of the seller; may be empty.
     pub seller: String,
@@ -18,12 +18,13 @@ pub struct GiftView {
     /// The current time, for texts such as "3 days left".
     pub now: i64,
     pub product: ProductView,
-    /// The name that the sender gave: up to [`crate::NAME_MAX`] characters, possibly empty. Only the recipient sees it.
+    /// The name that the sender gave: up to [`crate::NAME_CHARS_MAX`] characters, possibly empty. Only the recipient
+    /// sees it.
     pub sender_name: String,
     /// The sender's given name for the link preview, which a whole chat room may see. With `None`, the preview has no
     /// name. It is not derived from `sender_name`, because a given name cannot be reliably extracted from a full name.
     pub sender_given_name: Option<String>,
-    /// The sender's message: up to [`crate::MESSAGE_MAX`] characters, possibly empty. Line breaks are kept.
+    /// The sender's message: up to [`crate::MESSAGE_CHARS_MAX`] characters, possibly empty. Line breaks are kept.
     pub message: String,
     pub state: GiftState,
     /// The single-use value for the page's forms: 1 to 128 of `A-Z a-z 0-9 - _`.
@@ -35,9 +36,9 @@ pub struct GiftView {
 /// The product of a gift.
 #[derive(Debug, Clone)]
 pub struct ProductView {
-    /// 1 to [`crate::NAME_MAX`] characters.
+    /// 1 to [`crate::NAME_CHARS_MAX`] characters.
     pub name: String,
-    /// Up to [`crate::NAME_MAX`] characters, possibly empty.
+    /// Up to [`crate::NAME_CHARS_MAX`] characters, possibly empty.
     pub brand: String,
     /// An image URL that passes [`crate::check_image`].
     pub image: Option<String>,
@@ -79,8 +80,8 @@ pub enum GiftState {
 /// A voucher code.
 #[derive(Clone)]
 pub struct CodeView {
-    /// The code as displayed, in groups of four: 4 to [`crate::CODE_MAX`] letters and digits, not counting spaces. Its
-    /// check character may also be one of `*~$=`. The bar code and the QR code omit the spaces.
+    /// The code as displayed, in groups of four: 4 to [`crate::CODE_CHARS_MAX`] letters and digits, not counting
+    /// spaces. Its check character may also be one of `*~$=`. The bar code and the QR code omit the spaces.
     pub text: String,
     /// Whether the code has only digits, which halves the width of the bar code.
     pub digits_only: bool,
@@ -143,18 +144,18 @@ pub struct ConfirmView {
     pub product: ProductView,
     /// As in [`GiftView`].
     pub nonce: String,
-    /// The new recipient's name, 1 to [`crate::NAME_MAX`] characters.
+    /// The new recipient's name, 1 to [`crate::NAME_CHARS_MAX`] characters.
     pub name: String,
-    /// Their phone number or e-mail address, 1 to [`crate::CONTACT_MAX`] characters.
+    /// Their phone number or e-mail address, 1 to [`crate::CONTACT_CHARS_MAX`] characters.
     pub contact: String,
 }
 
 /// A field of the form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Field {
-    /// [`crate::paths::NAME`].
+    /// [`crate::paths::NAME_FIELD`].
     Name,
-    /// [`crate::paths::CONTACT`].
+    /// [`crate::paths::CONTACT_FIELD`].
     Contact,
 }
 

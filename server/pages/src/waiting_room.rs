@@ -1,8 +1,9 @@
 //! The waiting room, in which a user waits for admission to a sale.
 //!
-//! The page is the same for all users and sales. Its script takes the sale from the path, takes the line token from the
-//! fragment, which browsers never send, and calls the HTTP API. The script and the style sheet are inline, so that a
-//! rush costs one request per user, and a rolling upgrade cannot mix two versions.
+//! The page is the same for all users and sales. Its script takes the sale from the URL's path, and the line token, the
+//! user's credential for the waiting line, from the fragment, which browsers never send. It then calls the HTTP API.
+//! The script and the style sheet are inline, so that a rush costs one request per user, and a rolling upgrade cannot
+//! mix two versions.
 
 use askama::Template;
 

@@ -1,4 +1,4 @@
-//! The texts of the pages, with one file per language. [`fill`] replaces placeholders such as `{name}`.
+//! The texts of the pages, with one file per language. [`fill_placeholders`] replaces placeholders such as `{name}`.
 
 mod en;
 mod ko;
