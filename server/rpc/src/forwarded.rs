@@ -5,9 +5,9 @@
 //!
 //! An **item** of the stream starts or cancels one call. A **reply** carries a response, or a part of a large one.
 //!
-//! The receiver closes the stream instead of rejecting a call. It does so when its connection drains, its budget is
-//! full, the stream's node secret was removed, or it has left the cluster. Its notice names the last call that it
-//! started, and it still answers those calls.
+//! This node also closes the stream when its connection drains, its memory budget for request bodies is full, the
+//! stream's node secret was removed, or it has left the cluster. The closing notice names the last call that it
+//! started, and it still answers the calls up to that one.
 
 use std::collections::{HashMap, VecDeque};
 use std::future::{pending, ready};
@@ -181,7 +181,8 @@ impl ForwardedStream {
             return None;
         }
         let handler: Arc<CallHandler> = self.handlers.get(&item.path[..])?.clone();
-        // The gateway rejects a request whose lists are too long.
+        // A request whose lists are too long is charged 0 bytes for decoding, because the gateway rejects it before
+        // that.
         let meter: BodyMeter =
             self.meter.detach(node::ports::check_list_limits(handler.call.request, &item.request).unwrap_or(0)).ok()?;
         let caller: Caller = self.caller_of(&item)?;

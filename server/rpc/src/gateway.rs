@@ -25,7 +25,7 @@ use crate::auth::user_rates::UserRateLimits;
 use crate::auth::{readers, restarts, sale_topics, staff};
 use crate::calls::{CallHandler, Handler};
 
-/// The topics whose executors need the link of a gift.
+/// The topics whose executors need a gift's link, the recipient's secret URL.
 const GIFT_LINK_TOPICS: &[&str] = &[GIFT_SEND, GIFT_FIND, "notify.kakao", "notify.sms", "notify.email", "notify.push"];
 
 /// The checkpoint between the transports and the handlers. All calls on the client port share one.
@@ -93,6 +93,7 @@ impl Gateway {
             self.audit.with_caller(caller, address, AuditEntry { method: handler.call.name.to_owned(), ..details });
         let answer = self.run_handler(handler, caller, message, call);
         match caller.role() {
+            // `ReturnVoucher` is the only audited call of this role.
             Some(Role::Shop) => self.audit.run_shop_return(entry, call, answer).await,
             _ => self.audit.run_with_entry(entry, call, answer).await,
         }
@@ -115,7 +116,8 @@ impl Gateway {
         }
     }
 
-    /// Returns the handler of a call that a page of this node makes for `caller`, if the caller may make it.
+    /// Returns the handler of a call that one of this node's web pages, such as the console, makes for `caller`, if the
+    /// caller may make it.
     pub fn authorize(&self, path: &str, caller: &Caller, message: &Bytes) -> Result<&CallHandler, Error> {
         let handler = self.calls.iter().find(|handler| handler.call.path == path);
         let handler = handler.ok_or_else(|| Error::NoSuchCall { what: format!("method {path}") })?;
@@ -128,8 +130,8 @@ impl Gateway {
         Ok(handler)
     }
 
-    /// Answers an [authorized](Self::authorize) call that is part of an [audited action](Self::audit_action), and
-    /// therefore has no entry of its own.
+    /// Answers an [authorized](Self::authorize) call that is part of an [audited action](Self::run_audited_action), and
+    /// therefore has no audit entry of its own.
     pub async fn answer_unaudited(
         &self,
         handler: &CallHandler,

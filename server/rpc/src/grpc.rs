@@ -181,6 +181,7 @@ fn unsupported_encoding(encoding: &[u8]) -> Status {
 
 /// Returns the response of a unary call that has succeeded.
 fn success_response(message: &[u8]) -> HttpResponse {
+    // The leading 0 is the flag for an uncompressed message.
     let framed: Vec<u8> = [&[0][..], &(message.len() as u32).to_be_bytes(), message].concat();
     let trailers: HeaderMap = HeaderMap::from_iter([(GRPC_STATUS, HeaderValue::from_static("0"))]);
     let frames = [Frame::data(Bytes::from(framed)), Frame::trailers(trailers)].map(Ok::<Frame<Bytes>, Infallible>);

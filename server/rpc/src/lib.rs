@@ -16,7 +16,8 @@
 //! - [`routes`]: the HTTP routes that no .proto file declares.
 //! - [`auth`]: callers and their rights.
 //! - `audit`: the audit log.
-//! - [`gateway`]: the checks of a declared call. `old_clients` completes the requests of earlier releases.
+//! - [`gateway`]: the checks of a declared call, whose route and roles are in its .proto file. `old_clients` fills in
+//!   the fields that clients of earlier releases drop.
 //! - [`grpc`], [`http`]: the two transports.
 //! - [`forwarded`]: the stream of calls from another node.
 //! - [`authenticate`]: the middleware that identifies the caller.

@@ -14,8 +14,9 @@ use crate::calls::{CallHandler, decode_request};
 
 /// Returns a `PutSale` request with the stored settings that its sender could not see.
 ///
-/// A sale that was read has both `state` and `availability`, so one with only the first has passed an old client. The
-/// expected version ensures that the settings are still the stored ones when the request is applied.
+/// The server returns every sale with both `state` and `availability`, and an old client drops the latter. So a sale
+/// with only `state` comes from an old client. The expected version ensures that the settings are still the stored ones
+/// when the request is applied.
 pub(crate) async fn keep_unknown_sale_settings(
     calls: &[Arc<CallHandler>],
     message: Bytes,
@@ -36,7 +37,7 @@ pub(crate) async fn keep_unknown_sale_settings(
     let given = sale.clone();
     let stored = response.sale.unwrap_or_default();
     copy_new_settings(&Sale::default(), sale);
-    // A sender that sets any of them knows them all.
+    // If clearing the new settings changed the sale, the sender has set one of them, so it knows them all.
     if *sale != given {
         return Ok(message);
     }

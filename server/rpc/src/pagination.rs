@@ -83,9 +83,9 @@ pub fn serve<L: PagedList>(node: &Node) {
     node.queries().serve::<PartQuery<L>>();
 }
 
-/// Returns a page of a list, and the token of the next page. The page has every write that was acknowledged before the
-/// call. It ends early after `SKIPPED_MAX` rows that do not match, or when the call is running out of time.
-/// `only_partition` restricts the list to one partition, which this node must lead.
+/// Returns a page of a list, and the token of the next page, which is empty after the last one. The page has every
+/// write that was acknowledged before the call. It ends early after `SKIPPED_ROWS_MAX` rows that do not match, or when
+/// the call is running out of time. `only_partition` restricts the list to one partition, which this node must lead.
 pub async fn list<L: PagedList>(
     node: &Node,
     list: L,

@@ -1,5 +1,5 @@
-//! Lets the handler of an undeclared method add what only it knows to the audit log: the decoded body of an HTTP
-//! request, or the totals of a stream.
+//! Lets the handler of a hand-written HTTP route or of a stream add what only it knows to the audit log: the decoded
+//! body of the request, or the totals of the stream. An entry's *subject* is the text that lists the request's fields.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -42,7 +42,8 @@ impl RequestAudit {
         self.begin_batch(request, 0).await;
     }
 
-    /// Like [`begin`](Self::begin), for a batch without the items that could not be read.
+    /// Like [`write_entry`](Self::write_entry), for a batch. `unreadable` counts the items that could not be parsed,
+    /// and are missing from `request`.
     pub async fn begin_batch(&self, request: &impl Name, unreadable: usize) {
         if self.0.is_some() {
             let fields = to_dynamic(request)

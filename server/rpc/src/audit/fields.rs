@@ -38,7 +38,7 @@ pub(super) fn value_text(field: &FieldDescriptor, value: &Value) -> Option<Strin
     }
 }
 
-/// Shortens a text, and quotes it if it could be mistaken for several parts of a subject.
+/// Shortens a text, and quotes it if it could be mistaken for several items in an entry's list of fields.
 pub(super) fn quoted(text: &str) -> String {
     let text = truncate(text, TEXT_CHARS_MAX);
     let is_plain = !text.is_empty() && !text.chars().any(|c| c.is_whitespace() || c.is_control() || "\",".contains(c));

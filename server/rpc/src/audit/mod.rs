@@ -1,8 +1,9 @@
 //! The audit log. The node that receives a call writes an entry before it runs the call, and the outcome afterwards.
 //! If partition 0 does not store an entry in time, the node keeps it in `pending`, and sends it again later.
 //!
-//! Declared calls are audited by `gateway`, and all others by `authenticate`. Only the handlers of hand-written HTTP
-//! routes and of streams add to their entries, through [`RequestAudit`].
+//! **Declared** calls, whose route and roles are declared in their .proto file, are audited by `gateway`, and all
+//! others by `authenticate`. Only the handlers of hand-written HTTP routes and of streams add to their entries, through
+//! [`RequestAudit`].
 //!
 //! The **subject** of an entry lists the fields of the request, such as `sale_id=tour order_id=7`.
 
@@ -93,6 +94,7 @@ pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: C
         Caller::Anonymous if call.is_forwarded() => false,
         _ => is_sensitive_change && declared.verb != "GET",
     };
+    // A call that the role `reader` may make reads no personal data, and is never audited.
     is_audited_for_caller && !declared.roles.contains(&"reader")
 }
 
@@ -158,7 +160,8 @@ impl AuditLog {
     async fn write_audit(&self, mut entry: AuditEntry, timeout: Duration) -> AuditEntry {
         write_to_node_log(&entry);
         let began_ms = self.node.clock().wall().as_millis();
-        // The outcome of a pending entry replaces that entry.
+        // An entry with a time but no number is still pending on this node. The version with its outcome must replace
+        // it there, instead of going to partition 0 directly.
         let is_pending = entry.number == 0 && entry.time.is_some();
         if !is_pending && let Some(stored) = self.send_to_leader(&entry, timeout.min(WRITE_TIMEOUT)).await {
             return stored;

@@ -63,7 +63,7 @@ impl AuditLog {
 pub(super) struct VoucherQuery {
     #[prost(string, tag = "1")]
     namespace: String,
-    /// The hash of its code.
+    /// The hash that the code has if it is that of a voucher.
     #[prost(bytes = "bytes", tag = "2")]
     hash: Bytes,
     /// The hash that the code has if it is that of a gift.

@@ -77,9 +77,12 @@ impl PendingEntries {
     }
 }
 
-/// Copies the waiting entries of one data directory into another, whose node then stores them. The outcome of an entry
-/// that has a number is left out, because that number may not have survived.
+/// Copies the waiting entries of one data directory into another, whose node then stores them.
+///
+/// An entry with a number only adds the outcome to one that partition 0 has stored under that number. It is left out,
+/// because the other directory may not have that stored entry.
 pub fn copy_pending(from: &Path, to: &Path) -> io::Result<()> {
+    // The limit does not matter, because nothing is added to the source.
     let source = PendingEntries::open(from, 0);
     let mut target = PendingEntries::open(to, usize::MAX);
     let entries = source.file_names.iter().filter_map(|name| source.read(name).ok());

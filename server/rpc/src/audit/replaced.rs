@@ -65,6 +65,7 @@ impl AuditLog {
             "PutCalendarRequest" => {
                 let mut put: PutCalendarRequest = request.transcode_to().ok()?;
                 let after = std::mem::take(&mut put.days);
+                // Year 0 returns the added days of all years.
                 let get = GetCalendarRequest { namespace: put.namespace.clone(), id: put.id.clone(), year: 0 };
                 let before = read_stored(calls, get, call).await?.calendar;
                 let before = before.map(|calendar| calendar.days.into_iter().filter(|day| !day.built_in).collect());

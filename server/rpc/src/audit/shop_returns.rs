@@ -45,8 +45,9 @@ impl ShopReturnLimits {
 }
 
 impl AuditLog {
-    /// Like [`run_with_entry`](Self::run_with_entry), for the return of a shop key. Beyond the key's limit, the entry
-    /// is stored after the call, and only if that has undone a use. The node's log still has every call.
+    /// Like [`run_audited`](Self::run_audited), for a `ReturnVoucher` call with a shop's API key. Beyond the key's
+    /// limit, the entry is stored after the call, and only if that has undone a use. The node's log still has every
+    /// call.
     pub(crate) async fn run_shop_return(
         &self,
         entry: AuditEntry,

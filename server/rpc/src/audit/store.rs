@@ -55,6 +55,7 @@ impl LeaderHandler<v1::ListAuditRequest> for AuditLog {
         });
         violations.finish(())?;
         let retained_from = context.partition.current_time().as_millis().saturating_sub(self.audit_retention_ms());
+        // Entries are ordered by (time, number).
         let from = (since.max(retained_from), 0).max(page_start.unwrap_or_default());
         let entries = context.partition.read(|rows| audit::list(rows, from, budget.items + 1)).await?;
         let mut page = v1::ListAuditResponse::default();

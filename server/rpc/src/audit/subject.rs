@@ -116,13 +116,15 @@ fn changes_of(replacement: &Replacement) -> Vec<SubjectPart> {
         if old_value.is_empty() {
             removed_item = path.ends_with(']').then_some(path);
             changes.push((path.clone(), "removed".to_owned()));
+        // Protobuf omits a field with its default value, so a missing field has become 0, false or unset.
         } else {
             let zero = is_amount(path).then_some("0");
             let empty = zero.unwrap_or(if old_value == "true" { "false" } else { "unset" });
             changes.push((path.clone(), format!("{empty} (was {old_value})")));
         }
     }
-    // New items can fill the subject, so what existed comes first, and then prices and stocks.
+    // New items could use up the subject's length limit. So changes to existing items come first, and within each group
+    // prices and stocks come first.
     changes
         .sort_by_key(|(path, _)| (item_of(path).is_some_and(|item| !old_values.contains_key(item)), !is_amount(path)));
     let summary_len = parts.len();

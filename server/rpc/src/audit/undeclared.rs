@@ -24,6 +24,7 @@ pub(crate) struct FailureReason(pub &'static str);
 
 /// Returns the method with this path, if the call must be audited and does not pass through `gateway`.
 pub(crate) fn audited_method(caller: &Caller, path: &str, is_http: bool) -> Option<MethodDescriptor> {
+    // A declaration without a verb has no HTTP route, so an HTTP request for that method has a hand-written one.
     let is_declared = || CALLS.iter().any(|call| call.path == path && !(is_http && call.verb.is_empty()));
     let is_person = caller.is_operator() || caller.is_staff();
     if !is_person || is_declared() || Role::Reader.may_call(path) || Role::Executor.may_call(path) {

@@ -92,6 +92,7 @@ impl Caller {
 
     /// Rejects a call about the whole cluster if the key is restricted to namespaces.
     pub fn check_all_namespaces(&self) -> Result<(), Error> {
+        // No key can list "*", so only a key without a list of namespaces passes.
         self.check_namespace("*")
     }
 

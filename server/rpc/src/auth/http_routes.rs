@@ -5,8 +5,8 @@ use proto::calls::CALLS;
 
 use crate::routes::{ROUTES, WATCH_PLACE};
 
-/// The paths that need no API key: health checks, API documentation, gift pages, whose links are secrets, the
-/// waiting room, and the console, which has its own sign-in.
+/// The paths that need no API key: health checks, API documentation, gift pages, whose URLs are secrets, the waiting
+/// room, and the console, which has its own sign-in.
 const OPEN_PATHS: &[&str] = &[
     "/",
     "/console",
@@ -25,7 +25,8 @@ const OPEN_PATHS: &[&str] = &[
     "/wait/{namespace}/{sale}/",
 ];
 
-/// Returns whether this method accepts a line token instead of an API key.
+/// Returns whether this method accepts a line token, a user's credential for a sale's waiting line, instead of an API
+/// key.
 pub(crate) fn takes_line_token(method: &str) -> bool {
     method == WATCH_PLACE.method || CALLS.iter().any(|call| call.line_token && call.path == method)
 }

@@ -1,4 +1,4 @@
-//! Masks the personal data in a response, for a key that is denied `full-data`.
+//! Masks the personal data in a response, for an API key that is denied the right `full-data`.
 //!
 //! Every text field has a rule. One without a rule is left out, and a test reports it.
 
@@ -59,7 +59,8 @@ pub(super) fn hide_text(text: &str) -> String {
     if text.is_empty() { String::new() } else { HIDDEN.to_owned() }
 }
 
-/// The server writes the events of a record. An operator's note follows a colon.
+/// Hides the note in an event text of the form `EVENT: NOTE`. The server writes the event, but an operator types the
+/// note, which may contain anything.
 fn without_note(text: &str) -> String {
     text.split_once(": ").map_or_else(|| text.to_owned(), |(event, _)| format!("{event}: {HIDDEN}"))
 }

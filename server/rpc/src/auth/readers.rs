@@ -1,5 +1,5 @@
 //! Hides the errors of jobs from the role `reader`, which gets no personal data. An error may quote a name or an
-//! address, and so may its group.
+//! address, and so may the text under which similar errors are grouped.
 
 use bytes::Bytes;
 use node::error::Error;

@@ -13,14 +13,17 @@ use proto::v1::{GetRequest, GetResponse, IfExists, ScheduleRequest, TriggerState
 use super::caller::Caller;
 use crate::calls::{CallHandler, decode_request};
 
-/// Returns a request without the rule RESTART, which [`schedule`] checks.
+/// Replaces `if_exists = RESTART` with the default, 0. [`schedule_as_marketer`] checks a restart separately.
 pub(crate) fn without_restart(request: ScheduleRequest) -> ScheduleRequest {
     if request.if_exists() == IfExists::Restart { ScheduleRequest { if_exists: 0, ..request } } else { request }
 }
 
-/// Answers `Schedule` for a marketer. RESTART needs an existing trigger, because another caller could otherwise create
-/// one of any topic after this check. Unless that trigger was cancelled or aborted, the request has the default rule:
-/// a retry gets its first response, and nothing is replaced or sent again.
+/// Answers `Schedule` for a marketer.
+///
+/// `if_exists = RESTART` replaces the trigger with the same id, so that trigger's topic must be one of the marketer's.
+/// The trigger must exist: otherwise another caller could create one of any topic after this check. Unless it was
+/// cancelled or aborted, the request runs with the default `if_exists`: a retry gets its first response, and nothing is
+/// replaced or sent again.
 pub(crate) async fn schedule(
     calls: &[Arc<CallHandler>],
     caller: &Caller,

@@ -67,7 +67,8 @@ fn check_change(caller: &Caller, (verb, (item, field, topic)): TopicChange<'_>) 
     })
 }
 
-/// Returns the request in a form that can change nothing but `stored`, and the topics that it would set or remove.
+/// Returns the request with a precondition that the sale is still `stored`, and the topics that it would set or remove.
+/// An `expected_version` of 0 means any version.
 fn compare<'a>(request: &'a PutSaleRequest, stored: Option<&'a Sale>) -> (PutSaleRequest, Vec<TopicChange<'a>>) {
     let version = stored.map_or(0, |sale| sale.version);
     let is_stale = ![0, version].contains(&request.expected_version);

@@ -60,7 +60,7 @@ impl Caller {
 
     /// Rejects a trigger that the caller may not schedule.
     pub fn check_schedule(&self, request: &ScheduleRequest) -> Result<(), Error> {
-        // The other rules would read or replace a trigger of any topic.
+        // The other values of `if_exists` would read or replace an existing trigger, which may be of any topic.
         let has_default_rule = matches!(request.if_exists(), IfExists::Unspecified | IfExists::Same);
         if self.role() == Some(Role::Marketer) && !has_default_rule {
             return Err(Error::Forbidden { why: "the role marketer cannot set if_exists".into() });
@@ -126,7 +126,7 @@ fn check_topics(caller: &Caller, call: &Call, request: &Bytes) -> Result<(), Err
 /// Removes the hidden field from a response, and masks its personal data if the caller is denied that. Rejects a
 /// response with a trigger outside the caller's topics.
 pub(crate) fn restrict_response(caller: &Caller, call: &Call, mut response: Bytes) -> Result<Bytes, Error> {
-    // The calls of readers have no personal data.
+    // The calls that the role `reader` may make return no personal data.
     if caller.is_denied(Right::FullData) && !call.roles.contains(&"reader") {
         response = personal_data::mask_encoded(call.response, response)?;
     }
@@ -145,6 +145,7 @@ pub(crate) fn restrict_response(caller: &Caller, call: &Call, mut response: Byte
         }),
         TopicRule::Trigger => {
             let mut other_fields = personal_data::reflect(call.response, response)?;
+            // The trigger is field 1 of the response.
             let mut trigger = other_fields.take_field_by_number(1).as_ref().map(to_typed).unwrap_or_default();
             restrict_trigger(caller, &mut trigger)?;
             // Reflection would write the trigger's labels in a random order.

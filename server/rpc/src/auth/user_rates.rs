@@ -55,7 +55,7 @@ impl UserRateLimits {
     /// Counts a call, or rejects it. The session must have been checked: a forged token could use up another user's
     /// limit.
     pub fn count_call(&self, token: &SessionToken, method: &str) -> Result<(), Error> {
-        // The owner of a stolen token must be able to end its session.
+        // A thief could use up the limit with a stolen token. The user must still be able to end that session.
         let Some(limit) = self.calls.as_ref().filter(|_| method != LogOutRequest::CALL.path) else { return Ok(()) };
         limit.take(limit_key(token), self.started_at.elapsed()).map_err(|retry_after| {
             node::metrics::record_user_limit("calls");
@@ -85,7 +85,7 @@ impl UserRateLimits {
 }
 
 impl CountedPurchase<'_> {
-    /// Removes the purchase from the count if the response shows that it cost nothing.
+    /// Removes the purchase from the count if the response shows that it was a duplicate, or was rejected without work.
     pub fn refund_if_free(self, answer: &Result<Bytes, Error>) {
         const NOT_TRIED: [Reason; 4] = [Reason::NotLeader, Reason::NoQuorum, Reason::Overloaded, Reason::QuotaExceeded];
         let was_free = match answer {

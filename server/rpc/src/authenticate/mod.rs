@@ -240,6 +240,7 @@ fn is_for_executors_or_operators(path: &str) -> bool {
     ["/bosingak.v1.ExecutorService/", "/bosingak.admin.", "/v1/cluster", "/v1/clock/"]
         .iter()
         .any(|start| path.starts_with(start))
+        // `/v1/namespaces/NAME/work/…`
         || path.split('/').nth(4) == Some("work")
 }
 

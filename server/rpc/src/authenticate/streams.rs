@@ -87,6 +87,7 @@ fn trailers(error: Error) -> Frame<Bytes> {
     Frame::trailers(trailers)
 }
 
+/// Formats an error as a server-sent event with problem details.
 fn problem_event(error: Error, path: &str) -> Frame<Bytes> {
     let problem = serde_json::json!(Problem::from(error).for_request(path, ""));
     Frame::data(format!("event: problem\ndata: {problem}\n\n").into())

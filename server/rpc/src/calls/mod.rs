@@ -28,8 +28,8 @@ pub trait Handler: Clone + Send + Sync + 'static {
     /// Returns the declared calls of the services.
     fn calls(&self) -> Vec<Arc<CallHandler>>;
 
-    /// Returns the partition of the record that the token in a gift's URL identifies. Other services have no such
-    /// links.
+    /// Returns the partition of the gift that the token in a recipient's secret URL identifies. Services without such
+    /// URLs keep this default.
     fn partition_of_link(&self, _namespace: &str, _token: &str) -> Result<&Partition, Error> {
         Err(Error::Internal("this service has no links".into()))
     }

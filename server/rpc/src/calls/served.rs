@@ -31,6 +31,7 @@ macro_rules! handler {
     };
 }
 
+/// Builds the `CallHandler`s of one service, from the two lists of request types that `proto::declared_calls!` passes.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! served {
@@ -48,8 +49,8 @@ type ResponseFuture<'a> = BoxFuture<'a, Result<Bytes, Error>>;
 pub struct CallHandler {
     pub call: &'static proto::calls::Call,
     handler: Arc<dyn EncodedHandler>,
-    /// Whether the call may read many rows, and so runs in a task of its own. A command to one leader saves that cost,
-    /// and uses [`Call::detach`] itself if it scans.
+    /// Whether the call may read many rows, and so runs in a task of its own. A write to one partition is spared the
+    /// cost of that task. If it does scan rows, its handler starts the task itself.
     has_own_task: bool,
     namespace: fn(Bytes) -> Result<Option<String>, Error>,
 }

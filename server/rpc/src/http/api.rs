@@ -26,7 +26,7 @@ pub struct Api<H = ()> {
 }
 
 impl Api {
-    /// Returns the shared state. `sockets` tracks the open WebSockets.
+    /// Returns the shared state, without a handler.
     pub fn new(gateway: Arc<Gateway>, sockets: TaskTracker) -> Api {
         Api { handler: (), gateway, watches: Arc::new(Semaphore::new(WATCHES_MAX)), sockets }
     }

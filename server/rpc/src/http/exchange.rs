@@ -23,7 +23,7 @@ const REQUEST_ID_CHARS_MAX: usize = 128;
 /// The middleware around every handler.
 pub async fn request_id_and_errors(mut request: Request, next: Next) -> Response {
     let id = request_id(request.headers());
-    // For handlers that put problems into a successful response.
+    // A handler needs the id if it puts a `Problem`, the JSON form of an error, into a successful response.
     request.headers_mut().insert(REQUEST_ID, id.clone());
     let method = request.method().clone();
     let path = request.uri().path().to_owned();

@@ -4,7 +4,7 @@
 //! meaning depends on the call:
 //!
 //! - A call that creates a record recognizes a retry by the id that the caller chose. The key is used as the id if that
-//!   is omitted ([`IdempotencyKey::or_id`]). If both are given, they must be equal.
+//!   is omitted ([`IdempotencyKey::merge_with_id`]). If both are given, they must be equal.
 //! - A call that changes a record recognizes a retry by its request id, and the key replaces that in the same way. A
 //!   retry within a day gets the first response.
 //!

@@ -1,10 +1,10 @@
 //! HTTP/JSON on the client port, beside gRPC. It has the same handlers and error reasons, and the same JSON as the CLI
 //! prints. `docs/reference/http.md` describes it for users.
 //!
-//! `declared` serves all calls that are declared in a .proto file. Each of the other [`crate::routes`] has its own
-//! handler: such a function decodes the request with [`json`] and [`exchange::Deadline`], and passes the message to
-//! [`Api::call`]. Watches use [`sse`] or [`socket`]. Every error is a [`Problem`]. Schema names and operation ids are
-//! global in the OpenAPI document, so they must be unique.
+//! `declared` serves all calls whose route is declared in a .proto file. Each of the other [`crate::routes`] has its
+//! own handler: such a function decodes the request with [`json`] and [`exchange::RequestTimeout`], and passes the
+//! message to [`HttpState::answer_within_deadline`]. Watches use [`sse`] or [`socket`]. Every error is a [`Problem`]
+//! (RFC 9457). Schema names and operation ids are global in the OpenAPI document, so they must be unique.
 
 pub mod api;
 mod declared;

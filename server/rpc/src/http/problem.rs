@@ -54,7 +54,7 @@ pub struct Problem {
     request_id: String,
 }
 
-/// Refers to the schema that the document of declared calls defines.
+/// Refers to the schema `Receipt`, which is generated from the .proto files.
 fn receipt() -> utoipa::openapi::Ref {
     utoipa::openapi::Ref::from_schema_name("Receipt")
 }

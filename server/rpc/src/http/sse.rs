@@ -1,4 +1,5 @@
-//! Watches over HTTP: their limit, and their delivery as server-sent events.
+//! Watches, which are calls that stream changes, over HTTP: the limit on their number, and their delivery as
+//! server-sent events.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -26,7 +27,7 @@ impl WatchPermit {
     }
 
     /// Waits for the first item, so that an error at the start becomes an HTTP error and not an event. Returns the
-    /// first item, and the rest as [`hold`](Self::hold) does.
+    /// first item, and the rest as a stream that holds the permit.
     pub async fn start<T>(
         self,
         items: impl Stream<Item = Result<T, Error>> + Send + 'static,

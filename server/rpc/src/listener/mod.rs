@@ -146,7 +146,7 @@ async fn serve_connection(
             if response.status() == http::StatusCode::SWITCHING_PROTOCOLS {
                 connection.mark_upgraded();
             }
-            // Callers put the time into their request ids.
+            // Callers put this time into their request ids, so that the ids do not depend on their own clocks.
             response.headers_mut().insert(TIME_HEADER, node.current_time().as_millis().into());
             Ok::<_, Infallible>(response)
         })

@@ -1,4 +1,5 @@
-//! Counts the responses of anonymous connections until their bytes have left the HTTP library.
+//! Charges the memory of a response to its anonymous connection, until the bytes have left the HTTP library. This
+//! bounds the memory that a caller can occupy by not reading.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};

@@ -61,7 +61,7 @@ impl RateLimit {
         Ok(())
     }
 
-    /// Undoes one successful [`take`](Self::take) of this client.
+    /// Undoes one successful [`try_acquire`](Self::try_acquire) of this client.
     pub(crate) fn refund(&self, client: impl Hash) {
         let hashes = self.hashes.each_ref().map(|hash| hash.hash_one(&client) as usize);
         let mut cells = self.cells.lock();

@@ -1,7 +1,7 @@
 //! The HTTP routes whose handlers are written by hand: streams, batches, the calls of executors, and a few others.
 //!
 //! Each route stands for a gRPC method. The method decides who may use the route, and its messages and its comment
-//! describe the route in the OpenAPI document. Declared calls have their routes in the .proto files.
+//! describe the route in the OpenAPI document. All other calls declare their routes in the .proto files.
 
 pub mod queries;
 
@@ -37,7 +37,8 @@ pub enum RouteStyle {
     LongRunning,
     /// Each response is a server-sent event.
     Events,
-    /// The record in the first field of each response is a server-sent event. After the last one, the status is 204.
+    /// The record in the first field of each response is a server-sent event. A client that reconnects after the last
+    /// event gets the status 204.
     RecordEvents,
     WebSocket,
 }
@@ -83,6 +84,7 @@ pub const WATCH_ORDER: Route = route(
     "/v1/namespaces/{namespace}/sales/{id}/orders/{order}/watch",
     "/bosingak.sale.v1.SaleService/WatchOrder",
 );
+/// Watches a user's place in the waiting line of a sale.
 pub const WATCH_PLACE: Route = route(
     RecordEvents,
     "watch_place",

@@ -157,6 +157,7 @@ fn declared_operation(call: &Call, method: &MethodDescriptor, schemas: &mut Sche
     if response.get_field_by_name("etag").is_some() {
         responses["304"] = json!({ "description": "Not modified: the ETag matches If-None-Match." });
     }
+    // `body` names the request field that is the HTTP body. `*` means all fields that are not in the path.
     if !call.body.is_empty() {
         let mut body = schemas.message_ref(&body_message(&request, call.body));
         if call.body != "*" && !other_fields.is_empty() {
@@ -193,6 +194,7 @@ fn declared_parameters(
         let description = "The token of a place in a waiting line, instead of an API key.";
         parameters.push(string_parameter("Line-Token", "header", description));
     }
+    // `creates` is empty if the call creates no record, and `*` if the record has no id.
     if !matches!(call.creates, "" | "*") || request.get_field_by_name("request_id").is_some() {
         let description = "A unique value, such as a UUID. A retry with the same key gets the first response.";
         parameters.push(string_parameter("Idempotency-Key", "header", description));

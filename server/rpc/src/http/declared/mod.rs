@@ -1,4 +1,4 @@
-//! Serves declared calls over HTTP/JSON: their routes, headers and responses.
+//! Serves declared calls (see [`crate::calls`]) over HTTP/JSON: their routes, headers and responses.
 
 pub(crate) mod document;
 mod request;
@@ -156,6 +156,7 @@ async fn answer(
     // The field `etag` covers only a seat map. But a cached response also becomes stale when its item goes on or off
     // sale.
     let etag = answer.text("etag").map(|etag| match answer.number("availability") {
+        // Unspecified, or on sale.
         0 | 1 => format!("\"{etag}\""),
         not_on_sale => format!("\"{etag}-{not_on_sale}\""),
     });
@@ -168,6 +169,7 @@ async fn answer(
         return Ok((StatusCode::NOT_MODIFIED, caching, ()).into_response());
     }
     let response_body = match call.response_body {
+        // The declaration names no field, so the body is the whole response.
         "" => answer,
         field => answer.message(field).ok_or_else(|| internal_problem(format!("{field} is no message")))?,
     };
@@ -175,12 +177,13 @@ async fn answer(
     response_body.write_json(&mut json)?;
     let mut response = (caching, JsonResponse(json)).into_response();
     if call.line_token {
-        // All users request the same URL, so a cache could return one user's place to another.
+        // All users request the same URL, so a cache could return one user's place in the waiting line to another.
         response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     }
     if replayed {
         response.headers_mut().insert(REPLAYED, HeaderValue::from_static("true"));
     } else if call.creates == "*" {
+        // The created record has no id, and so no `Location`.
         *response.status_mut() = StatusCode::CREATED;
     } else if !call.creates.is_empty() && !existed {
         let id = if id.is_empty() { response_body.text("id").unwrap_or_default() } else { id.as_str() };
@@ -213,6 +216,7 @@ fn path_segment(text: &str) -> String {
 fn apply_idempotency_key(call: &Call, request: &mut Encoded, key: IdempotencyKey) -> Result<String, Problem> {
     // Many requests replace the same trigger, so its id does not identify the request.
     let replacing_rules = [proto::v1::IfExists::Replace, proto::v1::IfExists::Restart].map(|rule| rule as u64);
+    // The name of the request field with the new record's id. It is empty if the call creates no record.
     let creates = if replacing_rules.contains(&request.number("if_exists")) { "" } else { call.creates };
     let field = if creates.is_empty() { "request_id" } else { creates };
     let Some(given) = request.text(field).map(str::to_owned) else {
