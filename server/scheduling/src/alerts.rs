@@ -84,7 +84,8 @@ impl Query for WatermarkQuery {
 async fn alert_request(node: &Node, namespace: &str, text: &str) -> v1::ScheduleRequest {
     let text = format!("{}, node {}: {text}", node.config().cluster, node.config().node);
     let id = format!("alert-{}", uuid::Uuid::now_v7());
-    // A due time in the past fires at once, even while the clock is held after a jump.
+    // After a jump of the leader's clock, the partition's time may stand still. A trigger that is due at the watermark
+    // fires even then.
     let watermark = node
         .query_partition(node.partition_of(namespace, &id), &WatermarkQuery {}, Call::with_timeout(POLL_INTERVAL))
         .await;

@@ -32,7 +32,7 @@ impl AnyNodeHandler<v1::ListCampaignsRequest> for TopicHandler {
         call: Call,
     ) -> Result<v1::ListCampaignsResponse, Error> {
         let mut v = Violations::new();
-        // The other calls of this service accept `*`.
+        // The other calls of this service accept `*` for all namespaces, so this one has to reject it itself.
         let namespace = v.namespace("namespace", namespace.into());
         if !message.topic.is_empty() {
             v.topic("topic", &message.topic);
@@ -44,7 +44,8 @@ impl AnyNodeHandler<v1::ListCampaignsRequest> for TopicHandler {
         let after = parse_page_token(&message.page_token);
         v.require(after.is_some(), "page_token", || "expected the next_page_token of the previous page".into());
         let (after_topic, after_name) = v.finish(after.unwrap_or_default())?;
-        // The gateway has checked the request's topic against the key.
+        // The gateway has checked that the API key may use the request's topic. Without a topic, list only the key's
+        // topics.
         let topics = match message.topic.is_empty() {
             true => self.node.api_keys().topic_scope(call.key_id()).unwrap_or_default().topics,
             false => vec![message.topic],
@@ -114,7 +115,7 @@ fn add_counts(sum: &mut Campaign, part: &Campaign) {
 struct CampaignsQuery {
     #[prost(string, tag = "1")]
     namespace: String,
-    /// As in the scope of a key. Empty for all topics.
+    /// The topics to list, in the form of `KeyScope::topics`. Empty for all topics.
     #[prost(string, repeated, tag = "2")]
     topics: Vec<String>,
     #[prost(string, tag = "3")]

@@ -119,7 +119,7 @@ impl Scheduling {
         })
     }
 
-    /// Returns the declared calls.
+    /// Returns the handlers of the *declared* calls: those whose routes are generated from the .proto files.
     pub fn calls(&self) -> Vec<Arc<CallHandler>> {
         [self.triggers.calls(), self.topics.calls(), self.bulk.calls(), self.series.calls(), self.alerts.calls()]
             .concat()

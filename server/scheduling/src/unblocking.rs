@@ -1,4 +1,4 @@
-//! Lets linked triggers run on a virtual clock.
+//! Lets triggers with links fire on a virtual clock, which is a clock for tests that moves only on request.
 //!
 //! An unblocked trigger is due one millisecond after the entry that unblocked it. A virtual clock would never get there
 //! by itself, so the leader moves it by that millisecond.

@@ -1,15 +1,17 @@
 //! After an update of the time zone data, leaders move the triggers, gifts and series whose local time now resolves to
 //! another timestamp.
 //!
-//! A move names the state that the leader read. A trigger is moved by an ordinary `Reschedule` with its generation. A
-//! gift also stores its timestamp, so the command `Move` changes the gift and its trigger in one entry. It names the
-//! old timestamp and the local time instead of the gift's version, which a payment changes.
+//! A record may change after the leader has read it, so each move is conditional. A trigger is moved by an ordinary
+//! `Reschedule` with its expected generation. A gift also stores its timestamp, so `ZoneMove` changes the gift and its
+//! trigger in one entry. Its condition is the old timestamp and the local time, because the gift's version also changes
+//! with a payment.
 //!
 //! A series stores no zone version, because each occurrence is calculated again. A leader does not move series while it
 //! knows of a node with newer data.
 //!
-//! A pass runs once per term, until the node has completed one while all nodes had its version. Passes resume when it
-//! sees another version. Only leaders resolve local times, so no outdated time can arrive during a term.
+//! A *pass* is one scan of a partition. The leader runs one in each term, until it has completed one while all nodes
+//! had its version of the zone data. Passes resume when it sees another version. Only leaders resolve local times, so
+//! no outdated time can arrive during a term.
 //!
 //! A pass reads pages of 1,000 rows, each from its own snapshot. Rows that change between pages were resolved by this
 //! leader. Memory and commands in flight are bounded, and no snapshot delays compaction.
@@ -92,7 +94,8 @@ impl ZoneMovePass<'_> {
     async fn move_all(&mut self) -> Result<(), Error> {
         self.partition.read_barrier().await?;
         self.move_gifts().await?;
-        // A trigger that moves may pass the slot of its key to a blocked one, which then moves behind the cursor.
+        // Moving a trigger may free its concurrency key and unblock another trigger. That one may enter a lane that the
+        // scan has passed, so scan again until nothing moves.
         let unresolved = self.unresolved;
         loop {
             let moved = self.moved;
@@ -109,7 +112,7 @@ impl ZoneMovePass<'_> {
         let node = self.node;
         let partition = self.partition;
         let mut cursor = None::<Vec<u8>>;
-        // A series stores no zone version of the zone data, so only this check keeps older data from moving it back.
+        // A series stores no version of the zone data, so only this check keeps older data from moving it back.
         if node::health::warnings::zone_versions(node).keys().any(|other| is_newer(other, self.zones.version())) {
             return Ok(());
         }
@@ -199,7 +202,8 @@ impl ZoneMovePass<'_> {
             return None;
         }
         match self.zones.resolve(&local.date_time, &local.zone, local.policy as i32) {
-            // A zone that the directory lacks comes from the built-in data, with its version.
+            // Compare the versions again: a zone that is missing in the zone directory comes from the built-in data,
+            // which may be older.
             Ok(resolved) => (resolved.timestamp.as_millis() != at && is_newer(&resolved.tzdb, &local.tzdb))
                 .then(|| (resolved.timestamp.as_millis(), LocalTime { tzdb: resolved.tzdb, ..local })),
             Err(error) => {

@@ -34,6 +34,7 @@ impl AnyNodeHandler<v1::ApplyBulkRequest> for BulkHandler {
     ) -> Result<v1::ApplyBulkResponse, Error> {
         let plan = BulkPlan::new(namespace, message.change.as_ref())?;
         let mut sum = v1::ApplyBulkResponse::default();
+        // No further page is started once a third of the call's time is used.
         let time_reserve = call.time_left() * 2 / 3;
         loop {
             let page = match self.apply_page(&plan, &message, call).await {

@@ -1,7 +1,8 @@
 //! BulkService: cancels, aborts, shifts or skips all triggers that match a filter, and requeues or drops dead letters.
 //!
-//! Both calls go through the partitions in order, a page at a time, and each page runs on the partition's leader. The
-//! preview records the position of every log as a mark. The change affects only triggers that are older than those
+//! A caller first counts the triggers with PreviewBulk, and then changes them with ApplyBulk. Both calls go through the
+//! partitions in order, a page at a time, and each page runs on the partition's leader. The preview records each
+//! partition's log index and time, the *preview mark*. The change affects only triggers that are older than those
 //! marks. It uses ordinary commands with an expected generation.
 //!
 //! Requeue and drop also require that the trigger was dead-lettered before the preview, because that does not change

@@ -2,10 +2,11 @@
 //!
 //! Changing one linked trigger can unblock another, which then fires before the change reaches it. So a first pass
 //! changes the triggers that others would release. A trigger that moves to another lane can also get behind the cursor,
-//! so the last passes search again. No trigger is changed twice, because a change gives it a generation after the mark.
+//! so the last passes search again. No trigger is changed twice, because only generations from before the preview are
+//! changed, and a change assigns a new one.
 //!
-//! The jobs of a key can start while the change runs. They keep their order, because the passes follow it across all
-//! topics: forwards if the change lets jobs start sooner, and otherwise backwards.
+//! Triggers that share a concurrency key can start while the change runs. They keep their order, because the passes
+//! follow that order across all topics: forwards if the change lets triggers start sooner, and otherwise backwards.
 //!
 //! ```text
 //! no blocked triggers at the start:  Only, then Repeat if some are blocked by then
@@ -32,15 +33,16 @@ const ROWS_MAX: usize = 20_000;
 pub(super) enum BulkPass {
     /// The pass over a partition that had no blocked trigger at its start.
     Only = 0,
-    /// Changes only the blocked triggers. For a shift to earlier times it changes only the others, because a trigger
-    /// that is shifted first would take the slot of an earlier one. A cancellation repeats it, because it leaves the
-    /// triggers that others still wait for.
+    /// Changes only the blocked triggers. A shift to earlier times changes only the unblocked ones instead, because a
+    /// blocked trigger that is shifted first would take the concurrency slot of an earlier one. A cancellation repeats
+    /// this pass, because each run leaves the triggers that others still wait for.
     First = 1,
     /// Changes all matching triggers that the earlier passes have left.
     Main = 2,
     /// Looks for triggers that have moved, until it finds none.
     Repeat = 3,
-    /// Shifts jobs along the queues of their keys, before `First`. A shift to later times leaves the holders.
+    /// Shifts triggers in the order of their concurrency keys' queues, before `First`. A shift to later times leaves
+    /// out the triggers that hold a concurrency slot.
     Queues = 4,
 }
 

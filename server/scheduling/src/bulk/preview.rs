@@ -92,6 +92,7 @@ impl BulkHandler {
                 BulkEffect::Ignore => {}
             }
         }
+        // Here `first` still has a sample for every counted trigger of the page.
         if let Some(counted) = &mut progress.marks[progress.partition as usize].counted {
             *counted = counted.saturating_add(response.first.len() as u64);
         }
@@ -106,7 +107,8 @@ impl BulkHandler {
     }
 }
 
-/// Returns whether an earlier page may have counted a trigger in the blocked lane, which a list reads first.
+/// Returns whether an earlier page may have counted this trigger while it was still blocked. A list reads the blocked
+/// lane first, so a trigger that is unblocked during the preview can appear twice.
 fn may_be_counted(view: &TriggerView, mark: &PreviewMark) -> bool {
     // A trigger that had to wait is due one millisecond after it was unblocked.
     let has_waited = view.content.as_ref().is_some_and(|content| content.blocked_ms > 0);

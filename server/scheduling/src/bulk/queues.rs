@@ -1,6 +1,7 @@
-//! Reads the jobs of concurrency keys in the order in which they get their slots.
+//! Reads the triggers (jobs) that share a concurrency key, in the order in which they get the key's slots.
 //!
-//! Lists cannot give that order: within one due time, they sort by the last change, and a key sorts by arrival.
+//! `read::list` cannot give that order: within one due time, it sorts by the last change, but a key's queue is in order
+//! of arrival.
 
 use std::ops::ControlFlow;
 
@@ -15,8 +16,9 @@ use super::plan::BulkPlan;
 /// The size of the jobs at which a page ends early.
 const PAGE_BYTES: usize = 4 << 20;
 
-/// Returns a page of the matching jobs of keys that have a queue, and the cursor of the next page. A key's part of each
-/// page begins with its holders, because those may have left the queue since the last page.
+/// Returns a page of the matching jobs of concurrency keys that have a queue, and the cursor of the next page. A key's
+/// part of each page begins with the jobs that hold its slots, because those may have left the queue since the last
+/// page.
 pub(super) fn read_page(
     rows: &dyn Read,
     plan: &BulkPlan,

@@ -18,10 +18,8 @@ const POSTPONED_MAX: usize = 2_048;
 /// The position of a partition's log at the time of the preview.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(super) struct PreviewMark {
-    /// The applied index.
     #[prost(uint64, tag = "1")]
     pub index: u64,
-    /// The watermark, in milliseconds.
     #[prost(uint64, tag = "2")]
     pub time: u64,
     /// The triggers that the preview counted in this partition. Unset in a token that release 0.2.0 returned.
@@ -111,7 +109,8 @@ impl BulkToken {
         previous
     }
 
-    /// Returns the token of the next page, or an empty string after the last page.
+    /// Returns the token of the next page, or an empty string after the last page. Without a cursor, the next page is
+    /// the first one of the next partition.
     pub fn next(&self, cursor: Option<Bytes>, partitions: u32) -> String {
         let partition = self.partition + u32::from(cursor.is_none());
         let after = cursor.unwrap_or_default();

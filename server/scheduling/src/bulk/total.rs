@@ -79,7 +79,8 @@ pub(super) fn looks_changed(plan: &BulkPlan, view: &TriggerView, mark: &PreviewM
     let was_moved_since = is_new_version
         && view.created.as_millis() <= mark.time
         && content.is_none_or(|content| content.moved_plus_one > 0);
-    // Only a trigger that was due when it ended can have had an earlier requested time.
+    // Unblocking can have delayed a trigger beyond the filter's `due_to`, and an ended trigger no longer has its
+    // requested time. That can only affect a trigger that was due when it ended.
     let may_be_delayed = view.due.since(view.receipt.decided).as_millis() <= 1;
     let has_ended_since = has_ended_since && (may_be_delayed || plan.query.due_to.is_none_or(|to| view.due < to));
     has_labels

@@ -170,7 +170,8 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome,
             let reason =
                 if snooze.reason.is_empty() { "snoozed".to_owned() } else { validate::truncate_error(snooze.reason) };
             match domain::triggers::TriggerOwner::of(&lease.id) {
-                // Older handlers of gifts and orders, which give no cause, detect a possible duplicate by the attempt.
+                // Older handlers of gifts and orders give no cause. They detect a possible duplicate by the attempt
+                // number, so their snooze has to count as an attempt.
                 Some(_) if cause == v1::SnoozeCause::Unspecified => WorkResult::Retry { error: reason, after, hints },
                 _ => WorkResult::Snooze { reason, after, hints },
             }

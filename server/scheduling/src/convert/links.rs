@@ -90,9 +90,9 @@ fn check_linked_id(v: &mut Violations, field: &str, id: &str, other: &str) {
     v.id(field, other);
 }
 
-/// Checks that the id and all links have one tag. Only that puts them into one partition.
+/// Checks that the id and all links have the same `{tag}`. Only that puts them into one partition.
 ///
-/// All advice names the same tag. It is that of a linked trigger if there is one, because its id cannot change.
+/// All error messages suggest the same tag: that of a linked trigger if there is one, because its id cannot change.
 fn check_same_tag(v: &mut Violations, id: &str, links: &Links, key: &str) {
     let dependencies = links.depends_on.iter().take(Links::DEPENDENCIES_MAX).map(|other| ("depends_on", &other[..]));
     let mut linked: Vec<_> = dependencies.chain([("parent", &links.parent[..]), ("concurrency.key", key)]).collect();

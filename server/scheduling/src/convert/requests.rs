@@ -39,7 +39,7 @@ pub fn schedule(request: v1::ScheduleRequest, zones: &TimeZones, prefix: &str) -
     checked_schedule(v, request, zones)
 }
 
-/// Works like [`schedule`], for an operation of a transaction, which uses the request id of the transaction.
+/// Works like [`validate_schedule`], for an operation of a transaction, which uses the request id of the transaction.
 pub(super) fn schedule_operation(request: v1::ScheduleRequest, zones: &TimeZones) -> Result<ValidatedSchedule, Error> {
     checked_schedule(Violations::new(), request, zones)
 }
@@ -104,7 +104,7 @@ fn checked_schedule(
     v.finish(ValidatedSchedule { command, original })
 }
 
-/// Validates a Cancel request.
+/// Validates a Cancel request. `prefix` is put before the paths of invalid fields.
 pub fn cancel(request: v1::CancelRequest, prefix: &str) -> Result<command::Cancel, Error> {
     let v1::CancelRequest { namespace, id, expected_generation, request_id } = request;
     let mut v = Violations::with_prefix(prefix);
@@ -197,6 +197,7 @@ pub fn topic_settings(before: &TopicSettings, limits: &v1::TopicLimits) -> Resul
         set_unless_zero(&mut policy.multiplier_percent, requested.multiplier_percent);
         set_unless_zero(&mut policy.jitter_percent_plus_one, requested.jitter_percent_plus_one);
         set_unless_zero(&mut policy.initial_backoff_ms, requested.initial_backoff_ms);
+        // A maximum that still has its default grows with the initial backoff, so that the caller need not set both.
         if scheduler::record::default_settings()
             .retry
             .is_some_and(|default| default.max_backoff_ms == policy.max_backoff_ms)
@@ -311,6 +312,7 @@ pub(crate) fn parse_retry_policy(v: &mut Violations, field: &str, requested: &v1
         initial_backoff_ms: initial.map_or(0, |delay| delay.as_millis()),
         max_backoff_ms: max.map_or(0, |delay| delay.as_millis()),
         multiplier_percent: multiplier,
+        // In both forms 0 means "not set". A request asks for no jitter with `proto::NONE`.
         jitter_percent_plus_one: match requested.jitter_percent {
             0 => 0,
             proto::NONE => 1,

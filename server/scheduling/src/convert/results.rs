@@ -29,6 +29,8 @@ pub(crate) fn done(trigger: &str, result: &Any) -> Result<WorkResult, String> {
     results::done(trigger, result_to_command(result)?)
 }
 
+/// Decodes a result by its type name. `SendFound` is the result of asking the provider whether a gift was sent, and
+/// `Told` is the result of sending a notification.
 fn result_to_command(result: &Any) -> Result<Kind, String> {
     let name = result.type_url.rsplit('/').next().unwrap_or_default();
     Ok(match name {

@@ -1,5 +1,6 @@
-//! Recognizes the retries of requests whose `payloadJson` was [rounded](protojson::rounded_payload) when it was
-//! stored, as releases up to 0.3.0 did. [`EncodedRequest`](super::EncodedRequest) does the same for single triggers.
+//! Releases up to 0.3.0 [rounded](protojson::rounded_payload) the numbers in `payloadJson` before storing it. A retry
+//! after an upgrade has the exact numbers, and would look like a different request. This module recognizes such retries
+//! of transactions and series. [`EncodedRequest`](super::EncodedRequest) does the same for single triggers.
 
 use bytes::Bytes;
 use node::admission::TriggerIntake;

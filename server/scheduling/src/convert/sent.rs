@@ -52,9 +52,11 @@ impl EncodedRequest {
         unkeyed.any(|unkeyed| unkeyed == fingerprint || key.is_some_and(|key| key.fingerprint(unkeyed) == fingerprint))
     }
 
-    /// Gives a conditional command the fingerprint of its rounded payload, if its id has stored only that one. Such a
-    /// command must be recognized by apply, so [`matches_fingerprint`](Self::matches_fingerprint) would come too late.
-    /// The payload stays exact.
+    /// Gives the command the fingerprint that it would have with rounded JSON numbers, if only that one is stored for
+    /// its id. The payload stays exact.
+    ///
+    /// This is needed unless `if_exists` is `Same`: apply itself must then recognize the retry, so
+    /// [`matches_fingerprint`](Self::matches_fingerprint) would come too late.
     pub fn match_rounded(&self, partition: &Replica, command: &mut Schedule) {
         if command.if_exists() == IfExists::Same {
             return;
@@ -76,7 +78,7 @@ impl EncodedRequest {
     }
 }
 
-/// Replaces one value of the pair with the other.
+/// Replaces one value of the pair with the other. Like all rewrites below, it returns `None` if it does not apply.
 fn toggle<T: PartialEq>(value: &mut T, pair: [T; 2]) -> Option<()> {
     let index = pair.iter().position(|candidate| candidate == value)?;
     *value = pair.into_iter().nth(1 - index)?;

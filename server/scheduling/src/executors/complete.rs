@@ -28,6 +28,8 @@ impl ExecutorHandler {
         violations.executor("executor", &message.executor);
         violations.batch("outcomes", message.outcomes.len());
         violations.finish(())?;
+        // The outcome of a worker that has nothing else to do is not urgent, so the leader may defer it to its next
+        // entry.
         if !call.forwarded {
             call.can_wait = message.outcomes.len() == 1 && self.watches.has_idle_workers(&message.executor);
         }
@@ -62,6 +64,7 @@ impl ExecutorHandler {
         Ok(v1::CompleteResponse { results })
     }
 
+    /// Reports outcomes to one partition's leader. Each outcome and each result comes with its index in the request.
     pub(super) async fn complete_in_partition(
         &self,
         partition: u32,

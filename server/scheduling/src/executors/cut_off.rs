@@ -1,4 +1,4 @@
-//! Sends workers away from a node that is cut off from a partition.
+//! Makes workers switch to another node while this one is cut off: it cannot reach the leader of a partition.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

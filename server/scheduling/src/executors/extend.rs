@@ -1,4 +1,7 @@
-//! Leases renewed by unary calls, and the presence of the workers that make such calls.
+//! Renews leases by unary calls.
+//!
+//! A polling worker has no open stream, so its renewals are also reported to the partitions as a sign of its
+//! *presence*: that it is still connected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -113,7 +116,8 @@ impl ExecutorHandler {
     /// Reports a worker to the other nodes that lead a partition outside `reached_partitions`, in the background.
     ///
     /// The report is a forwarded renewal of a lease that the worker holds. Every release accepts that call, and a node
-    /// that does not lead the lease's partition changes nothing. It repeats `not_started`, so that it claims no offer.
+    /// that does not lead the lease's partition changes nothing. It repeats the worker's `not_started`, because a
+    /// renewal without that flag would claim a delivery that was only offered to the worker.
     fn report_presence_elsewhere(
         &self,
         name: &PollerName,

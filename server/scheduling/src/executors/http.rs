@@ -1,7 +1,7 @@
 //! `/v1/namespaces/{namespace}/work`: the unary calls of executors.
 //!
 //! Their routes are written by hand, because a poll may exceed the call timeout, and all three check the topics of the
-//! caller's key.
+//! caller's API key.
 
 use axum::extract::State;
 use axum::http::Uri;

@@ -1,9 +1,9 @@
 //! The calls of executors: the stream of work, polls, outcomes and lease renewals.
 //!
 //! - Streams: `service` runs them, `relay` forwards them to a leader, and `responses` encodes their messages.
-//! - Polls: `poll` uses `watch` and `selection` to find the partitions with work, and `poller` to take it.
+//! - Polls: `poll` uses `readiness_watch` and `selection` to find the partitions with work, and `poller` to take it.
 //! - Other unary calls: `complete` and `extend`. `http` has the routes of these two and of polls.
-//! - `scope` restricts all of them to the topics of the caller's key.
+//! - `scope` restricts all of them to the topics of the caller's API key.
 
 mod complete;
 mod cut_off;

@@ -1,4 +1,5 @@
-//! Prepares the outputs of successes for the log: encrypts them, and limits their memory.
+//! An executor can attach an *output*, the job's result data, to a success. This module prepares outputs for the log:
+//! it encrypts them, and limits their memory.
 //!
 //! A rejected success never reaches the dispatcher, so its lease continues.
 

@@ -1,7 +1,11 @@
 //! Long polls, for executors without streams. One poll covers all partitions.
 //!
 //! A poll takes the waiting work of the partitions that `selection` chooses. If there is none, it joins the queue of
-//! its `watch`. There a dispatcher of this node hands it work, or the watch wakes it to ask a partition.
+//! its `ReadinessWatch`, which keeps a *hint* for each partition: whether it has work for these topics. There a
+//! dispatcher of this node hands the poll work, or the watch wakes it to ask a partition.
+//!
+//! A *lost poll* is one whose response never reached the worker. The worker lists its id in a later poll, and the
+//! leaders take its deliveries back.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -158,6 +162,7 @@ impl LongPoll {
     /// that, the poll therefore fails even with other deliveries, which come back in the same way.
     fn check_failures(&self) -> Result<(), Error> {
         let Poller { handler, hello, failures } = &self.poller;
+        // `instance` is the id of the poll, or 0 if the worker gave none.
         let can_be_listed = hello.instance != 0 && hello.lost_polls.len() < LOST_POLLS_MAX;
         match failures.find(&handler.node, PollFailure::BrokenOff) {
             Some(partition) if can_be_listed || self.deliveries.is_empty() => {
@@ -226,7 +231,8 @@ impl LongPoll {
         FAN_OUT_MAX.min(by_bytes).min((self.max as usize).saturating_sub(self.deliveries.len()))
     }
 
-    /// Gives these partitions their turn, and returns each with its share of the remaining deliveries and bytes.
+    /// Records that these partitions are asked, and divides the rest of the response among them. Returns each partition
+    /// with its limits of deliveries and of bytes.
     fn divide_response(&self, partitions: &[usize]) -> Vec<(usize, u32, usize)> {
         let count = partitions.len();
         let deliveries_left = self.max as usize - self.deliveries.len();

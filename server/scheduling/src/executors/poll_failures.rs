@@ -10,18 +10,19 @@ use parking_lot::Mutex;
 /// The way in which a request to another node failed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum PollFailure {
-    /// The leader has delivered nothing.
+    /// The stream did not open, so the leader has delivered nothing.
     NotOpened,
     /// The leader may have leased work whose deliveries never arrived.
     BrokenOff,
 }
 
-/// The term of each failure of one poll, by its kind and partition. Clones share them.
+/// The failures of one poll: for each kind and partition, the Raft term of the failed request. Clones share them.
 #[derive(Clone, Default)]
 pub(super) struct PollFailures(Arc<Mutex<BTreeMap<(PollFailure, u32), u64>>>);
 
 impl PollFailures {
-    /// Returns the function that records the failure of a new request. That request makes up for any that did not open.
+    /// Forgets the partition's `NotOpened` failure, because a new request asks it again. Returns the function that
+    /// records a failure of that request.
     pub fn recorder(&self, partition: &Partition) -> impl Fn(PollFailure) + Clone + use<> {
         let failures = self.0.clone();
         let number = partition.number();

@@ -1,4 +1,5 @@
-//! A poll's request to another node: a stream of work that ends after its hello.
+//! A poll's request to another node. It is a `Work` stream whose only request is a `Hello`. The other node responds
+//! with a `Welcome` and the waiting deliveries, and ends the stream.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -89,7 +90,7 @@ async fn next_deliveries(responses: &mut ResponseStream) -> Option<Vec<v1::Deliv
     }
 }
 
-/// Releases the deliveries that still arrive in a response.
+/// Gives the deliveries that still arrive in an abandoned response back to their leader.
 async fn release_late(handler: ExecutorHandler, executor: Arc<str>, mut responses: ResponseStream) {
     let releasing = async {
         while let Some(late) = next_deliveries(&mut responses).await {

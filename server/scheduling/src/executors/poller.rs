@@ -1,8 +1,8 @@
 //! Takes the waiting work of one partition for a poll, from a dispatcher on this node or another one.
 //!
-//! A poll takes work in one step of a dispatcher, which involves only the topics that have work. For a partition on
-//! another node, that is one round trip. The lease names the worker and its poll from the start, so that lost polls and
-//! offers need no further message.
+//! A poll takes work with a single event to a dispatcher, which involves only the topics that have work. For a
+//! partition on another node, that is one round trip. Each lease names the worker and its poll from the start. So the
+//! leader needs no further message to know whose work it is, for example when the worker reports the poll as lost.
 
 use node::leadership::dispatch::{DispatchEvent, DispatcherHandle, TakenWork};
 use proto::v1;

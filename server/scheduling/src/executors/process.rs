@@ -1,5 +1,5 @@
-//! Finds the process behind a session. The gift executor opens one for each pool, but operators and their scripts know
-//! it by one name.
+//! Finds the name of the process behind a session. The gift executor opens one session for each pool, named
+//! `NAME/TOPIC` after the pool's first topic, but operators and their scripts know it as `NAME`.
 
 use std::sync::Arc;
 

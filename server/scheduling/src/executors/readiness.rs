@@ -1,4 +1,5 @@
-//! The query with which a node waits for a change in the readiness of a partition's work.
+//! The query with which a node waits for a change in a partition's *readiness*: whether some topics have no work, work
+//! that a limit holds back, or work that can be delivered.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +11,8 @@ use node::partition::Replica;
 use scheduler::dispatcher::Readiness;
 use tokio::sync::oneshot;
 
-/// Waits until the readiness of these topics differs from `known`, and returns it. Returns `known` after `wait_ms`.
+/// Waits until the readiness of these topics differs from `known_readiness`, and returns it. Returns the known one
+/// after `wait_ms`.
 #[derive(Clone, prost::Message)]
 pub(super) struct AwaitReadiness {
     #[prost(string, tag = "1")]

@@ -1,4 +1,4 @@
-//! Restricts an executor to the namespaces and topics of its key.
+//! Restricts an executor to the namespaces and topics of its API key.
 //!
 //! An outcome does not name its topic, so the trigger is looked up. Unrestricted keys need no lookup.
 
@@ -41,7 +41,7 @@ impl ExecutorHandler {
         }
     }
 
-    /// Returns the result of [`Self::refuse_outcome`] for each outcome.
+    /// Returns the result of [`Self::scope_rejection`] for each outcome.
     pub(crate) async fn refuse_outcomes(
         &self,
         caller: &Caller,

@@ -1,6 +1,7 @@
 //! Selects the partitions that one poll asks for work.
 //!
-//! Hints only save requests. A partition whose hint is unknown, or has proved too optimistic, is asked in turn.
+//! A *hint* is the last report of a partition's leader on whether it has work. Hints only save requests: a partition
+//! whose hint is unknown, or has proved too optimistic, is still asked in rotation.
 
 use scheduler::dispatcher::Readiness;
 
@@ -67,8 +68,8 @@ impl PartitionSelection {
         }
     }
 
-    /// Returns up to `count` partitions to ask now: by priority, and then the least recently asked. `last_asked` counts
-    /// the choices of all polls.
+    /// Returns up to `count` partitions to ask now: by priority, and then the least recently asked. `last_asked`
+    /// returns the sequence number of the last request to a partition, counted over all polls for these topics.
     pub fn next(&mut self, hints: &[ReadinessHint], count: usize, last_asked: impl Fn(usize) -> u64) -> Vec<usize> {
         let mut wanted: Vec<usize> =
             (0..hints.len()).filter(|&partition| self.should_ask(partition, hints[partition])).collect();
@@ -76,6 +77,7 @@ impl PartitionSelection {
         // and many of them do not delay known work.
         let has_begun = std::mem::replace(&mut self.has_begun, true);
         let is_fair = (0..hints.len()).map(&last_asked).max().is_some_and(|last| (last + 1).is_multiple_of(FAIR_EVERY));
+        // The sort key: whether the partition goes last, its priority, and its last request.
         wanted.sort_by_cached_key(|&partition| match hints[partition].readiness {
             Some(Readiness::Ready(_)) if is_fair => (false, UNKNOWN_RANK, last_asked(partition)),
             Some(ready @ Readiness::Ready(_)) => (false, ready, last_asked(partition)),

@@ -1,4 +1,7 @@
 //! ExecutorService: the stream of an executor, and its unary calls.
+//!
+//! A stream is a *session* with one partition's dispatcher. The executor opens it with a `Hello`, and the leader
+//! responds with a `Welcome`. A `GoAway` ends it, and makes the executor reconnect.
 
 use std::sync::Arc;
 

@@ -30,16 +30,18 @@ const REPORT_WAITING_EVERY: Duration = Duration::from_secs(4);
 const REMEMBER_FOR: Duration = Duration::from_millis(4_500);
 /// The interval at which a watch forgets workers, and checks that this node reaches the leaders.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
-/// The timeout of a query. It leaves the leader time to respond after [`REPORT_WAITING_EVERY`].
+/// The timeout of a query. It leaves the leader time to respond after [`WAITING_WORKER_REPORT_INTERVAL`].
 const QUERY_TIMEOUT: Duration = Duration::from_secs(6);
 /// The pause after a failed query.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 /// The first and the longest pause before another poll asks a partition that still seems to have work.
 const REMIND_AFTER_MIN: Duration = Duration::from_millis(20);
 const REMIND_AFTER_MAX: Duration = Duration::from_millis(100);
-/// The same for work behind a limit. A leader of release 0.4.0 asks for its turn at a limit only while polls visit it.
+/// The same for work that a topic's limit holds back. A leader of release 0.4.0 asks for a share of the limit only
+/// while polls ask it for work.
 const REMIND_AFTER_LIMITED: Duration = Duration::from_secs(1);
-/// The workers of a watch count as idle when a poll has waited this long. It is twice the longest deferral of a report.
+/// The workers of a watch count as idle when a poll has waited this long. It is twice the longest time for which a
+/// leader defers an outcome.
 const IDLE_AFTER: Duration = Duration::from_millis(100);
 /// The most watches on one node. Polls for further sets of topics ask all partitions at intervals.
 const WATCHES_MAX: usize = 1_024;
@@ -127,7 +129,8 @@ impl ReadinessWatches {
         }
     }
 
-    /// Wakes the polls that may have to fail, until the watch has no workers. Then removes the watch.
+    /// Forgets workers that have stopped polling, and removes the watch when none is left. While leaders are
+    /// unreachable, wakes all polls so that they can fail.
     async fn maintain(&self, node: &Node, watch: &ReadinessWatch) {
         loop {
             sleep_until_beat(CHECK_EVERY).await;
@@ -187,7 +190,8 @@ impl ReadinessWatch {
             query.workers = if now >= report_at || known.is_none() { self.polling_workers() } else { Vec::new() };
             // The first report may precede workers that start together, so the second one follows soon.
             let are_all_waiting = known.is_some() && query.workers.iter().all(|worker| worker.idle_ms == 0);
-            // All partitions keep the same beat, so that their queries share wake-ups and packets.
+            // The reports to all partitions stay on the same time grid, so that their queries share wake-ups and
+            // packets.
             while report_at <= now {
                 report_at += if are_all_waiting { REPORT_WAITING_EVERY } else { REPORT_EVERY };
             }

@@ -1,5 +1,5 @@
-//! Backfill: schedules the work of past occurrences with ordinary Schedule commands. Their ids make the call
-//! idempotent.
+//! Backfill: schedules the triggers of a series' past occurrences (dates) with ordinary Schedule commands. A trigger's
+//! id is derived from its date and the backfill's name, which makes the call idempotent.
 
 use domain::series::{self, Date};
 use node::admission::TriggerIntake;
@@ -29,7 +29,8 @@ impl LeaderHandler<v1::BackfillRequest> for SeriesHandler {
         }
         let mut series = manage::read_series(leader, &message.id).await?;
         let calendar = self.calendar(leader.partition, leader.namespace, &series.settings.rule)?;
-        // With a held clock, a past date can seem to be in the future. The caller must then retry.
+        // While the partition's time is stopped after a clock jump, a past date can seem to be in the future. Return
+        // the clock's error then, so that the caller retries.
         let dates = requested_dates(&calendar, &message, leader.partition.current_time().as_millis())
             .map_err(|error| leader.partition.proposer().check_clock().err().unwrap_or(error))?;
         let intake = TriggerIntake::for_namespace(&self.node, leader.partition, leader.namespace).await?;

@@ -5,7 +5,8 @@
 //! commands.
 //!
 //! A *date* is one occurrence of a series: a name such as `2027-02-14T09:00`, and its timestamp. A *day* is a calendar
-//! day in the zone of the rule. A *clock change* is a change of that zone's offset, as for daylight saving time.
+//! day in the zone of the rule. A *clock change* is a change of that zone's offset, as for daylight saving time. A *day
+//! off* is a weekend day or a holiday; the holidays come from the *named calendars* that the rule lists.
 
 use std::collections::BTreeMap;
 
@@ -65,7 +66,8 @@ enum DayRule {
 /// A date, and the effect of a clock change on it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Occurrence {
-    /// The name and the timestamp. A rejected date has the timestamp that the default policy would give it.
+    /// The name and the timestamp. A date that the rule rejects because of a clock change has the timestamp that the
+    /// default policy would give it.
     pub date: Date,
     /// `None` if this local time occurs exactly once.
     pub change: Option<ClockChange>,
@@ -83,7 +85,8 @@ pub enum ClockChange {
 }
 
 impl Calendar {
-    /// Parses a rule. The error names the invalid field of `series`. Add its calendars with [`with`](Self::with).
+    /// Parses a rule. The error names the invalid field of `series`. Add its holidays with
+    /// [`with_named_calendars`](Self::with_named_calendars).
     pub fn of(rule: &Rule, zones: &TimeZones) -> Result<Calendar, Error> {
         let invalid_rule = |text: String| Error::invalid(format!("series.{}", rule.field()), text);
         let zone = match rule.zone.as_str() {
@@ -122,14 +125,14 @@ impl Calendar {
         self
     }
 
-    /// Returns the dates after `after` and up to `until`, ordered by timestamp. No two have the same timestamp. A day
-    /// off whose dates do not run has only its last one.
+    /// Returns the dates after `after` and up to `until`, ordered by timestamp. No two have the same timestamp. Of a
+    /// day off whose dates do not run, only the last date is returned, with `is_day_off` set.
     pub fn dates(&self, after: u64, until: u64) -> impl Iterator<Item = Occurrence> + Clone {
         self.walk(after, until, false)
     }
 
-    /// Works like [`dates`](Self::dates). With `is_start`, the series can run nothing up to `after`, so a later day
-    /// that moves to before it is returned as a day off.
+    /// Works like [`dates`](Self::dates). `is_series_start` means that the series can run nothing up to `after`. A
+    /// later day off whose dates would move to before that time is then returned as a day off.
     pub(super) fn walk(&self, after: u64, until: u64, is_start: bool) -> impl Iterator<Item = Occurrence> + Clone {
         let after_s = (after / 1_000).cast_signed();
         let until_s = (until / 1_000).cast_signed();
@@ -294,7 +297,8 @@ impl Calendar {
         (first(day), first(day.tomorrow().unwrap_or(day)).saturating_sub(1))
     }
 
-    /// Returns whether `name` is a day, and the date is due on it or was moved away from it.
+    /// Returns whether `name` is a whole day such as `2027-02-14`, and the date is due on that day or was moved away
+    /// from it.
     pub(super) fn belongs_to_day(&self, date: &Date, name: &str) -> bool {
         name.len() == DAY_CHARS
             && (self.day_of(date.at).to_string() == name || (!self.is_in_utc() && date.name.starts_with(name)))
@@ -385,7 +389,7 @@ struct LocalTimeWalk<'a> {
     days_off: Option<&'a DaysOff>,
     after_s: i64,
     until_s: i64,
-    /// See [`Calendar::walk`].
+    /// See [`RuleCalendar::walk_dates`].
     is_start: bool,
     /// The last local time that the rule may name.
     last: DateTime,
@@ -393,7 +397,7 @@ struct LocalTimeWalk<'a> {
     last_day: civil::Date,
     /// The next local time to resolve: a day with dates, and an index into the rule's times.
     next: Option<(civil::Date, usize)>,
-    /// What happens on the day of `next`.
+    /// What happens on the day of `next_day_and_time`.
     today: DayPlan,
     resolved: BTreeMap<i64, Occurrence>,
 }

@@ -1,5 +1,5 @@
-//! The leader's task for calendars: it copies them from this node's replica of partition 0, and then moves the timers
-//! of the series that use them.
+//! Applies changes of named calendars, the lists of days off that partition 0 stores. Each partition's leader copies
+//! them from this node's replica of partition 0, and then moves the timers of the series that use them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use super::timers::recalculate;
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 const SERIES_PAGE_ROWS: usize = 200;
 
-/// The number of changes in partition 0, by namespace.
+/// The number of calendar changes in partition 0, by namespace.
 type ChangeCounts = BTreeMap<String, u64>;
 
 /// Keeps the calendars and timers of a partition up to date whenever this node leads it, until dropped.
@@ -34,8 +34,8 @@ pub(crate) async fn run(node: Node, partition: Partition) {
     }
 }
 
-/// Follows the calendars for one term. The first pass covers all namespaces, because the previous leader may have
-/// stopped between a copy and its moves, or may have had other built-in holidays.
+/// Syncs the calendars during one term of leadership. The first pass covers all namespaces, because the previous leader
+/// may have copied a calendar without moving the timers, or may have had other built-in holidays.
 async fn follow(node: &Node, partition: &Partition) {
     let mut watcher = node.partitions()[0].record_watchers().watch(WATCHED.0, WATCHED.1);
     let mut done = None;

@@ -64,6 +64,7 @@ pub(crate) fn dates(
     while let Some(first) = calendar.dates(after, until).next().map(|first| first.date) {
         let last = calendar.day_bounds(calendar.day_of(first.at)).1.clamp(first.at, until);
         match calendar.rest_of_day(first.at, last) {
+            // The whole day is off or excluded.
             Some(_)
                 if first.is_day_off || series.excluded.iter().any(|day| calendar.belongs_to_day(&first, &day.name)) => {
             }

@@ -28,13 +28,13 @@ const SETTINGS_BYTES_MAX: usize = 4 * 1024;
 const RULE_BYTES_MAX: usize = 512;
 const EVERY_S_MAX: i64 = 366 * 86_400;
 
-/// Validates a series, and returns the canonical form in which it is stored and compared. [`Calendar::of`] parses the
-/// text of its rule.
+/// Validates a series, and returns the canonical form in which it is stored and compared. [`RuleCalendar::from_rule`]
+/// parses the text of its rule.
 pub fn settings(requested: v1::Series, zones: &TimeZones) -> Result<Settings, Error> {
     series::check_id("series.id", &requested.id).map_err(invalid)?;
     let rule = check_rule(&requested, zones)?;
     let mut v = Violations::with_prefix("series.");
-    // Over HTTP, that path is the preview.
+    // Over HTTP, the path of a series with this id would be that of the preview call.
     v.require(requested.id != "preview", "id", || "expected an id other than \"preview\", which is reserved".into());
     let missed = match v1::Missed::try_from(requested.missed) {
         Ok(v1::Missed::Unspecified | v1::Missed::Latest) => Missed::Latest,
@@ -78,7 +78,8 @@ pub(super) fn check_rule(requested: &v1::Series, zones: &TimeZones) -> Result<Ru
         Ok(_) if !matches!(requested.rule, Some(RuleKind::Cron(_))) => {
             v.push("cron_dialect", "expected only with cron")
         }
-        // The text alone has the same meaning, so the put equals one without a dialect.
+        // The text has the same meaning without a dialect. Store none, so that the series equals one put by release
+        // 0.2.0.
         Ok(CronDialect::Unix) if is_cron_of_0_2(&rule.cron, requested.cron_dialect) => {}
         Ok(dialect) => rule.dialect = dialect.into(),
         Err(_) => v.push("cron_dialect", "expected UNIX, SPRING or QUARTZ"),

@@ -49,6 +49,7 @@ impl CalendarSnapshot {
 #[derive(Debug)]
 pub(super) struct DaysOff {
     pub policy: DayOff,
+    /// One bit for each weekday that is off. Monday is the lowest bit.
     weekend: u32,
     pub snapshot: CalendarSnapshot,
 }
@@ -118,8 +119,9 @@ impl DaysOff {
         days.find(|day| self.reason(*day).is_none())
     }
 
-    /// Returns the nearest day of the rule that moves to this day. Taking the nearest keeps the dates in the order of
-    /// their names.
+    /// Returns the day off whose occurrences move to this day. Of several such days it takes the nearest. A moved
+    /// occurrence keeps its original local time as its name, such as `2027-02-14T09:00`, and this choice makes the
+    /// occurrences run in the order of those names.
     fn day_moved_here(&self, day: Date, matches: impl Fn(Date) -> bool) -> Option<Date> {
         let days_off = self.days_in_reach(day, self.policy == DayOff::Previous);
         let origin = days_off.take_while(|other| self.reason(*other).is_some()).find(|other| matches(*other));

@@ -1,4 +1,7 @@
-//! ExcludeOccurrence: finds the occurrence or the day that a caller names.
+//! ExcludeOccurrence: makes a series skip one occurrence or a whole day, or undoes that. This module finds the
+//! occurrence or the day that the caller names.
+//!
+//! A `Date` is an occurrence: a name such as `2027-02-14T09:00`, and its timestamp.
 
 use domain::series::{Date, Exclude, Kind, Series};
 use jiff::civil;
@@ -33,8 +36,8 @@ impl LeaderHandler<v1::ExcludeOccurrenceRequest> for SeriesHandler {
     }
 }
 
-/// Returns whether a day stands for its occurrence at 00:00, as it does in release 0.2.0: that is its only occurrence,
-/// or the exclusion to undo.
+/// Returns whether a day without a time means its occurrence at 00:00, as in release 0.2.0, and not the whole day. It
+/// does if that is the day's only occurrence, or is the exclusion to undo.
 fn means_midnight(series: &Series, calendar: &Calendar, day: civil::Date, undo: bool) -> bool {
     let (first, last) = calendar.day_bounds(day);
     let is_only =

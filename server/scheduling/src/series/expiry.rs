@@ -1,4 +1,5 @@
-//! Warnings about the calendars and tables that a series needs, and that run out.
+//! Warns when a series is about to outlast its data: a named calendar of days off, the built-in Korean holidays or the
+//! lunar calendar.
 
 use domain::calendar::{Calendar, KOREAN};
 use input::lunar;

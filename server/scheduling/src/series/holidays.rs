@@ -25,7 +25,8 @@ struct Holiday {
     name: &'static str,
     day: HolidayDate,
     years: RangeInclusive<i16>,
-    /// The first year with a substitute holiday.
+    /// The first year in which it gets a substitute: a working day off, if it falls on a weekend or another holiday.
+    /// `None` if it never does.
     substitute_since: Option<i16>,
 }
 
@@ -94,7 +95,7 @@ fn holidays_in_year(year: i16) -> BTreeMap<Date, String> {
         }
     }
     for (day, holidays) in holidays {
-        // A weekend takes the day from all of its holidays. On another day, one of them keeps it.
+        // On a weekend, every holiday loses its day off. On a working day, all but one of the coinciding holidays do.
         let lost_days = holidays.len() - usize::from(!is_weekend(day));
         let has_substitute = |holiday: &&Holiday| {
             holiday.substitute_since.is_some_and(|since| since <= year)

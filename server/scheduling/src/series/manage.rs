@@ -34,10 +34,11 @@ impl LeaderHandler<v1::PutSeriesRequest> for SeriesHandler {
         intake.check_topic("series.trigger.topic", &settings.template.topic).await?;
         let payload = &mut settings.template.payload;
         crate::convert::rounded::seal_series(&intake, leader, &id, message.expected_version, payload)?;
-        // The quota counts the timer, and a series that has ended has none.
+        // A series counts as one trigger in the namespace's quota: its timer. A series that has ended has no timer.
         let is_new = |stored: Option<Series>| stored.is_none_or(|series| series.state() == series::State::Ended);
         let _admission = intake.admit(|rows| Ok(is_new(series::get(rows, leader.namespace, &id)?).into())).await?;
-        // The first date follows the present. With a held clock, the series would run dates from before its creation.
+        // The first date is calculated from the partition's time. If that is stopped after a clock jump, the series
+        // would run dates from before its creation.
         leader.partition.proposer().check_clock()?;
         let mut put =
             plan::put(settings, message.expected_version, &calendar, leader.partition.current_time().as_millis());
@@ -95,7 +96,7 @@ impl PagedList for SeriesList {
                 id,
                 Some(convert::series_to_proto(series, snapshot, source.replica, &self.namespace, self.now_ms)),
             ));
-            // The next dates of one rule can take a tenth of a second.
+            // Calculating the next dates of one rule can take a tenth of a second.
             if source.rows.is_out_of_time() {
                 break;
             }

@@ -1,7 +1,8 @@
 //! SeriesService and CalendarService, and the parts of series that calculate dates. The state machines are in
 //! [`domain::series`] and [`domain::calendar`].
 //!
-//! [`Calendar`] is a parsed rule. The named calendars that callers manage are its days off.
+//! A *series* is a recurring schedule, and a *date* is one of its occurrences. [`RuleCalendar`] is a parsed rule, which
+//! calculates the dates. The *named calendars* that callers manage list its days off.
 
 mod backfill;
 mod calendar;

@@ -1,11 +1,13 @@
-//! CalendarService. Partition 0 decides each change, and `calendar_sync` brings it to the other partitions.
+//! CalendarService: manages named calendars, the lists of days off that series refer to. Partition 0 decides each
+//! change, and `calendar_sync` copies it to the other partitions.
 //!
-//! A counter guards the calculation. Each partition counts the calendar changes of each namespace. `Put`, `Occur` and
-//! `Move` carry the count that the leader read. If it is outdated, apply discards the dates, and the leader calculates
-//! them again.
+//! A calendar can change while a leader calculates the dates of a series. So each partition counts the calendar changes
+//! of each namespace, and the series commands `Put`, `Advance` and `MoveNextDate` carry the count that the leader read.
+//! If it is outdated, apply discards the dates, and the leader calculates them again.
 //!
-//! A pass moves the timers. After a copy, and at the start of each term, the leader reads the series of its partition
-//! and moves the timers whose next date has changed. The pass stores no progress, so it needs no recovery.
+//! A change can also affect dates that are already stored. After a copy, and at the start of each term, the leader
+//! reads the series of its partition and moves the timers whose next date has changed. This stores no progress, so it
+//! needs no recovery.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -28,7 +30,8 @@ const NAME_CHARS_MAX: usize = 50;
 /// The number of series that the rejection of a deletion names.
 const DEPENDENTS_LISTED: usize = 5;
 const SERIES_PAGE_ROWS: usize = 1_000;
-/// How often to look for a copy without a notification, which a replica that installs a snapshot does not send.
+/// The interval for checking whether a calendar's copy has arrived. A copy that arrives in a snapshot sends no
+/// notification.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 impl LeaderHandler<v1::PutCalendarRequest> for SeriesHandler {
@@ -229,6 +232,7 @@ impl Query for DependentSeriesQuery {
     }
 }
 
+/// Returns the requested days. If there are too many, reports that and returns none.
 fn within_limit<'a, T>(v: &mut Violations, field: &str, requested: &'a [T]) -> &'a [T] {
     v.require(requested.len() <= DAYS_MAX, field, || {
         format!("expected at most {DAYS_MAX} days, got {}", requested.len())

@@ -1,4 +1,6 @@
 //! Builds the leader's commands from a series, its calendar and the current time. Nothing here reads rows or a clock.
+//!
+//! A *date* is one occurrence of a series: a name such as `2027-02-14T09:00`, and its timestamp.
 
 use domain::series::{Date, Missed, Move, NOT_RUN_MAX, NotRunDate, NotRunReason, Occur, Put, Series, Settings, State};
 use scheduler::machine::HORIZON;
@@ -30,7 +32,8 @@ pub fn put(settings: Settings, expected_version: u64, calendar: &Calendar, now: 
     }
 }
 
-/// Returns the command that completes the timer of a series.
+/// Returns the command that completes the timer of a series. It has the due dates that are skipped, at most one date to
+/// run, and the next date.
 pub fn occur(series: &Series, calendar: &Calendar, now: u64) -> Occur {
     let mut occur = Occur {
         timer: series.timer.clone(),
@@ -70,7 +73,7 @@ pub fn occur(series: &Series, calendar: &Calendar, now: u64) -> Occur {
 
 /// Returns the command that moves the timer of a series, if this calendar's next date differs from the stored one.
 pub fn moved(series: &Series, calendar: &Calendar, now: u64) -> Option<Move> {
-    // Without a next date, or with a carried one, the timer will soon recalculate the dates anyway.
+    // Without a next date, or with one left from the previous rule, the timer will soon recalculate the dates anyway.
     let stored = series.next.as_ref().filter(|_| series.state() == State::Active && series.carried.is_none())?;
     let next = upcoming(series, calendar, now).next().filter(|next| next != stored)?;
     Some(Move { timer: series.timer.clone(), revision: series.revision, next, calendar_changes: calendar.changes() })
@@ -110,8 +113,9 @@ fn unhandled_dates(
     after: u64,
     now: u64,
 ) -> impl Iterator<Item = Occurrence> + Clone {
-    // A change of the days off can move handled dates to a later day. Names are in the order of the dates, except
-    // within a day that has a clock change.
+    // A change of the days off can move a handled date to a later day, where it must not run again. It keeps its name,
+    // which sorts before that of the last handled date. Names sort in the order of the dates, except within a day that
+    // has a clock change.
     let was_moved = move |date: &Date| {
         date.name < series.last_date
             && (calendar.day_of(date.at) != calendar.day_of(series.done_until)

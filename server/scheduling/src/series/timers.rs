@@ -16,7 +16,7 @@ use super::calendar::Calendar;
 use super::days_off::CalendarSnapshot;
 use super::plan;
 
-/// The limit on the sum of [`Calendar::size_bytes`] in the cache of one partition.
+/// The limit on the sum of [`RuleCalendar::size_bytes`] in the cache of one partition.
 const CACHE_BYTES_MAX: usize = 8 << 20;
 
 /// Completes the timers of a partition whenever this node leads it, until dropped.

@@ -1,4 +1,5 @@
-//! Formats the names of dates, and parses the times that callers send.
+//! Formats the names of a series' occurrences (dates), such as `2027-02-14T09:00`, and parses the times that callers
+//! send.
 
 use std::ops::RangeInclusive;
 

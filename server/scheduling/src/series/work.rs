@@ -1,4 +1,4 @@
-//! Runs a series manually, and aborts its pending work.
+//! Runs a series manually, and aborts its pending *work*: the triggers that it has created for its occurrences.
 
 use domain::series::{self, Command, Kind, Recurring, RunNow, RunResult};
 use node::admission::TriggerIntake;
@@ -30,6 +30,7 @@ impl LeaderHandler<v1::RunSeriesNowRequest> for SeriesHandler {
         if let Some(series) = stored.filter(is_new) {
             intake.check_topic("series.trigger.topic", &series.settings.template.topic).await?;
         }
+        // A new request counts as one trigger in the namespace's quota, and a retry as none.
         let _admission = intake
             .admit(|rows| Ok(series::get(rows, leader.namespace, &message.id)?.as_ref().is_some_and(is_new).into()))
             .await?;
@@ -45,7 +46,7 @@ impl LeaderHandler<v1::RunSeriesNowRequest> for SeriesHandler {
     }
 }
 
-/// Aborts the work of a series that has not ended, and returns the number of triggers that it stopped.
+/// Aborts the unfinished triggers of a series, and returns the number that it stopped.
 pub(super) async fn abort_pending(leader: LeaderContext<'_>, id: &str) -> Result<u32, Error> {
     let prefix = format!("{}{{{id}}}.", series::WORK_PREFIX);
     let partition = leader.partition.clone();

@@ -69,6 +69,7 @@ impl AnyNodeHandler<v1::ListBacklogRequest> for TopicHandler {
 }
 
 impl TopicHandler {
+    /// Returns the backlog of one partition, from its leader. An empty `topic` means all topics.
     pub(crate) async fn backlog_at_leader(
         &self,
         partition: &Partition,
@@ -122,6 +123,7 @@ fn topic_backlog(
             && session.subscribed.iter().any(|name| **name == topic.name)
     };
     let outstanding = lanes().map(|lane| lane.held as u64).sum();
+    // The time by which the oldest waiting trigger exceeds the topic's lateness target.
     let past_target = lanes().map(|lane| backlog::past_target(partition, dispatch_state, lane, now)).max();
     partition.read_local(|rows| {
         let send_errors = gift_send_errors(rows, topic, now)?;

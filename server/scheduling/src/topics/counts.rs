@@ -25,13 +25,13 @@ pub(super) struct TriggerCounts {
     pub retries_due: u64,
     pub retrying: u64,
     pub dead_lettered: u64,
-    /// Triggers that their links keep from firing. They are not part of `due`.
+    /// Triggers that their links keep from firing. They are not part of `first_attempts_due`.
     pub blocked: u64,
     pub completed: u64,
 }
 
-/// Returns the wanted topics with their counts, from this node's replica. Canaries and deleted topics are
-/// left out.
+/// Returns the wanted topics with their counts, from this node's replica. It leaves out deleted topics, and those of
+/// canaries, the cluster's own test triggers.
 pub(super) async fn count_topics(
     partition: &Replica,
     is_wanted: impl Fn(&Topic) -> bool,

@@ -40,7 +40,8 @@ impl LeaderHandler<v1::DeleteTopicRequest> for TopicHandler {
         }
         let TopicUsesQuery { namespace, topic } = query;
         uses.check(&topic)?;
-        // A topic that had no version or stamp gets none, so that the sweep may delete it after its next use.
+        // The automatic deletion of unused topics spares those with a version or a stamp. So a topic that had neither
+        // gets none, and can still be deleted automatically after its next use.
         let version = if uses.version > 0 { uses.version + 1 } else { 0 };
         let now = leader.partition.current_time();
         let pause_stamp = if uses.pause_stamp > 0 { SetPause::stamp_after(uses.pause_stamp, now, false) } else { 0 };

@@ -22,7 +22,8 @@ use crate::executors::process;
 /// How far ahead the work of a topic without an executor is counted.
 const UNSERVED_AHEAD: Delay = Delay::from_secs(3_600);
 
-/// The delivery counts of a partition. They exclude canaries and the server's own sessions.
+/// The delivery counts of a partition. They exclude canaries (the cluster's own test triggers) and the server's own
+/// sessions.
 #[derive(Debug, Default)]
 pub(super) struct PartitionDelivery {
     pub executors: usize,
@@ -44,8 +45,9 @@ pub(super) struct TopicDelivery {
     pub in_flight: u64,
     /// Due triggers that wait because no executor is connected right now.
     pub without_executor: u64,
-    /// Triggers that are due now or within the hour, unless the topic is among the [`served_topics`].
+    /// Triggers that are due now or within the hour, unless the topic is among the [`topics_with_executor`].
     pub unserved: u64,
+    /// The time by which the oldest waiting trigger exceeds the topic's lateness target.
     pub past_target_ms: u64,
 }
 
@@ -113,7 +115,8 @@ impl PartitionDelivery {
         let Some(cause) = lane.cause else { return };
         *self.waiting.entry(cause).or_default() += lane.ready as u64;
         let unread = due.saturating_sub(loaded);
-        // The unread triggers of a held topic have not fired, regardless of why the loaded ones are waiting.
+        // Under a pause or a rate limit, the triggers that the dispatcher has not loaded have not fired. So they wait
+        // for that reason, whatever the loaded ones wait for.
         let cause = match cause {
             WaitCause::Paused | WaitCause::NoExecutor => cause,
             _ if is_throttled => WaitCause::RateLimit,

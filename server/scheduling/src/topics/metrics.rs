@@ -130,8 +130,8 @@ fn largest_topics<'a>(counted_topics: &'a [CountedTopic<'_>]) -> BTreeSet<TopicN
     choose_names(sizes.into_iter().collect(), NAMED_MAX)
 }
 
-/// Returns at most `max` names: the largest topic of every namespace, then the second largest, and so on. So no
-/// namespace takes the names of the others.
+/// Returns at most `max` topics that a metric reports by name: the largest topic of every namespace, then the second
+/// largest, and so on. So one namespace cannot crowd out the others.
 pub(super) fn choose_names<'a>(mut sizes: Vec<(TopicName<'a>, u64)>, max: usize) -> BTreeSet<TopicName<'a>> {
     sizes.sort_by_key(|(_, size)| Reverse(*size));
     let mut taken = BTreeMap::<&str, usize>::new();

@@ -37,6 +37,7 @@ impl LeaderHandler<v1::UpdateNamespaceRequest> for TopicHandler {
             format!("expected at most {SCHEDULES_PER_SECOND_MAX}, or 0 for unlimited, got {rate}")
         });
         v.finish(())?;
+        // `sealed` turns payload encryption on or off. An empty hash means that it is off.
         let key_hash =
             message.sealed.map(|sealed| if sealed { self.key_hash(leader) } else { Ok(Vec::new()) }).transpose()?;
         let update = |stored: &Namespace| {
@@ -116,7 +117,7 @@ impl Query for UsageQuery {
         for (name, usage) in &mut namespaces {
             usage.pending = replica.feed().namespaces().pending(name).unwrap_or(0);
         }
-        // The feed of a replica that was removed meanwhile is empty.
+        // A replica that was removed meanwhile reports no topics. Fail instead of returning that as its usage.
         replica.check_open()?;
         Ok(UsageByNamespace { namespaces })
     }

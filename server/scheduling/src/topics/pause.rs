@@ -9,8 +9,9 @@
 //!
 //! A partition keeps the pause or resume with the highest stamp, and the other settings with the highest version.
 //!
-//! Nodes compare the newest stamps of their replicas every 2 s, and a leader that is new, or was frozen, stores the
-//! missing pauses with the time of its previous entry, so that nothing fires first.
+//! A partition can miss a pause, so nodes compare the newest stamps of their replicas every 2 s. A leader that is new,
+//! or whose process was frozen, stores the missing pauses with the time of its previous entry. The watermark thus does
+//! not advance, and nothing fires, before the pause applies.
 
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::time::Duration;
@@ -40,7 +41,8 @@ use crate::convert::time_field;
 const REASON_CHARS_MAX: usize = 200;
 /// The time that a partition has to confirm a pause or a resume. It is long enough for an election.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
-/// The time that other nodes have to report a newer stamp. The clock orders the stamps of a node that is slower.
+/// The time that other nodes have to report a newer stamp. If one is slower, only the clock time in the stamps orders
+/// its changes and this one.
 const COMPARE_TIMEOUT: Duration = Duration::from_millis(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -51,12 +53,14 @@ impl AnyNodeHandler<v1::PauseTopicRequest> for TopicHandler {
         message: v1::PauseTopicRequest,
         call: Call,
     ) -> Result<v1::PauseTopicResponse, Error> {
+        // `Some("")` is a pause without a reason. `None` would be a resume.
         let request = PauseRequest::topic(namespace, &message.name, Some(""), call)?;
         let decision = match self.decide(&message, &request).await? {
             Break(response) => return Ok(response),
             Continue(decision) => decision,
         };
-        // This response has no list of unconfirmed partitions that released clients would check.
+        // This response has no list of unconfirmed partitions that released clients would check, so the call fails if a
+        // partition lacks the pause.
         let missing = self.distribute(&decision, call.time_left() * 9 / 10).await?;
         if !missing.is_empty() {
             let reason = format!("the pause has yet to reach {}, and is in force elsewhere", partition_list(&missing));

@@ -26,7 +26,7 @@ use scheduler::reply::{Refusal, Reply};
 use super::{TopicHandler, pause};
 use crate::convert;
 
-/// The longest target: a day.
+/// The longest lateness target, which is how late a topic's triggers may be delivered: a day.
 const TARGET_MS_MAX: u64 = 86_400_000;
 /// The time that a partition has to report a topic. Other changes of topics wait meanwhile.
 const SEARCH_TIMEOUT: Duration = Duration::from_millis(500);
@@ -145,7 +145,8 @@ impl TopicHandler {
         self.topic(leader, name).await
     }
 
-    /// Changes a topic in partition 0.
+    /// Stores the next version of a topic's settings, and returns the change for the other partitions. An
+    /// `expected_version` of 0 accepts any version.
     pub(super) async fn decide_change(
         &self,
         leader: LeaderContext<'_>,
@@ -201,8 +202,8 @@ impl TopicHandler {
         }
     }
 
-    /// Rejects a topic for which partition 0 has no room, unless another partition has it or may have it. An operator
-    /// must be able to pause or limit the topics of a full namespace.
+    /// Rejects a topic that would exceed the limit on topics in partition 0, unless another partition has it or may
+    /// have it. An operator must be able to pause or limit the topics of a full namespace.
     async fn check_room(&self, leader: LeaderContext<'_>, name: &str) -> Result<(), Error> {
         let topics = leader.partition.read_local(Topics::load)?;
         let Err(refusal) = check_new_topic(&topics, leader.namespace, name) else { return Ok(()) };

@@ -1,4 +1,5 @@
-//! Collects the warnings about topics, and has those about topics and namespaces that have reached half of a limit.
+//! Collects the warnings about topics: triggers that have long been blocked, and namespaces, partitions and API keys
+//! that have used half of a limit on the number of topics or namespaces.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -1,7 +1,8 @@
 //! Lists triggers in the order of their times: a merge of the partitions.
 //!
-//! The order is (time, partition, generation), and a page token is one such key. Each partition first supplies about
-//! its share of the page. One that has the next key but no more read triggers is asked again.
+//! The sort key is (time, partition, generation), and a page token is one such key. The merge first reads a few
+//! triggers from each partition into a buffer. When a partition is next in the order and its buffer is empty, the merge
+//! reads from it again.
 
 use std::collections::VecDeque;
 
@@ -27,7 +28,7 @@ pub(super) const ROWS_MAX: usize = 16_000;
 /// The start of a page token. The tokens of the default order are hexadecimal, so neither is taken for the other.
 const TOKEN_PREFIX: char = 't';
 
-/// The triggers of a list. The fields have been validated.
+/// The namespace and the filter of a list request, both already validated.
 #[derive(Clone, Message)]
 pub(super) struct ListSelection {
     #[prost(string, tag = "1")]
@@ -183,7 +184,6 @@ pub(super) struct PageByTimeQuery {
     selection: ListSelection,
     #[prost(message, required, tag = "2")]
     after: SortKey,
-    /// The limits on the triggers, on their size, and on the rows that are read.
     #[prost(uint64, tag = "3")]
     items: u64,
     #[prost(uint64, tag = "4")]
@@ -199,7 +199,6 @@ pub(super) struct PartitionPage {
     /// The key up to which the partition was read. Unset if it has no more triggers.
     #[prost(message, optional, tag = "2")]
     next: Option<SortKey>,
-    /// The number of rows that were read.
     #[prost(uint64, tag = "3")]
     rows: u64,
 }

@@ -28,6 +28,7 @@ impl LeaderHandler<v1::AbortRequest> for TriggerHandler {
         let generation = stored.map_or(Generation::from_number(0), |view| view.generation);
         let namespace = leader.namespace.to_owned();
         let expected_generation = message.expected_generation;
+        // The dispatcher sets `undelivered_generation` if it knows that the trigger was never delivered.
         let command = Abort { namespace, id: message.id, expected_generation, request, undelivered_generation: 0 };
         let (receipt, _) = abort(leader.partition, command, generation).await?;
         Ok(v1::AbortResponse { receipt: Some(wire::receipt(leader.partition.number(), &receipt)) })

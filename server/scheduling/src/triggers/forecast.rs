@@ -19,7 +19,7 @@ use scheduler::wheel::forecast::{Error as GridError, Forecast, Grid};
 use super::TriggerHandler;
 
 const MINUTE_MS: u64 = 60_000;
-/// The default span, where the step allows it.
+/// The default span as a number of steps. It is reduced if it exceeds the longest span for the step.
 const DEFAULT_STEPS: u64 = 60;
 
 impl AnyNodeHandler<v1::ForecastRequest> for TriggerHandler {
@@ -59,7 +59,7 @@ fn step_and_span(v: &mut Violations, message: &v1::ForecastRequest) -> (Delay, D
     let format_delay = |delay: Delay| format_millis(delay.as_millis());
     match Grid::new(Timestamp::MIN, step, span) {
         Ok(_) => {}
-        // `delay_of` has reported it.
+        // `delay_from_proto` has already reported the zero.
         Err(_) if step == Delay::ZERO || span == Delay::ZERO => {}
         Err(GridError::Span { span_max, .. }) if message.span.is_none() => return (step, span_max),
         Err(GridError::Span { span_max, .. }) => {
@@ -141,10 +141,12 @@ impl Query for ForecastCellsQuery {
         };
         for topic in topic_ids {
             let (mut part, topics, snapshot) = replica.forecast(grid, topic).await?;
+            // A gap is a range of due times that the wheel could not count, so it is counted from the stored rows.
             for gap in part.gaps().to_vec() {
                 let counts = replica.read_snapshot(&snapshot, |rows| read::count_dues(rows, gap.from, gap.to))?;
                 part.recounted(gap, counts.into_iter().map(|(due, lane, count)| (lane, due, count)));
             }
+            // The cluster's own end-to-end test triggers (canaries) count only if the caller names their topic.
             let canary_topic = topics.iter().find(|topic| canary::is_canary_topic(topic));
             if let Some(canary_topic) = canary_topic.filter(|_| topic.is_none()) {
                 part.leave_out(canary_topic.id);

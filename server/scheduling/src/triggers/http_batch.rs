@@ -1,6 +1,7 @@
 //! `/v1/namespaces/{namespace}/batch`: schedules or cancels many triggers in one call.
 //!
-//! They are not declared calls, because each item has its own partition, and its own response or problem.
+//! These routes are written by hand instead of declared in the .proto file (see `rpc::calls`), because each item has
+//! its own partition, and its own response or error. A [`Problem`] is an error in the form `application/problem+json`.
 
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};

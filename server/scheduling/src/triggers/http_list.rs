@@ -1,5 +1,5 @@
-//! `GET /v1/namespaces/{namespace}/triggers`: lists triggers with a filter in the query. The other unary calls about
-//! triggers are declared calls.
+//! `GET /v1/namespaces/{namespace}/triggers`: lists triggers, with a filter in the query string. This route is written
+//! by hand, whereas most routes of unary calls are declared in the .proto files (see `rpc::calls`).
 
 use axum::extract::State;
 use input::time::restore_offset_plus;

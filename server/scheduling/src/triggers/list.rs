@@ -34,6 +34,7 @@ impl AnyNodeHandler<v1::ListRequest> for TriggerHandler {
         let mut v = Violations::new();
         let filter = message.filter.clone().unwrap_or_default();
         let query = filter_to_query(&mut v, namespace.to_owned(), filter.clone());
+        // Releases before 0.4.0 ignore these two options, so the response confirms that they were used.
         let options_applied = message.order != 0 || filter.dead_letters.is_some();
         let start = self.start_by_time(&mut v, message.order, message.page_size, &message.page_token);
         let selection = ListSelection { namespace: query.namespace, filter };
@@ -52,8 +53,9 @@ impl AnyNodeHandler<v1::ListRequest> for TriggerHandler {
     }
 }
 
-/// Fills a page with the parts that the leaders of the partitions return. It stops if a part ends within its partition,
-/// because then the page is full, or the call has reached its limit of scanned rows.
+/// Fills a page from one partition after another. `read_part` takes a page size and a token, and reads from the token's
+/// partition. Filling stops if a read ends before the end of its partition, because then the page is full, or the call
+/// has reached its limit of scanned rows.
 pub(super) async fn fill_page<F>(
     size: u32,
     mut token: String,
@@ -115,7 +117,7 @@ pub fn filter_to_query(v: &mut Violations, namespace: String, filter: v1::Trigge
     if !filter.topic.is_empty() {
         v.topic("filter.topic", &filter.topic);
     }
-    // A caller that lists the canaries does not need to know their namespace.
+    // A caller that lists the canaries, the cluster's own test triggers, does not need to know their namespace.
     let namespace = if filter.topic == canary::TOPIC { canary::NAMESPACE.into() } else { namespace };
     v.labels("filter.labels", &filter.labels);
     let dead_letters = filter.dead_letters.map(|conditions| dead_letter_filter(v, "filter.dead_letters.", conditions));

@@ -1,9 +1,11 @@
 //! Schedules the items of a batch that has links. Their order matters: a dependency must exist before its dependent,
 //! and a concurrency key orders its triggers by arrival.
 //!
-//! The items of a partition go into one log entry after another, and each entry waits for the result of the one
-//! before. An item that fails without a decision, for example at a quota, also fails the later items of its tag. So a
-//! caller that resends the failed items keeps their order.
+//! The items of a partition go into one log entry after another, and each entry waits for the result of the one before.
+//!
+//! An item can fail for a temporary reason, such as a quota: it is neither invalid nor rejected by the state machine.
+//! If the caller resent only that item, it would arrive after the later ones. So such a failure also fails the later
+//! items whose ids have the same `{tag}`.
 
 use std::collections::BTreeMap;
 
@@ -25,8 +27,8 @@ use crate::convert::{self, ValidatedSchedule};
 #[derive(Default)]
 struct OrderedResults {
     by_index: Vec<(usize, ScheduleResult)>,
-    /// For each namespace and `{tag}` of an id, the index and the error of the first item that failed without a
-    /// decision.
+    /// For each namespace and `{tag}` of an id, the index and the error of the first item that failed for a temporary
+    /// reason.
     failures: BTreeMap<(String, String), (usize, Error)>,
 }
 

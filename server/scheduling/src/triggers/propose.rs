@@ -27,7 +27,8 @@ pub(super) async fn schedule_one(partition: &Replica, scheduled: ValidatedSchedu
 /// Returns the response to a Schedule that was not rejected, with the present state of the trigger.
 pub(super) fn response(partition: &Replica, namespace: String, id: String, reply: Reply) -> ScheduleResult {
     let mut response = wire::schedule_response(partition.number(), namespace, id, reply)?;
-    // A replay has the receipt of the first request. The write has succeeded, so a failed read leaves the state unset.
+    // A duplicate request gets the first request's reply, but the trigger's state may have changed since, so read it.
+    // The write has succeeded, so a failed read only leaves the state unset.
     if response.replayed {
         let stored = partition.find_local(|rows| read::get(rows, &response.namespace, &response.id));
         response.set_state(stored.ok().flatten().map(|view| wire::state(view.state)).unwrap_or_default());
@@ -53,7 +54,8 @@ impl PendingSchedule {
         response(partition, self.namespace, self.id, reply)
     }
 
-    /// Returns the first reply, if the id was taken by the same request with its defaults written differently.
+    /// Returns the reply to the request that created the trigger, if this request is a duplicate that the state machine
+    /// did not recognize. That happens if the two requests write their default values differently.
     fn first_reply(&self, partition: &Replica, refusal: &Refusal) -> Result<Option<Reply>, Error> {
         if !matches!(refusal, Refusal::AlreadyExists(_)) {
             return Ok(None);
@@ -88,7 +90,7 @@ impl<T> Default for BulkProposal<T> {
 }
 
 impl<T> BulkProposal<T> {
-    /// Adds a request for a partition that this node leads, in a namespace that needs no
+    /// Adds a request for a partition that this node leads. The request must not need the checks and the encryption of
     /// [`TriggerIntake`](node::admission::TriggerIntake).
     pub(super) fn add(
         &mut self,

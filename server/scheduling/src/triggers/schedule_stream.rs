@@ -58,7 +58,8 @@ struct ArrivedItems<'a> {
     /// The first item with a link and all later ones, and their size.
     ordered: Vec<(ResponseSlot, v1::ScheduleRequest)>,
     ordered_bytes: usize,
-    /// Each item of the stream that has its own call holds a read lock until it is answered.
+    /// An item that is scheduled by a call of its own holds a read lock until it is answered. The `ordered` items take
+    /// the write lock, so that they cannot overtake it.
     calls: &'a Arc<RwLock<()>>,
 }
 
@@ -178,7 +179,8 @@ impl TriggerHandler {
             return slot.send(Err(error));
         }
         if message.has_links() || !arrivals.ordered.is_empty() {
-            // The batch would name invalid fields by their index in it.
+            // Validate the item here, because BatchSchedule would report a field as `items[3].topic` instead of
+            // `item.topic`.
             if let Err(error) = convert::schedule(message.clone(), self.node.zones(), "") {
                 return slot.send_with_item_path(Err(error));
             }

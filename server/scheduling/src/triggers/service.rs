@@ -56,7 +56,8 @@ impl SchedulerService for TriggerHandler {
 }
 
 impl TriggerHandler {
-    /// Schedules in a partition that this node leads.
+    /// Schedules a trigger in a partition that this node leads. Errors put `field_prefix` before the names of invalid
+    /// fields; it is empty outside a batch.
     pub(super) async fn schedule_one(
         &self,
         partition: &Replica,
@@ -202,8 +203,8 @@ impl LeaderHandler<v1::GetRequest> for TriggerHandler {
     }
 }
 
-/// Generates an id for a request without one, because the id determines the partition. A restart or a trigger with
-/// links needs the caller's own id.
+/// Generates an id for a request without one, because the id determines the partition. A request that restarts a
+/// trigger, or has dependencies, a parent or a concurrency key, needs the caller's own id.
 pub(super) fn with_generated_id(mut message: v1::ScheduleRequest) -> v1::ScheduleRequest {
     if message.id.is_empty() && !message.restarts() && !message.has_links() {
         message.id = uuid::Uuid::now_v7().to_string();

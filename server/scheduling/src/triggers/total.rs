@@ -81,14 +81,13 @@ fn merge_group(groups: &mut ErrorGroups, addition: v1::ErrorGroup) {
 pub(super) struct TotalQuery {
     #[prost(message, required, tag = "1")]
     selection: ListSelection,
-    /// The most rows to read.
     #[prost(uint64, tag = "2")]
     rows: u64,
 }
 
 impl Query for TotalQuery {
     const NAME: &'static str = "triggers.total";
-    // The pages are read there too, and a follower may be behind them.
+    // The pages of the list are read on the leader, and a lagging follower's count could disagree with them.
     const LEADER_ONLY: bool = true;
     type Response = v1::ListTotal;
 
@@ -102,12 +101,11 @@ impl Query for TotalQuery {
     }
 }
 
-/// Asks for all groups of a partition's dead letters that match.
+/// Asks for a partition's matching dead letters, counted by topic and error.
 #[derive(Message)]
 pub(super) struct ErrorsQuery {
     #[prost(message, required, tag = "1")]
     selection: ListSelection,
-    /// The most rows to read.
     #[prost(uint64, tag = "2")]
     rows: u64,
 }

@@ -1,4 +1,4 @@
-//! Transact: changes several triggers with the same tag atomically.
+//! Transact: atomically changes several triggers whose ids have the same `{tag}`, and so are in one partition.
 
 use node::admission::TriggerIntake;
 use node::error::{Error, unexpected_reply};
@@ -20,7 +20,8 @@ impl LeaderHandler<v1::TransactRequest> for TriggerHandler {
     ) -> Result<v1::TransactResponse, Error> {
         leader.call.fill_traceparent(&mut message.traceparent);
         let result = self.commit_transaction(leader, convert::transact(message.clone(), self.node.zones())?).await;
-        // The conflict may be with this same request, if its payloads were rounded when it was first sent.
+        // Releases up to 0.3.0 rounded the numbers in JSON payloads. A retry of a request that such a release stored
+        // looks like a conflict, so try again with rounded payloads.
         if matches!(result, Err(Error::Refused { .. }))
             && let Some(command) = convert::rounded::transact(message, self.node.zones())
         {

@@ -58,6 +58,7 @@ impl LeaderHandler<v1::WaitRequest> for TriggerHandler {
         let until = Instant::now() + wait.min(at.call.time_left() * 9 / 10);
         // Register before the first read, so that no change falls between the two.
         let mut watcher = at.partition.feed().trigger_watchers().watch(at.namespace, &message.id);
+        // The leader delays executors' successes to batch them. Propose them now, because one may end this trigger.
         at.partition.proposer().rounds().end_deferral();
         loop {
             let get = v1::GetRequest { id: message.id.clone(), ..Default::default() };

@@ -36,7 +36,6 @@ const EVENT_BUFFER: usize = 64;
 const IDS_PER_READ: usize = 64;
 /// The timeout of a read. It is longer than the longest wait for changes.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
-/// The timeout of a request to keep changes.
 const KEEP_TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay before a partition without a leader is read again.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
@@ -165,7 +164,8 @@ impl RunningWatch {
             }
             self.send(v1::WatchEventKind::Synced, None).await;
         }
-        // These are tasks, so that they take their responses off the connection between nodes while the client is slow.
+        // The queries run as separate tasks. Otherwise, while this task waits for a slow client, their responses would
+        // stay unread on the connection between the nodes.
         let mut change_queries = JoinSet::new();
         for (partition, position) in self.partitions.iter().zip(positions) {
             change_queries.spawn(next_changes(self.node.clone(), partition.clone(), self.subject.clone(), position));

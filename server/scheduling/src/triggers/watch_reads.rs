@@ -27,7 +27,8 @@ use super::list::filter_to_query;
 const ROWS_PER_READ: usize = 1_000;
 /// How long a replica keeps changes for a watch on another node, unless that renews its request.
 pub(super) const RETAIN_FOR: Duration = Duration::from_secs(10);
-/// How long a replica collects entries that do not concern a watch on another node before it reports its position.
+/// If no new entry concerns a watch on another node, the replica waits up to this long before it responds with only its
+/// new position. That avoids a response for every entry.
 const QUIET_FOR: Duration = Duration::from_millis(500);
 /// The longest wait for an entry.
 const WAIT_MAX: Duration = Duration::from_secs(30);
@@ -64,10 +65,10 @@ pub(super) struct WatchSubject {
 /// Asks for a replica's position, and whether it has all changes after an index.
 #[derive(Message)]
 pub(super) struct RetainChangesQuery {
-    /// Unset for the replica's position.
+    /// A log index. If unset, the replica's applied index is used.
     #[prost(uint64, optional, tag = "1")]
     pub index: Option<u64>,
-    /// Whether to keep these changes for [`RETAIN_FOR`].
+    /// Whether to keep these changes for [`RETAIN_CHANGES_FOR`].
     #[prost(bool, tag = "2")]
     pub keep: bool,
 }
@@ -211,7 +212,7 @@ impl Query for ChangesQuery {
     }
 }
 
-/// Reads the triggers of a subject from a replica.
+/// Reads the triggers that a watch covers from a replica.
 struct SubjectReader<'a> {
     replica: &'a Replica,
     id: Option<&'a str>,
@@ -232,9 +233,10 @@ impl<'a> SubjectReader<'a> {
     /// Returns the triggers that a command changed between two positions, or that fired between them.
     fn changed_ids(&self, from: WatchPosition, to: WatchPosition) -> Result<Vec<String>, Error> {
         if let Some(id) = self.id {
-            // The receipt has the index of the trigger's last change, so no other trigger is read.
+            // A trigger's receipt records the log index of its last change, so no other trigger has to be read.
             let has_new_receipt = |view: &TriggerView| (from.index + 1..=to.index).contains(&view.receipt.log_index);
-            // The exception is a change of its obstacles, which leaves the receipt as it is.
+            // The exception is a change in what blocks the trigger, such as its dependencies. That leaves the receipt
+            // as it is.
             let is_this_trigger = |what: &ChangeKind| match what {
                 ChangeKind::Trigger { namespace, id: changed } => changed == id && **namespace == self.query.namespace,
                 ChangeKind::Released { .. } => false,
@@ -259,7 +261,8 @@ impl<'a> SubjectReader<'a> {
         for change in self.replica.feed().changes_after(from.index, concerns_namespace).ok_or(Error::StaleCursor)? {
             match change.kind {
                 ChangeKind::Trigger { id, .. } => drop(ids.insert(id)),
-                // Keep a lane's first release, because it has the earliest position.
+                // A paused or rate-limited lane has let the triggers past `after` fire. Keep the lane's first such
+                // change, because it has the earliest position.
                 ChangeKind::Released { lane, after } => drop(released.entry(lane).or_insert(after)),
             }
         }

@@ -1,9 +1,9 @@
-//! The work that gifts and sales will create, and that is not a trigger yet.
+//! Estimates the *follow-on work* for the verdict: the triggers that gifts and sales will create in the next 24 hours.
 //!
 //! - **Gifts** notify their senders and report to the seller when they are sent. The topics are estimated from a
 //!   sample. Reminders, delivery checks and refunds count once they are scheduled.
-//! - **A sale** needs executors for its payments, approvals and events while it is open. At its opening, it may get an
-//!   order for every unit within a minute, or for every place that its line admits.
+//! - **A sale** needs executors for its payments, approvals and events while it is open. Within a minute of its
+//!   opening, it may get an order for every unit of stock, or from every buyer whom its waiting room admits.
 
 use std::collections::BTreeMap;
 
@@ -21,15 +21,15 @@ use scheduler::time::Timestamp;
 use super::AHEAD_MS;
 use super::part::{DueCell, TopicName};
 
-/// The number of gifts that are read in each partition, from its fullest cell on.
+/// The number of gifts that are read in each partition, starting at the span of time in which most gifts are due.
 const SAMPLED_GIFTS: usize = 16;
 /// The most sales that are read in each partition.
 const SALES_MAX: usize = 1_000;
 /// The buyers of an opening sale are assumed to arrive evenly within this many seconds.
 const RUSH_S: u64 = 60;
 
-/// Returns the topics that get a trigger when a gift is sent, each with its estimated share of the gifts: the
-/// notification of the sender, and the event for the seller.
+/// Returns the topics that get a trigger when a gift is sent: the notification of the sender, and the event for the
+/// seller. Each comes with its estimated number of triggers per gift.
 pub(super) fn gift_follow_on(
     rows: &dyn Read,
     topic: &Topic,
@@ -62,8 +62,9 @@ pub(super) fn gift_follow_on(
     Ok(shares)
 }
 
-/// Returns the payments, approvals and events of the sales that are open or about to open. An open sale needs its
-/// executors. An opening sale may also sell every unit at once, as far as its line admits buyers.
+/// Returns the payments, approvals and events of the sales that are open or about to open. Each of a sale's topics gets
+/// one certain trigger, so that the verdict requires an executor for it. A sale that has yet to open also gets its rush
+/// of orders as possible triggers.
 pub(super) fn sale_follow_on(
     rows: &dyn Read,
     is_wanted: impl Fn(&str) -> bool,

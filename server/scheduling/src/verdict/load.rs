@@ -1,4 +1,5 @@
-//! Adds up the evidence of all partitions into the load of each topic.
+//! Adds up the reports of all partitions (the *evidence*) into the load of each topic, which the verdict then judges. A
+//! *cell* counts the triggers that are due in one span of time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,7 +25,7 @@ pub(super) struct ClusterEvidence {
     /// By partition. `None` if it did not respond.
     pub parts: Vec<Option<PartitionEvidence>>,
     pub recent: BTreeMap<TopicName, RecentActivity>,
-    /// Some node's share of `recent` is missing.
+    /// Some node did not report its part of `recent_activity`.
     pub is_partial: bool,
 }
 
@@ -62,17 +63,18 @@ pub(super) struct TopicLoad {
     pub blocked_ms: u64,
     pub failed: u64,
     pub blocking_dead_letters: u64,
-    /// The numbers of partitions with work in which the topic has an executor, and has none.
+    /// This count and the next include only the partitions in which the topic has work.
     pub served: usize,
     pub unserved: usize,
-    /// The connected executors, each with its handlers.
+    /// The connected executors, each with the number of jobs that it runs at once.
     pub executors: BTreeMap<String, u32>,
-    /// The deliveries that they accept at once in those partitions.
+    /// The number of deliveries that the executors accept at once, in the partitions with work.
     pub credit: u64,
     pub recent: RecentActivity,
 }
 
-/// Combines the evidence. `dates` returns the timestamps at which a series of a namespace runs in the next 24 hours.
+/// Combines the evidence. `occurrences_of` returns the timestamps at which a series of a namespace runs in the next 24
+/// hours, or `None` if they cannot be calculated.
 pub(super) fn combine(
     ClusterEvidence { now, parts, mut recent, is_partial }: ClusterEvidence,
     default_target: Duration,
@@ -124,7 +126,7 @@ fn merge_cells(cells: &mut Vec<DueCell>) {
     });
 }
 
-/// Adds up the parts of a topic. Also returns its series.
+/// Adds up a topic's evidence from all partitions. Also returns its series.
 fn sum_topic(parts: Vec<TopicEvidence>) -> (TopicLoad, Vec<SeriesGroup>) {
     let newest = parts.iter().max_by_key(|part| part.version);
     let mut load =
@@ -174,6 +176,7 @@ fn add_series(
     for SeriesGroup { series, count, owed } in series {
         let timestamps = dates(&series);
         load.lacks_dates |= timestamps.is_none();
+        // Overdue occurrences may run at any moment.
         load.cells.extend((owed > 0).then_some(DueCell { from: now, to: now, certain: 0, possible: owed }));
         for (number, at) in timestamps.into_iter().flatten().enumerate() {
             let cell = minutes.entry(at / 60_000).or_insert(DueCell { from: at, ..DueCell::default() });
@@ -190,8 +193,8 @@ fn add_series(
     load.cells.extend(minutes.into_values());
 }
 
-/// Adds the work that other work creates when it is done, as fast as the rate limit of that work allows. Returns the
-/// topics that get some.
+/// Adds the *follow-on work*: the triggers that a topic's jobs create in other topics, such as the notification after a
+/// gift is sent. They are spread over time by the first topic's rate limit. Returns the topics that get some.
 fn add_follow_on(topics: &mut BTreeMap<TopicName, Vec<TopicEvidence>>, now: u64) -> BTreeSet<TopicName> {
     let mut added = Vec::new();
     for ((namespace, _), parts) in topics.iter() {
@@ -213,7 +216,7 @@ fn add_follow_on(topics: &mut BTreeMap<TopicName, Vec<TopicEvidence>>, now: u64)
                     remainder += cell.count() as f64 * share / pieces as f64;
                     let count = (remainder.round() as u64).max(cells.is_empty().into());
                     remainder -= count as f64;
-                    // The share is an estimate. Only the gifts that were read are certain.
+                    // The count is estimated from a sample, so only one trigger is taken as certain.
                     let certain = u64::from(cells.is_empty());
                     cells.extend((count > 0).then(|| DueCell {
                         from,

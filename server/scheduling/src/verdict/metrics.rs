@@ -1,4 +1,5 @@
-//! The verdict on all namespaces as metrics. Only the leader of partition 0 reports them.
+//! Exports the verdict on all namespaces as metrics: whether the work of the next 24 hours will be on time. Only the
+//! leader of partition 0 reports them.
 //!
 //! A scrape returns the latest verdict and asks for the next one, so it never waits, and a cluster without Prometheus
 //! calculates nothing.

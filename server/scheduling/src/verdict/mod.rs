@@ -19,8 +19,9 @@
 //!
 //! # Modules, in the order of the calculation
 //!
-//! - `part`: the evidence of one partition. `follow_on` adds the work that gifts and sales will create.
-//! - `load`: adds up the parts by namespace and topic, with the occurrences of series.
+//! - `evidence`: one partition's work, settings and executors. `follow_on` adds the work that gifts and sales will
+//!   create.
+//! - `load`: adds up the evidence by namespace and topic, with the occurrences of series.
 //! - `model`: turns loads into findings and peaks, with the arithmetic of `queue`. Both are pure.
 //! - `text`, `metrics`: the English sentences, and the gauges.
 
@@ -79,7 +80,8 @@ async fn calculate_verdict(node: &Node, namespace: &str, call: Call) -> Result<v
         node.partitions().iter().map(|partition| node.query_partition(partition, &query, call)).collect();
     let (parts, recent_activity) =
         tokio::join!(futures::future::join_all(queries), activity::recent(node, namespace, call));
-    // A new leader's grace period does not end while a virtual clock stands still.
+    // A leader counts as new during a grace period in which executors reconnect. That period never ends while a virtual
+    // clock stands still, so ignore it.
     let end_virtual_grace = |part: PartitionEvidence| PartitionEvidence {
         has_new_leader: part.has_new_leader && !node.clock().is_virtual(),
         ..part

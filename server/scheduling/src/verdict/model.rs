@@ -1,19 +1,20 @@
 //! Judges the load of each topic, and predicts when its peaks finish. This module is pure.
 //!
-//! The [parent module](super) defines problems, doubts, cells and peaks. A *handler* is an executor's capacity for one
-//! job at a time.
+//! A *problem* is a finding that holds even in the best case, and a *doubt* holds only in the worst case. A *cell*
+//! counts the triggers that are due in one span of time, and a *peak* is a run of unusually busy minutes. A *handler*
+//! is an executor's capacity for one job at a time. The [parent module](super) has an example.
 //!
 //! Failures do not expire. The verdict counts the 15 minutes up to the topic's latest attempt, until three jobs succeed
 //! in later minutes without a failure. Failures are also over when the topic has no dead letter or retry left, unless
 //! more work is due and none has succeeded. Successes stop counting after 30 failures in a row that retries do not
 //! explain.
 //!
-//! A topic's speed is what its executors have done: attempts per second in which any was in flight. It is a limit if
-//! work waited for full executors meanwhile, and then holds for the handlers that showed it. Otherwise the speed is at
-//! least the handlers that workers report, divided by the run time.
+//! A topic's measured speed is its attempts per second, over the time in which any was in flight. If work had to wait
+//! because all executors were full, that speed is their maximum, until more handlers connect. Otherwise the executors
+//! can do at least their number of handlers, divided by the run time.
 //!
-//! Evidence lasts until newer evidence replaces it. Its periods end at the topic's latest attempt: 50 hours for the
-//! speed, so that last night counts, and 15 minutes for failures.
+//! Measurements last until newer ones replace them. They cover a period that ends at the topic's latest attempt: 50
+//! hours for the speed, so that last night counts, and 15 minutes for failures.
 
 use std::cmp::Reverse;
 
@@ -47,7 +48,7 @@ const STALL_MS: f64 = 1_000.0;
 const PEAK_MIN: u64 = 10;
 const PEAKS_MAX: usize = 10;
 const PEAKS_OF_TOPIC_MAX: usize = 3;
-/// A finish time is given if its uncertainty is below this, or within the margin.
+/// A peak's finish time is reported if its uncertainty is below this, or within [`MEASUREMENT_MARGIN`].
 const FINISH_WITHIN_MS: f64 = 10_000.0;
 
 /// A run of busy minutes in one topic.
@@ -73,6 +74,8 @@ pub(super) fn judge(cluster: &ClusterLoad) -> GetVerdictResponse {
                 finding.text = text::describe_finding(&finding, is_problem);
                 match finding.kind() {
                     _ if is_problem => verdict.problems.push(finding),
+                    // The start of blocked work cannot be predicted. Unless the topic sets its own target, it does not
+                    // affect the readiness.
                     Kind::Blocked if topic.load.settings.target_ms == 0 => verdict.unjudged.push(finding),
                     _ => verdict.doubts.push(finding),
                 }
@@ -123,7 +126,8 @@ impl<'a> TopicModel<'a> {
         let TopicLoad { recent, settings, .. } = load;
         let run_ms = (recent.ended > 0).then(|| recent.run_ms as f64 / recent.ended as f64);
         let handlers = load.executors.values().sum::<u32>().max(1);
-        // A measured speed holds only for the handlers that showed it: fewer are slower, and more lift its limit.
+        // The speed was measured with a certain number of handlers. With fewer it is scaled down, and with more it is
+        // no longer a maximum.
         let limit = recent.speed.filter(|speed| speed.is_limit && handlers <= speed.handlers && !cluster.is_partial);
         let expected_rate = recent.speed.zip(run_ms).map(|(speed, run_ms)| {
             let measured = speed.per_second * f64::from(handlers) / f64::from(speed.handlers.max(handlers));
@@ -133,7 +137,7 @@ impl<'a> TopicModel<'a> {
         let mut limits = vec![
             (Kind::RateLimit, f64::from(settings.rate_per_second_total)),
             (Kind::ConcurrencyLimit, concurrency.map_or(0.0, |ms| f64::from(settings.concurrency_total) * 1e3 / ms)),
-            // The executors that are gone may have been the slow ones.
+            // This is not scaled down for fewer handlers, because the executors that left may have been the slow ones.
             (Kind::SlowExecutors, limit.map_or(0.0, |speed| speed.per_second)),
         ];
         limits.retain(|(_, per_second)| *per_second > 0.0);
@@ -232,7 +236,8 @@ impl<'a> TopicModel<'a> {
         let load = self.load;
         let missed = self.limits.iter().filter_map(|&(kind, per_second)| {
             let (slots, margin) = match kind {
-                // A bucket holds a tenth of the rate, and at least one trigger in each partition.
+                // The token bucket allows a burst of a tenth of the rate, and of at least one trigger in each
+                // partition.
                 Kind::RateLimit => (per_second / 10.0 + self.cluster.partitions as f64, 1.0),
                 Kind::ConcurrencyLimit => (load.settings.concurrency_total.into(), MEASUREMENT_MARGIN),
                 // Executors also take work in advance.
@@ -290,8 +295,8 @@ impl<'a> TopicModel<'a> {
         Finding { kind: kind.into(), namespace, topic, count, target, ..Finding::default() }
     }
 
-    /// Returns its peaks, with their backlog: the minutes with at least a fifth of the work of its busiest one, and
-    /// twice that of its median one.
+    /// Returns the topic's peaks. A minute is busy if it has at least a fifth of the work of the busiest minute, and
+    /// twice that of the median one. A peak lasts while busy minutes follow each other, or while its backlog remains.
     fn bursts(&self) -> Vec<Burst> {
         let cells = &self.load.cells;
         let now = self.cluster.now;
@@ -308,6 +313,7 @@ impl<'a> TopicModel<'a> {
         // The earliest and the latest time at which the work so far has been dispatched.
         let mut busy_until = [now as f64; 2];
         let mut peaks = Vec::<Burst>::new();
+        // A busy minute that starts by this time extends the last peak. 0 if no peak is in progress.
         let mut open_until = 0;
         for minute in minutes() {
             let start = minute[0].from;
@@ -332,7 +338,7 @@ impl<'a> TopicModel<'a> {
         peaks
     }
 
-    /// Describes a peak. The other topics of its group may delay it.
+    /// Describes a peak. `group` has the topics that use the same executors, and so may delay it.
     fn peak(&self, burst: Burst, group: &[&TopicModel<'_>]) -> Peak {
         let Burst { start, count, dispatched_by: [earliest, latest] } = burst;
         let delay_ms = |other: &&TopicModel<'_>| {
@@ -340,7 +346,7 @@ impl<'a> TopicModel<'a> {
             let mut busy_until = 0.0;
             let mut during_ms = 0.0;
             for cell in &other.load.cells {
-                // Each delay lets more of the other work in.
+                // The more the peak is delayed, the more of the other topic's work becomes due before it ends.
                 if cell.from as f64 > latest + during_ms {
                     break;
                 }

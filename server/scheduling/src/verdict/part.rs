@@ -1,5 +1,6 @@
-//! The evidence of one partition, from its leader. It comes from the wheel, the counters and the dispatcher's status,
-//! so its cost does not grow with the number of triggers.
+//! Reads one partition's input to the verdict on the next 24 hours, its *evidence*: each topic's expected work,
+//! settings and executors. The leader takes it from the wheel, the counters and the dispatcher's status, so its cost
+//! does not grow with the number of triggers.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -25,7 +26,7 @@ use super::{AHEAD_MS, follow_on};
 use crate::series::coming::{self, SeriesGroup};
 use crate::topics::{delivery, pause};
 
-/// The most slots of a partition whose rows are probed for more exact due times.
+/// The most wheel slots of a partition whose rows are read for more exact due times.
 const PROBES_MAX: usize = 64;
 /// The most dead letters of a topic that are read in a partition with blocked work.
 const DEAD_LETTERS_MAX: usize = 1_000;
@@ -91,7 +92,7 @@ pub(super) struct TopicEvidence {
     /// The connected executors, each with the number of deliveries that it accepts at once.
     #[prost(btree_map = "string, uint32", tag = "16")]
     pub executors: BTreeMap<String, u32>,
-    /// The handlers of each executor. Field 17 is retired.
+    /// The number of jobs that each executor runs at once. Field 17 is retired.
     #[prost(btree_map = "string, uint32", tag = "18")]
     pub handlers: BTreeMap<String, u32>,
     /// The dead letters and the triggers that are being retried.
@@ -109,10 +110,9 @@ pub(super) struct DueCell {
     pub from: u64,
     #[prost(uint64, tag = "2")]
     pub to: u64,
-    /// The number that is certain.
     #[prost(uint64, tag = "3")]
     pub certain: u64,
-    /// The number that may come in addition.
+    /// The number of triggers that may come in addition.
     #[prost(uint64, tag = "4")]
     pub possible: u64,
 }
@@ -297,8 +297,9 @@ fn oldest_unread(rows: &dyn Read, lane: LaneId, held: u64, now: u64) -> Result<O
     first_due(rows, lane, released.next(), end)
 }
 
-/// Narrows the fullest coarse slots to the second of their first trigger, if all their triggers are due in it. The
-/// wheel counts by minute beyond the next hour, where a campaign would otherwise look like steady work.
+/// Makes the time spans of the fullest cells more exact. Beyond the next hour the wheel counts by minute, so many
+/// triggers with one due time would look like steady work. A cell is cut to begin at its first trigger, and to last at
+/// most a second if all its triggers are due by then.
 fn narrow_cells(
     rows: &dyn Read,
     wheel_counts: &WheelCounts,

@@ -1,6 +1,7 @@
 //! The arithmetic of a queue: how late work is dispatched if it passes a limit, with the backlog carried over.
 //!
-//! Each cell keeps the bottleneck busy for `cost_ms` per trigger. With a cost of 10 ms:
+//! A *cell* counts the triggers that are due in one span of time. Each of them keeps the bottleneck busy for
+//! `ms_per_trigger`. With 10 ms per trigger:
 //!
 //! ```text
 //! due at   triggers   busy until   the last one waits about
@@ -13,7 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use super::part::DueCell;
 
-/// Stands for a time that is unknown. It is finite, so that sums stay comparable.
+/// Stands for an unknown duration, which the worst case takes as very long. It is finite, so that sums stay comparable.
 pub(super) const UNKNOWN_MS: f64 = 1e12;
 
 /// Work may overtake other work that was due this much earlier, because the partitions dispatch independently.
@@ -30,7 +31,7 @@ pub(super) struct Bottleneck {
     pub run_ms: f64,
 }
 
-/// Work that misses its target.
+/// Work that misses its target, the lateness that its topic allows.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct MissedTarget {
     /// The due time of the first such work.
@@ -47,7 +48,7 @@ impl MissedTarget {
     }
 }
 
-/// Returns the work that misses the target even if only the sure work comes, at the most favourable times.
+/// Returns the work that misses the target even if only the certain work comes, at the most favourable times.
 pub(super) fn missed_at_best(
     cells: &[DueCell],
     bottleneck: Bottleneck,
@@ -99,7 +100,8 @@ pub(super) fn missed_at_worst(flows: &[TopicFlow<'_>], is_in_order: bool, now: u
     for flow in flows.iter().filter(|flow| flow.running > 0) {
         queue.push(now as f64 + flow.bottleneck.run_ms, flow.running, 0.0, flow.bottleneck.run_ms);
     }
-    // The flows that have waited since the queue was last certain to be empty, and the work since then.
+    // The flows that have waited since the queue was last certain to be empty, each with the first due time and the
+    // number of its waiting triggers. `busy_ms` is the work since then.
     let mut waited = BTreeMap::new();
     let mut busy_ms = 0.0;
     let mut longest_ms = 0.0;
@@ -185,7 +187,8 @@ impl UnfinishedWork {
     }
 }
 
-/// The backlog rule: work that has not passed when later work is due stays ahead of it.
+/// Returns the time until which earlier work delays later work. This is a function only so that a test can inject the
+/// bug of forgetting the backlog.
 fn backlog_end(busy_until: f64) -> f64 {
     #[cfg(test)]
     if super::nights::FORGETS_BACKLOG.get() {

@@ -1,9 +1,10 @@
-//! The English sentences of findings.
+//! Writes the English sentences for the findings of the verdict: the reasons why work of the next 24 hours may be late.
 
 use node::validate::format_millis;
 use proto::v1::{Finding, FindingKind as Kind};
 
-/// Describes a finding about one topic. It is either a problem or a doubt.
+/// Describes a finding about one topic. `is_problem` is true if it holds even in the best case, and false if it is only
+/// a risk.
 pub(super) fn describe_finding(finding: &Finding, is_problem: bool) -> String {
     let Finding { namespace, topic, count, error, .. } = finding;
     let work = format!("{count} trigger{}", if *count == 1 { "" } else { "s" });

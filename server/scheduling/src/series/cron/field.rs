@@ -1,4 +1,4 @@
-//! The fields of a rule: their values, names, ranges and steps.
+//! The fields of a cron rule: their values, names, ranges and steps.
 
 use std::ops::RangeInclusive;
 

@@ -1,4 +1,4 @@
-//! The meaning of a rule, independent of its dialect.
+//! The meaning of a cron rule, independent of its dialect.
 
 use std::collections::BTreeSet;
 
@@ -27,11 +27,11 @@ pub enum MonthDay {
     Number(i16),
     /// The day from Monday to Friday that is nearest to this day, in the same month.
     Nearest(i16),
-    /// Like `Nearest`, but without a match if the day is a Sunday that ends the month.
+    /// Like `NearestWeekday`, but without a match if the day is a Sunday that ends the month.
     NearestOrSkip(i16),
     /// This many days before the last day.
     BeforeLast(i16),
-    /// Like `Nearest`, for this many days before the last day.
+    /// Like `NearestWeekday`, for this many days before the last day.
     NearestBeforeLast(i16),
 }
 

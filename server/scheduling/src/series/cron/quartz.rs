@@ -83,6 +83,7 @@ fn parse_values(field: &Field, item: &str) -> Result<Vec<i16>, String> {
     }
 }
 
+/// Parses an item of the day field. `L` is the last day, `L-3` three days before it, and `W` the nearest weekday.
 fn day(item: &str) -> Result<Vec<MonthDay>, String> {
     let (day, is_nearest) = item.strip_suffix('W').map_or((item, false), |day| (day, true));
     let offset = match day.strip_prefix("L-") {
@@ -97,6 +98,7 @@ fn day(item: &str) -> Result<Vec<MonthDay>, String> {
     })
 }
 
+/// Parses an item of the weekday field. `FRIL` is the last Friday of the month, and `FRI#2` the second.
 fn weekday(item: &str) -> Result<Vec<WeekDay>, String> {
     let to_monday_first = |weekday: i16| sunday_last(weekday - 1);
     if item == "L" {

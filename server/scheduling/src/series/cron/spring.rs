@@ -46,6 +46,7 @@ fn parse_values(field: &Field, item: &str) -> Result<Vec<i16>, String> {
     Ok(field.range(start, end, step.unwrap_or(1)))
 }
 
+/// Parses an item of the day field. `L` is the last day, `L-3` three days before it, and `W` the nearest weekday.
 fn day(item: &str) -> Result<Vec<MonthDay>, String> {
     let day = if item == "L" {
         MonthDay::BeforeLast(0)
@@ -64,6 +65,7 @@ fn day(item: &str) -> Result<Vec<MonthDay>, String> {
     Ok(vec![day])
 }
 
+/// Parses an item of the weekday field. `FRIL` is the last Friday of the month, and `FRI#2` the second.
 fn weekday(item: &str) -> Result<Vec<WeekDay>, String> {
     let value = |text| WEEKDAY.value(text).map(sunday_last);
     if let Some(weekday) = item.strip_suffix('L') {

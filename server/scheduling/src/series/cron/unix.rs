@@ -1,4 +1,5 @@
-//! The UNIX dialect. croner parses it, after ranges that wrap are rewritten as lists.
+//! The UNIX dialect of cron rules. The library croner parses it, after ranges that wrap around, such as `FRI-MON`, are
+//! rewritten as lists.
 
 use croner::CronPattern;
 use croner::parser::CronParser;
@@ -52,6 +53,7 @@ fn without_wraps(field: &Field, text: &str) -> String {
         let values = field.range(start, end, step.unwrap_or(1));
         Some(values.iter().map(|value| format!("{value}{nth}")).collect::<Vec<_>>().join(","))
     };
+    // A leading `+` in the weekday field means that both the day and the weekday must match.
     let (plus, list) = text.split_at(usize::from(text.starts_with('+')));
     let items: Vec<String> = list.split(',').map(|item| rewrite(item).unwrap_or_else(|| item.to_owned())).collect();
     format!("{plus}{}", items.join(","))

@@ -1,5 +1,6 @@
-//! The recent work of topics: GetTopicActivity, and the figures of the verdict. Each node keeps those of the partitions
-//! that it has led, so every read asks all nodes.
+//! The recent activity of topics: completions, failures and waiting triggers per minute. GetTopicActivity returns it,
+//! and `verdict` uses it to predict whether upcoming work will be on time. Each node keeps the history of the
+//! partitions that it has led, so every read asks all nodes.
 
 mod sampling;
 
@@ -162,7 +163,6 @@ struct NodeTopicActivity {
     /// The node has dropped the minutes before this time.
     #[prost(uint64, tag = "2")]
     from_ms: u64,
-    /// When the node started.
     #[prost(uint64, tag = "3")]
     began_ms: u64,
     /// One entry for each partition and executor.

@@ -17,7 +17,8 @@ use tokio::sync::oneshot;
 
 /// The time that a dispatcher has to respond.
 const DISPATCHER_TIMEOUT: Duration = Duration::from_millis(400);
-/// Samples are taken this long after a round time, so that work which is dispatched at once does not count.
+/// Samples are taken this long after each multiple of the sampling interval. So work that is due exactly then, and is
+/// dispatched at once, does not count as waiting.
 const SAMPLE_DELAY_MS: u64 = 1_000;
 
 /// Runs for as long as the node serves. All nodes take their samples at the same times.
@@ -41,7 +42,7 @@ pub(crate) async fn run(node: Node) {
     }
 }
 
-/// Moves the minutes of this node's dispatchers into the history.
+/// Moves the per-minute counts of this node's dispatchers into the history.
 pub(super) async fn collect_activity(partitions: &[Partition]) {
     let mut collecting = Vec::new();
     for partition in partitions {
