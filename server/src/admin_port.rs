@@ -25,8 +25,9 @@ struct PageState {
 /// - `/healthz`: succeeds while the process runs.
 /// - `/readyz`: succeeds if the node is fit and not drained, every partition has a leader, and its replicas have caught
 ///   up. Otherwise it returns 503 with the reasons.
-/// - `/canaryz`: succeeds if no canary is overdue, as far as this node knows. Otherwise it returns 503 with the
-///   partitions. It is for monitoring, not for orchestrators, because neither a restart nor another node would help.
+/// - `/canaryz`: succeeds if no canary, a partition's periodic end-to-end test trigger, is overdue as far as this node
+///   knows. Otherwise it returns 503 with the partitions. It is for monitoring, not for orchestrators, because neither
+///   a restart nor another node would help.
 pub async fn serve(node: Node, listener: TcpListener, metrics: PrometheusHandle, closing: CancellationToken) {
     let upkeep = {
         let metrics = metrics.clone();
@@ -59,7 +60,7 @@ pub(crate) fn client_router(node: Node, metrics: PrometheusHandle) -> Router {
         .with_state(PageState { node, metrics })
 }
 
-/// Gives no reasons, because the caller has no key.
+/// Gives no reasons, because the caller is not authenticated.
 async fn public_ready_page(State(state): State<PageState>) -> (StatusCode, &'static str) {
     if state.node.is_available() {
         return (StatusCode::OK, "ready\n");

@@ -59,7 +59,7 @@ impl Cluster {
             let mut config = node_config(options, values, node, folder.as_mut())?;
             let node_listeners = Listeners::bind(&config).await?;
             let addresses = node_listeners.addresses()?;
-            // By default, gift links point to the first node's actual port.
+            // By default, the URLs for gift recipients point to the first node's actual port.
             if config.gift_link_base == default_link_base {
                 config.gift_link_base =
                     link_base.get_or_insert_with(|| format!("{scheme}://{}/g/", addresses.client)).clone();
@@ -88,7 +88,7 @@ impl Cluster {
         Ok(Cluster { servers, access })
     }
 
-    /// Returns the operator's access file, if the cluster is secure.
+    /// Returns the file with the cluster's addresses and the operator's credentials, if the cluster is secure.
     pub fn access(&self) -> Option<&Path> {
         self.access.as_deref()
     }

@@ -349,7 +349,7 @@ fn exit_after(limit: Duration) {
     });
 }
 
-/// Parses `--clock-start`. The last year leaves room for due times, which end with the year 9999.
+/// Parses `--clock-start`. It must be before the year 9000, to leave room for due times, which end with the year 9999.
 fn parse_clock_start(text: &str) -> Result<Timestamp, &'static str> {
     const YEAR_9000_MS: u64 = 221_845_392_000_000;
     let time = parse_time(text).ok().filter(|time| time.as_millis() < YEAR_9000_MS);

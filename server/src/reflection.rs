@@ -13,7 +13,7 @@ use tonic_reflection::server::Builder;
 use tower::ServiceExt;
 
 /// The services are built at their first call, because indexing the descriptors would delay every startup. They need no
-/// key, so their requests must be small.
+/// API key, so the size of their requests is limited.
 static SERVICES: LazyLock<Routes> = LazyLock::new(|| {
     let v1 = builder().build_v1().expect("the descriptors are made by the build");
     let v1alpha = builder().build_v1alpha().expect("the descriptors are made by the build");

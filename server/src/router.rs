@@ -19,7 +19,7 @@ use tonic_health::pb::health_server::HealthServer;
 use crate::admin::{self, AdminHandler, ReplicaMover};
 use crate::{admin_port, reflection};
 
-/// Returns all routes of the client port, behind authentication. `sockets` tracks the open WebSockets.
+/// Returns all routes of the client port, behind authentication.
 pub(crate) fn router(
     node: &Node,
     scheduling: &Scheduling,

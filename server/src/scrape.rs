@@ -43,6 +43,7 @@ fn write_fitness(page: &mut MetricsPage, node: &Node) {
         "1 while this node is unfit to serve, because of its disk, clock, network or one link. Labels: cause.",
     );
     let cause = node.fitness().own_cause().or(node.has_hung_disk().then_some(Cause::Disk)).map(Cause::label);
+    // The label of a bad connection does not depend on the peer, so 0 is a placeholder.
     for label in [Cause::Disk, Cause::Clock, Cause::Network, Cause::Link(0)].map(Cause::label) {
         page.value(&[("cause", label.into())], (cause == Some(label)).into());
     }
@@ -60,6 +61,7 @@ fn write_partitions(page: &mut MetricsPage, node: &Node) {
     write_by_partition(page, &local, |partition| Some(partition.clock_alarm().is_some().into()));
 }
 
+/// Writes the ages of the canaries, the partitions' periodic end-to-end test triggers.
 fn write_canaries(page: &mut MetricsPage, leader_replicas: &[Replica]) {
     page.gauge(
         metrics::CANARY_AGE,

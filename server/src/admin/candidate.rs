@@ -1,4 +1,6 @@
 //! The checks of `AddNode`, which run before any membership changes, and the correction of a member's addresses.
+//!
+//! Errors that concern the whole cluster name partition 0.
 
 use node::cluster::{partition_list, protocol, replace_command, wrong_state};
 use node::error::Error;
@@ -80,6 +82,7 @@ impl AdminHandler {
 
     /// Rejects a member that lacks its replicas: adding it would succeed and repair nothing.
     async fn check_replicas(&self, member: &Member, report: &HealthReport) -> Result<(), Error> {
+        // With a configured number of replicas, a node need not have every partition, so any data is enough.
         if self.node.cluster().layout.replicas().is_some() && !report.is_empty() {
             return Ok(());
         }

@@ -88,8 +88,9 @@ fn status(node: &Node, service: &str) -> ServingStatus {
     }
 }
 
-/// Returns the health of the canaries, or `None` if `name` is not one of their service names. They have separate names
-/// because an overdue canary should alert an operator, not restart the process or redirect clients.
+/// Returns whether the canaries, the partitions' end-to-end test triggers, are on time. Returns `None` if `name` is not
+/// one of their service names: their topic for all partitions, or with the suffix `.N` for one. They have separate
+/// names because an overdue canary should alert an operator, not restart the process or redirect clients.
 fn canary_health(node: &Node, name: &str) -> Option<bool> {
     node.config().canary_interval?;
     match name.strip_prefix(canary::TOPIC)? {

@@ -1,4 +1,5 @@
-//! `POST /v1/clock/advance`. It is not a declared call, because it waits for executors and may exceed the call timeout.
+//! `POST /v1/clock/advance`. The route is written by hand, because the call waits for executors, and may exceed the
+//! timeout that `rpc::calls` applies to the routes declared in .proto files.
 
 use axum::extract::State;
 use proto::admin::v1::AdvanceClockRequest;

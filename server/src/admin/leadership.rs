@@ -1,7 +1,8 @@
 //! The operator's calls that move leaders: transfer, unpin and drain.
 //!
 //! The balancer spreads leaders over the nodes. A transfer **pins** the leader to its new node, so that the balancer
-//! does not move it back. A **drained** node gives up the partitions that it leads, usually before it is stopped.
+//! does not move it back. A **drained** node gives up the partitions that it leads, usually before it is stopped. The
+//! **survey** is the set of health reports of all nodes. Errors that concern a whole node name partition 0.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Looks for a peak, during which replicas are neither moved nor scrubbed: one in the forecast, or a backlog that is
-//! being delivered.
+//! Detects a peak of load: many triggers that are due soon, or a large backlog that is being delivered. Replica moves
+//! and scrubs wait until a peak has passed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ pub(super) fn serve(node: &Node, calls: &[Arc<CallHandler>]) -> Arc<CallHandler>
 }
 
 /// Returns a description of the peak, if there is one. A peak is a minute of the next two hours, or else a backlog,
-/// with at least `rebalance.peak_per_minute` triggers. `forecast` is the handler that [`serve`] returns.
+/// with at least `rebalance.peak_per_minute` triggers. `forecast` is the handler of the call `Forecast`.
 pub(super) async fn find(node: &Node, forecast: &CallHandler, call: Call) -> Result<Option<String>, Error> {
     let threshold = node.config().peak_per_minute;
     let request = ForecastRequest {

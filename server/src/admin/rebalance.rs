@@ -59,7 +59,6 @@ enum MoveProgress {
 struct RebalancePlan {
     replicas: u32,
     moves: Vec<v1::ReplicaMove>,
-    /// Whether the plan replaces the replicas of a lost node.
     is_urgent: bool,
     /// The reason why a target cannot take its replica.
     obstacle: Option<String>,
@@ -198,7 +197,7 @@ impl AdminHandler {
             self.find_member(without)?;
         }
         let goal = if repair_only || without != 0 { Goal::Repair } else { Goal::Balance };
-        // The survey also updates this node's replica count.
+        // Collecting the nodes' health reports also updates this node's copy of the cluster's replica count.
         let survey = report::survey(&self.node, report::LONG_SURVEY_TIMEOUT.min(call.time_left() / 2)).await;
         let current_count = self.node.cluster().layout.replicas();
         let replicas = Some(replicas).filter(|count| *count > 0).or(current_count).or(self.node.config().replicas);
@@ -274,6 +273,7 @@ impl AdminHandler {
     }
 }
 
+/// Converts a move. `from` is 0 if it only adds a replica, and `to` is 0 if it only removes one.
 fn move_to_proto(planned: planner::Move) -> v1::ReplicaMove {
     let planner::Move { partition, add, remove, voters } = planned;
     v1::ReplicaMove { partition, from: remove.unwrap_or(0), to: add.unwrap_or(0), voters }

@@ -17,6 +17,7 @@ impl AnyNodeHandler<SkipEntryRequest> for AdminHandler {
         _: Call,
     ) -> Result<SkipEntryResponse, Error> {
         let partition = self.node.partition(message.partition)?.number();
+        // The digest is the entry's checksum, which the operator copies from the alarm about the halt.
         let digest = FromHex::from_hex(input::text::normalize_ascii(&message.digest)).ok().map(u32::from_be_bytes);
         let digest =
             digest.ok_or_else(|| Error::invalid("digest", "expected 8 hexadecimal digits, as in the alarm"))?;

@@ -1,4 +1,5 @@
-//! Moves a virtual clock from one due time to the next, and never while work is in progress.
+//! AdvanceClock: moves a virtual clock, which is a clock for tests that otherwise stands still. It goes from one due
+//! time to the next, and never moves while work is in progress.
 //!
 //! A lease ends only with time, so the clock cannot wait forever for a worker that has disappeared. It waits, by the
 //! machine's own clock:
@@ -99,7 +100,8 @@ impl AdminHandler {
         self.node.process_nodes().iter().flat_map(node::Node::led_replicas).collect()
     }
 
-    /// Waits until everything due has fired and no work is in progress. Returns the present time and the next stop.
+    /// Waits until everything due has fired and no work is in progress. Returns the current time, and the next time at
+    /// which the clock must stop, if any.
     async fn wait_until_idle(
         &self,
         started_at: Instant,
@@ -180,7 +182,8 @@ fn next_stop(
     // Work that waits for time or for an operator does not stop the clock.
     is_idle &= statuses.iter().flat_map(|status| &status.lanes).all(|lane| match lane.cause {
         Some(WaitCause::NoExecutor | WaitCause::Paused | WaitCause::RateLimit | WaitCause::Grace) => true,
-        // No work is running, so the slots are held by workers that have disappeared, or by another partition.
+        // No work is running, so the concurrency limit is used up by workers that have disappeared, or by another
+        // partition.
         Some(WaitCause::Concurrency) => true,
         _ => lane.ready == 0 && !lane.unread,
     });
@@ -231,7 +234,6 @@ struct ChangeTracker {
     value: Option<u64>,
     now: Timestamp,
     real_elapsed: Duration,
-    /// The number of checks since that change.
     checks: u32,
 }
 

@@ -1,4 +1,5 @@
-//! The coordinating node's handle to the checkpoint of a partition, which may be on another node.
+//! A handle to a partition's checkpoint, the copy of its files that goes into a backup. The node that coordinates the
+//! backup has the handle, and the checkpoint may be on another node.
 
 use std::time::Duration;
 
@@ -41,7 +42,8 @@ impl CheckpointHandle {
         let dropped = CancellationToken::new();
         tokio::spawn(address.clone().renew_until(dropped.clone()));
         let checkpoint = CheckpointHandle { address, _renewal_guard: dropped.drop_guard() };
-        // Leaders hold back steps for at most `HOLD_MAX`, so a checkpoint that takes longer is useless.
+        // Leaders pause cross-partition steps only for this long, so a later checkpoint would not be consistent with
+        // the others.
         checkpoint.address.request(Action::Take(index), commerce::steps::fences::HOLD_MAX).await?;
         Ok(checkpoint)
     }

@@ -1,7 +1,8 @@
 //! Takes mutually consistent checkpoints of all partitions.
 //!
-//! Only cross-partition steps ([`commerce::steps`]) connect partitions. No step is applied from before the replicas
-//! catch up until after the last checkpoint. So a debit in the backup has its order, and a paid order has its debit.
+//! Only cross-partition steps ([`commerce::steps`]) connect partitions: for example, an order debits a wallet in
+//! another partition. A backup must not have a debit without its order, or a paid order without its debit. So the
+//! leaders *hold* back all steps, from before the replicas catch up until after the last checkpoint.
 //!
 //! ```text
 //! 1. hold      each leader holds back incoming steps, partition 0 first
@@ -65,7 +66,8 @@ async fn hold_and_take(handler: &AdminHandler, hold_id: u64) -> Result<Vec<Check
     // Wait for every response even after an error, so that no hold arrives after its release.
     let held = join_all(others.iter().map(|partition| fence(handler, partition, Action::Hold, hold_id))).await;
     held.into_iter().try_for_each(|held| held.map(drop))?;
-    // A replica that has reached these indexes has the cause of every step in the other checkpoints.
+    // Get each leader's applied index. A replica that has reached it has the cause of every step in the other
+    // checkpoints.
     let indexes =
         try_join_all(partitions.iter().map(|partition| fence(handler, partition, Action::Unspecified, 0))).await?;
     let pending_checkpoints =

@@ -1,4 +1,6 @@
-//! The leaders' part in a backup: they hold back incoming cross-partition steps.
+//! FencePartition, the leaders' part in a backup. Between `Hold` and `Release`, a leader pauses incoming
+//! cross-partition steps, so that the checkpoints of all partitions are consistent. The request's `hold` is a random id
+//! that pairs the two calls. Every response has the leader's applied index.
 
 use domain::recovery::Command;
 use node::call::Call;

@@ -42,7 +42,7 @@ pub(super) enum Action {
     /// Returns the index, the watermark, the feature level and the files.
     #[prost(message, tag = "3")]
     Describe(()),
-    /// Returns the [`Accounts`] as of this time in milliseconds, as JSON.
+    /// Returns the ledger's [`AccountTotals`] as of this time in milliseconds, as JSON.
     #[prost(uint64, tag = "4")]
     Accounts(u64),
     /// Returns the next `CHUNK_BYTES` of a file, or the rest of it.
@@ -56,7 +56,7 @@ pub(super) enum Action {
 
 #[derive(Clone, Copy, Message)]
 pub(super) struct FilePosition {
-    /// The file's index in the description.
+    /// The file's index in the response to `Describe`.
     #[prost(uint32, tag = "1")]
     pub file: u32,
     #[prost(uint64, tag = "2")]

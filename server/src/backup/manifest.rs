@@ -48,7 +48,7 @@ pub(crate) struct BackupFile {
     pub sha256: String,
 }
 
-/// Totals in Korean won, by namespace and account.
+/// The totals of the payment ledger in Korean won, by namespace and account.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Accounts(BTreeMap<String, BTreeMap<String, i64>>);
 
@@ -128,7 +128,8 @@ pub(crate) fn format_cluster_id(id: u64) -> String {
     format!("{id:016x}")
 }
 
-/// Returns a fingerprint that identifies a gift key without revealing it.
+/// Returns a fingerprint that identifies the gift key without revealing it. That key is the cluster's secret for
+/// recipients' URLs, voucher codes and logins.
 pub(crate) fn fingerprint(vault: &Vault) -> String {
     vault.nonce(&["backup"])
 }

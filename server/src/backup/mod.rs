@@ -52,7 +52,7 @@ impl LeaderHandler<RecordBackupRequest> for AdminHandler {
     }
 }
 
-/// Commits a command, also while the disk is low.
+/// Commits a command, even while free disk space is low.
 async fn commit(partition: &Partition, command: Command) -> Result<(), Error> {
     let proposal =
         partition.proposer().propose_internal(wrap_business_command::<Recovery>(DEFAULT_NAMESPACE, &command))?;

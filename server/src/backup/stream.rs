@@ -38,7 +38,8 @@ impl RecoveryService for AdminHandler {
         }
         let handler = self.clone();
         let (parts, stream) = mpsc::channel(2);
-        // A separate task releases the held steps even if the caller disconnects.
+        // The backup pauses cross-partition steps. It runs in a separate task, so that it resumes them even if the
+        // caller disconnects.
         tokio::spawn(async move {
             let result = tokio::select! {
                 result = send_all(&handler, &parts) => result,

@@ -25,7 +25,7 @@ pub const REQUESTS: Target = Target::new("server-requests", requests::writes).ro
 /// Read requests, with filters, page tokens, cursors and time ranges. The first byte selects the request type.
 pub const READS: Target = Target::new("server-reads", requests::reads).rounds(10_000).allocates(2 << 20);
 
-/// Three lines: a date and time, a time zone, and the number of a policy.
+/// Three lines: a date and time, a time zone, and the number of the policy for skipped or repeated local times.
 pub const LOCAL_TIME: Target =
     Target::new("server-local-time", local_time).rounds(1_500).understood(3).allocates(8 << 20);
 

@@ -65,7 +65,8 @@ fn accepted_value<T>(result: Result<T, Error>) -> Option<T> {
     }
 }
 
-/// Applies a validated command, and checks that the state machine does not reject it as invalid.
+/// Applies a validated command, and checks that the state machine does not reject it as invalid. Always returns true,
+/// which tells the fuzzer that the input was accepted.
 fn assert_applies(kind: Kind) -> bool {
     let store = MemoryStore::default();
     let mut machine = Machine::new(NoDomain);

@@ -34,6 +34,8 @@ pub(crate) async fn run(node: &Node, own_member: raft::Member) -> anyhow::Result
     let members = if config.members.is_empty() { vec![own_member] } else { config.members.clone() };
     let mut first_layout = read_layout(&config.data)
         .with_context(|| format!("cannot read {}", config.data.join(LAYOUT_FILE).display()))?;
+    // A node without any replica is new, unless it has finished a bootstrap before. Then it was removed from its
+    // cluster, and must not calculate a new layout.
     let was_removed = first_layout.is_some() && node.cluster().layout.replicas().is_some();
     if raft.status().iter().all(|group| group.health == raft::Health::Vacant) && !was_removed {
         first_layout = match config.replicas {
@@ -52,7 +54,7 @@ pub(crate) async fn run(node: &Node, own_member: raft::Member) -> anyhow::Result
         }
         None => {
             raft.init(&members).await?;
-            // A restored cluster has one node, and gets its count here.
+            // A restored cluster has one node, and gets its replica count here.
             if config.replicas.is_some() && is_only_member(node).await { config.replicas } else { None }
         }
     };

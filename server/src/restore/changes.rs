@@ -124,6 +124,7 @@ pub(super) fn mark_gifts(
 ) -> Result<usize, Error> {
     let gifts = recovery::unsent_gifts(&replica.rows(), now)?;
     for (namespace, gift) in &gifts {
+        // Derive the secret URL and code that the old cluster would have sent, because the recipient may have them.
         let former_secrets =
             vault.map(|vault| commerce::former_secrets(vault, &replica.rows(), level, namespace, gift));
         let former_secrets = former_secrets.transpose()?.flatten();
@@ -138,7 +139,8 @@ pub(super) fn mark_gifts(
     Ok(gifts.len())
 }
 
-/// Marks the gifts whose links were lost with the gift key, and adds them and the lost voucher codes to `lost`.
+/// Marks the gifts whose secret URLs cannot be used without the old gift key. Counts them, and the voucher codes that
+/// are lost too, in `lost`.
 pub(super) fn mark_key_lost(
     replica: &mut RestoredReplica,
     now: Timestamp,

@@ -1,6 +1,7 @@
 //! Checks that the new node has the gift key of the old cluster.
 //!
-//! The **gift key** is the cluster's secret that encrypts gift links and voucher codes. A `Vault` holds it.
+//! The **gift key** is the cluster's secret that encrypts voucher codes and gift *links*, the recipients' secret URLs.
+//! A `Vault` holds it.
 
 use std::ops::ControlFlow;
 
@@ -75,5 +76,6 @@ pub(super) fn check_secrets<'a>(
 
 pub(super) fn vault(config: &Config) -> Result<Vault, Error> {
     let file = config.gift_key_file.as_ref().ok_or_else(|| Error::GiftKey("no gift key is configured".into()))?;
+    // `false`: do not create a new key if the file is missing.
     Vault::open(file, false).map_err(|error| Error::GiftKey(error.to_string()))
 }

@@ -1,15 +1,19 @@
 //! `bosingakd restore`: creates the data directory of a new cluster's node from a backup, from the data directories
 //! of surviving nodes, or from both.
 //!
-//! 1. `sources` verifies the directories, and picks the newest copy of each partition. `gift_key` checks the key.
-//! 2. `replica` opens each copy without Raft. `wallets` compares the partitions, and `split` may divide them.
-//! 3. `changes` pauses all work, and marks what the old cluster may have done since. `planned` needs less of that.
+//! 1. `sources` verifies the directories, and picks the newest copy of each partition. `gift_key` checks the *gift
+//!    key*, the secret that encrypts voucher codes and the URLs for gift recipients.
+//! 2. `replica` opens each copy without Raft. `wallets` compares wallets with orders, and `split` may divide the
+//!    partitions.
+//! 3. `changes` pauses all work, closes sales, and marks the gifts that the old cluster may have sent since. After a
+//!    `planned` stop no write is lost, so sales and gifts are left alone.
 //! 4. The Raft state is written, for one node or for the layout of `placement`. The operator gets a `report`.
 //!
 //! Each restore begins a new **epoch**: its time in seconds, or more if the old epoch was not lower. The new log
 //! indexes and terms derive from it, so that they exceed those of the old cluster.
 //!
-//! A surviving node contributes its whole log, because a follower learns of a commit later than the caller does.
+//! A surviving node's whole log is applied, even entries that it did not know to be committed: their callers may
+//! already have been told of success.
 //!
 //! Each partition comes from its newest copy, by term and index, whether that is in a data directory or in the backup.
 //! All partitions still start a new cluster, because the epoch and the name belong to the whole cluster.
@@ -48,7 +52,8 @@ pub struct Options {
     /// The source has every write of the old cluster. Sessions and sales stay open, and no gift is marked as possibly
     /// sent.
     pub planned: bool,
-    /// The old gift key is not required. Gifts whose links are lost with it are sent anew or listed for review.
+    /// The old gift key is not required. Gifts whose secret URLs are lost with it are sent anew or listed for manual
+    /// review.
     pub gift_key_lost: bool,
     /// Restores this node's part of a cluster of all `cluster.members`, instead of a cluster of one node.
     pub placement: Option<Placement>,

@@ -14,7 +14,8 @@ use super::sources::Sources;
 use crate::backup::manifest::rfc3339;
 use crate::placement::planner::{self, Goal, Host};
 
-/// An older time is probably a mistake. Gifts that fell due after it would not be marked, and could be sent twice.
+/// An older `--time` is probably a mistake. Gifts that fell due after it would not be marked as possibly sent, and
+/// could be sent twice.
 const RESTORE_TIME_AGE_MAX: Delay = Delay::from_secs(24 * 3_600);
 
 /// The options that must be the same on all nodes of a placed restore.
@@ -49,6 +50,7 @@ impl Placement {
         let hosts = self.hosts(config, &members)?;
         let voters = planner::layout(&hosts, &vec![Vec::new(); partitions as usize], replicas, Goal::Balance);
 
+        // The fingerprint shows whether all nodes have restored the same source with the same options.
         let ids: Vec<u64> = members.iter().map(|member| member.node).collect();
         let last_entries: Vec<_> = sources.partitions.iter().map(|(source, _)| source.last()).collect();
         let build = (env!("CARGO_PKG_VERSION"), build_level());

@@ -37,7 +37,8 @@ pub(super) fn check_backup(replicas: &[RestoredReplica]) -> Result<(), Error> {
     Ok(())
 }
 
-/// Moves the open sessions of users into the new epoch, which would otherwise end them. Call it before `begin_epoch`.
+/// Keeps users logged in. A login session is valid only in its cluster epoch, and each restore begins a new one, so
+/// this moves the open sessions into `epoch`. Call it before `begin_epoch`.
 pub(super) fn keep_sessions(replica: &RestoredReplica, epoch: u64) -> Result<(), Error> {
     let old_epoch = replica.epoch();
     let mut write_result = Ok(());

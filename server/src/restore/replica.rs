@@ -20,7 +20,6 @@ pub(super) struct RestoredReplica {
     pub partition: u32,
     store: Store,
     machine: Machine<Domains>,
-    /// The index of the last entry.
     index: u64,
     /// Whether only other nodes will store this partition. Its rows are then read from the source, and changes are
     /// ignored.
@@ -76,7 +75,7 @@ impl RestoredReplica {
         Ok(scheduler::read::meta(&self.rows())?.feature_level)
     }
 
-    /// Sets the epoch. The next entry follows `index`.
+    /// Sets the cluster epoch, the number that grows with each restore. The next entry follows `index`.
     pub fn begin_epoch(&mut self, epoch: u64, index: u64) -> Result<(), Error> {
         if self.is_read_only {
             return Ok(());

@@ -18,6 +18,7 @@ pub struct Report {
     data: String,
     cluster: String,
     node: u64,
+    /// The new cluster's epoch, a number that grows with each restore.
     epoch: u64,
     partitions: Vec<PartitionReport>,
     pub(super) closed_sales: Vec<ClosedSale>,
@@ -30,7 +31,7 @@ pub struct Report {
     placement: Option<PlacementReport>,
 }
 
-/// This node's part of a placed cluster.
+/// This node's part of a restore with `--placed`, in which each node restores only its own partitions.
 #[derive(Debug, Serialize)]
 struct PlacementReport {
     /// The same on all nodes that can form a cluster.
@@ -63,7 +64,7 @@ pub(super) struct ClosedSale {
     pub closes_at: String,
 }
 
-/// The links and codes that were lost with the gift key.
+/// The gifts and vouchers whose secret URLs and codes were lost with the gift key, which encrypted them.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct LostKeyEffects {
     pub gifts_sent_anew: usize,

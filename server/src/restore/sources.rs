@@ -1,6 +1,7 @@
 //! Verifies what `--from` names, and picks the source of each partition.
 //!
-//! A **survivor** is the data directory of a node of the old cluster.
+//! A **survivor** is the data directory of a node of the old cluster. The **epoch** is a number that grows with each
+//! restore, so copies with different epochs are from different clusters.
 
 use std::path::{Path, PathBuf};
 
@@ -14,7 +15,6 @@ use crate::backup::manifest::{self, Manifest};
 
 /// At most one backup, and any number of data directories, all of one cluster.
 pub(super) struct Sources {
-    /// The name of the old cluster.
     pub cluster: String,
     /// The newest copy of each partition.
     pub partitions: Vec<(PartitionSource, CopyInfo)>,
@@ -27,7 +27,6 @@ pub(super) struct Sources {
 pub(super) struct CopyInfo {
     pub dir: PathBuf,
     pub is_backup: bool,
-    /// The term and index of the last entry.
     last: (u64, u64),
     /// The applied index, watermark and epoch of the rows. Unlike the end of the log, they reflect only committed
     /// entries.

@@ -1,4 +1,4 @@
-//! `restore --partitions`: divides each old partition among the new ones that serve its slots.
+//! `restore --partitions`: divides each old partition among the new ones that serve its hash slots.
 //!
 //! A slot belongs to partition `slot % count`. If the new count is a multiple of the old count `n`, the slots of the
 //! old partition `p` therefore go to `p`, `p + n`, `p + 2n` and so on, and these get no other slots.

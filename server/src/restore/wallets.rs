@@ -1,5 +1,6 @@
 //! Finds the payments on which a wallet and an order disagree, because their partitions are restored as of different
-//! times. An operator corrects them: whether a user can pay depends on charges that only the operator can repeat.
+//! times. They are only reported, and an operator corrects them: a wallet may also have lost top-ups, which only the
+//! operator can repeat.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -42,7 +43,8 @@ enum MissingSide {
     Cancellation,
 }
 
-/// A payment that changed on one side after the time of the other side.
+/// A payment that changed in the wallet's or the order's partition so late that the other partition's copy may lack the
+/// change.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct SuspectPayment {
     namespace: String,
@@ -69,6 +71,7 @@ pub(super) fn compare(replicas: &[RestoredReplica]) -> Result<Vec<WalletDifferen
         )?;
         recovery::for_each_record(&replica.rows(), keys::PAYMENT, |namespace, record: Payment| {
             let changed_at_ms = record.captured_at.max(record.refunded_at);
+            // For a payment from a wallet, `payment_key` is the user's id.
             if record.is_from_wallet() && may_lack_change(replica_of(&namespace, &record.payment_key), changed_at_ms) {
                 let debit_id = payment::debit_id(&namespace, &record);
                 suspects.insert(SuspectPayment { namespace, user: record.payment_key, payment: record.id, debit_id });
@@ -90,9 +93,11 @@ pub(super) fn compare(replicas: &[RestoredReplica]) -> Result<Vec<WalletDifferen
     Ok(differences)
 }
 
-/// Returns whether a partition may lack the other side of a change that was made at this time. This excludes orders
-/// that were deleted after their retention, and the differences that an earlier restore has reported: an epoch is the
-/// time of its restore in seconds.
+/// Returns whether a partition may lack the other side of a change that was made at this time.
+///
+/// A change long before the partition's watermark does not count, because its order may simply have been deleted after
+/// its retention. Nor does a change before an earlier restore, which has already reported it. The epoch is the time of
+/// that restore in seconds.
 fn may_lack_change(replica: &RestoredReplica, at_ms: u64) -> bool {
     at_ms + SKEW_MAX_MS >= replica.watermark().as_millis() && at_ms >= replica.epoch() * 1_000
 }

@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 use super::{Error, Report};
 use crate::backup::manifest::{self, Accounts, MANIFEST_FILE, Manifest};
 
-/// Returns whether this directory contains a backup, complete or not.
+/// Returns whether this directory contains a backup, complete or not. Only a data directory has the file `NODE`.
 pub(super) fn is_backup(dir: &Path) -> bool {
     !dir.join("NODE").exists() && (dir.join(MANIFEST_FILE).exists() || dir.join(raft::backup::PARTITIONS).exists())
 }

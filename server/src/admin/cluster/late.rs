@@ -1,4 +1,4 @@
-//! Collects the late triggers that the nodes remember.
+//! ListLate: collects the records of late deliveries that each node keeps in memory.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ const LIMIT_MAX: u32 = 10_000;
 /// How long to wait for another node's list of late triggers.
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Lists the late triggers of the given node, or of all nodes.
+/// Lists the late triggers of the given node, or of all nodes if it is 0.
 impl AnyNodeHandler<v1::ListLateRequest> for AdminHandler {
     async fn handle_on_any_node(
         &self,

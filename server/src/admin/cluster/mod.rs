@@ -1,4 +1,7 @@
 //! The handlers of `ClusterService` for membership and clocks. Those for the status and late triggers are submodules.
+//!
+//! A cluster either has a configured number of replicas per partition, or keeps every partition on every node. Errors
+//! that concern the whole cluster name partition 0.
 
 mod late;
 mod remote;
@@ -41,7 +44,7 @@ impl ClusterService for AdminHandler {
         if self.node.cluster().layout.replicas().is_some() {
             self.run_membership_change(move |node| async move { node.raft().join(member).await }).await?;
             self.node.cluster().layout.publish(self.node.raft()).await;
-            // Create the missing replicas even if a peak is near: lacking them is the greater risk.
+            // Create the missing replicas even if many triggers are due soon: lacking replicas is the greater risk.
             self.move_all(v1::RebalanceRequest { repair_only: true, force: true, ..Default::default() }).await?;
         } else {
             self.run_membership_change(move |node| async move { node.raft().add_node(member).await }).await?;

@@ -10,6 +10,7 @@ use proto::admin::v1::{PartitionStatus, ReplicaHealth, StatusRequest};
 /// Asks the leaders of the other partitions, and returns the status of each partition that they lead. A leader that
 /// does not respond in time is left out.
 pub(super) async fn fetch(node: &Node, call: Call) -> Vec<PartitionStatus> {
+    // Without a configured number of replicas, every node has every partition.
     if node.cluster().layout.replicas().is_none() {
         return Vec::new();
     }
@@ -30,7 +31,8 @@ pub(super) async fn fetch(node: &Node, call: Call) -> Vec<PartitionStatus> {
 }
 
 /// Replaces the status of each partition that has no local replica with the status from its leader. If the leader sent
-/// none, only the members and the pin are filled in. `survey` has the nodes' health reports.
+/// none, only the members and `pinned_to` are filled in: the node that an operator chose as the leader, or 0. `survey`
+/// has the nodes' health reports.
 pub(super) fn fill(node: &Node, partitions: &mut [PartitionStatus], remote: &[PartitionStatus], survey: &Survey) {
     for (local_status, group) in partitions.iter_mut().zip(report::group_statuses(node, survey)) {
         if node.raft().groups()[local_status.partition as usize].is_local() {

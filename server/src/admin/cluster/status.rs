@@ -78,6 +78,7 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
             zone: self.node.cluster().layout.zone(member.node).unwrap_or_default(),
             lost_data: has_lost_data(&survey, member.node),
             unfit: match self.node.fitness().cause_of(member.node) {
+                // A bad connection between two nodes does not show which of them is at fault.
                 None | Some(Cause::Link(_)) => String::new(),
                 Some(cause) => cause.to_string(),
             },
@@ -98,11 +99,14 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
             ]
             .concat(),
             alarms: alarms::from_survey(&self.node, &survey),
+            // Gifts and orders that need manual review.
             review_alarms: review::alarms(&survey),
             executors,
             remote_executors,
             executor_partitions,
+            // 0 means that every node has every partition.
             replicas: self.node.cluster().layout.replicas().unwrap_or(0),
+            // The replicas that are being filled from a snapshot.
             copies: survey.values().flatten().flat_map(|report| report.copies.clone()).collect(),
             not_member: false,
             erased_data,
@@ -160,7 +164,8 @@ impl AdminHandler {
         let results = futures::future::join_all(queries).await;
         for (partition, (dispatcher_state, counts)) in self.node.partitions().iter().zip(results) {
             let mut status = partition_status(partition, dispatcher_state.as_ref(), counts, self.node.clock().wall());
-            // The balancer ignores a pin to a node that was removed.
+            // An operator can pin a partition's leadership to a node. A pin to a node that is no longer a voter has no
+            // effect, so it is reported as none (0).
             status.pinned_to = self
                 .node
                 .cluster()
@@ -225,7 +230,9 @@ fn partition_status(
         dead_lettered: counts.dead_lettered,
         in_flight: backlog.in_flight as u64,
         lag: report::lag(&status),
+        // The reason why the partition's time does not advance, or empty.
         clock_hold: partition.clock_alarm().unwrap_or_default(),
+        // The canary is the partition's periodic end-to-end test trigger.
         canary_age: partition.canary_age().map(|age| wire::delay_to_proto(Delay::from_millis(age.as_millis() as u64))),
         canary_overdue: partition.canary_overdue().is_some(),
         completed_total: counts.completed_total,

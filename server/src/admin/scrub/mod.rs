@@ -3,7 +3,8 @@
 //! Each node does that by itself: `pending` finds the work, `schedule` decides when to do it, and [`raft::scrub`] does
 //! it. This file collects the nodes' reports.
 //!
-//! A rewrite skips the triggers of callers wherever 10,000 or more wait in a topic and priority of a partition.
+//! Rewriting a large lane is expensive. So the rewrite of the tables skips the triggers that clients have scheduled
+//! wherever 10,000 or more wait in one lane.
 
 mod pending;
 mod schedule;
@@ -31,7 +32,7 @@ use pending::PendingScrubs;
 use schedule::{ScrubControl, erase_within};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// The longest wait of one call, so that its caller can show what holds it up.
+/// The longest wait of one `Scrub` call. The call then returns the unfinished nodes, so that the client can show them.
 const WAIT_MAX: Duration = Duration::from_secs(20);
 
 /// Lets other nodes ask for this node's report, and returns the task that scrubs it. `calls` must include `Forecast`.

@@ -57,7 +57,8 @@ impl PendingScrubs {
         let is_behind = *group.applied().borrow() < required_index;
         let level = partition.level_here();
         let scrubbed = node.raft().scrubbed(number)?;
-        // File times come from the machine's clock, which may differ from the node's. So convert them by their age.
+        // Abandoned files, such as the log of a deleted replica, may have erased data too. Their times come from the
+        // machine's clock, which may differ from the node's, so convert them by their age.
         let abandoned_at = scrubbed.abandoned.map(|file_time| {
             let age = system_time().duration_since(file_time).unwrap_or_default();
             Timestamp::from_millis(node.current_time().as_millis().saturating_sub(age.as_millis() as u64))
@@ -79,9 +80,10 @@ impl PendingScrubs {
                 rows_since: first_erasure_after(scrubbed.rows)?,
             });
         }
-        // Entries below level 4 record no erasures.
+        // Entries below feature level 4 do not record their erasures.
         let may_lack_entries = level < LEVEL_0_4 || is_behind || group.behind().is_some() || !group.is_led();
-        // The log of a replica that is behind may have rows that it has yet to apply.
+        // Missing entries are harmless if the rows have nothing that could be erased. That does not hold for a replica
+        // that is behind, because its log may have such data.
         if !may_lack_entries || (!is_behind && erasure::is_possible(&rows) == Ok(false)) {
             Ok(())
         } else {

@@ -1,6 +1,7 @@
 //! Decides when this node scrubs its files. It waits for hours, so that one rewrite covers many erasures.
 //!
-//! The older an erasure is, the less its scrub gives way to other work:
+//! A scrub avoids peaks of load (see [`peak`]) and midnight in Korea, when most gifts are sent. The older an erasure
+//! is, the less its scrub gives way to them:
 //!
 //! ```text
 //! age, in eighths of storage.erase_within
@@ -31,7 +32,7 @@ use crate::admin::peak;
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// With less time left, a scrub cannot wait for the ten minutes that a leader keeps the log of a follower that is down.
 const URGENT_WITHIN: Delay = Delay::from_secs(15 * 60);
-/// The hours of the Korean day that are far from midnight, when most gifts are sent.
+/// The hours of the day, in Korean time, that are far enough from midnight.
 const CALM_HOURS: Range<u64> = 2..23;
 
 // The ages of an erasure, in eighths of `storage.erase_within`.

@@ -5,7 +5,7 @@
 //! before each move.
 //!
 //! ```text
-//! partition --+--> zone a --+--> node 1     to a zone: costs `crowded_zone` beyond the zone's share
+//! partition --+--> zone a --+--> node 1     to a zone: costs `crowded_zone` if the zone has too many
 //!             |             +--> node 2     to a node: costs `copy` unless the node has the replica
 //!             +--> zone b -----> node 3     at a node: costs `load` for each replica that it has got
 //! ```
@@ -26,9 +26,9 @@ pub struct Host {
 /// The goal of a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Goal {
-    /// In this order: spread each partition over the zones, give the nodes equal shares, and copy little.
+    /// In this order: spread each partition over the zones, give the nodes equally many replicas, and copy little.
     Balance,
-    /// Copy only the replicas that are missing. Zones and shares decide where they go.
+    /// Copy only the replicas that are missing. The zones and the nodes' numbers of replicas decide where they go.
     Repair,
 }
 
@@ -161,6 +161,8 @@ pub fn moves(hosts: &[Host], current: &[Vec<u64>], wanted: &[Vec<u64>]) -> Vec<M
         loop {
             let surplus: Vec<u64> = voters.iter().copied().filter(|node| !wanted.contains(node)).collect();
             let missing = wanted.iter().copied().filter(|node| !voters.contains(node));
+            // Prefer to replace a node with one of the same zone. Otherwise remove unavailable nodes first, and then
+            // those of the fullest zone.
             let add = missing.min_by_key(|node| !surplus.iter().any(|other| in_same_zone(*node, *other)));
             let remove = surplus.iter().copied().min_by_key(|node| {
                 let is_replaced = add.is_some_and(|add| in_same_zone(add, *node));
