@@ -26,7 +26,7 @@ fn main() -> BuildResult<()> {
     // These bytes include our custom options, which prost's descriptor types would drop.
     std::fs::write(out_dir.join("descriptors.bin"), compiler.encode_file_descriptor_set())?;
     std::fs::write(out_dir.join("calls.rs"), generate_calls(&compiler.descriptor_pool())?)?;
-    std::fs::write(out_dir.join("limits.rs"), limits::tables(&compiler.descriptor_pool())?)?;
+    std::fs::write(out_dir.join("limits.rs"), limits::generate_tables(&compiler.descriptor_pool())?)?;
 
     let mut descriptors: FileDescriptorSet = compiler.file_descriptor_set();
     // These files only define options. Their messages are never sent, so they need no generated code.
@@ -71,7 +71,7 @@ fn generate_calls(pool: &DescriptorPool) -> BuildResult<String> {
         let request = method.input();
         let response = method.output();
         let message = rust_path(request.full_name());
-        let record = ["record", "payment"].map(|option| string_field(&call, option)).concat();
+        let record_id_field = ["record", "payment"].map(|option| string_field(&call, option)).concat();
         let place = place_expression(&call);
         let (leader_requests, any_node_requests) =
             services.entry(method.parent_service().name().to_owned()).or_default();
@@ -114,7 +114,7 @@ fn generate_calls(pool: &DescriptorPool) -> BuildResult<String> {
         writeln!(
             table,
             "    Call {{ service: {:?}, name: {:?}, path: \"/{}/{}\", roles: &{:?}, verb: {:?}, route: {:?}, body: {:?}, response_body: {:?}, \
-             record: {record:?}, creates: {:?}, line_token: {}, operation: {:?}, request: {:?}, response: {:?} }},",
+             record: {record_id_field:?}, creates: {:?}, line_token: {}, operation: {:?}, request: {:?}, response: {:?} }},",
             method.parent_service().full_name(),
             method.name(),
             method.parent_service().full_name(),

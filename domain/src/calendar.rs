@@ -18,13 +18,13 @@ use crate::base::refusal::Refusal;
 use crate::base::{keys, stored};
 
 /// The id of the built-in calendar of Korean public holidays. Its row holds only the changes of a namespace.
-pub const KOREAN: &str = "kr-holidays";
+pub const KOREAN_HOLIDAYS_ID: &str = "kr-holidays";
 /// The maximum number of added and removed days in one calendar.
 pub const DAYS_MAX: usize = 2_000;
 /// The maximum number of calendars in a namespace, besides the built-in one.
 pub const CALENDARS_MAX: usize = 100;
 /// The namespace and id under which record watchers are notified of a change of any calendar.
-pub const WATCHED: (&str, &str) = (EVERY_NAMESPACE, "calendar changes");
+pub const CHANGES_WATCH_KEY: (&str, &str) = (EVERY_NAMESPACE, "calendar changes");
 const BYTES_MAX: usize = 256 * 1024;
 
 /// A calendar. Fields keep their numbers and meanings.
@@ -97,12 +97,12 @@ pub struct Calendars;
 
 impl Business for Calendars {
     const NUMBER: u32 = 10;
-    const LEVEL: u32 = LEVEL_0_3;
+    const FEATURE_LEVEL: u32 = LEVEL_0_3;
     type Command = Command;
     type Answer = Calendar;
 
     fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<Calendar>, DomainError> {
-        let before = row(cx, cx.namespace(), &command.id)?;
+        let before = get_or_empty(cx, cx.namespace(), &command.id)?;
         let empty = Calendar { id: command.id, version: before.version, ..Calendar::default() };
         let after = match command.kind {
             Some(Kind::Put(put)) => {
@@ -110,7 +110,7 @@ impl Business for Calendars {
                 // A retry of a successful request expects the old version. So a request that changes nothing passes
                 // with any version.
                 if after != before && put.expected_version != 0 && put.expected_version != before.version {
-                    return Err(Refusal::version(before.version).into());
+                    return Err(Refusal::version_mismatch(before.version).into());
                 }
                 if before.is_deleted {
                     check_calendar_limit(cx)?;
@@ -119,7 +119,7 @@ impl Business for Calendars {
             }
             Some(Kind::Update(_)) if before.is_deleted => return Err(Refusal::not_found("calendar").into()),
             Some(Kind::Update(update)) => check_size("add", apply_update(before.clone(), update))?,
-            Some(Kind::Delete(())) => Calendar { is_deleted: empty.id != KOREAN, ..empty },
+            Some(Kind::Delete(())) => Calendar { is_deleted: empty.id != KOREAN_HOLIDAYS_ID, ..empty },
             Some(Kind::Copy(copy)) if copy.version > before.version => return save(cx, copy),
             Some(Kind::Copy(_)) => return Ok(CommandOutcome::replayed(before)),
             None => return Err(DomainError::Halt("a calendar command that this build does not know".into())),
@@ -133,24 +133,28 @@ impl Business for Calendars {
 
 /// Returns a calendar. If it has no row, the result is empty and has version 0, and is marked as deleted unless it is
 /// the built-in calendar.
-pub fn row(rows: &dyn Read, namespace: &str, id: &str) -> Result<Calendar, StoreError> {
+pub fn get_or_empty(rows: &dyn Read, namespace: &str, id: &str) -> Result<Calendar, StoreError> {
     let calendar = stored::read(rows, "calendar", &keys::calendar(namespace, id))?;
-    Ok(calendar.unwrap_or_else(|| Calendar { id: id.to_owned(), is_deleted: id != KOREAN, ..Calendar::default() }))
+    Ok(calendar.unwrap_or_else(|| Calendar {
+        id: id.to_owned(),
+        is_deleted: id != KOREAN_HOLIDAYS_ID,
+        ..Calendar::default()
+    }))
 }
 
 /// Returns the rows of a namespace in the order of their ids, including deleted calendars.
-pub fn rows(rows: &dyn Read, namespace: &str) -> Result<Vec<Calendar>, StoreError> {
+pub fn list_including_deleted(rows: &dyn Read, namespace: &str) -> Result<Vec<Calendar>, StoreError> {
     let (from, to) = keys::namespace_range(keys::CALENDAR, namespace);
     stored::scan(rows, "calendar", &from, &to, usize::MAX)
 }
 
 /// Returns how often the calendars of a namespace have changed in this partition.
-pub fn changes(rows: &dyn Read, namespace: &str) -> Result<u64, StoreError> {
+pub fn change_count(rows: &dyn Read, namespace: &str) -> Result<u64, StoreError> {
     Ok(stored::read(rows, "calendar changes", &keys::calendar_changes(namespace))?.unwrap_or(0))
 }
 
 /// Returns [`change_count`] for every namespace that has had a calendar.
-pub fn all_changes(rows: &dyn Read) -> Result<BTreeMap<String, u64>, StoreError> {
+pub fn change_counts_by_namespace(rows: &dyn Read) -> Result<BTreeMap<String, u64>, StoreError> {
     let mut counts = Vec::new();
     rows.scan(&[keys::CALENDAR_CHANGES], &[keys::CALENDAR_CHANGES + 1], &mut |key, value| {
         counts.push(stored::decode::<u64>("calendar changes", value).map(|count| (keys::namespace_of(key), count)));
@@ -190,8 +194,10 @@ fn check_size(field: &str, calendar: Calendar) -> Result<Calendar, Refusal> {
 }
 
 fn check_calendar_limit(cx: &Context) -> Result<(), DomainError> {
-    let count =
-        rows(cx, cx.namespace())?.iter().filter(|calendar| !calendar.is_deleted && calendar.id != KOREAN).count();
+    let count = list_including_deleted(cx, cx.namespace())?
+        .iter()
+        .filter(|calendar| !calendar.is_deleted && calendar.id != KOREAN_HOLIDAYS_ID)
+        .count();
     if count >= CALENDARS_MAX {
         return Err(Refusal::invalid("id", format!("at most {CALENDARS_MAX} calendars in a namespace")).into());
     }
@@ -199,9 +205,9 @@ fn check_calendar_limit(cx: &Context) -> Result<(), DomainError> {
 }
 
 fn save(cx: &mut Context, calendar: Calendar) -> Result<CommandOutcome<Calendar>, DomainError> {
-    let count = changes(cx, cx.namespace())? + 1;
+    let count = change_count(cx, cx.namespace())? + 1;
     cx.put(&keys::calendar_changes(cx.namespace()), &count)?;
     cx.put(&keys::calendar(cx.namespace(), &calendar.id), &calendar)?;
-    cx.notify_watchers_in(WATCHED.0, WATCHED.1);
+    cx.notify_watchers_in(CHANGES_WATCH_KEY.0, CHANGES_WATCH_KEY.1);
     Ok(CommandOutcome::applied(calendar))
 }

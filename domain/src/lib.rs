@@ -22,7 +22,7 @@
 //! - [`refusal`]: why a command was rejected. It can name the states in `gift_state`.
 //! - [`triggers`] and [`subject`]: the ids, topics and retry policies of the businesses' triggers. `event`: the
 //!   triggers that report changes to sellers.
-//! - `idempotency`: duplicate requests. [`secret`], [`tag`], [`text`], `user_id`: small shared values.
+//! - `idempotency`: duplicate requests. [`secret`], [`tag_id`], [`text`], `user_id`: small shared values.
 //!
 //! Parts that several businesses share: [`ledger`], [`payment`], [`notification`], [`redemption`] and [`review`].
 //!
@@ -78,8 +78,8 @@ mod routing;
 pub use base::business::{Business, BusinessCommand, CommandOutcome};
 pub use base::context::Context;
 pub use base::refusal::{Detail, Reason, Refusal};
-pub use base::user_id::check_user;
-pub use base::{keys, refusal, secret, stored, subject, tag, text, triggers};
+pub use base::user_id::check_user_id;
+pub use base::{keys, refusal, secret, stored, subject, tag_id, text, triggers};
 pub use routing::command::{Command, Kind};
 pub use routing::reply::Reply;
 pub use routing::{command, remote, results};
@@ -101,34 +101,38 @@ impl Domain for Domains {
         match kind {
             // A `Reply` takes kilobytes, because it has room for every record. The commands of a `Business` do not need
             // one.
-            Kind::Own(envelope) => Ok(reply::encode_business_reply(registry::apply(cx, envelope)?).into()),
+            Kind::Business(envelope) => Ok(reply::encode_business_reply(registry::apply(cx, envelope)?).into()),
             kind => Ok(command::apply(cx, kind)?.encode_to_vec().into()),
         }
     }
 
-    fn apply_reported(&self, cx: &mut DomainContext, namespace: &str, body: &Bytes) -> Result<(), DomainError> {
+    fn apply_without_reply(&self, cx: &mut DomainContext, namespace: &str, body: &Bytes) -> Result<(), DomainError> {
         let kind = decode_command(namespace, body)?;
         let cx = &mut Context::new(cx, namespace);
         match kind {
-            Kind::Own(envelope) => registry::apply(cx, envelope).map(drop),
+            Kind::Business(envelope) => registry::apply(cx, envelope).map(drop),
             kind => command::apply(cx, kind).map(drop),
         }
     }
 
-    fn reads(&self, namespace: &str, body: &Bytes, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
+    fn visit_keys_to_prefetch(&self, namespace: &str, body: &Bytes, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
         // A command that cannot be decoded is ignored here, because `apply` returns the error.
         if let Ok(Command { kind: Some(kind) }) = Command::decode(body.clone()) {
-            prefetch::list_keys(&kind, namespace, prefetch_key);
+            prefetch::for_each_key_to_read(&kind, namespace, prefetch_key);
         }
     }
 
-    fn dead_lettered(&self, cx: &mut DomainContext, namespace: &str, id: &str) -> Result<(), DomainError> {
+    fn on_dead_letter(&self, cx: &mut DomainContext, namespace: &str, id: &str) -> Result<(), DomainError> {
         let mut cx = Context::for_dead_letter(cx, namespace);
-        match (triggers::TriggerOwner::of(id), triggers::parse(id)) {
-            (Some(triggers::TriggerOwner::Gift), Some(trigger)) => gift::dead_lettered(&mut cx, id, &trigger),
-            (Some(triggers::TriggerOwner::Order), Some(trigger)) => sale::dead_lettered(&mut cx, id, &trigger),
-            (Some(triggers::TriggerOwner::Sale), Some(trigger)) => sale::timer_dead_lettered(&mut cx, id, &trigger),
-            (None, _) => series::dead_lettered(&mut cx, id),
+        match (triggers::TriggerOwner::from_trigger_id(id), triggers::parse_id(id)) {
+            (Some(triggers::TriggerOwner::Gift), Some(trigger)) => gift::handle_dead_letter(&mut cx, id, &trigger),
+            (Some(triggers::TriggerOwner::Order), Some(trigger)) => {
+                sale::handle_order_dead_letter(&mut cx, id, &trigger)
+            }
+            (Some(triggers::TriggerOwner::Sale), Some(trigger)) => {
+                sale::handle_timer_dead_letter(&mut cx, id, &trigger)
+            }
+            (None, _) => series::replace_dead_lettered_timer(&mut cx, id),
             // A shop's trigger is the alert that one of its terminals was locked. If that is lost, operators still see
             // the lock in the list of terminals.
             (

@@ -29,30 +29,30 @@ pub struct Command {
     pub backup_at: u64,
     /// A gift that the lost cluster may have sent; empty: none.
     #[prost(string, tag = "2")]
-    pub gift: String,
+    pub gift_id: String,
     /// With a gift: the time of the restore.
     #[prost(uint64, tag = "3")]
     pub restored_at: u64,
     /// With a gift: its first link and code as feature level 3 derived them, if the lost cluster may have sent those.
     /// Ignored below feature level 4.
     #[prost(message, optional, tag = "4")]
-    pub former: Option<GiftSecrets>,
+    pub pre_restore_secrets: Option<GiftSecrets>,
     /// With a gift: true if the key that encrypts and hashes links and codes is lost. Ignored below feature level 4.
     #[prost(bool, tag = "5")]
-    pub is_key_lost: bool,
+    pub is_gift_key_lost: bool,
     /// With a gift: its redemption after the backup. Ignored below feature level 4.
     #[prost(message, optional, tag = "6")]
-    pub lost_use: Option<LostUse>,
+    pub lost_redemption: Option<LostRedemption>,
 }
 
 /// A redemption that an operator knows of, and the restored cluster does not.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct LostUse {
+pub struct LostRedemption {
     #[prost(string, tag = "1")]
     pub shop: String,
     /// The operator's name.
     #[prost(string, tag = "2")]
-    pub by: String,
+    pub operator: String,
 }
 
 /// The newest complete backup.
@@ -65,34 +65,34 @@ struct LastBackup {
 
 impl Business for Recovery {
     const NUMBER: u32 = 5;
-    const LEVEL: u32 = LEVEL_0_2;
+    const FEATURE_LEVEL: u32 = LEVEL_0_2;
     type Command = Command;
     type Answer = ();
 
     fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<()>, DomainError> {
         let at = command.backup_at.min(cx.now().as_millis());
-        if at > last_backup(cx)?.map_or(0, Timestamp::as_millis) {
+        if at > last_backup_time(cx)?.map_or(0, Timestamp::as_millis) {
             cx.put(&[keys::LAST_BACKUP], &LastBackup { at })?;
         }
-        if let Some(LostUse { shop, by }) = command.lost_use.filter(|_| cx.has_level_4()) {
-            gift::record_lost_use(cx, &command.gift, shop, by)?;
-        } else if command.is_key_lost && cx.has_level_4() {
-            gift::mark_key_lost(cx, &command.gift, command.restored_at)?;
-        } else if !command.gift.is_empty() {
-            gift::mark_restored(cx, &command.gift, command.restored_at, command.former)?;
+        if let Some(LostRedemption { shop, operator: by }) = command.lost_redemption.filter(|_| cx.has_level_4()) {
+            gift::record_lost_redemption(cx, &command.gift_id, shop, by)?;
+        } else if command.is_gift_key_lost && cx.has_level_4() {
+            gift::mark_gift_key_lost(cx, &command.gift_id, command.restored_at)?;
+        } else if !command.gift_id.is_empty() {
+            gift::mark_possibly_sent(cx, &command.gift_id, command.restored_at, command.pre_restore_secrets)?;
         }
         Ok(CommandOutcome::applied(()))
     }
 }
 
 /// Returns the time of the newest complete backup. `rows` are those of partition 0.
-pub fn last_backup(rows: &dyn Read) -> Result<Option<Timestamp>, StoreError> {
+pub fn last_backup_time(rows: &dyn Read) -> Result<Option<Timestamp>, StoreError> {
     let row: Option<LastBackup> = stored::read(rows, "last backup", &[keys::LAST_BACKUP])?;
     Ok(row.map(|backup| Timestamp::from_millis(backup.at)))
 }
 
 /// Returns the namespace and id of every gift that is due at `now` and not sent.
-pub fn unsent_gifts(rows: &dyn Read, now: Timestamp) -> Result<Vec<(String, String)>, StoreError> {
+pub fn due_unsent_gifts(rows: &dyn Read, now: Timestamp) -> Result<Vec<(String, String)>, StoreError> {
     let mut due = Vec::new();
     for_each_record(rows, keys::GIFT, |namespace, gift: Gift| {
         if matches!(gift.state(), State::PendingPayment | State::Reserved | State::Sending)
@@ -104,7 +104,7 @@ pub fn unsent_gifts(rows: &dyn Read, now: Timestamp) -> Result<Vec<(String, Stri
     })?;
     let mut unsent = Vec::with_capacity(due.len());
     for (namespace, id) in due {
-        if PreparedGift::get(rows, &namespace, &id)?.is_none_or(|prepared| prepared.sent.is_none()) {
+        if PreparedGift::get(rows, &namespace, &id)?.is_none_or(|prepared| prepared.sent_entry.is_none()) {
             unsent.push((namespace, id));
         }
     }
@@ -116,13 +116,15 @@ pub fn unsent_gifts(rows: &dyn Read, now: Timestamp) -> Result<Vec<(String, Stri
 pub fn sent_gifts(rows: &dyn Read) -> Result<Vec<(String, String)>, StoreError> {
     let mut gifts = Vec::new();
     for_each_record(rows, keys::GIFT, |namespace, gift: Gift| {
-        if gift.state().is_held() || gift.state() == State::SendUnknown {
+        if gift.state().is_held_by_recipient() || gift.state() == State::SendUnknown {
             gifts.push((namespace, gift.id));
         }
         ControlFlow::Continue(())
     })?;
     // Add the prepared gifts that were sent, but whose main row does not show it yet.
-    gifts.extend(prepared::unsettled(rows, 0, usize::MAX)?.into_iter().map(|(_, sent)| (sent.namespace, sent.gift)));
+    gifts.extend(
+        prepared::list_unsettled(rows, 0, usize::MAX)?.into_iter().map(|(_, sent)| (sent.namespace, sent.gift_id)),
+    );
     Ok(gifts)
 }
 
@@ -146,7 +148,7 @@ pub fn for_each_record<M: prost::Message + Default>(
 /// Returns the namespaces that have ledger entries, in order.
 pub fn ledger_namespaces(rows: &dyn Read) -> Result<Vec<String>, StoreError> {
     let mut namespaces: Vec<String> =
-        stored::counters(rows, keys::DAY)?.iter().map(|(key, _)| keys::namespace_of(key)).collect();
+        stored::scan_counters(rows, keys::LEDGER_DAY)?.iter().map(|(key, _)| keys::namespace_of(key)).collect();
     namespaces.dedup();
     Ok(namespaces)
 }
@@ -159,21 +161,25 @@ mod tests {
 
     #[test]
     fn stored_bytes_keep_their_meaning() {
-        let command = Command { backup_at: 1, gift: "g".into(), restored_at: 2, ..Command::default() };
+        let command = Command { backup_at: 1, gift_id: "g".into(), restored_at: 2, ..Command::default() };
         assert_eq!(command.encode_to_vec(), [8, 1, 18, 1, b'g', 24, 2]);
-        let command = Command { former: Some(GiftSecrets::default()), is_key_lost: true, ..Command::default() };
+        let command =
+            Command { pre_restore_secrets: Some(GiftSecrets::default()), is_gift_key_lost: true, ..Command::default() };
         assert_eq!(command.encode_to_vec(), [34, 0, 40, 1]);
-        let command = Command { lost_use: Some(LostUse { shop: "s".into(), by: "b".into() }), ..Command::default() };
+        let command = Command {
+            lost_redemption: Some(LostRedemption { shop: "s".into(), operator: "b".into() }),
+            ..Command::default()
+        };
         assert_eq!(command.encode_to_vec(), [50, 6, 10, 1, b's', 18, 1, b'b']);
         let marks = gift::RestoreMarks {
-            former_link: "l".into(),
-            former_code: "c".into(),
+            pre_restore_link_hash: "l".into(),
+            pre_restore_code_hash: "c".into(),
             is_link_lost: true,
             sent_anew_at: 2,
-            renewed_holder: 3,
+            holder_number_after_renewal: 3,
         };
         assert_eq!(
-            Gift { restored: Some(Box::new(marks)), ..Gift::default() }.encode_to_vec(),
+            Gift { restore_marks: Some(Box::new(marks)), ..Gift::default() }.encode_to_vec(),
             [0xe2, 3, 12, 10, 1, b'l', 18, 1, b'c', 24, 1, 32, 2, 40, 3]
         );
         assert_eq!(stored::encode(&LastBackup { at: 3 }), [1, 8, 3]);

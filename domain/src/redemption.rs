@@ -39,25 +39,25 @@ pub struct ShopKey {
 impl ShopKey {
     /// Returns whether a use that is recorded with `key_id` and `shop` was made by this key, or by the shop that this
     /// key is bound to.
-    pub(crate) fn owns(&self, key_id: &str, shop: &str) -> bool {
+    pub(crate) fn is_same_key_or_shop(&self, key_id: &str, shop: &str) -> bool {
         key_id == self.id || (!self.shop.is_empty() && self.shop == shop)
     }
 }
 
 /// Returns the rejection of a shop key that returns the use of another shop.
-pub(crate) fn foreign_use_error() -> Refusal {
-    Refusal::named("PERMISSION_DENIED", "a shop key can return only the uses of its own key or shop", [])
+pub(crate) fn other_shops_use_error() -> Refusal {
+    Refusal::with_reason("PERMISSION_DENIED", "a shop key can return only the uses of its own key or shop", [])
 }
 
 pub(crate) fn use_returned_error(at: u64) -> Refusal {
     let text = "the use with this request id was returned: a new use needs a new id";
-    Refusal::named("USE_RETURNED", text, [Detail::at("returnedAt", at)])
+    Refusal::with_reason("USE_RETURNED", text, [Detail::timestamp("returnedAt", at)])
 }
 
 /// The calls of one shop with one code. A key that is bound to no shop counts as a shop of its own.
-pub(crate) struct ShopAllowance {
+pub(crate) struct ShopCallAllowance {
     /// The key of the row; `None` if the caller has no limits.
-    key: Option<Vec<u8>>,
+    row_key: Option<Vec<u8>>,
     calls: CallCounts,
 }
 
@@ -69,38 +69,38 @@ struct CallCounts {
     returns: u32,
 }
 
-impl ShopAllowance {
+impl ShopCallAllowance {
     /// Reads the caller's counts for a code. They are stored among the idempotency records of the code's gift or order:
     /// `idempotency_row_key` turns a request id into the key of such a row.
     pub fn load(
         cx: &Context,
-        code: &[u8],
+        code_hash: &[u8],
         caller: Option<&ShopKey>,
-        request_key: impl FnOnce(&[u8]) -> Vec<u8>,
+        idempotency_row_key: impl FnOnce(&[u8]) -> Vec<u8>,
     ) -> Result<Self, DomainError> {
         let Some(caller) = caller.filter(|_| cx.has_level_4()) else {
-            return Ok(ShopAllowance { key: None, calls: CallCounts::default() });
+            return Ok(ShopCallAllowance { row_key: None, calls: CallCounts::default() });
         };
         let id = if caller.shop.is_empty() { caller.id.clone() } else { String::new() };
         let shop = ShopKey { id, shop: caller.shop.clone() }.encode_to_vec();
         // The digest is longer than a request id, so the two cannot collide in their shared table.
-        let digest = Sha256::new().chain_update(code).chain_update(shop).finalize();
-        let key = request_key(&digest);
-        Ok(ShopAllowance { calls: cx.get("calls of a shop", &key)?.unwrap_or_default(), key: Some(key) })
+        let digest = Sha256::new().chain_update(code_hash).chain_update(shop).finalize();
+        let key = idempotency_row_key(&digest);
+        Ok(ShopCallAllowance { calls: cx.get("calls of a shop", &key)?.unwrap_or_default(), row_key: Some(key) })
     }
 
-    pub fn is_spent(&self) -> bool {
+    pub fn is_exhausted(&self) -> bool {
         self.calls.returns >= RETURNS_MAX || self.calls.uses >= USES_MAX
     }
 
     /// Counts a new use, or rejects it with the advice `remedy`.
     pub fn count_use(mut self, cx: &mut Context, remedy: &str) -> Result<(), DomainError> {
-        if self.is_spent() {
+        if self.is_exhausted() {
             let CallCounts { uses, returns } = self.calls;
             let text =
                 format!("this shop has reached its limit for the code (uses: {uses}, returns: {returns}): {remedy}");
             let details = [Detail::text("uses", uses), Detail::text("returns", returns)];
-            return Err(Refusal::named("LIMIT_REACHED", text, details).into());
+            return Err(Refusal::with_reason("LIMIT_REACHED", text, details).into());
         }
         self.calls.uses += 1;
         self.save(cx)
@@ -113,6 +113,6 @@ impl ShopAllowance {
     }
 
     fn save(&self, cx: &mut Context) -> Result<(), DomainError> {
-        self.key.as_ref().map_or(Ok(()), |key| cx.put(key, &self.calls))
+        self.row_key.as_ref().map_or(Ok(()), |key| cx.put(key, &self.calls))
     }
 }

@@ -15,10 +15,10 @@ pub enum ReviewList {
 
 impl ReviewList {
     /// Counts its records by namespace. Stops at `max` in total.
-    pub fn count(self, rows: &dyn Read, max: usize) -> Result<BTreeMap<String, u64>, StoreError> {
+    pub fn count_by_namespace(self, rows: &dyn Read, max: usize) -> Result<BTreeMap<String, u64>, StoreError> {
         let table = match self {
-            ReviewList::Gifts => keys::ATTENTION,
-            ReviewList::Orders => keys::ORDER_ATTENTION,
+            ReviewList::Gifts => keys::GIFT_NEEDING_REVIEW,
+            ReviewList::Orders => keys::ORDER_NEEDING_REVIEW,
         };
         let mut counts = BTreeMap::new();
         let mut total = 0;

@@ -18,23 +18,23 @@ use crate::base::{keys, stored};
 /// The number of shifts that a partition remembers for a namespace.
 pub const SHIFTS_MAX: usize = 32;
 /// How long a shift is remembered.
-pub const KEPT_FOR: Delay = Delay::from_secs(7 * 86_400);
+pub const RETENTION: Delay = Delay::from_secs(7 * 86_400);
 
 /// One shift. Fields keep their numbers and meanings.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Shift {
     /// The token of its preview, which identifies it.
     #[prost(string, tag = "1")]
-    pub token: String,
+    pub preview_token: String,
     /// The API's encoded `BulkChange`.
     #[prost(bytes = "bytes", tag = "2")]
     pub change: Bytes,
     /// The time at which this partition first recorded it, in milliseconds.
     #[prost(uint64, tag = "3")]
-    pub recorded: u64,
+    pub recorded_at: u64,
     /// The time at which it first finished, in milliseconds.
     #[prost(uint64, optional, tag = "4")]
-    pub finished: Option<u64>,
+    pub finished_at: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -48,7 +48,7 @@ struct ShiftsRow {
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Command {
     #[prost(string, tag = "1")]
-    pub token: String,
+    pub preview_token: String,
     #[prost(bytes = "bytes", tag = "2")]
     pub change: Bytes,
     #[prost(bool, tag = "3")]
@@ -61,28 +61,29 @@ pub struct Shifts;
 
 impl Business for Shifts {
     const NUMBER: u32 = 20;
-    const LEVEL: u32 = LEVEL_0_4;
+    const FEATURE_LEVEL: u32 = LEVEL_0_4;
     type Command = Command;
     type Answer = ();
 
     fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<()>, DomainError> {
-        let Command { token, change, is_finished } = command;
+        let Command { preview_token: token, change, is_finished } = command;
         let now = cx.now().as_millis();
         let mut shifts = recent(cx, cx.namespace(), cx.now())?;
-        let finished = is_finished.then_some(now);
-        match shifts.iter_mut().find(|shift| shift.token == token) {
-            Some(shift) => shift.finished = shift.finished.or(finished),
-            None => shifts.push(Shift { token, change, recorded: now, finished }),
+        let finished_at = is_finished.then_some(now);
+        match shifts.iter_mut().find(|shift| shift.preview_token == token) {
+            Some(shift) => shift.finished_at = shift.finished_at.or(finished_at),
+            None => shifts.push(Shift { preview_token: token, change, recorded_at: now, finished_at }),
         }
         shifts.drain(..shifts.len().saturating_sub(SHIFTS_MAX));
-        cx.put(&keys::shifts(cx.namespace()), &ShiftsRow { shifts })?;
+        cx.put(&keys::bulk_shifts(cx.namespace()), &ShiftsRow { shifts })?;
         Ok(CommandOutcome::applied(()))
     }
 }
 
 /// Returns the shifts that a partition remembers at this time, oldest first.
 pub fn recent(rows: &dyn Read, namespace: &str, now: Timestamp) -> Result<Vec<Shift>, StoreError> {
-    let mut shifts = stored::read::<ShiftsRow>(rows, "shifts", &keys::shifts(namespace))?.unwrap_or_default().shifts;
-    shifts.retain(|shift| Timestamp::from_millis(shift.recorded).after(KEPT_FOR) > now);
+    let mut shifts =
+        stored::read::<ShiftsRow>(rows, "shifts", &keys::bulk_shifts(namespace))?.unwrap_or_default().shifts;
+    shifts.retain(|shift| Timestamp::from_millis(shift.recorded_at).after(RETENTION) > now);
     Ok(shifts)
 }

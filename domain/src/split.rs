@@ -6,7 +6,7 @@
 //!
 //! The partition that is split is the *parent*, and the new partitions are its *children*.
 
-use scheduler::split::{Children, Owner, Split};
+use scheduler::split::{ChildPartitions, RowOwner, Split};
 use scheduler::store::{Read, StoreError};
 
 use crate::base::{keys, stored, subject};
@@ -15,8 +15,8 @@ use crate::users::Erasure;
 use crate::wallet::Wallet;
 
 /// Divides all rows of a partition among its children.
-pub fn partition(parent: &dyn Read, children: &mut dyn Children) -> Result<(), StoreError> {
-    scheduler::split::partition(parent, children, split_table)
+pub fn partition(parent: &dyn Read, children: &mut dyn ChildPartitions) -> Result<(), StoreError> {
+    scheduler::split::divide_partition(parent, children, split_table)
 }
 
 /// How a table is divided.
@@ -64,57 +64,57 @@ struct OrderIndex {
 }
 
 #[rustfmt::skip]
-fn rule(tag: u8) -> Option<SplitRule> {
+fn rule_for_table(tag: u8) -> Option<SplitRule> {
     use keys::*;
     Some(match tag {
-        PRODUCT | GIFT | ATTENTION | NOTIFICATIONS | GIFT_UNKNOWN | PREPARED | SHOP | TERMINAL
-        | SALE | ITEM | COUNTS | ORDER | UNPAID | BUYER | SEAT | ORDER_ATTENTION | ORDER_UNKNOWN
-        | LINE | PLACE | LEAVERS
+        PRODUCT | GIFT | GIFT_NEEDING_REVIEW | NOTIFICATIONS | GIFT_WITH_UNKNOWN_PAYMENT | PREPARED_GIFT | SHOP | TERMINAL
+        | SALE | ITEM | ITEM_COUNTS | ORDER | UNPAID_ORDER | BUYER_UNITS | SEAT | ORDER_NEEDING_REVIEW | ORDER_WITH_UNKNOWN_PAYMENT
+        | LINE_COUNTERS | PLACE_IN_LINE | LINE_LEAVERS
         | WALLET | WALLET_MOVEMENT | WALLET_HISTORY
         | SERIES | SERIES_SKIPPING | DEBOUNCE => SplitRule::BySlot(IdLocation::Key),
-        PAYMENT | ARCHIVED_PAYMENT | REQUEST | VOUCHER_USE
+        PAYMENT | ARCHIVED_PAYMENT | IDEMPOTENCY_RECORD | VOUCHER_USE
         | VOUCHER_REQUEST => SplitRule::BySlot(IdLocation::SubjectInKey),
-        GIFT_OF_SENDER | LINK | CODE => SplitRule::BySlot(IdLocation::GiftInValue),
+        GIFT_OF_SENDER | GIFT_OF_LINK | GIFT_OF_CODE => SplitRule::BySlot(IdLocation::GiftInValue),
         GIFT_OF_DAY | GIFT_OF_PHONE => SplitRule::BySlot(IdLocation::GiftInIndex),
         ORDER_OF_USER | VOUCHER => SplitRule::BySlot(IdLocation::SaleInValue),
         USER => SplitRule::BySlot(IdLocation::UserInKey),
         LOGIN => SplitRule::BySlot(IdLocation::UserInValue),
-        ERASURE => SplitRule::BySlot(IdLocation::ErasedUser),
-        UNSETTLED => SplitRule::BySlot(IdLocation::UnsettledGift),
+        PENDING_ERASURE => SplitRule::BySlot(IdLocation::ErasedUser),
+        UNSETTLED_GIFT => SplitRule::BySlot(IdLocation::UnsettledGift),
         CALENDAR | CALENDAR_CHANGES | GIFT_BACKFILL => SplitRule::Copied,
         // These are only read as sums over all partitions. The journal could not be divided anyway: its entry for a
         // wallet does not name the user.
-        JOURNAL | DAY | SEND_OUTCOMES | PAYMENT_OUTCOMES | SERIES_NOT_RUN => SplitRule::LeftWithParent,
+        LEDGER_JOURNAL | LEDGER_DAY | SEND_OUTCOMES | PAYMENT_OUTCOMES | SERIES_NOT_RUN => SplitRule::LeftWithParent,
         // These belong to partition 0.
         AUDIT | LAST_BACKUP | GIFT_RETENTION => SplitRule::LeftWithParent,
         // The preview tokens of recorded bulk shifts are for the former number of partitions, so new previews ignore
         // those shifts.
-        SHIFTS => SplitRule::LeftWithParent,
+        BULK_SHIFTS => SplitRule::LeftWithParent,
         WALLET_TOTAL => SplitRule::WalletTotal,
         _ => return None,
     })
 }
 
 fn split_table(split: &mut Split<'_>, tag: u8) -> Result<(), StoreError> {
-    match rule(tag) {
-        Some(SplitRule::BySlot(id_location)) => split.each_row(tag, |split, key, value| {
+    match rule_for_table(tag) {
+        Some(SplitRule::BySlot(id_location)) => split.for_each_row(tag, |split, key, value| {
             let child = child_of_row(split, id_location, key, value)?;
             split.put(child, key, value)
         }),
         Some(SplitRule::Copied) => split.copy_to_all(tag),
-        Some(SplitRule::LeftWithParent) => split.leave_with_parent(tag),
-        Some(SplitRule::WalletTotal) => split.each_row(keys::WALLET, |split, key, value| {
+        Some(SplitRule::LeftWithParent) => split.give_to_first_child(tag),
+        Some(SplitRule::WalletTotal) => split.for_each_row(keys::WALLET, |split, key, value| {
             let child = child_of_row(split, IdLocation::Key, key, value)?;
             let wallet: Wallet = stored::decode("wallet", value)?;
-            split.add(child, &keys::wallet_total(&keys::namespace_of(key)), wallet.balance_won.cast_signed())
+            split.add_to_counter(child, &keys::wallet_total(&keys::namespace_of(key)), wallet.balance_won.cast_signed())
         }),
         None => split.require_empty(tag),
     }
 }
 
 fn child_of_row(split: &Split<'_>, id_location: IdLocation, key: &[u8], value: &[u8]) -> Result<usize, StoreError> {
-    let child_of_id = |id: &str| split.child_of(Owner::Id { namespace: &keys::namespace_of(key), id });
-    let child_of_user = |id: &str| split.child_of(Owner::Slot(slot_of_user(id)?));
+    let child_of_id = |id: &str| split.child_of(RowOwner::Id { namespace: &keys::namespace_of(key), id });
+    let child_of_user = |id: &str| split.child_of(RowOwner::HashSlot(slot_of_user(id)?));
     let first_field = || keys::text_fields(key).0;
     match id_location {
         IdLocation::Key => child_of_id(&first_field()),
@@ -129,8 +129,8 @@ fn child_of_row(split: &Split<'_>, id_location: IdLocation, key: &[u8], value: &
         IdLocation::UserInValue => child_of_user(&stored::decode::<String>("login", value)?),
         IdLocation::ErasedUser => child_of_user(&stored::decode::<Erasure>("erasure", value)?.user),
         IdLocation::UnsettledGift => {
-            let UnsettledGift { namespace, gift } = &stored::decode("unsettled gift", value)?;
-            split.child_of(Owner::Id { namespace, id: gift })
+            let UnsettledGift { namespace, gift_id: gift } = &stored::decode("unsettled gift", value)?;
+            split.child_of(RowOwner::Id { namespace, id: gift })
         }
     }
 }
@@ -148,7 +148,7 @@ mod tests {
     use scheduler::lane::Generation;
     use scheduler::memory::MemoryStore;
     use scheduler::overlay::encode_counter;
-    use scheduler::store::{Change, Write};
+    use scheduler::store::{Write, WriteRef};
     use scheduler::time::Timestamp;
 
     use super::*;
@@ -156,12 +156,12 @@ mod tests {
     const NS: &str = "shop";
     const USER: &str = "u_abc00000000000000000000000000000";
     /// The only owners that the parent serves, in the order of their children. Child 0 serves none.
-    const OWNERS: [Owner<'static>; 4] = [
-        Owner::Id { namespace: NS, id: "gift" },
-        Owner::Id { namespace: NS, id: "sale" },
+    const OWNERS: [RowOwner<'static>; 4] = [
+        RowOwner::Id { namespace: NS, id: "gift" },
+        RowOwner::Id { namespace: NS, id: "sale" },
         // The ids of wallets and series may contain the separator of subjects.
-        Owner::Id { namespace: NS, id: "a=b" },
-        Owner::Slot(0xabc),
+        RowOwner::Id { namespace: NS, id: "a=b" },
+        RowOwner::HashSlot(0xabc),
     ];
 
     type Row = (Vec<u8>, Vec<u8>);
@@ -169,20 +169,20 @@ mod tests {
     #[derive(Debug, Default)]
     struct Stores([MemoryStore; 5]);
 
-    impl Children for Stores {
+    impl ChildPartitions for Stores {
         fn count(&self) -> usize {
             self.0.len()
         }
 
-        fn child_of(&self, owner: Owner<'_>) -> Option<usize> {
+        fn child_of(&self, owner: RowOwner<'_>) -> Option<usize> {
             OWNERS.iter().position(|known| *known == owner).map(|at| at + 1)
         }
 
-        fn share(&self, _: usize, settings: &TopicSettings) -> TopicSettings {
+        fn settings_for_child(&self, _: usize, settings: &TopicSettings) -> TopicSettings {
             settings.clone()
         }
 
-        fn write(&mut self, child: usize, change: Change<'_>) -> Result<(), StoreError> {
+        fn write(&mut self, child: usize, change: WriteRef<'_>) -> Result<(), StoreError> {
             self.0[child].write(vec![change.into()]);
             Ok(())
         }
@@ -209,46 +209,47 @@ mod tests {
             keys.into_iter().map(|key| (key, value.to_vec())).collect()
         };
         let parent = vec![
-            keys::journal(NS, time, made, 0),
-            keys::day(NS, 1, 2),
+            keys::ledger_journal(NS, time, made, 0),
+            keys::ledger_day(NS, 1, 2),
             keys::send_outcomes(NS, "SENT"),
             keys::payment_outcomes(NS, "toss", "captured"),
             keys::series_not_run(NS, "overlap"),
             keys::audit(5, 9),
             vec![keys::LAST_BACKUP],
             keys::gift_retention(NS),
-            keys::shifts(NS),
+            keys::bulk_shifts(NS),
         ];
         let gift = vec![
             keys::gift(NS, "gift"),
             keys::gift_of_day(NS, 256, "gift"),
             keys::gift_of_phone(NS, "+821012345678", "gift"),
-            keys::prepared(NS, "gift"),
-            keys::attention(NS, "gift"),
+            keys::prepared_gift(NS, "gift"),
+            keys::gift_needing_review(NS, "gift"),
             keys::notifications(NS, "gift"),
-            keys::gift_unknown(NS, "gift"),
+            keys::gift_with_unknown_payment(NS, "gift"),
             keys::payment(NS, "gift"),
             keys::archived_payment(NS, "gift"),
-            keys::request(NS, "gift", &hash),
+            keys::idempotency_record(NS, "gift", &hash),
         ];
-        let gift_indexes = vec![keys::gift_of_sender(NS, "kim", made), keys::link(NS, &hash), keys::code(NS, &hash)];
-        let unsettled = stored::encode(&UnsettledGift { namespace: NS.into(), gift: "gift".into() });
+        let gift_indexes =
+            vec![keys::gift_of_sender(NS, "kim", made), keys::gift_of_link(NS, &hash), keys::gift_of_code(NS, &hash)];
+        let unsettled = stored::encode(&UnsettledGift { namespace: NS.into(), gift_id: "gift".into() });
         let sale = vec![
             keys::sale(NS, "sale"),
             keys::item_of_sale(NS, "sale", "item"),
-            keys::counts_of_sale(NS, "sale", ""),
+            keys::item_counts(NS, "sale", ""),
             keys::order(NS, "sale", "order"),
-            keys::unpaid(NS, "sale", "item", time, "order"),
-            keys::buyer(NS, "sale", "item", "kim"),
+            keys::unpaid_order(NS, "sale", "item", time, "order"),
+            keys::buyer_units(NS, "sale", "item", "kim"),
             keys::seat(NS, "sale", "item", "A-1-1"),
-            keys::order_attention(NS, "sale", "order"),
-            keys::order_unknown(NS, "sale", "order"),
-            keys::line(NS, "sale"),
-            keys::place(NS, "sale", "kim"),
-            keys::leavers(NS, "sale", false, 1),
+            keys::order_needing_review(NS, "sale", "order"),
+            keys::order_with_unknown_payment(NS, "sale", "order"),
+            keys::line_counters(NS, "sale"),
+            keys::place_in_line(NS, "sale", "kim"),
+            keys::line_leavers(NS, "sale", false, 1),
             keys::payment(NS, "sale=order"),
             keys::archived_payment(NS, "sale=order"),
-            keys::request(NS, "sale=order", &hash),
+            keys::idempotency_record(NS, "sale=order", &hash),
             keys::voucher_use(NS, "sale=order", 0, 1),
             keys::voucher_request(NS, "sale=order", 0, &hash),
         ];
@@ -270,11 +271,12 @@ mod tests {
         let user = vec![
             (keys::user(NS, USER), Vec::new()),
             (keys::login(NS, &hash), stored::encode(&USER.to_owned())),
-            (keys::erasure(5, USER), stored::encode(&Erasure { user: USER.into(), ..Erasure::default() })),
+            (keys::pending_erasure(5, USER), stored::encode(&Erasure { user: USER.into(), ..Erasure::default() })),
         ];
         [
             rows(b"value", parent),
-            [rows(b"value", gift), rows(b"gift", gift_indexes), rows(&unsettled, vec![keys::unsettled(9)])].concat(),
+            [rows(b"value", gift), rows(b"gift", gift_indexes), rows(&unsettled, vec![keys::unsettled_gift(9)])]
+                .concat(),
             [rows(b"value", sale), rows(&stored::encode(&OrderIndex { sale: "sale".into() }), sale_indexes)].concat(),
             [rows(b"value", others), wallet].concat(),
             user,
@@ -292,10 +294,10 @@ mod tests {
         let examples: BTreeSet<u8> = parent.rows().keys().map(|key| key[0]).collect();
         let tables = golden::table_tags(include_str!("base/keys.rs"));
         for (name, tag) in &tables {
-            assert!(rule(*tag).is_some(), "the table {name} needs a rule in split.rs");
+            assert!(rule_for_table(*tag).is_some(), "the table {name} needs a rule in split.rs");
             assert!(examples.contains(tag), "the table {name} needs a row in this test");
         }
-        assert_eq!(tables.len(), (0..=u8::MAX).filter_map(rule).count());
+        assert_eq!(tables.len(), (0..=u8::MAX).filter_map(rule_for_table).count());
         assert_eq!(divide(&parent).unwrap().0, own_rows().map(|own| store(own.into_iter().chain(copied.clone()))));
     }
 

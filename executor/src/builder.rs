@@ -38,7 +38,7 @@ pub struct Builder {
     concurrency: Option<usize>,
     max_in_flight: Option<u32>,
     pools: Vec<PoolConfig>,
-    never_alone: BTreeSet<String>,
+    run_alone_exempt_topics: BTreeSet<String>,
     renews_to_max_run_time: bool,
     drain_timeout: Option<Duration>,
     observers: Observers,
@@ -62,7 +62,7 @@ impl Executor {
             concurrency: None,
             max_in_flight: None,
             pools: Vec::new(),
-            never_alone: BTreeSet::new(),
+            run_alone_exempt_topics: BTreeSet::new(),
             renews_to_max_run_time: false,
             drain_timeout: None,
             observers: Observers::default(),
@@ -84,8 +84,8 @@ impl Builder {
     ///
     /// The server asks to run a job alone if that job may have crashed its executor. After two crashes during a burst,
     /// thousands of jobs would run one at a time. Use this for handlers that no payload can crash.
-    pub(crate) fn never_alone(mut self, topics: impl IntoIterator<Item = impl Into<String>>) -> Self {
-        self.never_alone.extend(topics.into_iter().map(Into::into));
+    pub(crate) fn exempt_from_run_alone(mut self, topics: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.run_alone_exempt_topics.extend(topics.into_iter().map(Into::into));
         self
     }
 
@@ -163,8 +163,8 @@ impl Builder {
 
     /// Lets a handler run for this long from its start, by extending its lease. The topic's maximum run time still
     /// applies. By default a handler has the topic's lease.
-    pub fn extend_leases(mut self, longest: Duration) -> Self {
-        self.settings.extend_up_to = Some(longest);
+    pub fn extend_leases(mut self, run_time_max: Duration) -> Self {
+        self.settings.extend_up_to = Some(run_time_max);
         self
     }
 
@@ -185,7 +185,7 @@ impl Builder {
 
     /// Calls `observer` with the result of each handler's report. It runs in the executor's task, and must not block.
     pub fn observe(mut self, observer: impl Fn(&Settled) + Send + Sync + 'static) -> Self {
-        self.observers.settled = Some(Arc::new(observer));
+        self.observers.on_settled = Some(Arc::new(observer));
         self
     }
 
@@ -194,7 +194,7 @@ impl Builder {
     /// and made with `None` when it is over. The executor logs the problem at the same times. The observer must not
     /// block.
     pub fn observe_trouble(mut self, observer: impl Fn(Option<&Trouble>) + Send + Sync + 'static) -> Self {
-        self.observers.trouble = Some(Arc::new(observer));
+        self.observers.on_trouble = Some(Arc::new(observer));
         self
     }
 
@@ -222,7 +222,7 @@ impl Builder {
             topics,
             client: self.client,
             handlers: self.handlers,
-            never_alone: self.never_alone,
+            never_alone: self.run_alone_exempt_topics,
             renews_to_max_run_time: self.renews_to_max_run_time,
             drain_timeout: self.drain_timeout,
             observers: self.observers,
@@ -232,7 +232,7 @@ impl Builder {
     /// Returns the settings of each engine: one for the topics in no pool, if there are any, and one for each pool.
     fn settings_of_pools(&self, topics: &[String]) -> Result<Vec<Settings>, Error> {
         let concurrency = self.concurrency.unwrap_or(self.settings.concurrency);
-        let max_in_flight = default_max_in_flight("concurrency", concurrency)?;
+        let max_in_flight = checked_default_max_in_flight("concurrency", concurrency)?;
         let max_in_flight = self.max_in_flight.unwrap_or(max_in_flight);
         if !(1..=IN_FLIGHT_MAX).contains(&max_in_flight) {
             return Err(out_of_range("max_in_flight", max_in_flight));
@@ -249,7 +249,7 @@ impl Builder {
                 name: pool_name(&self.settings.name, first_topic),
                 topics: topics.iter().cloned().collect(),
                 concurrency: *concurrency,
-                max_in_flight: default_max_in_flight("pool", *concurrency)?,
+                max_in_flight: checked_default_max_in_flight("pool", *concurrency)?,
                 ..self.settings.clone()
             });
         }
@@ -259,7 +259,7 @@ impl Builder {
 }
 
 /// Validates a concurrency, and returns the default limit of deliveries for it.
-fn default_max_in_flight(field: &'static str, concurrency: usize) -> Result<u32, Error> {
+fn checked_default_max_in_flight(field: &'static str, concurrency: usize) -> Result<u32, Error> {
     match u32::try_from(concurrency) {
         Ok(handlers @ 1..=IN_FLIGHT_MAX) => Ok((handlers * 4).min(IN_FLIGHT_MAX)),
         _ => Err(out_of_range(field, concurrency)),

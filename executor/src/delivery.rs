@@ -27,7 +27,7 @@ pub struct Delivery {
     deadline: Instant,
     /// The additions to the handler's report, such as its output. `AssertUnwindSafe` keeps this public type unwind
     /// safe.
-    extras: Arc<AssertUnwindSafe<Mutex<ReportExtras>>>,
+    report_extras: Arc<AssertUnwindSafe<Mutex<ReportExtras>>>,
     /// Dropped with the last clone.
     job_handle: Option<Arc<dyn JobHandle>>,
     seller_name: Arc<str>,
@@ -41,17 +41,17 @@ pub(crate) trait JobHandle: Debug + Send + Sync + RefUnwindSafe {
     }
 
     /// See [`Delivery::opt_into_interrupt_signal`].
-    fn take_over_interruption(&self) -> Option<watch::Receiver<bool>> {
+    fn opt_into_interrupt_signal(&self) -> Option<watch::Receiver<bool>> {
         None
     }
 
     /// Passes the handler's progress to the executor.
-    fn progress(&self, _progress: Progress) {}
+    fn report_progress(&self, _progress: Progress) {}
 }
 
 impl Delivery {
     pub(crate) fn new(proto: Arc<proto::v1::Delivery>, deadline: Instant) -> Self {
-        Delivery { proto, deadline, extras: Arc::default(), job_handle: None, seller_name: Arc::default() }
+        Delivery { proto, deadline, report_extras: Arc::default(), job_handle: None, seller_name: Arc::default() }
     }
 
     pub(crate) fn with_seller_name(self, seller_name: Arc<str>) -> Self {
@@ -106,14 +106,14 @@ impl Delivery {
 
     /// Returns whether [`Delivery::snooze`] or [`Delivery::throttled`] was called on this delivery or on a clone of it.
     pub fn is_snoozed(&self) -> bool {
-        self.extras.lock().is_snoozed()
+        self.report_extras.lock().is_snoozed()
     }
 
     /// Declares that neither this delivery nor an earlier one had any effect, so that the next one need not check: see
     /// [`Delivery::has_no_earlier_effect`]. Call it just before returning a retry or a snooze. It is ignored if the
     /// handler panics or is dropped.
     pub fn mark_no_effect(&self) {
-        self.extras.lock().no_effect = true;
+        self.report_extras.lock().no_effect = true;
     }
 
     /// Returns `true` if no earlier delivery of the trigger can have had an effect: this is the first one, or the
@@ -136,7 +136,7 @@ impl Delivery {
         if output.len() > OUTPUT_BYTES_MAX {
             return Err(DataError::OutputTooLarge);
         }
-        self.extras.lock().output = output;
+        self.report_extras.lock().output = output;
         Ok(())
     }
 
@@ -146,7 +146,7 @@ impl Delivery {
     /// The call does no I/O, so it may be made for every item. The executor sends the newest value every 200 ms.
     pub fn progress(&self, done: u64, total: u64, message: impl Into<String>) {
         if let Some(job_handle) = &self.job_handle {
-            job_handle.progress(Progress { done, total, message: message.into() });
+            job_handle.report_progress(Progress { done, total, message: message.into() });
         }
     }
 
@@ -172,28 +172,28 @@ impl Delivery {
 
     /// Returns the report that the executor sends if the handler returns `outcome`. Use it to test handlers.
     pub fn report(&self, outcome: Outcome) -> delivery_outcome::Outcome {
-        self.extras.lock().report(outcome)
+        self.report_extras.lock().build_report(outcome)
     }
 
     /// Returns the outcome of work that the executor's shutdown has interrupted, or `None` if there is no shutdown.
-    pub(crate) fn interrupted(&self, reason: &str) -> Option<Outcome> {
+    pub(crate) fn outcome_if_interrupted(&self, reason: &str) -> Option<Outcome> {
         let is_draining = self.job_handle.as_ref().is_some_and(|job_handle| job_handle.is_draining());
         is_draining.then(|| self.delayed_retry(DelayKind::Interrupted, SNOOZE_MIN, reason.to_owned()))
     }
 
     /// Asks the executor not to drop the handler at a shutdown, but to set the returned channel to `true`. The handler
     /// must then return soon. Returns `None` if no executor runs the handler.
-    pub(crate) fn take_over_interruption(&self) -> Option<watch::Receiver<bool>> {
-        self.job_handle.as_ref()?.take_over_interruption()
+    pub(crate) fn opt_into_interrupt_signal(&self) -> Option<watch::Receiver<bool>> {
+        self.job_handle.as_ref()?.opt_into_interrupt_signal()
     }
 
     /// Returns a success with this output, or a permanent failure if it is too large.
-    pub(crate) fn succeed_with(&self, output: Vec<u8>) -> Outcome {
+    pub(crate) fn succeed_with_output(&self, output: Vec<u8>) -> Outcome {
         self.set_output(output).map_or_else(Outcome::fail, |()| Outcome::Success)
     }
 
     fn delayed_retry(&self, delay: DelayKind, after: Duration, error: String) -> Outcome {
-        self.extras.lock().delayed_retry(delay, after, error)
+        self.report_extras.lock().create_delayed_retry(delay, after, error)
     }
 
     /// Creates a delivery from its protocol message, with a lease that starts now. Use it to test handlers.

@@ -22,17 +22,17 @@ const SENDS: &str = "bosingak_gift_sends_total";
 const CONFIRMS: &str = "bosingak_payment_confirms_total";
 
 /// Returns the counter of a channel's messages with this result.
-pub(crate) fn sends(channel: &'static str, result: &'static str) -> Counter {
+pub(crate) fn sends_counter(channel: &'static str, result: &'static str) -> Counter {
     counter!(SENDS, "channel" => channel, "result" => result)
 }
 
 /// Returns the counter of a provider's captures with this result.
-pub(crate) fn confirms(provider: &'static str, result: &'static str) -> Counter {
+pub(crate) fn confirms_counter(provider: &'static str, result: &'static str) -> Counter {
     counter!(CONFIRMS, "provider" => provider, "result" => result)
 }
 
 /// Exports counters as 0. Prometheus would not count their first value as an increase.
-pub(crate) fn register(counters: [Counter; 2]) {
+pub(crate) fn export_as_zero(counters: [Counter; 2]) {
     counters.iter().for_each(|counter| counter.increment(0));
 }
 

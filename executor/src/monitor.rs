@@ -67,15 +67,15 @@ impl ConnectionMonitor {
     ///
     /// A permanent error is reported at once, and so is an executor that cannot reach any node at its start. Other
     /// problems are reported after [`REPORT_TRANSIENT_AFTER`]. A report is then repeated once a minute.
-    pub(crate) fn poll(&mut self, now: Duration, missing: Option<&[u32]>) -> Option<TroubleNotice> {
-        if missing.is_some_and(<[u32]>::is_empty) {
+    pub(crate) fn poll(&mut self, now: Duration, disconnected: Option<&[u32]>) -> Option<TroubleNotice> {
+        if disconnected.is_some_and(<[u32]>::is_empty) {
             self.lookup_error = None;
             self.stream_errors.clear();
             self.failing_since = None;
             return self.last_report.take().map(|_| TroubleNotice::Resolved);
         }
         let failing_since = *self.failing_since.get_or_insert(now);
-        let error = self.cause(missing);
+        let error = self.error_to_report(disconnected);
         let permanent_kind = error.filter(|error| !error.is_retryable()).map(error_kind);
         let is_due = match &self.last_report {
             Some(last_report) => {
@@ -84,14 +84,14 @@ impl ConnectionMonitor {
             }
             None => {
                 permanent_kind.is_some()
-                    || missing.is_none() && error.is_some()
+                    || disconnected.is_none() && error.is_some()
                     || now >= failing_since + REPORT_TRANSIENT_AFTER
             }
         };
         if !is_due {
             return None;
         }
-        let trouble = Trouble { message: message(missing, error), error: error.cloned() };
+        let trouble = Trouble { message: trouble_message(disconnected, error), error: error.cloned() };
         self.last_report = Some(LastReport { at: now, permanent_kind });
         Some(TroubleNotice::Trouble(trouble))
     }
@@ -107,8 +107,9 @@ impl ConnectionMonitor {
     }
 
     /// Returns the error to report. A permanent error is preferred to a transient one.
-    fn cause(&self, missing: Option<&[u32]>) -> Option<&Error> {
-        let stream_errors = missing.into_iter().flatten().filter_map(|partition| self.stream_errors.get(partition));
+    fn error_to_report(&self, disconnected: Option<&[u32]>) -> Option<&Error> {
+        let stream_errors =
+            disconnected.into_iter().flatten().filter_map(|partition| self.stream_errors.get(partition));
         let errors = || self.lookup_error.iter().chain(stream_errors.clone());
         errors().find(|error| !error.is_retryable()).or_else(|| errors().last())
     }
@@ -119,8 +120,8 @@ fn error_kind(error: &Error) -> String {
     error.reason().map_or_else(|| error.to_string(), |reason| reason.as_str().to_owned())
 }
 
-fn message(missing: Option<&[u32]>, error: Option<&Error>) -> String {
-    let source = match missing {
+fn trouble_message(disconnected: Option<&[u32]>, error: Option<&Error>) -> String {
+    let source = match disconnected {
         None => String::new(),
         Some([partition]) => format!(" from partition {partition}"),
         Some(partitions) => {

@@ -16,7 +16,7 @@ use crate::outcome::RETRY_AFTER_MAX;
 
 /// The root certificates to trust.
 #[derive(Clone, Debug)]
-pub(crate) enum Roots {
+pub(crate) enum RootCertificates {
     /// None. This is for `http://`, which must work on a system without root certificates.
     Empty,
     /// The system's root certificates.
@@ -29,15 +29,15 @@ pub(crate) enum Roots {
 ///
 /// TLS is always configured here, because reqwest would otherwise panic unless the process has installed a crypto
 /// provider.
-pub(crate) fn client(roots: Roots, url: &Url) -> Result<ClientBuilder, String> {
+pub(crate) fn client_builder(roots: RootCertificates, url: &Url) -> Result<ClientBuilder, String> {
     #[expect(deprecated, reason = "ring lacks post-quantum algorithms, but builds without cmake")]
     let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?;
     let config = match roots {
-        Roots::Empty => config.with_root_certificates(RootCertStore::empty()),
-        Roots::System => config.with_platform_verifier().map_err(|error| error.to_string())?,
-        Roots::File(path) => {
+        RootCertificates::Empty => config.with_root_certificates(RootCertStore::empty()),
+        RootCertificates::System => config.with_platform_verifier().map_err(|error| error.to_string())?,
+        RootCertificates::File(path) => {
             let file_error = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
             let mut store = RootCertStore::empty();
             for certificate in CertificateDer::pem_file_iter(&path).map_err(|error| file_error(&error))? {
@@ -51,7 +51,7 @@ pub(crate) fn client(roots: Roots, url: &Url) -> Result<ClientBuilder, String> {
         }
     };
     // Local addresses bypass the proxy, for which "localhost" is another machine.
-    let builder = if is_local(url) { Client::builder().no_proxy() } else { Client::builder() };
+    let builder = if is_loopback(url) { Client::builder().no_proxy() } else { Client::builder() };
     Ok(builder
         .tls_backend_preconfigured(config.with_no_client_auth())
         .redirect(reqwest::redirect::Policy::none())
@@ -60,7 +60,7 @@ pub(crate) fn client(roots: Roots, url: &Url) -> Result<ClientBuilder, String> {
 
 /// Parses the header Retry-After, which has seconds or a date. Returns at most 24 hours, and `None` if it asks for no
 /// delay, as zero or a date in the past does.
-pub(crate) fn retry_after(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
+pub(crate) fn parse_retry_after(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
     let text = headers.get(RETRY_AFTER)?.to_str().ok()?.trim();
     let wait = parse_seconds(text).or_else(|| httpdate::parse_http_date(text).ok()?.duration_since(now).ok())?;
     (!wait.is_zero()).then(|| wait.min(RETRY_AFTER_MAX))
@@ -78,7 +78,7 @@ pub(crate) fn innermost_cause(error: &reqwest::Error) -> String {
     while let Some(inner) = cause.source() {
         cause = inner;
     }
-    let remote = error.url().filter(|url| error.is_connect() && !is_local(url));
+    let remote = error.url().filter(|url| error.is_connect() && !is_loopback(url));
     match remote.and_then(proxy_variable) {
         Some(name) => format!("{cause}; {name} is set, so calls go through a proxy unless NO_PROXY names the host"),
         None => cause.to_string(),
@@ -95,7 +95,7 @@ pub(crate) fn rfc3339(time: SystemTime) -> String {
 }
 
 /// Returns whether the host is a loopback address or `localhost`.
-pub(crate) fn is_local(url: &Url) -> bool {
+pub(crate) fn is_loopback(url: &Url) -> bool {
     let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
     host == "localhost" || host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
 }
@@ -117,7 +117,7 @@ mod tests {
         let read = |text: &str| {
             let mut headers = HeaderMap::new();
             headers.insert(RETRY_AFTER, text.parse().expect("a value"));
-            retry_after(&headers, now)
+            parse_retry_after(&headers, now)
         };
         assert_eq!(read("120"), Some(Duration::from_secs(120)));
         assert_eq!(read("Fri, 15 Jan 2027 08:01:00 GMT"), Some(Duration::from_secs(60)));
@@ -132,11 +132,11 @@ mod tests {
 
     #[test]
     fn clients_need_nothing_installed() {
-        let client = |roots| client(roots, &"https://example.com".parse().expect("a URL"));
-        for roots in [Roots::Empty, Roots::System] {
+        let client = |roots| client_builder(roots, &"https://example.com".parse().expect("a URL"));
+        for roots in [RootCertificates::Empty, RootCertificates::System] {
             client(roots).expect("a configuration").build().expect("a client");
         }
-        let error = client(Roots::File("/no/such/file.pem".into())).expect_err("no file");
+        let error = client(RootCertificates::File("/no/such/file.pem".into())).expect_err("no file");
         assert!(error.contains("/no/such/file.pem"), "{error}");
     }
 }

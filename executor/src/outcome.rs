@@ -73,7 +73,7 @@ impl Outcome {
 
     /// Returns the report of an outcome that has no extras.
     pub(crate) fn into_proto(self) -> delivery_outcome::Outcome {
-        ReportExtras::default().report(self)
+        ReportExtras::default().build_report(self)
     }
 }
 
@@ -121,7 +121,7 @@ struct RememberedRetry {
 
 impl ReportExtras {
     /// Creates a retry, and remembers the meaning of its delay.
-    pub fn delayed_retry(&mut self, kind: DelayKind, after: Duration, error: String) -> Outcome {
+    pub fn create_delayed_retry(&mut self, kind: DelayKind, after: Duration, error: String) -> Outcome {
         self.retries.truncate(REMEMBERED_RETRIES_MAX - 1);
         self.retries.push_front(RememberedRetry { kind, after, error: error.clone() });
         Outcome::Retry { error, after: Some(after) }
@@ -132,7 +132,7 @@ impl ReportExtras {
     }
 
     /// Returns the report of an outcome.
-    pub fn report(&self, outcome: Outcome) -> delivery_outcome::Outcome {
+    pub fn build_report(&self, outcome: Outcome) -> delivery_outcome::Outcome {
         use delivery_outcome::Outcome as Report;
         let no_effect = self.no_effect;
         clamp_to_server_limits(match outcome {
@@ -162,7 +162,7 @@ impl ReportExtras {
 }
 
 /// Returns the report of a snooze.
-pub(crate) fn snooze(after: Duration, reason: String, cause: SnoozeCause) -> delivery_outcome::Outcome {
+pub(crate) fn snooze_report(after: Duration, reason: String, cause: SnoozeCause) -> delivery_outcome::Outcome {
     let after = after.min(RETRY_AFTER_MAX).try_into().ok();
     clamp_to_server_limits(delivery_outcome::Outcome::Snooze(Snooze {
         after,
@@ -178,7 +178,7 @@ pub(crate) fn clamp_to_server_limits(report: delivery_outcome::Outcome) -> deliv
     use delivery_outcome::Outcome as Report;
     let failure = |failure: Failure| Failure {
         error: truncate_chars(failure.error, ERROR_CHARS_MAX),
-        retry_after: failure.retry_after.and_then(|after| clamp(after, Duration::ZERO)),
+        retry_after: failure.retry_after.and_then(|after| clamp_delay(after, Duration::ZERO)),
         ..failure
     };
     match report {
@@ -193,13 +193,13 @@ pub(crate) fn clamp_to_server_limits(report: delivery_outcome::Outcome) -> deliv
         Report::Retry(retry) => Report::Retry(failure(retry)),
         Report::Fail(fail) => Report::Fail(failure(fail)),
         Report::Snooze(snooze) => {
-            let after = clamp(snooze.after.unwrap_or_default(), SNOOZE_MIN);
+            let after = clamp_delay(snooze.after.unwrap_or_default(), SNOOZE_MIN);
             Report::Snooze(Snooze { after, reason: truncate_chars(snooze.reason, ERROR_CHARS_MAX), ..snooze })
         }
     }
 }
 
-fn clamp(delay: prost_types::Duration, min: Duration) -> Option<prost_types::Duration> {
+fn clamp_delay(delay: prost_types::Duration, min: Duration) -> Option<prost_types::Duration> {
     // The conversion fails only for a negative delay.
     Duration::try_from(delay).unwrap_or_default().clamp(min, RETRY_AFTER_MAX).try_into().ok()
 }

@@ -19,7 +19,7 @@ use crate::{Delivery, Executor, Handler, Outcome, Summary};
 /// them.
 pub struct Reloader {
     handlers: Arc<ReloadableHandlers>,
-    hangup: Signal,
+    sighup: Signal,
     had_terminal: bool,
 }
 
@@ -28,12 +28,12 @@ struct ReloadableHandlers {
     client: Client,
     /// The executor's concurrency, if it was set explicitly. The handler of `gift.send` derives its limits from it.
     concurrency: Option<usize>,
-    slots: BTreeMap<String, HandlerSlot>,
+    handlers_by_topic: BTreeMap<String, SwappableHandler>,
 }
 
 /// The current handler of a topic.
 #[derive(Clone)]
-struct HandlerSlot(Arc<RwLock<Arc<dyn Handler>>>);
+struct SwappableHandler(Arc<RwLock<Arc<dyn Handler>>>);
 
 impl Reloader {
     /// Like [`Reloader::new`], for the flags of [`RunOptions`] alone.
@@ -44,11 +44,11 @@ impl Reloader {
     /// Installs the SIGHUP handler, and makes the current handlers of `builder` replaceable. Returns an error if the
     /// operating system rejects the signal handler.
     pub fn new(mut options: WorkerOptions, builder: &mut Builder) -> io::Result<Reloader> {
-        let mut slots = BTreeMap::new();
+        let mut handlers_by_topic = BTreeMap::new();
         for (topic, handler) in builder.handlers_mut() {
-            let slot = HandlerSlot(Arc::new(RwLock::new(handler.clone())));
-            *handler = Arc::new(slot.clone());
-            slots.insert(topic.clone(), slot);
+            let swappable = SwappableHandler(Arc::new(RwLock::new(handler.clone())));
+            *handler = Arc::new(swappable.clone());
+            handlers_by_topic.insert(topic.clone(), swappable);
         }
         // The metrics port is open already.
         options.run.metrics = None;
@@ -57,9 +57,9 @@ impl Reloader {
                 options,
                 client: builder.client(),
                 concurrency: builder.explicit_concurrency(),
-                slots,
+                handlers_by_topic,
             }),
-            hangup: signal(SignalKind::hangup())?,
+            sighup: signal(SignalKind::hangup())?,
             had_terminal: io::stderr().is_terminal(),
         })
     }
@@ -78,12 +78,12 @@ impl Reloader {
                 signals.next().await;
                 received.notify_one();
             }
-            signals.exit_at_next().await
+            signals.exit_at_next_signal().await
         };
         let shutdown = async {
             tokio::select! {
                 () = first_signal.notified() => {}
-                () = self.until_terminal_closes() => {}
+                () = self.reload_until_terminal_closes() => {}
                 () = stop => {}
             }
         };
@@ -99,13 +99,13 @@ impl Reloader {
     pub async fn until_shutdown(self) {
         tokio::select! {
             () = shutdown_signal() => {}
-            () = self.until_terminal_closes() => {}
+            () = self.reload_until_terminal_closes() => {}
         }
     }
 
-    async fn until_terminal_closes(mut self) {
+    async fn reload_until_terminal_closes(mut self) {
         loop {
-            self.hangup.recv().await;
+            self.sighup.recv().await;
             // A terminal that closes sends SIGHUP too. An executor that stayed behind would take work unnoticed.
             if self.had_terminal && !io::stderr().is_terminal() {
                 return;
@@ -132,18 +132,18 @@ impl ReloadableHandlers {
             return Ok(());
         };
         let new_handlers: BTreeMap<_, _> = builder.handlers_mut().drain().collect();
-        if !new_handlers.keys().eq(self.slots.keys()) {
+        if !new_handlers.keys().eq(self.handlers_by_topic.keys()) {
             // The error names the option `--gift`, whose file decides which topics have handlers.
             return Err(Error { field: "gift", message: "the topics have changed, which needs a restart".into() });
         }
-        for (slot, handler) in self.slots.values().zip(new_handlers.into_values()) {
-            *slot.0.write() = handler;
+        for (swappable, handler) in self.handlers_by_topic.values().zip(new_handlers.into_values()) {
+            *swappable.0.write() = handler;
         }
         Ok(())
     }
 }
 
-impl Handler for HandlerSlot {
+impl Handler for SwappableHandler {
     fn handle(&self, delivery: Delivery) -> BoxFuture<'static, Outcome> {
         let handler = self.0.read().clone();
         handler.handle(delivery)

@@ -28,7 +28,7 @@ impl ShutdownDeadlines {
     }
 
     /// Makes the timeout end now, if it has not ended yet.
-    pub fn expire(&mut self) {
+    pub fn expire_timeout_now(&mut self) {
         self.timeout = Some(Duration::ZERO);
     }
 
@@ -38,7 +38,7 @@ impl ShutdownDeadlines {
     }
 
     /// Returns `true` once, when the handlers must be interrupted.
-    pub fn take_interrupt(&mut self, now: Instant) -> bool {
+    pub fn take_due_interrupt(&mut self, now: Instant) -> bool {
         let is_due = self.interrupt_at().is_some_and(|at| at <= now);
         self.has_interrupted |= is_due;
         is_due

@@ -5,7 +5,7 @@ use std::{fs, io};
 
 use crate::error::StoreError;
 use crate::group::Group;
-pub use crate::identity::PARTITIONS;
+pub use crate::identity::BACKUP_PARTITIONS_DIR;
 use crate::machine::StateMachine;
 use crate::replica::adapter::CheckpointWithState;
 use crate::store::Store;
@@ -15,13 +15,13 @@ pub struct Checkpoint(CheckpointWithState);
 
 impl Checkpoint {
     /// Returns the index of the last entry that it contains.
-    pub fn index(&self) -> u64 {
+    pub fn applied_index(&self) -> u64 {
         self.0.applied_state.applied_index()
     }
 
     /// Returns its files, sorted by name.
     pub fn files(&self) -> io::Result<Vec<PathBuf>> {
-        files(&self.0.checkpoint.dir)
+        list_store_files(&self.0.checkpoint.dir)
     }
 
     /// Opens its rows for reading.
@@ -33,18 +33,18 @@ impl Checkpoint {
 impl<M: StateMachine> Group<M> {
     /// Takes a checkpoint of everything applied here. Blocks while the write buffers are flushed.
     pub fn checkpoint(&self) -> io::Result<Checkpoint> {
-        self.inner.replica().map_err(io::Error::other)?.rows.checkpoint().map(Checkpoint)
+        self.inner.running_replica().map_err(io::Error::other)?.rows.create_checkpoint_dir().map(Checkpoint)
     }
 }
 
 /// Verifies every block of a copied checkpoint and opens it read-only.
-pub fn open_checked(dir: &Path) -> Result<Store, StoreError> {
+pub fn verify_and_open(dir: &Path) -> Result<Store, StoreError> {
     crate::verify::tables::check(dir).map_err(StoreError)?;
     Store::open_for_reading(dir)
 }
 
 /// Lists the files of a store, without RocksDB's lock file and diagnostic log.
-pub(crate) fn files(dir: &Path) -> io::Result<Vec<PathBuf>> {
+pub(crate) fn list_store_files(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(dir)? {
         let entry = entry?;

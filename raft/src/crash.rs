@@ -17,7 +17,7 @@ use std::sync::OnceLock;
 static INSTRUCTION_FILE: OnceLock<OsString> = OnceLock::new();
 
 /// The environment variable that names the file.
-pub const FILE: &str = "BOSINGAK_CRASH_FILE";
+pub const FILE_ENV_VAR: &str = "BOSINGAK_CRASH_FILE";
 
 /// Every crash point, roughly in the order in which an entry passes them.
 pub const POINTS: [&str; 28] = [
@@ -70,7 +70,7 @@ pub const MOVE_STEPS: [&str; 8] = [
 ];
 
 /// The crash point for a step of a replica's move. Unlike [`point`], it also supports `wait`.
-pub(crate) async fn step(name: &'static str) {
+pub(crate) async fn move_step(name: &'static str) {
     point(name);
     if is_armed(name) {
         eprintln!("crash point {name} reached");
@@ -82,7 +82,7 @@ pub(crate) async fn step(name: &'static str) {
 
 /// Switches the crash points on, if the build has them and the variable [`FILE_ENV_VAR`] is set.
 pub fn enable() {
-    if let Some(path) = std::env::var_os(FILE) {
+    if let Some(path) = std::env::var_os(FILE_ENV_VAR) {
         INSTRUCTION_FILE.get_or_init(|| path);
     }
 }
@@ -90,7 +90,7 @@ pub fn enable() {
 /// Kills or stops the process if the file names this point.
 #[inline]
 pub(crate) fn point(name: &'static str) {
-    let Some(instruction) = instruction() else { return };
+    let Some(instruction) = read_instruction() else { return };
     assert!(POINTS.contains(&name) || MOVE_STEPS.contains(&name), "the crash point {name} is not listed");
     let signal = match instruction.trim().split_once(' ') {
         Some((point, "kill")) if point == name => libc::SIGKILL,
@@ -112,11 +112,11 @@ pub(crate) fn point(name: &'static str) {
 /// Returns whether the file names this point, so that the next [`point`] call for it will not return.
 #[inline]
 pub(crate) fn is_armed(name: &'static str) -> bool {
-    instruction().is_some_and(|instruction| instruction.split(' ').next() == Some(name))
+    read_instruction().is_some_and(|instruction| instruction.split(' ').next() == Some(name))
 }
 
 #[inline]
-fn instruction() -> Option<String> {
+fn read_instruction() -> Option<String> {
     if !cfg!(feature = "crash-points") {
         return None;
     }

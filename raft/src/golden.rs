@@ -16,11 +16,11 @@ use crate::wire::admin_reply::Result as Answer;
 use crate::wire::{self, admin_request::Action, frame::Body};
 
 /// Returns the golden files of one folder.
-pub(crate) fn area(name: &str) -> Golden {
+pub(crate) fn golden_folder(name: &str) -> Golden {
     Golden::of(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name))
 }
 
-pub(crate) fn membership() -> types::Membership {
+pub(crate) fn sample_membership() -> types::Membership {
     let member =
         |node: u64| types::Member { node, endpoint: format!("c{node}:1"), peer_endpoint: format!("p{node}:2") };
     // A replica's id has its node's id in the upper 32 bits.
@@ -34,15 +34,15 @@ pub(crate) fn membership() -> types::Membership {
 /// replicas that have contacted the node).
 #[test]
 fn small_files_are_read_and_written_the_same() {
-    let mut golden = area("files");
+    let mut golden = golden_folder("files");
     let dir = tempfile::tempdir().unwrap();
-    let current = CurrentFile { replica: 7 << 32 | 1, incarnation: 2, epoch: 13 };
-    let place = GroupDir::new(dir.path().join("0"));
+    let current = CurrentFile { replica_id: 7 << 32 | 1, incarnation: 2, rows_dir_number: 13 };
+    let group_dir = GroupDir::new(dir.path().join("0"));
     std::fs::create_dir(dir.path().join("0")).unwrap();
-    place.set(&current).unwrap();
-    let kept = golden.bytes("current", &std::fs::read(place.current_file()).unwrap());
-    std::fs::write(place.current_file(), kept).unwrap();
-    assert_eq!(place.read().unwrap(), Some(current));
+    group_dir.write_current_file(&current).unwrap();
+    let golden_bytes = golden.bytes("current", &std::fs::read(group_dir.current_file_path()).unwrap());
+    std::fs::write(group_dir.current_file_path(), golden_bytes).unwrap();
+    assert_eq!(group_dir.read_current_file().unwrap(), Some(current));
 
     let open = |dir: &Path| crate::identity::tests::open(dir, ("berlin", 7, 16), &[]).unwrap();
     let identity = open(dir.path());
@@ -50,28 +50,28 @@ fn small_files_are_read_and_written_the_same() {
     drop(identity);
     let other = tempfile::tempdir().unwrap();
     for name in ["NODE", "HEARD"] {
-        let kept = golden.bytes(&name.to_lowercase(), &std::fs::read(dir.path().join(name)).unwrap());
-        std::fs::write(other.path().join(name), kept).unwrap();
+        let golden_bytes = golden.bytes(&name.to_lowercase(), &std::fs::read(dir.path().join(name)).unwrap());
+        std::fs::write(other.path().join(name), golden_bytes).unwrap();
     }
-    assert!(open(other.path()).knows_replica(3 << 32 | 1));
+    assert!(open(other.path()).has_heard_from_replica(3 << 32 | 1));
     golden.done();
 }
 
 /// Fails if the key or the encoding of the applied log id, the membership or a counter changes.
 #[test]
 fn rows_of_this_crate_are_read_and_written_the_same() {
-    let mut golden = area("store");
+    let mut golden = golden_folder("store");
     let applied = types::log_id(3, 41);
-    let members = types::StoredMembership::new(Some(types::log_id(3, 40)), membership());
+    let members = types::StoredMembership::new(Some(types::log_id(3, 40)), sample_membership());
     let mut batch = Batch::default();
-    batch.set_applied(applied);
+    batch.set_last_applied(applied);
     batch.set_membership(&members);
-    batch.add(&[7], -5);
+    batch.add_to_counter(&[7], -5);
     let config = StoreConfig { memory_bytes: 8 << 20, write_buffer_bytes: 1 << 20, background_threads: 1 };
     let dir = tempfile::tempdir().unwrap();
-    let store = Store::open_alone(dir.path(), &config, None).unwrap();
+    let store = Store::open_standalone(dir.path(), &config, None).unwrap();
     store.write(batch).unwrap();
-    let kept = [("applied", [0, 1].as_slice()), ("membership", &[0, 2]), ("counter", &[7])]
+    let golden_values = [("applied", [0, 1].as_slice()), ("membership", &[0, 2]), ("counter", &[7])]
         .map(|(name, key)| golden.bytes(name, &store.get(key).unwrap().unwrap()));
     drop(store);
 
@@ -79,26 +79,26 @@ fn rows_of_this_crate_are_read_and_written_the_same() {
     {
         // Write directly, because `Batch` rejects these reserved keys.
         let database = rocksdb::DB::open_default(dir.path()).unwrap();
-        database.put([0, 1], &kept[0]).unwrap();
-        database.put([0, 2], &kept[1]).unwrap();
-        database.put([7], &kept[2]).unwrap();
+        database.put([0, 1], &golden_values[0]).unwrap();
+        database.put([0, 2], &golden_values[1]).unwrap();
+        database.put([7], &golden_values[2]).unwrap();
     }
-    let store = Store::open_alone(dir.path(), &config, None).unwrap();
+    let store = Store::open_standalone(dir.path(), &config, None).unwrap();
     let applied_state = store.applied_state().unwrap();
-    assert_eq!((applied_state.applied, applied_state.membership), (Some(applied), members));
+    assert_eq!((applied_state.last_applied, applied_state.membership), (Some(applied), members));
     let mut batch = Batch::default();
-    batch.add(&[7], 7);
+    batch.add_to_counter(&[7], 7);
     store.write(batch).unwrap();
     assert_eq!(store.get(&[7]).unwrap().unwrap(), 2i64.to_le_bytes()[..]);
     golden.done();
 }
 
 /// Returns each kind of peer message with the name of its golden file. `order-` names are admin requests and replies.
-fn bodies() -> Vec<(&'static str, Body)> {
+fn sample_peer_messages() -> Vec<(&'static str, Body)> {
     let log_id = |index| Some(wire::LogId { term: 7, index });
     let vote = Some(wire::Vote { term: 7, replica: 9 << 32 | 1, committed: true });
     let data = wire::entry::Payload::Data(Bytes::from_static(b"\x00\xffbytes"));
-    let members = wire::entry::Payload::Membership((&membership()).into());
+    let members = wire::entry::Payload::Membership((&sample_membership()).into());
     let entry = |index, payload| wire::Entry { id: log_id(index), payload };
     let append = wire::Append {
         vote,
@@ -122,7 +122,7 @@ fn bodies() -> Vec<(&'static str, Body)> {
     let admin = |action: Action| Body::AdminRequest(action.into());
     let reply = wire::call_reply::Outcome::Reply(Bytes::from_static(b"answer"));
     let refused = wire::call_reply::Outcome::Refused("no".into());
-    let stored = types::StoredMembership::new(Some(types::log_id(7, 41)), membership());
+    let stored = types::StoredMembership::new(Some(types::log_id(7, 41)), sample_membership());
     let view = wire::GroupView { partition: 3, term: 7, leader: 9, membership: Some((&stored).into()) };
     vec![
         ("append", Body::Append(append)),
@@ -178,7 +178,7 @@ fn bodies() -> Vec<(&'static str, Body)> {
     ]
 }
 
-fn snapshot_bodies() -> Vec<(&'static str, wire::snapshot_frame::Body)> {
+fn sample_snapshot_messages() -> Vec<(&'static str, wire::snapshot_frame::Body)> {
     use wire::snapshot_frame::Body;
     let begin = wire::SnapshotBegin {
         group: 3,
@@ -186,7 +186,7 @@ fn snapshot_bodies() -> Vec<(&'static str, wire::snapshot_frame::Body)> {
         from: 9 << 32 | 1,
         vote: Some(wire::Vote { term: 7, replica: 9 << 32 | 1, committed: true }),
         last: Some(wire::LogId { term: 7, index: 41 }),
-        membership: Some((&types::StoredMembership::new(None, membership())).into()),
+        membership: Some((&types::StoredMembership::new(None, sample_membership())).into()),
         files: vec![wire::SnapshotFile { name: "000012.sst".into(), size: 99, crc32: 0x1234_5678 }],
     };
     vec![
@@ -207,16 +207,16 @@ fn snapshot_bodies() -> Vec<(&'static str, wire::snapshot_frame::Body)> {
 /// Fails if a field of a peer message changes its number or type, which would break mixed-version clusters.
 #[test]
 fn peer_messages_are_read_and_written_the_same() {
-    let mut golden = area("peer");
-    for (name, body) in bodies() {
+    let mut golden = golden_folder("peer");
+    for (name, body) in sample_peer_messages() {
         let frame = wire::Frame { group: 3, to: 5, from: 9, session: 11, seq: 12, body: Some(body) };
-        let kept = golden.bytes(name, &frame.encode_to_vec());
-        assert_eq!(wire::Frame::decode(&kept[..]).unwrap(), frame, "{name}");
+        let golden_bytes = golden.bytes(name, &frame.encode_to_vec());
+        assert_eq!(wire::Frame::decode(&golden_bytes[..]).unwrap(), frame, "{name}");
     }
-    for (name, body) in snapshot_bodies() {
+    for (name, body) in sample_snapshot_messages() {
         let frame = wire::SnapshotFrame { body: Some(body) };
-        let kept = golden.bytes(&format!("snapshot-{name}"), &frame.encode_to_vec());
-        assert_eq!(wire::SnapshotFrame::decode(&kept[..]).unwrap(), frame, "{name}");
+        let golden_bytes = golden.bytes(&format!("snapshot-{name}"), &frame.encode_to_vec());
+        assert_eq!(wire::SnapshotFrame::decode(&golden_bytes[..]).unwrap(), frame, "{name}");
     }
     golden.done();
 }

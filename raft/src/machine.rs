@@ -33,14 +33,14 @@ pub trait StateMachine: Send + Sync + 'static {
     -> Result<Vec<Self::Reply>, Halt>;
 
     /// Called when the batch of the last [`apply`](Self::apply) is readable in `store`.
-    fn applied(&mut self, store: &Store);
+    fn on_batch_written(&mut self, store: &Store);
 
     /// Called when `store` was opened at startup or replaced by a snapshot.
-    fn restored(&mut self, store: &Store) -> Result<(), Halt>;
+    fn on_store_opened(&mut self, store: &Store) -> Result<(), Halt>;
 
     /// Called between applies when everything in `durable` has reached the disk. `durable` may be older than the last
     /// applied entry.
-    fn flushed(&mut self, durable: &Snapshot);
+    fn on_flushed(&mut self, durable: &Snapshot);
 
     /// Returns the compaction filter. Called when a store is opened and when a replica starts.
     fn compaction_filter(&self) -> Option<CompactionFilter> {

@@ -61,7 +61,7 @@ pub fn describe() {
     describe_gauge!(WRITE_BUFFER, "Bytes in write buffers that are not flushed yet, in all partitions.");
 }
 
-fn label(partition: u32) -> [(&'static str, String); 1] {
+fn partition_label(partition: u32) -> [(&'static str, String); 1] {
     [("partition", partition.to_string())]
 }
 
@@ -74,7 +74,10 @@ pub(crate) struct ApplyMetrics(Counter, Histogram);
 
 impl ApplyMetrics {
     pub(crate) fn new(partition: u32) -> ApplyMetrics {
-        ApplyMetrics(counter!(APPLIED_TOTAL, &label(partition)), histogram!(APPLY_SECONDS, &label(partition)))
+        ApplyMetrics(
+            counter!(APPLIED_TOTAL, &partition_label(partition)),
+            histogram!(APPLY_SECONDS, &partition_label(partition)),
+        )
     }
 
     pub(crate) fn record(&self, entries: usize, took: Duration) {
@@ -83,9 +86,9 @@ impl ApplyMetrics {
     }
 }
 
-pub(crate) fn checkpointed(partition: u32, index: u64, took: Duration) {
-    gauge!(CHECKPOINT, &label(partition)).set(index as f64);
-    histogram!(CHECKPOINT_SECONDS, &label(partition)).record(took.as_secs_f64());
+pub(crate) fn record_checkpoint(partition: u32, index: u64, took: Duration) {
+    gauge!(CHECKPOINT, &partition_label(partition)).set(index as f64);
+    histogram!(CHECKPOINT_SECONDS, &partition_label(partition)).record(took.as_secs_f64());
 }
 
 pub(crate) fn snapshot_installed(partition: u32) {
@@ -94,28 +97,28 @@ pub(crate) fn snapshot_installed(partition: u32) {
 
 pub(crate) fn snapshot_sent(partition: u32, bytes: u64) {
     counter!(SNAPSHOTS, &labels(partition, "event", "sent")).increment(1);
-    counter!(SNAPSHOT_BYTES, &label(partition)).increment(bytes);
+    counter!(SNAPSHOT_BYTES, &partition_label(partition)).increment(bytes);
 }
 
 pub(crate) fn snapshot_failed(partition: u32) {
     counter!(SNAPSHOTS, &labels(partition, "event", "failed")).increment(1);
 }
 
-pub(crate) fn proposed(partition: u32, outcome: &'static str) {
+pub(crate) fn count_proposal(partition: u32, outcome: &'static str) {
     counter!(PROPOSALS, &labels(partition, "outcome", outcome)).increment(1);
 }
 
-pub(crate) fn read_barrier(partition: u32, ok: bool) {
+pub(crate) fn count_read_barrier(partition: u32, ok: bool) {
     let outcome = if ok { "ok" } else { "failed" };
     counter!(READS, &labels(partition, "outcome", outcome)).increment(1);
 }
 
-pub(crate) fn rebuilt(partition: u32) {
-    counter!(REBUILDS, &label(partition)).increment(1);
+pub(crate) fn count_replica_rebuild(partition: u32) {
+    counter!(REBUILDS, &partition_label(partition)).increment(1);
 }
 
-pub(crate) fn halted(partition: u32) {
-    gauge!(HALTED, &label(partition)).set(1.0);
+pub(crate) fn set_halted(partition: u32) {
+    gauge!(HALTED, &partition_label(partition)).set(1.0);
 }
 
 /// Resets the lag of a follower that has left a group that this node leads.
@@ -126,16 +129,16 @@ pub(crate) fn follower_removed(partition: u32, node: u64) {
 
 /// Resets the gauges that are only set while a replica runs.
 pub(crate) fn replica_deleted(partition: u32) {
-    gauge!(SNAPSHOT_AGE, &label(partition)).set(0.0);
+    gauge!(SNAPSHOT_AGE, &partition_label(partition)).set(0.0);
 }
 
-pub(crate) fn transferred(partition: u32, done: bool) {
+pub(crate) fn count_leadership_transfer(partition: u32, done: bool) {
     let outcome = if done { "done" } else { "failed" };
     counter!(TRANSFERS, &labels(partition, "outcome", outcome)).increment(1);
 }
 
 /// Sets the gauges of the stores of a node.
-pub(crate) fn stores(write_buffer_bytes: usize, block_cache_bytes: usize, backlog: CompactionBacklog) {
+pub(crate) fn set_store_gauges(write_buffer_bytes: usize, block_cache_bytes: usize, backlog: CompactionBacklog) {
     gauge!(WRITE_BUFFER).set(write_buffer_bytes as f64);
     gauge!(BLOCK_CACHE).set(block_cache_bytes as f64);
     gauge!(COMPACTION_PENDING).set(backlog.compaction_pending_bytes as f64);
@@ -143,9 +146,9 @@ pub(crate) fn stores(write_buffer_bytes: usize, block_cache_bytes: usize, backlo
 }
 
 /// Sets the gauges of one group.
-pub(crate) fn status(status: &crate::status::GroupStatus) {
-    let labels = label(status.partition);
-    gauge!(IS_LEADER, &labels).set(if status.leadership.we_lead && status.led { 1.0 } else { 0.0 });
+pub(crate) fn set_group_gauges(status: &crate::status::GroupStatus) {
+    let labels = partition_label(status.partition);
+    gauge!(IS_LEADER, &labels).set(if status.leadership.we_lead && status.has_live_leader { 1.0 } else { 0.0 });
     gauge!(TERM, &labels).set(status.leadership.term as f64);
     gauge!(LAST, &labels).set(status.last_index as f64);
     gauge!(COMMITTED, &labels).set(status.committed_index as f64);
@@ -158,7 +161,7 @@ pub(crate) fn status(status: &crate::status::GroupStatus) {
     }
     for replica in &status.replicas {
         if status.leadership.we_lead
-            && let Some(matched) = replica.matched
+            && let Some(matched) = replica.matched_index
         {
             // The label `node` is taken: every metric of this process has it, and here it names the leader.
             let labels = [("partition", status.partition.to_string()), ("peer", replica.node.to_string())];
@@ -181,6 +184,6 @@ pub(crate) fn start_at_zero(partition: u32) {
     for outcome in ["done", "failed"] {
         counter!(TRANSFERS, &labels(partition, "outcome", outcome)).increment(0);
     }
-    counter!(SNAPSHOT_BYTES, &label(partition)).increment(0);
-    counter!(REBUILDS, &label(partition)).increment(0);
+    counter!(SNAPSHOT_BYTES, &partition_label(partition)).increment(0);
+    counter!(REBUILDS, &partition_label(partition)).increment(0);
 }

@@ -13,19 +13,19 @@ pub struct ReplicaStatus {
     /// The node's address for peers.
     pub peer_endpoint: String,
     /// Whether it is a voter. Otherwise it is a learner.
-    pub voter: bool,
+    pub is_voter: bool,
     /// The last index known to be on its disk. Only the leader knows this for other replicas.
-    pub matched: Option<u64>,
+    pub matched_index: Option<u64>,
     /// Time since its last reply to the leader, or since the term began if it has not replied in this term. It is zero
     /// for the local replica, and `None` for the others if this node does not lead.
-    pub silent: Option<Duration>,
+    pub time_since_last_reply: Option<Duration>,
 }
 
 /// The state of a group's replica on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Health {
     /// This node has no replica of the group.
-    Vacant,
+    NoReplica,
     Running,
     /// The replica's openraft task died, and the replica is being reopened from disk.
     Rebuilding,
@@ -42,7 +42,7 @@ pub struct GroupStatus {
     pub health: Health,
     pub leadership: Leadership,
     /// Whether, within the longest election timeout, a majority acknowledged this node or another leader contacted it.
-    pub led: bool,
+    pub has_live_leader: bool,
     /// The last entry in this node's log.
     pub last_index: u64,
     /// The last entry known to be committed.
@@ -50,7 +50,7 @@ pub struct GroupStatus {
     /// The last entry applied here.
     pub applied_index: u64,
     /// The number of entries that the local replica has yet to apply, or `None` if it is not catching up.
-    pub behind: Option<u64>,
+    pub entries_behind: Option<u64>,
     /// The last entry in the newest durable checkpoint.
     pub checkpoint_index: u64,
     /// Time since that checkpoint, or since the replica was opened if that is later. `None` if no replica runs here.

@@ -48,7 +48,7 @@ impl Ticker {
     }
 
     /// Waits for the next multiple of `period`. Returns how late this task woke up.
-    pub(crate) async fn tick(self, period: Duration) -> Duration {
+    pub(crate) async fn wait_for_tick(self, period: Duration) -> Duration {
         let after = TokioInstant::now() + Duration::from_nanos(1);
         let due = after + Ticker { period, ..self }.until_tick(after - *ORIGIN);
         TokioRuntime::sleep_until(due).await;

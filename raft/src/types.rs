@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use openraft::RaftMetrics;
 use openraft_rt::Instant as _;
-pub(crate) use raft_tuning::leadership::leads;
+pub(crate) use raft_tuning::leadership::is_elected_leader;
 
 /// The payload of an entry: opaque bytes that are never re-encoded between the proposer, the log, the wire and apply.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -72,10 +72,10 @@ pub(crate) type Membership = openraft::Membership<u64, Member>;
 pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
 
 /// Sequence number of the replicas that a bootstrap creates. Later replicas use log indexes, which are higher.
-pub(crate) const FOUNDING_SEQUENCE: u32 = 1;
+pub(crate) const BOOTSTRAP_REPLICA_SEQUENCE: u32 = 1;
 
 /// Returns the node that hosts a replica.
-pub(crate) fn node_of(replica: u64) -> u64 {
+pub(crate) fn node_of_replica(replica: u64) -> u64 {
     replica >> 32
 }
 
@@ -134,12 +134,12 @@ pub(crate) const PARTITIONS_MAX: u32 = 1024;
 
 /// Returns a replica's group id in the shared log. `incarnation` counts the replicas that the partition has had on this
 /// node, so that each gets a different id.
-pub(crate) fn log_group(partition: u32, incarnation: u32) -> u32 {
+pub(crate) fn log_group_id(partition: u32, incarnation: u32) -> u32 {
     assert!(partition < PARTITIONS_MAX, "partition {partition} does not fit in a log group id");
     partition | incarnation << 10
 }
 
 /// Returns the partition of a group id in the shared log.
-pub(crate) fn partition_of(group: u32) -> u32 {
+pub(crate) fn partition_of_log_group(group: u32) -> u32 {
     group & (PARTITIONS_MAX - 1)
 }

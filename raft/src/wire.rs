@@ -129,7 +129,7 @@ impl From<types::Entry> for Entry {
 }
 
 impl Entry {
-    fn read(self) -> Result<types::Entry, Malformed> {
+    fn into_raft_entry(self) -> Result<types::Entry, Malformed> {
         let log_id = self.id.ok_or(Malformed("entry.id"))?.into();
         let payload = match self.payload {
             None => EntryPayload::Blank,
@@ -159,7 +159,7 @@ impl TryFrom<Append> for AppendEntriesRequest<TypeConfig> {
             vote: append.vote.ok_or(Malformed("append.vote"))?.into(),
             prev_log_id: append.prev.map(Into::into),
             leader_commit: append.commit.map(Into::into),
-            entries: append.entries.into_iter().map(Entry::read).collect::<Result<_, _>>()?,
+            entries: append.entries.into_iter().map(Entry::into_raft_entry).collect::<Result<_, _>>()?,
         })
     }
 }

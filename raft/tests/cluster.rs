@@ -15,7 +15,7 @@ async fn a_single_node_is_a_cluster() {
         }
     }
     let (at, _) = cluster.leader(1).await;
-    assert!(cluster.group(at, 1).lease_valid(), "it is its own majority");
+    assert!(cluster.group(at, 1).has_valid_lease(), "it is its own majority");
     cluster.stop(0).await;
     cluster.start(0).await;
     for partition in 0..2 {
@@ -56,7 +56,7 @@ async fn a_busy_application_keeps_no_peer_waiting() {
     };
     let agree = || Builder::new_current_thread().enable_all().build().unwrap().block_on(agree);
     std::thread::scope(|threads| threads.spawn(agree).join()).unwrap();
-    assert!(group.lease_valid(), "a majority was heard meanwhile");
+    assert!(group.has_valid_lease(), "a majority was heard meanwhile");
     cluster.down().await;
 }
 
@@ -134,7 +134,7 @@ async fn a_proposal_of_a_past_term_is_refused() {
     leadership(&other, |l| l.leader.is_some()).await;
     match other.propose(term, Bytes::from_static(b"add a 1")).await {
         Err(e @ ProposeError::NotLeader { .. }) => {
-            assert!(e.is_definite());
+            assert!(e.is_definitely_not_applied());
             let ProposeError::NotLeader { leader } = e else { unreachable!() };
             let leader = leader.expect("known");
             assert_eq!(leader.endpoint, cluster.members[at].endpoint);
@@ -179,11 +179,11 @@ async fn a_leader_alone_has_no_lease_and_serves_nothing() {
     let mut cluster = Cluster::new(3, 1).await;
     let (at, term) = cluster.leader(0).await;
     let group = cluster.group(at, 0);
-    until("a lease", || group.lease_valid().then_some(())).await;
+    until("a lease", || group.has_valid_lease().then_some(())).await;
     for other in (0..3).filter(|other| *other != at) {
         cluster.stop(other).await;
     }
-    until("the lease to end", || (!group.lease_valid()).then_some(())).await;
+    until("the lease to end", || (!group.has_valid_lease()).then_some(())).await;
     let read = group.read_barrier().await;
     assert!(matches!(read, Err(ReadError::NoQuorum | ReadError::NotLeader { .. })), "{read:?}");
     let refused = group.propose(term, Bytes::from_static(b"add a 1")).await;
@@ -208,7 +208,7 @@ async fn an_unknown_entry_halts_its_group_and_no_other() {
     let refused = group.propose(term, Bytes::from_static(b"add a 1")).await;
     assert!(matches!(refused, Err(ProposeError::Unavailable { .. })), "{refused:?}");
     cluster.propose(1, "add a 1").await;
-    assert_eq!(*cluster.node(0).fatal().borrow(), None);
+    assert_eq!(*cluster.node(0).watch_fatal_error().borrow(), None);
 
     cluster.stop(0).await;
     cluster.start(0).await;
@@ -238,19 +238,21 @@ async fn a_node_whose_disk_was_lost_does_not_bootstrap_again() {
     let mut cluster = Cluster::new(3, 1).await;
     cluster.propose(0, "add a 1").await;
     // Followers do not hear from each other.
-    cluster.node(0).transfer(0, 2).await.unwrap();
+    cluster.node(0).transfer_leadership(0, 2).await.unwrap();
     cluster.propose(0, "add a 1").await;
     cluster.settle(0).await;
     cluster.stop(2).await;
     std::fs::remove_dir_all(cluster.dir(2)).unwrap();
     cluster.start(2).await;
     let refused = cluster.node(2).init(&cluster.members).await;
-    assert!(matches!(refused, Err(Error::Amnesia { node: 3, .. })), "{refused:?}");
+    assert!(matches!(refused, Err(Error::DataLost { node: 3, .. })), "{refused:?}");
     // One member that remembers is enough, even if the first in the list is down.
     cluster.stop(0).await;
-    for refused in [cluster.node(2).check_founder(&cluster.members).await, cluster.node(2).init(&cluster.members).await]
-    {
-        assert!(matches!(refused, Err(Error::Amnesia { node: 3, peer: 2 })), "{refused:?}");
+    for refused in [
+        cluster.node(2).check_initial_member_data(&cluster.members).await,
+        cluster.node(2).init(&cluster.members).await,
+    ] {
+        assert!(matches!(refused, Err(Error::DataLost { node: 3, peer: 2 })), "{refused:?}");
     }
     cluster.down().await;
 }
@@ -317,7 +319,7 @@ async fn a_foreign_directory_is_refused() {
     let Err(refused) = Node::open(config, listener, |_| Counters::default()).await else {
         panic!("opened");
     };
-    assert!(matches!(&refused, Error::Foreign { .. }), "{refused}");
+    assert!(matches!(&refused, Error::UnusableDirectory { .. }), "{refused}");
     assert!(refused.to_string().contains(r#"cluster "test""#), "{refused}");
     cluster.down().await;
 }
@@ -356,8 +358,10 @@ async fn an_idle_cluster_writes_nothing() {
     let mut quiet = 0;
     while quiet < 10 {
         // Wait for one full heartbeat interval.
-        until("an old answer", || group.since_quorum().is_some_and(|age| age.as_millis() > 80).then_some(())).await;
-        until("a new answer", || group.since_quorum().is_some_and(|age| age.as_millis() < 80).then_some(())).await;
+        until("an old answer", || group.time_since_quorum_ack().is_some_and(|age| age.as_millis() > 80).then_some(()))
+            .await;
+        until("a new answer", || group.time_since_quorum_ack().is_some_and(|age| age.as_millis() < 80).then_some(()))
+            .await;
         let now = written();
         quiet = if now == before { quiet + 1 } else { 0 };
         before = now;

@@ -35,7 +35,7 @@ async fn wipe(cluster: &mut Cluster, at: usize) {
 }
 
 async fn fatal(node: &Node<Counters>) -> String {
-    until("a fatal error", || node.fatal().borrow().clone()).await
+    until("a fatal error", || node.watch_fatal_error().borrow().clone()).await
 }
 
 /// Makes a stopped node look as if an older release had written its directory.
@@ -55,13 +55,16 @@ async fn a_founder_with_an_empty_disk_waits_for_the_cluster_and_can_be_replaced(
         outcome = node.init(&alone) => panic!("the bootstrap ended: {outcome:?}"),
         reason = fatal(&node) => assert!(reason.contains("replace-node 1"), "{reason}"),
     }
-    assert!(node.status().iter().all(|group| group.health == Health::Vacant));
+    assert!(node.status().iter().all(|group| group.health == Health::NoReplica));
     drop(node);
 
     // A restart does not depend on another call.
     cluster.stop(0).await;
     cluster.start(0).await;
-    assert!(matches!(cluster.node(0).init(&alone).await, Err(Error::Conflict { node: 1, peer: 2 | 3, .. })));
+    assert!(matches!(
+        cluster.node(0).init(&alone).await,
+        Err(Error::MemberOfEarlierCluster { node: 1, peer: 2 | 3, .. })
+    ));
     for partition in 0..2 {
         cluster.propose(partition, "add a 1").await;
     }
@@ -110,12 +113,12 @@ async fn a_second_cluster_stops_for_good_when_the_first_returns() {
             cluster.stop(at).await;
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let opened = Node::open(cluster.config(at), listener, |_| Counters::default()).await.map(drop);
-            assert!(matches!(opened, Err(Error::Conflict { .. })), "{opened:?}");
+            assert!(matches!(opened, Err(Error::MemberOfEarlierCluster { .. })), "{opened:?}");
         }
         cluster.propose(1, "add a 1").await;
         let (leader, _) = cluster.leader(1).await;
         assert_eq!(counter(&cluster.group(leader, 1).store().unwrap(), "a"), 2);
-        assert!(cluster.live().iter().all(|node| node.fatal().borrow().is_none()));
+        assert!(cluster.live().iter().all(|node| node.watch_fatal_error().borrow().is_none()));
         cluster.down().await;
     }
 }
@@ -160,7 +163,9 @@ async fn a_node_of_another_cluster_with_the_same_name_cannot_be_added() {
     let refused = cluster.node(0).add_node(cluster.members[1].clone()).await.unwrap_err().to_string();
     assert!(refused.contains("another cluster that is also named"), "{refused}");
     assert_eq!((cluster.node(0).members().len(), cluster.node(1).cluster_id()), (1, id));
-    assert!(cluster.group(1, 0).leadership().borrow().we_lead && cluster.node(1).fatal().borrow().is_none());
+    assert!(
+        cluster.group(1, 0).leadership().borrow().we_lead && cluster.node(1).watch_fatal_error().borrow().is_none()
+    );
     cluster.down().await;
 }
 
@@ -170,9 +175,10 @@ async fn a_call_to_the_wrong_address_stops_no_node() {
     let (ours, theirs) = (Cluster::new(2, 1).await, Cluster::new(1, 1).await);
     ours.propose(0, "add a 1").await;
     ours.settle(0).await;
-    let refused = ours.node(1).call_at(&theirs.members[0], Default::default(), LIMIT).await.unwrap_err().to_string();
+    let refused =
+        ours.node(1).call_at_address(&theirs.members[0], Default::default(), LIMIT).await.unwrap_err().to_string();
     assert!(refused.contains("another cluster that is also named"), "{refused}");
-    assert_eq!(*theirs.node(0).fatal().borrow(), None);
+    assert_eq!(*theirs.node(0).watch_fatal_error().borrow(), None);
     ours.down().await;
     theirs.down().await;
 }

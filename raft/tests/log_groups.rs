@@ -230,7 +230,7 @@ async fn a_forgotten_group_leaves_nothing() {
     fill(&mut gone, 3, 1..9, 100).await;
     gone.save_vote(&vote(3)).await.expect("saves");
     fill(&mut stays, 1, 1..3, 100).await;
-    gone.forget().await.expect("forgets");
+    gone.delete_entries_and_vote().await.expect("forgets");
     assert_eq!(log.group_ids(), vec![2]);
     drop(log);
     let log = open(dir.path());
@@ -250,7 +250,7 @@ async fn a_failed_sync_stops_the_log_for_good() {
     let log = Log::open(dir.path(), small(), Box::new(io.clone())).expect("opens");
     let (mut one, mut two) = (log.group(1), log.group(2));
     fill(&mut one, 1, 1..4, 100).await;
-    let mut failed = log.failed();
+    let mut failed = log.watch_failure();
     assert!(failed.borrow().is_none());
     io.faults.syncs_left.store(0, Ordering::SeqCst);
     let error = append(&mut one, vec![entry(1, 4, "lost")]).await.expect_err("not durable");
@@ -286,7 +286,7 @@ async fn a_write_cut_short_stops_the_log_and_is_cut_off_at_the_next_start() {
         fill(&mut group, 1, 1..4, 100).await;
         io.faults.bytes_left.store(left, Ordering::SeqCst);
         assert!(append(&mut group, vec![entry(1, 4, vec![9; 100])]).await.is_err());
-        assert!(log.failed().borrow().is_some());
+        assert!(log.watch_failure().borrow().is_some());
         drop(log);
         let log = open(dir.path());
         assert_eq!(indexes(&read(&log.group(1)).await), vec![1, 2, 3], "{left} bytes of the last write");

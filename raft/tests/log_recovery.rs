@@ -93,7 +93,7 @@ fn the_last_record_torn_at_any_byte_is_cut_off() {
     }
 }
 
-/// Fails if `frame::durable_beyond` always returns false.
+/// Fails if `frame::was_durable_beyond` always returns false.
 #[test]
 fn a_damaged_record_before_durable_ones_refuses_the_start() {
     let whole = std::fs::read(only_segment(killed_after(6).path())).expect("reads");
@@ -116,8 +116,8 @@ fn a_damaged_record_before_durable_ones_refuses_the_start() {
     }
 }
 
-/// Fails if `recover::repair_tail` does not zero the bytes after the end, or if `Writer::put` writes 0 as the durable offset
-/// of a batch.
+/// Fails if `recover::repair_tail` does not zero the bytes after the end, or if `Writer::put` writes 0 as the durable
+/// offset of a batch.
 #[test]
 fn records_of_one_torn_write_may_arrive_out_of_order() {
     // Three entries in one write. The first one's sector is lost, and the others survive.
@@ -204,7 +204,7 @@ fn a_missing_segment_refuses_the_start() {
     assert!(matches!(try_open(dir.path()), Err(Error::MissingSegment { seq: 2, .. })));
     // Without the oldest segments there is no gap, but live entries are missing.
     std::fs::remove_file(&all[0]).expect("removes");
-    assert!(matches!(try_open(dir.path()), Err(Error::Missing { gid: 1, index: 1, .. })));
+    assert!(matches!(try_open(dir.path()), Err(Error::MissingEntry { gid: 1, index: 1, .. })));
 }
 
 /// Fails if `Segment::open` checks the checksum before the format.
@@ -276,7 +276,7 @@ proptest! {
 
     /// After any bit flip, either the start is rejected or nothing is lost or changed.
     ///
-    /// Fails if `frame::parse` ignores the checksum, or `frame::durable_beyond` always returns false.
+    /// Fails if `frame::parse` ignores the checksum, or `frame::was_durable_beyond` always returns false.
     #[test]
     fn a_flipped_bit_never_changes_what_is_read(segment in 0usize..2, place in 0.0..1.0f64, bit in 0u8..8) {
         thread_local! {

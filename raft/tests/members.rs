@@ -12,18 +12,18 @@ async fn leadership_can_be_handed_over() {
     cluster.settle(0).await;
     let (at, term) = cluster.leader(0).await;
     let to = (at + 1) % 3;
-    cluster.group(at, 0).transfer(to as u64 + 1).await.unwrap();
+    cluster.group(at, 0).transfer_leadership(to as u64 + 1).await.unwrap();
     let now = leadership(&cluster.group(to, 0), |l| l.we_lead).await;
     assert!(now.term > term);
     cluster.propose(0, "add a 1").await;
 
     let old = cluster.group(at, 0);
     leadership(&old, |l| l.term == now.term).await;
-    assert!(matches!(old.transfer(1).await, Err(ChangeError::NotLeader { leader: Some(_) })));
-    let refused = cluster.group(to, 0).transfer(9).await;
+    assert!(matches!(old.transfer_leadership(1).await, Err(ChangeError::NotLeader { leader: Some(_) })));
+    let refused = cluster.group(to, 0).transfer_leadership(9).await;
     assert!(matches!(refused, Err(ChangeError::UnknownNode(9))), "{refused:?}");
     // A transfer can be requested on any node.
-    cluster.node(at).transfer(0, at as u64 + 1).await.unwrap();
+    cluster.node(at).transfer_leadership(0, at as u64 + 1).await.unwrap();
     leadership(&cluster.group(at, 0), |l| l.we_lead).await;
     cluster.settle(0).await;
     cluster.down().await;
@@ -47,7 +47,7 @@ async fn leaders_are_spread_and_a_drained_node_leads_nothing() {
         cluster.propose(partition, "add a 1").await;
     }
     assert!(!leaders().contains(&0));
-    let refused = cluster.node(1).transfer(0, 7).await;
+    let refused = cluster.node(1).transfer_leadership(0, 7).await;
     assert!(matches!(refused, Err(ChangeError::UnknownNode(7))), "{refused:?}");
     cluster.node(0).set_draining(false);
     until("one leader per node again", || (leaders().into_iter().collect::<BTreeSet<_>>().len() == 3).then_some(()))
@@ -61,13 +61,13 @@ async fn a_stopping_node_hands_over_unless_no_voter_can_take_over() {
     let (first, _) = cluster.leader(0).await;
     cluster.settle(1).await;
     let (second, last) = ((first + 1) % 3, (first + 2) % 3);
-    let left = futures::future::join_all([first, second].map(|at| cluster.node(at).hand_over())).await;
+    let left = futures::future::join_all([first, second].map(|at| cluster.node(at).drain_before_shutdown())).await;
     assert!(left.concat().is_empty(), "{left:?}");
     for partition in 0..2 {
         leadership(&cluster.group(last, partition), |it| it.we_lead).await;
     }
     cluster.stop(first).await;
-    let left = tokio::time::timeout(LIMIT, cluster.node(last).hand_over()).await;
+    let left = tokio::time::timeout(LIMIT, cluster.node(last).drain_before_shutdown()).await;
     assert!(!left.expect("it gives up").is_empty());
     cluster.down().await;
 }
@@ -84,7 +84,7 @@ async fn the_write_buffers_follow_the_local_replicas() {
     };
     let all = cluster.config(0).store.write_buffer_bytes / 12;
     until("all for one replica", || (memtable_bytes() == Some(all)).then_some(())).await;
-    cluster.node(0).place(1, &[1]).await.unwrap();
+    cluster.node(0).move_partition(1, &[1]).await.unwrap();
     until("half for each of two", || (memtable_bytes() == Some(all / 2)).then_some(())).await;
     cluster.down().await;
 }
@@ -117,18 +117,19 @@ async fn a_drained_node_leads_when_no_other_node_can() {
 async fn a_node_without_room_leaves_the_lead_to_others() {
     let cluster = Cluster::new(3, 1).await;
     let (full, _) = cluster.leader(0).await;
-    cluster.node(full).set_full(true);
+    cluster.node(full).set_disk_full(true);
     until("another leader", || {
         let others = (0..3).filter(|at| *at != full);
         others.into_iter().find(|at| cluster.group(*at, 0).leadership().borrow().we_lead)
     })
     .await;
-    (0..3).for_each(|at| cluster.node(at).set_full(true));
+    (0..3).for_each(|at| cluster.node(at).set_disk_full(true));
     cluster.propose(0, "add a 1").await;
     cluster.down().await;
 }
 
-/// Fails if `purge::purge_limit` keeps the log for an absent follower, or if a snapshot's rows are not installed.
+/// Fails if `purge::last_purgeable_index` keeps the log for an absent follower, or if a snapshot's rows are not
+/// installed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_that_was_away_for_too_long_gets_a_snapshot() {
     let mut cluster = Cluster::with(3, 1, false, eager()).await;
@@ -186,7 +187,7 @@ async fn a_node_is_added_and_another_removed() {
         assert_eq!(counter(&cluster.group(3, partition).store().unwrap(), "a"), 435);
         let (at, _) = cluster.leader(partition).await;
         let replicas = cluster.group(at, partition).status().replicas;
-        assert_eq!(replicas.iter().filter(|r| r.voter).count(), 4, "{replicas:?}");
+        assert_eq!(replicas.iter().filter(|r| r.is_voter).count(), 4, "{replicas:?}");
     }
 
     // Remove a leader, which must transfer leadership first.
@@ -202,7 +203,7 @@ async fn a_node_is_added_and_another_removed() {
         let replicas = cluster.group(at, partition).status().replicas;
         assert!(replicas.iter().all(|r| r.node != gone) && replicas.len() == 3, "{replicas:?}");
         let left = cluster.group(leader, partition);
-        until("the removed replica to end", || (left.status().health == raft::Health::Vacant).then_some(())).await;
+        until("the removed replica to end", || (left.status().health == raft::Health::NoReplica).then_some(())).await;
         cluster.propose(partition, "add a 1").await;
     }
     // The node can rejoin as a new replica.
@@ -228,7 +229,7 @@ async fn a_removal_that_would_stop_the_group_is_refused() {
     let leads = until("the silence to be noticed", || {
         let leads = [at, up].into_iter().find(|node| cluster.group(*node, 0).status().leadership.we_lead)?;
         let replicas = cluster.group(leads, 0).status().replicas;
-        let silent = replicas.iter().find(|r| r.node == down as u64 + 1)?.silent;
+        let silent = replicas.iter().find(|r| r.node == down as u64 + 1)?.time_since_last_reply;
         silent.is_some_and(|s| s.as_secs() >= 2).then_some(leads)
     })
     .await;

@@ -55,7 +55,7 @@ async fn an_old_copy_elects_no_leader_and_can_be_replaced() {
     let mut cluster = reverted_cluster().await;
     cluster.start(LAGGING).await;
     cluster.start(REVERTED).await;
-    let reason = until("the node stops", || cluster.node(REVERTED).fatal().borrow().clone()).await;
+    let reason = until("the node stops", || cluster.node(REVERTED).watch_fatal_error().borrow().clone()).await;
     assert!(reason.contains("older copy") && reason.contains("replace-node"), "{reason}");
     // No event shows that an election has failed. The node still runs here, so it has to withhold its vote.
     let elections = cluster.config(LAGGING).timing.election_max * 2;

@@ -8,7 +8,7 @@ use crate::cluster_support::*;
 
 /// Returns the voters and the learners of a partition, as its leader reports them to the node at `at`.
 async fn placed(cluster: &Cluster, at: usize, partition: usize) -> (Vec<u64>, Vec<u64>) {
-    let placement = cluster.node(at).placement().await.swap_remove(partition).unwrap();
+    let placement = cluster.node(at).fetch_placements().await.swap_remove(partition).unwrap();
     (placement.voters, placement.learners)
 }
 
@@ -22,7 +22,7 @@ async fn deleted(cluster: &Cluster, at: usize, partition: u32) {
         let files = std::fs::read_dir(cluster.dir(at).join(format!("state/{partition}"))).unwrap().count();
         let pinned = cluster.node(at).log_stats().unwrap().pinned_bytes;
         let is_in_log = pinned.iter().any(|(group, bytes)| group % 1024 == partition && *bytes > 0);
-        (cluster.group(at, partition).status().health == Health::Vacant && files == 1 && !is_in_log).then_some(())
+        (cluster.group(at, partition).status().health == Health::NoReplica && files == 1 && !is_in_log).then_some(())
     })
     .await;
 }
@@ -30,7 +30,10 @@ async fn deleted(cluster: &Cluster, at: usize, partition: u32) {
 /// Waits until a node has a usable replica in which the counter `a` is `sum`.
 async fn serves(cluster: &Cluster, at: usize, partition: u32, sum: i64) {
     let group = cluster.group(at, partition);
-    until("a usable replica", || group.store().filter(|store| group.is_local() && counter(store, "a") == sum)).await;
+    until("a usable replica", || {
+        group.store().filter(|store| group.has_usable_replica() && counter(store, "a") == sum)
+    })
+    .await;
 }
 
 /// Commits about `mebibytes` of rows that do not compress, and waits until a new replica needs a snapshot.
@@ -56,16 +59,16 @@ async fn a_node_without_a_replica_follows_the_leader() {
     let mut cluster = Cluster::placed(4, &[vec![1, 2, 4], vec![1, 2, 3]], CheckpointConfig::default()).await;
     cluster.propose(1, "add a 1").await;
     let remote = cluster.group(3, 1);
-    until("a hint", || remote.is_led().then_some(())).await;
-    assert!(!remote.is_local() && remote.store().is_none() && cluster.node(3).is_placed());
+    until("a hint", || remote.has_live_leader().then_some(())).await;
+    assert!(!remote.has_usable_replica() && remote.store().is_none() && cluster.node(3).has_partial_placement());
     assert!(matches!(remote.propose(1, "add a 1".into()).await, Err(ProposeError::NotLeader { .. })));
     assert_eq!(placed(&cluster, 3, 0).await, (vec![1, 2, 4], vec![3]));
     assert_eq!(placed(&cluster, 3, 1).await, (vec![1, 2, 3], vec![]));
     assert!(cluster.live().into_iter().all(|node| ids(node) == [1, 2, 3, 4]));
-    assert!(matches!(cluster.node(3).transfer(0, 3).await, Err(ChangeError::UnknownNode(3))), "a learner");
+    assert!(matches!(cluster.node(3).transfer_leadership(0, 3).await, Err(ChangeError::UnknownNode(3))), "a learner");
 
     cluster.settle(1).await;
-    cluster.node(3).transfer(1, 3).await.unwrap();
+    cluster.node(3).transfer_leadership(1, 3).await.unwrap();
     let before = leadership(&remote, |now| now.leader.as_ref().is_some_and(|leader| leader.node == 3)).await;
     assert_eq!(before.leader.unwrap().endpoint, "client-3:7300");
     cluster.stop(2).await;
@@ -73,8 +76,10 @@ async fn a_node_without_a_replica_follows_the_leader() {
     assert!(after.term > before.term && !after.we_lead);
 
     cluster.stop(1).await;
-    until("the hint to expire", || (!remote.is_led() && remote.status().leadership.leader.is_none()).then_some(()))
-        .await;
+    until("the hint to expire", || {
+        (!remote.has_live_leader() && remote.status().leadership.leader.is_none()).then_some(())
+    })
+    .await;
     cluster.down().await;
 }
 
@@ -105,21 +110,21 @@ async fn a_partition_moves_to_a_new_node_and_back() {
     cluster.propose(1, "add a 1").await;
     fill(&cluster, 1, 1).await;
     let member = cluster.open_next().await;
-    assert!(matches!(cluster.node(0).place(1, &[1, 2, 4]).await, Err(ChangeError::UnknownNode(4))));
+    assert!(matches!(cluster.node(0).move_partition(1, &[1, 2, 4]).await, Err(ChangeError::UnknownNode(4))));
     for refused in [&[][..], &[1, 1, 2]] {
-        assert!(matches!(cluster.node(0).place(1, refused).await, Err(ChangeError::Refused(_))));
+        assert!(matches!(cluster.node(0).move_partition(1, refused).await, Err(ChangeError::Refused(_))));
     }
     for _ in 0..2 {
-        cluster.node(0).join(member.clone()).await.unwrap();
+        cluster.node(0).add_node_as_learner(member.clone()).await.unwrap();
     }
     assert_eq!(placed(&cluster, 0, 0).await, (vec![1, 2, 3], vec![4]));
-    assert_eq!(cluster.group(3, 1).status().health, Health::Vacant);
+    assert_eq!(cluster.group(3, 1).status().health, Health::NoReplica);
 
     // The leader leaves.
     let (gone, _) = cluster.leader(1).await;
     let others: Vec<u64> = (1..=4).filter(|node| *node != gone as u64 + 1).collect();
     for via in [3, gone] {
-        cluster.node(via).place(1, &others).await.unwrap();
+        cluster.node(via).move_partition(1, &others).await.unwrap();
     }
     assert_eq!(placed(&cluster, gone, 1).await, (others.clone(), vec![]));
     cluster.propose(1, "add a 1").await;
@@ -129,16 +134,16 @@ async fn a_partition_moves_to_a_new_node_and_back() {
     // The bootstrap list still gives it the partition.
     cluster.stop(gone).await;
     cluster.start(gone).await;
-    cluster.node(gone).init_placed(&founders, &voters).await.unwrap();
-    assert_eq!(cluster.group(gone, 1).status().health, Health::Vacant);
+    cluster.node(gone).init_with_placement(&founders, &voters).await.unwrap();
+    assert_eq!(cluster.group(gone, 1).status().health, Health::NoReplica);
 
-    cluster.node(0).place(0, &others).await.unwrap();
+    cluster.node(0).move_partition(0, &others).await.unwrap();
     assert_eq!(placed(&cluster, 0, 0).await, (others, vec![gone as u64 + 1]));
     cluster.propose(0, "add a 7").await;
     serves(&cluster, gone, 0, 7).await;
 
     for partition in 0..2 {
-        cluster.node(1).place(partition, &[1, 2, 3]).await.unwrap();
+        cluster.node(1).move_partition(partition, &[1, 2, 3]).await.unwrap();
     }
     serves(&cluster, gone, 1, 2).await;
     cluster.node(0).remove_node(4).await.unwrap();
@@ -152,7 +157,7 @@ async fn an_only_voter_hands_its_partition_over() {
     let cluster = Cluster::placed(2, &[vec![1], vec![2]], CheckpointConfig::default()).await;
     cluster.propose(1, "add a 1").await;
     assert!(matches!(cluster.node(1).drain().await, Err(ChangeError::Refused(_))));
-    cluster.node(1).place(1, &[1]).await.unwrap();
+    cluster.node(1).move_partition(1, &[1]).await.unwrap();
     serves(&cluster, 0, 1, 1).await;
     deleted(&cluster, 1, 1).await;
     cluster.node(1).drain().await.unwrap();
@@ -165,21 +170,21 @@ async fn a_replaced_voter_deletes_its_replica_when_it_returns() {
     cluster.propose(1, "add a 1").await;
     cluster.settle(1).await;
     cluster.stop(2).await;
-    cluster.node(3).place(1, &[1, 2, 4]).await.unwrap();
+    cluster.node(3).move_partition(1, &[1, 2, 4]).await.unwrap();
     cluster.propose(1, "add a 1").await;
     serves(&cluster, 3, 1, 2).await;
-    let refused = cluster.node(3).place(1, &[1, 2, 3]).await.unwrap_err().to_string();
+    let refused = cluster.node(3).move_partition(1, &[1, 2, 3]).await.unwrap_err().to_string();
     assert!(refused.contains("node 3"), "{refused}");
 
     cluster.start(2).await;
     let stale = cluster.group(2, 1);
     until("the stale replica to stop", || {
-        assert!(!stale.is_local());
+        assert!(!stale.has_usable_replica());
         stale.store().is_none().then_some(())
     })
     .await;
     deleted(&cluster, 2, 1).await;
-    until("a hint", || stale.is_led().then_some(())).await;
+    until("a hint", || stale.has_live_leader().then_some(())).await;
     cluster.down().await;
 }
 
@@ -199,15 +204,15 @@ async fn an_unfinished_copy_is_not_usable_and_can_be_undone() {
         files.filter_map(|file| file.metadata().ok()).map(|file| file.len()).sum::<u64>()
     };
     tokio::select! {
-        moved = driver.place(1, &[1, 2]) => panic!("the move ended: {moved:?}"),
+        moved = driver.move_partition(1, &[1, 2]) => panic!("the move ended: {moved:?}"),
         () = until("a part of the copy", || (received() > 0).then_some(())) => {}
     }
     assert_eq!(placed(&cluster, 1, 1).await, (vec![1], vec![2]));
     let new = cluster.group(1, 1);
-    assert!(new.store().is_some() && !new.is_local());
+    assert!(new.store().is_some() && !new.has_usable_replica());
     leadership(&new, |now| now.leader.as_ref().is_some_and(|leader| leader.node == 1)).await;
 
-    cluster.node(1).place(1, &[1]).await.unwrap();
+    cluster.node(1).move_partition(1, &[1]).await.unwrap();
     assert_eq!(placed(&cluster, 1, 1).await, (vec![1], vec![]));
     deleted(&cluster, 1, 1).await;
     cluster.down().await;
@@ -235,7 +240,7 @@ async fn copy_under_writes(cluster: &Cluster, mut watch: impl FnMut()) -> Result
     };
     tokio::select! {
         // The request goes through the second node, so that the result crosses the network.
-        moved = tokio::time::timeout(LIMIT, cluster.node(1).place(1, &[1, 2])) => moved.expect("the move ends"),
+        moved = tokio::time::timeout(LIMIT, cluster.node(1).move_partition(1, &[1, 2])) => moved.expect("the move ends"),
         never = writes => never,
     }
 }
@@ -245,14 +250,14 @@ async fn copy_under_writes(cluster: &Cluster, mut watch: impl FnMut()) -> Result
 async fn a_copy_under_writes_needs_one_snapshot_and_then_releases_the_log() {
     let cluster = short_of_log(1 << 20).await;
     let (leader, mut seen) = (cluster.group(0, 1), Vec::new());
-    copy_under_writes(&cluster, || seen.extend(leader.copies())).await.unwrap();
+    copy_under_writes(&cluster, || seen.extend(leader.snapshot_copies())).await.unwrap();
     assert!(seen.iter().any(|copy| copy.node == 2 && (1..copy.total_bytes).contains(&copy.sent_bytes)));
     assert!(seen.iter().all(|copy| copy.total_bytes == seen[0].total_bytes && copy.failure.is_none()));
     assert!(seen.is_sorted_by_key(|copy| copy.sent_bytes));
     let index = cluster.propose(1, "add a 1").await;
     cluster.settle(1).await;
     until("the log to be purged", || (leader.status().purged_index >= index).then_some(())).await;
-    assert_eq!(leader.copies(), []);
+    assert_eq!(leader.snapshot_copies(), []);
     cluster.down().await;
 }
 
@@ -260,7 +265,7 @@ async fn a_copy_under_writes_needs_one_snapshot_and_then_releases_the_log() {
 async fn a_copy_without_room_fails_with_the_reason_and_leaves_nothing() {
     let cluster = short_of_log(64 << 10).await;
     for (full, reason) in [(0, "writes outran the copy, and node 1"), (1, "the receiver has room for 0 MiB")] {
-        (0..2).for_each(|at| cluster.node(at).set_spare_bytes(if at == full { 0 } else { u64::MAX }));
+        (0..2).for_each(|at| cluster.node(at).set_spare_disk_bytes(if at == full { 0 } else { u64::MAX }));
         let failed = copy_under_writes(&cluster, || ()).await;
         assert!(matches!(&failed, Err(ChangeError::Permanent(text)) if text.contains(reason)), "{failed:?}");
         assert_eq!(placed(&cluster, 0, 1).await, (vec![1], vec![]));
@@ -282,7 +287,7 @@ async fn the_failed_copy_of_a_follower_is_reported_and_starts_again() {
     let is_purged = |node: &&Node<Counters>| node.status()[0].purged_index >= index;
     until("the log to be purged", || cluster.live().iter().all(is_purged).then_some(())).await;
     cluster.start(behind).await;
-    let copies = || cluster.live().into_iter().flat_map(|node| node.groups()[0].copies());
+    let copies = || cluster.live().into_iter().flat_map(|node| node.groups()[0].snapshot_copies());
     let failure = until("a failure", || copies().find_map(|copy| copy.failure)).await;
     assert!(failure.contains("prepare for a snapshot"), "{failure}");
     std::fs::remove_file(obstacle).unwrap();
@@ -296,12 +301,14 @@ async fn a_bootstrap_that_could_split_a_partition_is_rejected() {
     let mut cluster = Cluster::unfounded(2, 2, false, CheckpointConfig::default()).await;
     let founders = cluster.members.clone();
     for voters in [vec![vec![1]], vec![vec![1], vec![]], vec![vec![1], vec![3]], vec![vec![1, 1], vec![2]]] {
-        let refused = cluster.node(0).init_placed(&founders, &voters).await;
+        let refused = cluster.node(0).init_with_placement(&founders, &voters).await;
         assert!(matches!(refused, Err(Error::Config { field: "voters", .. })), "{voters:?}: {refused:?}");
     }
     let (voters, other) = ([vec![1], vec![2]], [vec![1], vec![1]]);
-    let (first, second) =
-        tokio::join!(cluster.node(0).init_placed(&founders, &other), cluster.node(1).init_placed(&founders, &voters));
+    let (first, second) = tokio::join!(
+        cluster.node(0).init_with_placement(&founders, &other),
+        cluster.node(1).init_with_placement(&founders, &voters)
+    );
     for refused in [first, second] {
         assert!(refused.unwrap_err().to_string().contains("the same settings"));
     }
@@ -315,17 +322,17 @@ async fn a_bootstrap_that_could_split_a_partition_is_rejected() {
     // A new node takes itself for an initial member, and a member is restarted with the new list.
     cluster.open_next().await;
     let grown = [vec![1], vec![3]];
-    cluster.node(0).init_placed(&cluster.members, &grown).await.unwrap();
-    let refused = cluster.node(2).init_placed(&cluster.members, &grown).await.unwrap_err().to_string();
+    cluster.node(0).init_with_placement(&cluster.members, &grown).await.unwrap();
+    let refused = cluster.node(2).init_with_placement(&cluster.members, &grown).await.unwrap_err().to_string();
     assert!(refused.contains("must join"), "{refused}");
     cluster.node(0).init(&founders).await.unwrap();
-    assert!([0, 2].iter().all(|at| cluster.group(*at, 1).status().health == Health::Vacant));
+    assert!([0, 2].iter().all(|at| cluster.group(*at, 1).status().health == Health::NoReplica));
 
     cluster.stop(1).await;
     std::fs::remove_dir_all(cluster.dir(1)).unwrap();
     cluster.start(1).await;
-    let refused = cluster.node(1).init_placed(&founders, &voters).await;
-    assert!(matches!(refused, Err(Error::Amnesia { node: 2, peer: 1 })), "{refused:?}");
+    let refused = cluster.node(1).init_with_placement(&founders, &voters).await;
+    assert!(matches!(refused, Err(Error::DataLost { node: 2, peer: 1 })), "{refused:?}");
     cluster.down().await;
 }
 
@@ -336,7 +343,7 @@ async fn an_interrupted_bootstrap_continues() {
     // A dangling link makes the creation of partition 2 fail.
     let obstacle = cluster.dir(0).join("state/2/CURRENT.tmp");
     std::os::unix::fs::symlink("no/such/directory", &obstacle).unwrap();
-    assert!(matches!(cluster.node(0).init_placed(&members, &voters).await, Err(Error::Io { .. })));
+    assert!(matches!(cluster.node(0).init_with_placement(&members, &voters).await, Err(Error::Io { .. })));
     assert_eq!(cluster.group(0, 1).status().health, Health::Running);
     cluster.stop(0).await;
     std::fs::remove_file(obstacle).unwrap();
@@ -356,7 +363,7 @@ async fn a_node_without_a_replica_can_skip_an_entry() {
     let (at, term) = cluster.leader(1).await;
     let _ = cluster.group(at, 1).propose(term, "poison".into()).await;
     until("a halt", || matches!(cluster.group(at, 1).status().health, Health::Halted(_)).then_some(())).await;
-    until("the members", || cluster.node(2).is_placed().then_some(())).await;
+    until("the members", || cluster.node(2).has_partial_placement().then_some(())).await;
     assert_eq!(cluster.node(2).skip_entry(1, index, crc32fast::hash(b"poison"), &[]).await.unwrap(), [2]);
     cluster.propose(1, "add a 2").await;
     serves(&cluster, at, 1, 3).await;

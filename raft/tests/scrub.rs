@@ -53,9 +53,9 @@ fn checkpoints() -> CheckpointConfig {
 }
 
 fn rewrite(node: &Node<Counters>, partition: u32) {
-    let mut next = Some(node.rewrite(partition, &|_| Ok(vec![vec![1]..vec![0xff]])).unwrap());
+    let mut next = Some(node.begin_row_scrub(partition, &|_| Ok(vec![vec![1]..vec![0xff]])).unwrap());
     while let Some(rewrite) = next {
-        next = rewrite.step().unwrap();
+        next = rewrite.scrub_next_range().unwrap();
     }
 }
 
@@ -67,21 +67,21 @@ async fn a_partition_is_scrubbed_when_its_log_and_its_copies_are() {
     let (node, incoming) = (cluster.node(0), cluster.dir(0).join("state/1/incoming"));
     fs::create_dir(&incoming).unwrap();
     fs::write(incoming.join("000001.sst"), SECRET).unwrap();
-    assert!(node.scrubbed(1).unwrap().abandoned.is_some());
+    assert!(node.scrub_progress(1).unwrap().abandoned_files_since.is_some());
     let backup = cluster.group(0, 1).checkpoint().unwrap();
 
     rewrite(node, 1);
     let scrub = tokio::spawn(node.scrub_files(vec![1], false));
     until("the purge", || (cluster.group(0, 1).status().purged_index >= index).then_some(())).await;
-    let scrubbed = node.scrubbed(1).unwrap();
-    assert_eq!((scrubbed.rows, scrubbed.files, scrubbed.abandoned), (index, 0, None));
+    let scrubbed = node.scrub_progress(1).unwrap();
+    assert_eq!((scrubbed.rows_index, scrubbed.files_index, scrubbed.abandoned_files_since), (index, 0, None));
     drop(backup);
     scrub.await.unwrap().unwrap();
     assert_eq!(holders(&cluster.dir(0)), [""; 0]);
 
     cluster.stop(0).await;
     cluster.start(0).await;
-    assert_eq!([0, 1].map(|partition| cluster.node(0).scrubbed(partition).unwrap().files), [0, index]);
+    assert_eq!([0, 1].map(|partition| cluster.node(0).scrub_progress(partition).unwrap().files_index), [0, index]);
     cluster.down().await;
 }
 
@@ -92,15 +92,15 @@ async fn a_moved_replica_leaves_its_old_node_and_takes_the_state_of_its_rows_alo
     rewrite(cluster.node(0), 1);
     cluster.node(0).scrub_files(vec![1], false).await.unwrap();
     cluster.propose(1, &format!("big {SECRET}")).await;
-    cluster.node(0).place(1, &[2]).await.unwrap();
+    cluster.node(0).move_partition(1, &[2]).await.unwrap();
     let (old, new) = (cluster.node(0), cluster.node(1));
-    let scrubbed = new.scrubbed(1).unwrap();
-    assert_eq!((scrubbed.rows, scrubbed.files), (index, 0));
+    let scrubbed = new.scrub_progress(1).unwrap();
+    assert_eq!((scrubbed.rows_index, scrubbed.files_index), (index, 0));
 
-    let is_vacant = || cluster.group(0, 1).status().health == Health::Vacant;
-    until("the deletion", || old.scrubbed(1).ok()?.abandoned.filter(|_| is_vacant())).await;
+    let is_vacant = || cluster.group(0, 1).status().health == Health::NoReplica;
+    until("the deletion", || old.scrub_progress(1).ok()?.abandoned_files_since.filter(|_| is_vacant())).await;
     assert!(holders(&cluster.dir(0)).iter().any(|name| name.starts_with("segment-")));
     old.scrub_files(vec![1], false).await.unwrap();
-    assert_eq!((holders(&cluster.dir(0)), old.scrubbed(1).unwrap().abandoned), (Vec::new(), None));
+    assert_eq!((holders(&cluster.dir(0)), old.scrub_progress(1).unwrap().abandoned_files_since), (Vec::new(), None));
     cluster.down().await;
 }

@@ -69,7 +69,7 @@ fn write(rows: &mut Rows, batch: &mut Batch, change: &Change) {
             rows.retain(|key, _| !(key.as_slice() >= [from].as_slice() && key.as_slice() < [to].as_slice()));
         }
         Change::Add(k, delta) => {
-            batch.add(&[k], delta);
+            batch.add_to_counter(&[k], delta);
             let row = rows.entry(vec![k]).or_insert_with(|| vec![0; 8]);
             let sum = i64::from_le_bytes(row.as_slice().try_into().unwrap()).wrapping_add(delta);
             *row = sum.to_le_bytes().to_vec();
@@ -100,7 +100,7 @@ proptest! {
     #[test]
     fn it_is_an_ordered_map(steps in proptest::collection::vec(step(), 1..40)) {
         let dir = tempfile::tempdir().unwrap();
-        let mut store = Store::open_alone(dir.path(), &config(), None).unwrap();
+        let mut store = Store::open_standalone(dir.path(), &config(), None).unwrap();
         let mut rows = Rows::new();
         let mut looked: Vec<(Snapshot, Rows)> = Vec::new();
         let mut in_deleted_range = [false; 201];
@@ -125,7 +125,7 @@ proptest! {
                     store.flush().unwrap();
                     looked.clear();
                     drop(store);
-                    store = Store::open_alone(dir.path(), &config(), None).unwrap();
+                    store = Store::open_standalone(dir.path(), &config(), None).unwrap();
                 }
                 Step::Look => looked.push((store.snapshot(), rows.clone())),
                 Step::Get(key) => {
@@ -170,7 +170,7 @@ proptest! {
 fn only_flushed_rows_are_sure_to_survive() {
     let dir = tempfile::tempdir().unwrap();
     let copy = tempfile::tempdir().unwrap();
-    let store = Store::open_alone(dir.path(), &config(), None).unwrap();
+    let store = Store::open_standalone(dir.path(), &config(), None).unwrap();
     let put = |key: &[u8]| {
         let mut batch = Batch::default();
         batch.put(key, b"row");
@@ -187,7 +187,7 @@ fn only_flushed_rows_are_sure_to_survive() {
             std::fs::copy(&path, copy.path().join(name)).unwrap();
         }
     }
-    let crashed = Store::open_alone(copy.path(), &config(), None).unwrap();
+    let crashed = Store::open_standalone(copy.path(), &config(), None).unwrap();
     assert!(crashed.get(b"flushed").unwrap().is_some());
     assert!(crashed.get(b"later").unwrap().is_none());
 }
@@ -200,7 +200,7 @@ fn compaction_drops_what_the_filter_names() {
         let mark = mark.clone();
         Arc::new(move |key: &[u8], _: &[u8]| key[0] < mark.load(Ordering::Relaxed))
     };
-    let store = Store::open_alone(dir.path(), &config(), Some(filter)).unwrap();
+    let store = Store::open_standalone(dir.path(), &config(), Some(filter)).unwrap();
     let mut batch = Batch::default();
     for key in 1..10u8 {
         batch.put(&[key], b"row");
@@ -224,10 +224,10 @@ fn compaction_drops_what_the_filter_names() {
 #[test]
 fn reading_a_malformed_counter_fails() {
     let dir = tempfile::tempdir().unwrap();
-    let store = Store::open_alone(dir.path(), &config(), None).unwrap();
+    let store = Store::open_standalone(dir.path(), &config(), None).unwrap();
     let mut batch = Batch::default();
     batch.put(b"value", b"not eight bytes long");
-    batch.add(b"value", 1);
+    batch.add_to_counter(b"value", 1);
     store.write(batch).unwrap();
     assert!(store.get(b"value").is_err());
     let mut seen = 0;
@@ -247,7 +247,7 @@ fn keys_of_the_crate_itself_are_out_of_reach() {
 #[test]
 fn a_snapshot_outlives_its_store_handle() {
     let dir = tempfile::tempdir().unwrap();
-    let store = Store::open_alone(dir.path(), &config(), None).unwrap();
+    let store = Store::open_standalone(dir.path(), &config(), None).unwrap();
     let mut batch = Batch::default();
     batch.put(b"a", b"1");
     store.write(batch).unwrap();

@@ -39,7 +39,8 @@ fn copy(from: &Path, to: &Path) {
 fn look(dir: &Path) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut partitions = 0;
-    verify::directory(dir, &mut |finding| found.push(finding), &mut |_| partitions += 1).expect("can be looked at");
+    verify::check_directory(dir, &mut |finding| found.push(finding), &mut |_| partitions += 1)
+        .expect("can be looked at");
     let rows_damaged = found.iter().any(|f| matches!(f.damage, Some(Damage::Rows | Damage::Identity)));
     assert_eq!(partitions, usize::from(!rows_damaged), "{found:?}");
     found
@@ -47,7 +48,7 @@ fn look(dir: &Path) -> Vec<Finding> {
 
 fn only(dir: &Path, damage: Option<Damage>, words: &str) {
     let found = look(dir);
-    let told = found.iter().any(|finding| finding.damage == damage && finding.what.contains(words));
+    let told = found.iter().any(|finding| finding.damage == damage && finding.description.contains(words));
     assert!(told && found.iter().all(|finding| finding.damage == damage), "{words:?}: {found:#?}");
 }
 
@@ -95,7 +96,7 @@ async fn rows_and_log_must_meet() {
         fs::remove_file(entry.expect("readable").path()).expect("removed");
     }
     let found = look(&dir);
-    assert!(found.iter().any(|finding| finding.what.contains("its votes are lost")), "{found:#?}");
+    assert!(found.iter().any(|finding| finding.description.contains("its votes are lost")), "{found:#?}");
 }
 
 /// Fails if `verify` passes a directory on which a node refuses to start.

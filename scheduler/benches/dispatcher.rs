@@ -11,7 +11,7 @@ use scheduler::dispatcher::{
     ScanProgress, SessionId, Term, Topic, WorkResult, shard_of,
 };
 use scheduler::lane::{Class, Generation, LaneId, Position, TopicId};
-use scheduler::reply::{Fired, Reply};
+use scheduler::reply::{FiringEntry, Reply};
 use scheduler::store::StoreError;
 use scheduler::time::{Now, Timestamp, Uptime};
 
@@ -19,8 +19,8 @@ const ROWS: u64 = 100_000;
 const EXECUTORS: usize = 4;
 const TOPIC: TopicId = TopicId(0);
 const DUE: Timestamp = Timestamp::from_millis(2_000);
-const NOW: Now = Now { time: DUE, up: Uptime::from_millis(2_000) };
-const FIRED: Fired = Fired { time: DUE, index: 1_000 };
+const NOW: Now = Now { time: DUE, uptime: Uptime::from_millis(2_000) };
+const FIRED: FiringEntry = FiringEntry { time: DUE, index: 1_000 };
 
 /// One lane of rows in memory, in the order of a sequential read.
 struct Source {
@@ -42,7 +42,7 @@ impl Source {
                 snoozes: 0,
                 fired: FIRED,
                 skip_when_later: Default::default(),
-                blocked: Default::default(),
+                delay_by_links: Default::default(),
                 has_links: false,
                 has_concurrency_key: false,
                 value: value.clone(),
@@ -63,12 +63,12 @@ impl RowSource for Source {
         rows: &mut Vec<Row>,
     ) -> Result<ScanProgress, StoreError> {
         if lane.class() != Class::Normal {
-            return Ok(ScanProgress { last: None, more: false });
+            return Ok(ScanProgress { last: None, has_more: false });
         }
         let start = self.rows.partition_point(|row| row.position < from);
         let end = self.rows.partition_point(|row| row.position <= to).min(start + rows_max);
         rows.extend(self.rows[start..end].iter().map(|row| Row { id: Arc::from(&*row.id), ..row.clone() }));
-        Ok(ScanProgress { last: rows.last().map(|row| row.position), more: end < self.rows.len() })
+        Ok(ScanProgress { last: rows.last().map(|row| row.position), has_more: end < self.rows.len() })
     }
 
     fn count(&self, _: LaneId, _: Position, _: Position, _: usize) -> Result<Option<(Position, usize)>, StoreError> {
@@ -82,11 +82,11 @@ impl RowSource for Source {
 
 fn dispatcher(source: &Source, in_flight_max: u32) -> Dispatcher {
     let began = Timestamp::from_millis(1_000);
-    let now = Now { time: began, up: Uptime::from_millis(1_000) };
+    let now = Now { time: began, uptime: Uptime::from_millis(1_000) };
     let mut d = Dispatcher::new(Config::default(), Term { epoch: 1, term: 1, first_index: 5, watermark: began }, now);
     let settings = TopicSettings { lease_ms: 30_000, ..TopicSettings::default() };
     d.set_topic(now, Topic { id: TOPIC, namespace: "shop".into(), name: "send".into(), settings });
-    d.set_lane(LaneId::new(TOPIC, Class::Normal), Marks { floor: Position::MIN, released: None });
+    d.set_lane_marks(LaneId::new(TOPIC, Class::Normal), Marks { floor: Position::MIN, released: None });
     for n in 0..EXECUTORS {
         let hello = Hello {
             executor: format!("executor-{n}").into(),
@@ -96,9 +96,9 @@ fn dispatcher(source: &Source, in_flight_max: u32) -> Dispatcher {
             bytes_max: usize::MAX,
             ..Hello::default()
         };
-        d.open(now, hello, source).expect("a source that never fails");
+        d.open_session(now, hello, source).expect("a source that never fails");
     }
-    d.advance(DUE, [LaneId::new(TOPIC, Class::Normal)]);
+    d.advance_watermark(DUE, [LaneId::new(TOPIC, Class::Normal)]);
     d
 }
 
@@ -115,7 +115,7 @@ fn burst(d: &mut Dispatcher, source: &Source, complete: bool) -> u64 {
         for ticket in std::mem::take(&mut proposals) {
             index += 1;
             let reply = Reply::RunDecided { rejected: Vec::new() };
-            d.decided(NOW, ticket, Decision::Applied { index, time: DUE, reply });
+            d.handle_decision(NOW, ticket, Decision::Applied { index, time: DUE, reply });
         }
         for action in actions.drain(..) {
             match action {
@@ -138,12 +138,12 @@ fn burst(d: &mut Dispatcher, source: &Source, complete: bool) -> u64 {
                         result: WorkResult::success(Bytes::new()),
                     });
                     let outcomes = outcomes.collect();
-                    d.report(NOW, Origin::Session(SessionId(session)), &names[session as usize - 1], outcomes);
-                    d.credit(NOW, SessionId(session), credit);
+                    d.report_outcomes(NOW, Origin::Session(SessionId(session)), &names[session as usize - 1], outcomes);
+                    d.grant_credit(NOW, SessionId(session), credit);
                 }
                 Action::Propose { ticket, command: Kind::CompleteRun(_) } => proposals.push(ticket),
                 Action::Propose { ticket, .. } => {
-                    d.decided(NOW, ticket, Decision::Applied { index, time: DUE, reply: Reply::Done });
+                    d.handle_decision(NOW, ticket, Decision::Applied { index, time: DUE, reply: Reply::Done });
                 }
                 Action::Results { results, .. } => answered += results.len() as u64,
                 Action::Assigned { .. } | Action::Revoke { .. } => {}

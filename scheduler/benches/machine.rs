@@ -18,7 +18,7 @@ const TRIGGERS: usize = 1_000;
 
 fn entry(time: u64, kinds: impl Iterator<Item = Kind>) -> Bytes {
     let commands = kinds.map(|kind| Command { kind: Some(kind) }).collect();
-    Entry { time, commands, level: 1 }.encode_to_vec().into()
+    Entry { time, commands, feature_level: 1 }.encode_to_vec().into()
 }
 
 /// Returns an entry of schedules whose due times are `apart` milliseconds apart.
@@ -45,7 +45,7 @@ fn run(apart: u64) -> Bytes {
             generation: Generation::new(1, number),
         },
         executor: "executor-1".into(),
-        counter: number as u64,
+        token_counter: number as u64,
     };
     let successes: Vec<_> = (0..TRIGGERS).map(success).collect();
     let lane = LaneId::new(TopicId(0), Class::Normal);

@@ -19,21 +19,21 @@ pub const TOPIC: u8 = 0x03;
 /// Lane → its marks.
 pub const LANE: u8 = 0x04;
 /// (lane, due, generation) → trigger.
-pub const DUE: u8 = 0x10;
+pub const TRIGGER: u8 = 0x10;
 /// Hash of (namespace, id) → the trigger's location and outcome.
 pub const ID: u8 = 0x11;
 /// (lane, due, index of the scheduling entry, index of the completing entry) → a run of successes.
 pub const RUN: u8 = 0x12;
 /// Time → index of the entry that advanced the watermark to that time (a fire record).
-pub const FIRED: u8 = 0x13;
+pub const FIRE_RECORD: u8 = 0x13;
 /// (lane, upper position) → the range that one entry released in a paused or rate-limited lane.
 pub const RELEASE: u8 = 0x14;
 /// (minute, lane) → counter of the rows due in that minute.
 pub const MINUTE_COUNT: u8 = 0x15;
 /// Lane → counter of rows that have not ended.
-pub const UNFINISHED: u8 = 0x16;
+pub const UNFINISHED_COUNT: u8 = 0x16;
 /// (visible until, hash) → history key of a trigger that ended individually, for the sweep.
-pub const ENDED: u8 = 0x17;
+pub const EXPIRY: u8 = 0x17;
 /// (lane, due, generation) → id of a trigger that ended individually, for listing in order.
 pub const HISTORY: u8 = 0x18;
 /// Lane → counter of completions since the partition began.
@@ -41,18 +41,18 @@ pub const COMPLETIONS: u8 = 0x19;
 /// Name of a namespace, or `*` → its settings.
 pub const NAMESPACE: u8 = 0x1a;
 /// The highest version of the settings of any deleted topic, in a single row. Since feature level 4.
-pub const DELETED_VERSION: u8 = 0x1b;
+pub const DELETED_TOPIC_VERSION: u8 = 0x1b;
 /// Index of an entry that erased personal data → its time. Since feature level 4.
-pub const ERASED: u8 = 0x1c;
+pub const ERASURE: u8 = 0x1c;
 /// Topic number → counter of its triggers that have links and have not ended. Since feature level 4, as are the next
 /// four tables.
-pub const LINKED: u8 = 0x1d;
+pub const LINKED_COUNT: u8 = 0x1d;
 /// Hash of (namespace, id) → the counts of a parent's children, until they are final.
 pub const CHILDREN: u8 = 0x1e;
 /// Hash of (namespace, concurrency key) → the key's limit and holders.
-pub const KEY: u8 = 0x1f;
+pub const CONCURRENCY_KEY: u8 = 0x1f;
 /// (hash of a concurrency key, due, first generation) → a trigger that waits for a slot.
-pub const KEY_QUEUE: u8 = 0x20;
+pub const CONCURRENCY_QUEUE: u8 = 0x20;
 /// Sequence number → moves of linked triggers that an entry has left to the next ones.
 pub const FOLLOW_UP: u8 = 0x21;
 /// (namespace, topic name, campaign) → the campaign's counts. Since feature level 4, as are the next two tables.
@@ -60,9 +60,9 @@ pub const CAMPAIGN: u8 = 0x22;
 /// (visible until, key of a campaign whose triggers have all ended) → nothing, for the sweep.
 pub const CAMPAIGN_EXPIRY: u8 = 0x23;
 /// Topic number → counter of its triggers that a campaign counts and that have not ended.
-pub const IN_CAMPAIGNS: u8 = 0x24;
+pub const IN_CAMPAIGNS_COUNT: u8 = 0x24;
 /// Tags from here on belong to the business domains.
-pub const DOMAIN_FIRST: u8 = 0x80;
+pub const FIRST_DOMAIN_TAG: u8 = 0x80;
 
 const MINUTE_MS: u64 = 60_000;
 
@@ -122,13 +122,13 @@ pub fn meta() -> [u8; 1] {
     [META]
 }
 
-pub fn deleted_version() -> [u8; 1] {
-    [DELETED_VERSION]
+pub fn deleted_topic_version() -> [u8; 1] {
+    [DELETED_TOPIC_VERSION]
 }
 
 /// Returns the key that records an erasure by the entry `index`.
-pub fn erased(index: u64) -> [u8; 9] {
-    u64_key(ERASED, index)
+pub fn erasure(index: u64) -> [u8; 9] {
+    u64_key(ERASURE, index)
 }
 
 /// Returns the key of a topic's number. Names contain no zero byte.
@@ -158,7 +158,7 @@ pub fn lane(lane: LaneId) -> [u8; 5] {
 
 /// Returns the key of a lane's counter of rows that have not ended.
 pub fn unfinished_counter(lane: LaneId) -> [u8; 5] {
-    u32_key(UNFINISHED, lane.number())
+    u32_key(UNFINISHED_COUNT, lane.number())
 }
 
 /// Returns the key of a lane's counter of completions.
@@ -168,7 +168,7 @@ pub fn completions_counter(lane: LaneId) -> [u8; 5] {
 
 /// Returns the key of a trigger's row.
 pub fn trigger(lane: LaneId, position: Position) -> [u8; 21] {
-    position_key(DUE, lane, position)
+    position_key(TRIGGER, lane, position)
 }
 
 /// Returns the key of the history row of a trigger that ended individually.
@@ -207,16 +207,16 @@ pub fn id(hash: IdHash) -> [u8; 17] {
 
 /// Returns the key of a topic's counter of triggers with links.
 pub fn linked_counter(topic: TopicId) -> [u8; 5] {
-    u32_key(LINKED, topic.0)
+    u32_key(LINKED_COUNT, topic.0)
 }
 
 /// Returns the key of a topic's counter of triggers in campaigns.
 pub fn in_campaigns_counter(topic: TopicId) -> [u8; 5] {
-    u32_key(IN_CAMPAIGNS, topic.0)
+    u32_key(IN_CAMPAIGNS_COUNT, topic.0)
 }
 
 /// Returns the topic in a [`linked_counter`] or [`in_campaigns_counter`] key.
-pub fn counted_topic(key: &[u8]) -> Option<TopicId> {
+pub fn topic_of_counter(key: &[u8]) -> Option<TopicId> {
     u32_at(key, 1).filter(|_| key.len() == 5).map(TopicId)
 }
 
@@ -227,14 +227,14 @@ pub fn children(parent: IdHash) -> [u8; 17] {
 
 /// Returns the key of a concurrency key's row.
 pub fn concurrency_key(hash: IdHash) -> [u8; 17] {
-    hash_key(KEY, hash)
+    hash_key(CONCURRENCY_KEY, hash)
 }
 
 /// Returns the key of an entry in the queue of a concurrency key.
-pub fn key_queue(hash: IdHash, place: Position) -> [u8; 33] {
-    let mut key = hash_key(KEY_QUEUE, hash);
-    write_field(&mut key, 17, &place.due.as_millis().to_be_bytes());
-    write_field(&mut key, 25, &place.generation.number().to_be_bytes());
+pub fn concurrency_queue(hash: IdHash, queue_position: Position) -> [u8; 33] {
+    let mut key = hash_key(CONCURRENCY_QUEUE, hash);
+    write_field(&mut key, 17, &queue_position.due.as_millis().to_be_bytes());
+    write_field(&mut key, 25, &queue_position.generation.number().to_be_bytes());
     key
 }
 
@@ -287,13 +287,13 @@ pub fn run(lane: LaneId, due: Timestamp, scheduling_index: u64, completing_index
 }
 
 /// Returns the first [`run`] key that can contain this position or a later one.
-pub fn run_from(lane: LaneId, position: Position) -> [u8; 29] {
-    run(lane, position.due, position.generation.index(), 0)
+pub fn first_run_key_for(lane: LaneId, position: Position) -> [u8; 29] {
+    run(lane, position.due, position.generation.log_index(), 0)
 }
 
 /// Returns the start and the end of the [`run`] keys that can contain this position.
 pub(crate) fn run_range(lane: LaneId, position: Position) -> ([u8; 29], [u8; 29]) {
-    (run_from(lane, position), run(lane, position.due, position.generation.index(), u64::MAX))
+    (first_run_key_for(lane, position), run(lane, position.due, position.generation.log_index(), u64::MAX))
 }
 
 /// Returns the due time, scheduling index and completing index in a [`run`] key.
@@ -305,7 +305,7 @@ pub fn run_fields(key: &[u8]) -> Option<(Timestamp, u64, u64)> {
 
 /// Returns the key of the fire record for this time.
 pub fn fire_record(time: Timestamp) -> [u8; 9] {
-    u64_key(FIRED, time.as_millis())
+    u64_key(FIRE_RECORD, time.as_millis())
 }
 
 /// Returns the time in a [`fire_record`] key.
@@ -333,7 +333,7 @@ pub fn minute_counter_fields(key: &[u8]) -> Option<(Timestamp, LaneId)> {
 
 /// Returns the key by which the sweep finds an ended trigger at `visible_until`.
 pub fn expiry(visible_until: Timestamp, hash: IdHash) -> [u8; 25] {
-    let mut key = [ENDED; 25];
+    let mut key = [EXPIRY; 25];
     write_field(&mut key, 1, &visible_until.as_millis().to_be_bytes());
     write_field(&mut key, 9, &hash.0);
     key
@@ -376,13 +376,13 @@ mod tests {
         fn the_next_position_is_the_next_key((lane, position) in place()) {
             let next = trigger(lane, position.next());
             prop_assert!(next > trigger(lane, position) || position == Position::end_of(Timestamp::MAX));
-            prop_assert!(trigger(lane, position).as_slice() < lane_end(DUE, lane).as_slice());
+            prop_assert!(trigger(lane, position).as_slice() < lane_end(TRIGGER, lane).as_slice());
         }
 
         #[test]
         fn fields_come_back((lane, position) in place(), completing_index in 0u64..1 << 52) {
-            let key = run(lane, position.due, position.generation.index(), completing_index);
-            prop_assert_eq!(run_fields(&key), Some((position.due, position.generation.index(), completing_index)));
+            let key = run(lane, position.due, position.generation.log_index(), completing_index);
+            prop_assert_eq!(run_fields(&key), Some((position.due, position.generation.log_index(), completing_index)));
             let key = minute_counter(minute_of(position.due), lane);
             prop_assert_eq!(minute_counter_fields(&key), Some((minute_of(position.due), lane)));
         }

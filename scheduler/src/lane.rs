@@ -112,7 +112,7 @@ impl Class {
     pub const LAST: Class = Class::Blocked;
     pub const COUNT: usize = Class::LAST as usize + 1;
     /// Every class except dead letters and blocked triggers, in order.
-    pub const DELIVERED: [Class; 6] =
+    pub const DELIVERABLE: [Class; 6] =
         [Class::High, Class::Normal, Class::Low, Class::Retry, Class::HighRetry, Class::LowRetry];
     /// The classes of retries, by priority.
     pub const RETRIES: [Class; 3] = [Class::HighRetry, Class::Retry, Class::LowRetry];
@@ -133,7 +133,7 @@ impl Class {
     }
 
     /// Returns whether the dispatcher reads lanes of this class.
-    pub fn is_delivered(self) -> bool {
+    pub fn is_deliverable(self) -> bool {
         !matches!(self, Class::Dead | Class::Blocked)
     }
 
@@ -143,7 +143,7 @@ impl Class {
     }
 
     /// Returns the class for the retries of first attempts of this class.
-    pub fn of_retries(self) -> Self {
+    pub fn retry_class(self) -> Self {
         match self {
             Class::High => Class::HighRetry,
             Class::Low => Class::LowRetry,
@@ -179,12 +179,12 @@ impl Generation {
     }
 
     /// Returns the log index of the entry that created it.
-    pub fn index(self) -> u64 {
+    pub fn log_index(self) -> u64 {
         self.0 >> 12
     }
 
     /// Returns its place: its number among the generations of that entry, from 0.
-    pub fn place(self) -> u16 {
+    pub fn place_in_entry(self) -> u16 {
         (self.0 & 0xfff) as u16
     }
 }

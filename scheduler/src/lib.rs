@@ -53,13 +53,13 @@ pub mod dispatcher;
 pub mod fuzzing;
 #[cfg(test)]
 mod golden;
+#[doc(hidden)]
+pub mod injected_bugs;
 pub mod keys;
 pub mod lane;
 pub mod machine;
 pub mod memory;
 pub mod overlay;
-#[doc(hidden)]
-pub mod planted;
 pub mod read;
 pub mod record;
 pub mod reply;

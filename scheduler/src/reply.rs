@@ -15,7 +15,7 @@ pub enum Reply {
         /// Whether the request was a duplicate.
         replayed: bool,
         /// The local time of the first request, if it had one.
-        local: Option<LocalTime>,
+        local_time: Option<LocalTime>,
     },
     /// To a Schedule that kept or replaced a trigger.
     Existed {
@@ -24,7 +24,7 @@ pub enum Reply {
         /// Whether the request was a duplicate.
         replayed: bool,
         /// The local time of that version, if it had one.
-        local: Option<LocalTime>,
+        local_time: Option<LocalTime>,
     },
     /// To Transact.
     Transacted {
@@ -67,10 +67,10 @@ pub struct Receipt {
     /// The due time of that generation.
     pub due: Timestamp,
     /// When it fired, if it did.
-    pub fired: Option<Fired>,
+    pub fired: Option<FiringEntry>,
     pub outcome: Outcome,
     /// Time of the entry at `log_index`.
-    pub decided: Timestamp,
+    pub decided_at: Timestamp,
     /// The executor whose report was accepted. Empty if there was no report.
     pub executor: String,
     /// Attempt that ended it, counted from 1; 0 when it never fired.
@@ -81,7 +81,7 @@ pub struct Receipt {
 
 /// The entry that fired a trigger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Fired {
+pub struct FiringEntry {
     pub time: Timestamp,
     pub index: u64,
 }
@@ -228,5 +228,5 @@ pub enum Effect {
     /// The settings of a namespace changed to these.
     NamespaceChanged(Box<SetNamespace>),
     /// A command changed the visible state of a trigger. Firing by the watermark alone has no such effect.
-    Changed { namespace: Arc<str>, id: String },
+    NotifyWatchers { namespace: Arc<str>, id: String },
 }

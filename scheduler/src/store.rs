@@ -110,20 +110,20 @@ pub enum Write {
 
 /// A borrowed [`Write`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Change<'a> {
+pub enum WriteRef<'a> {
     Put { key: &'a [u8], value: &'a [u8] },
     Delete { key: &'a [u8] },
     DeleteRange { from: &'a [u8], to: &'a [u8] },
     Add { key: &'a [u8], delta: i64 },
 }
 
-impl From<Change<'_>> for Write {
-    fn from(change: Change<'_>) -> Write {
+impl From<WriteRef<'_>> for Write {
+    fn from(change: WriteRef<'_>) -> Write {
         match change {
-            Change::Put { key, value } => Write::Put { key: key.to_vec(), value: value.to_vec() },
-            Change::Delete { key } => Write::Delete { key: key.to_vec() },
-            Change::DeleteRange { from, to } => Write::DeleteRange { from: from.to_vec(), to: to.to_vec() },
-            Change::Add { key, delta } => Write::Add { key: key.to_vec(), delta },
+            WriteRef::Put { key, value } => Write::Put { key: key.to_vec(), value: value.to_vec() },
+            WriteRef::Delete { key } => Write::Delete { key: key.to_vec() },
+            WriteRef::DeleteRange { from, to } => Write::DeleteRange { from: from.to_vec(), to: to.to_vec() },
+            WriteRef::Add { key, delta } => Write::Add { key: key.to_vec(), delta },
         }
     }
 }

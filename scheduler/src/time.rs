@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// How far ahead a trigger may be due: ten years.
-pub const HORIZON: Delay = Delay::from_days(3_653);
+pub const SCHEDULING_HORIZON: Delay = Delay::from_days(3_653);
 
 /// Milliseconds since 1970-01-01T00:00:00Z.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -25,7 +25,7 @@ pub struct Now {
     /// still.
     pub time: Timestamp,
     /// The monotonic clock, which measures durations.
-    pub up: Uptime,
+    pub uptime: Uptime,
 }
 
 impl Timestamp {

@@ -35,22 +35,22 @@ pub const RELEASE_PREVIOUS: &str = "0.4.0";
 /// The level of [`RELEASE_PREVIOUS`]. A handler needs no gate for this level or a lower one.
 pub const LEVEL_PREVIOUS: u32 = LEVEL_0_4;
 
-static NEXT_RELEASE: AtomicBool = AtomicBool::new(false);
+static ACTS_AS_NEXT_RELEASE: AtomicBool = AtomicBool::new(false);
 
 /// Makes this process act as a fictitious next release, whose apply behaves differently. Tests of upgrades call it
 /// before they start a node. It has no effect without the feature `next-level`.
 pub fn act_as_next_release() {
-    NEXT_RELEASE.store(true, Ordering::Relaxed);
+    ACTS_AS_NEXT_RELEASE.store(true, Ordering::Relaxed);
 }
 
 /// Returns whether this process acts as the next release.
 #[inline]
 pub fn is_next_release() -> bool {
-    cfg!(feature = "next-level") && NEXT_RELEASE.load(Ordering::Relaxed)
+    cfg!(feature = "next-level") && ACTS_AS_NEXT_RELEASE.load(Ordering::Relaxed)
 }
 
 /// Returns the highest level that this process can apply. It writes at this level once all members support it.
-pub fn build_level() -> u32 {
+pub fn max_supported_level() -> u32 {
     FEATURE_LEVEL + u32::from(is_next_release())
 }
 
@@ -59,10 +59,10 @@ pub fn build_level() -> u32 {
 ///
 /// `None` stands for a member that has not reported its level. It may run an older build, so the level then stays
 /// unchanged.
-pub fn level_to_write(in_force: u32, own_level: u32, others: impl IntoIterator<Item = Option<u32>>) -> u32 {
-    let in_force = in_force.max(LEVEL_0_1);
+pub fn level_to_write(level_in_force: u32, own_level: u32, others: impl IntoIterator<Item = Option<u32>>) -> u32 {
+    let level_in_force = level_in_force.max(LEVEL_0_1);
     let common_level = others.into_iter().try_fold(own_level, |lowest, other| Some(lowest.min(other?)));
-    common_level.map_or(in_force, |common_level| common_level.max(in_force))
+    common_level.map_or(level_in_force, |common_level| common_level.max(level_in_force))
 }
 
 #[cfg(test)]

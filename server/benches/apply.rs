@@ -13,7 +13,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use node::replica::feed::ReplicaFeed;
+use node::replica::feed::PublishedState;
 use node::replica::machine::PartitionMachine;
 use node::replica::recount::Recounter;
 use prost::Message;
@@ -62,7 +62,7 @@ fn entry(payload: &Bytes, partition: usize, first: u64, count: u64) -> Bytes {
         Command { kind: Some(kind) }
     };
     let commands = (first..first + count).map(one).collect();
-    Entry { time: start + first / 40, commands, level: 1 }.encode_to_vec().into()
+    Entry { time: start + first / 40, commands, feature_level: 1 }.encode_to_vec().into()
 }
 
 fn main() {
@@ -77,12 +77,12 @@ fn main() {
     let config = StoreConfig { write_buffer_bytes: buffers, ..StoreConfig::default() };
     let mut partitions: Vec<Partition> = (0..stores)
         .map(|number| {
-            let feed = ReplicaFeed::new(u32::try_from(number).expect("few"), recounter.clone());
+            let feed = PublishedState::new(u32::try_from(number).expect("few"), recounter.clone());
             let mut machine = PartitionMachine::new(feed);
             let filter = machine.compaction_filter();
             let rows = directory.path().join(number.to_string());
-            let store = Store::open_alone(&rows, &config, filter).expect("opens");
-            machine.restored(&store).expect("empty");
+            let store = Store::open_standalone(&rows, &config, filter).expect("opens");
+            machine.on_store_opened(&store).expect("empty");
             Partition { machine, store, index: 0 }
         })
         .collect();
@@ -109,7 +109,7 @@ fn main() {
             let decided = used(libc::CLOCK_THREAD_CPUTIME_ID);
             partition.store.write(batch).expect("written");
             let written = used(libc::CLOCK_THREAD_CPUTIME_ID);
-            partition.machine.applied(&partition.store);
+            partition.machine.on_batch_written(&partition.store);
             let told = used(libc::CLOCK_THREAD_CPUTIME_ID);
             drop((answers, entries));
             spent[0] += decided - start;

@@ -7,7 +7,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use metrics_exporter_prometheus::PrometheusHandle;
 use node::Node;
-use node::cluster::partition_list;
+use node::cluster::format_partition_list;
 use node::health::alarms;
 use rpc::listener;
 use tokio::net::TcpListener;
@@ -52,7 +52,7 @@ pub async fn serve(node: Node, listener: TcpListener, metrics: PrometheusHandle,
 }
 
 /// Returns the pages that the client port also has: metrics, and the health checks of load balancers.
-pub(crate) fn client_router(node: Node, metrics: PrometheusHandle) -> Router {
+pub(crate) fn client_port_router(node: Node, metrics: PrometheusHandle) -> Router {
     Router::new()
         .route("/metrics", get(metrics_page))
         .route("/healthz", get(async || "ok\n"))
@@ -70,7 +70,7 @@ async fn public_ready_page(State(state): State<PageState>) -> (StatusCode, &'sta
 
 async fn metrics_page(State(state): State<PageState>) -> Response {
     let mut page = state.metrics.render();
-    page.push_str(&crate::scrape::page(&state.node).await);
+    page.push_str(&crate::scrape::render_metrics(&state.node).await);
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], page).into_response()
 }
 
@@ -94,10 +94,11 @@ async fn ready_page(State(state): State<PageState>) -> Response {
     if state.node.is_available() {
         return "ready\n".into_response();
     }
-    let mut reasons = alarms::without_survey(&state.node);
-    let awaited_partitions = state.node.awaited_replicas();
+    let mut reasons = alarms::known_locally(&state.node);
+    let awaited_partitions = state.node.partitions_awaiting_this_node();
     if state.node.is_member() && !awaited_partitions.is_empty() {
-        reasons.push(format!("this node is new, and does not vote in {} yet", partition_list(&awaited_partitions)));
+        reasons
+            .push(format!("this node is new, and does not vote in {} yet", format_partition_list(&awaited_partitions)));
     }
     let text = reasons.join("\n") + "\nnot ready\n";
     (StatusCode::SERVICE_UNAVAILABLE, text).into_response()

@@ -7,7 +7,7 @@ use node::config::{Config, OptionValues, ValueOrigin};
 use node::security::vault::Vault;
 use node::time::clock::{Clock, system_time};
 use scheduler::time::Timestamp;
-use tls::folder::{Folder, KEYS, OPERATOR, TLS_FILES};
+use tls::folder::{API_KEYS_FILE, OPERATOR, SecretsFolder, TLS_FILES};
 
 use crate::start::{Listeners, Server};
 
@@ -27,7 +27,7 @@ pub struct Options {
 /// The running nodes.
 pub struct Cluster {
     servers: Vec<Server>,
-    access: Option<PathBuf>,
+    operator_access_file: Option<PathBuf>,
 }
 
 impl Cluster {
@@ -48,7 +48,8 @@ impl Cluster {
         clock_start: Option<Timestamp>,
     ) -> anyhow::Result<Cluster> {
         check_node_count(options)?;
-        let mut folder = secure.then(|| Folder::open(&options.data.join("secure"), system_time())).transpose()?;
+        let mut folder =
+            secure.then(|| SecretsFolder::open(&options.data.join("secure"), system_time())).transpose()?;
         let scheme = if secure { "https" } else { "http" };
         let mut configs = Vec::new();
         let mut listeners = Vec::new();
@@ -65,32 +66,33 @@ impl Cluster {
                     link_base.get_or_insert_with(|| format!("{scheme}://{}/g/", addresses.client)).clone();
             }
             members.push(raft::Member {
-                node: config.node,
+                node: config.node_id,
                 endpoint: addresses.client.to_string(),
                 peer_endpoint: addresses.peers.to_string(),
             });
             configs.push(config);
             listeners.push(node_listeners);
         }
-        let access = folder.map(|folder| write_keys(folder, &members)).transpose()?;
+        let operator_access_file =
+            folder.map(|folder| write_api_keys_and_access_files(folder, &members)).transpose()?;
         let clock = match configs.first() {
             Some(config) if !options.virtual_clock => Clock::from_config(config),
             _ => clock_start.map_or_else(Clock::virtual_now, Clock::virtual_at),
         };
         let startups = configs.into_iter().zip(listeners).map(|(mut config, listeners)| {
-            config.members = members.clone();
+            config.initial_members = members.clone();
             // All nodes share the clock, so that advancing it on one node advances it on all.
             Server::start(config, listeners, clock.clone())
         });
         let servers = futures::future::try_join_all(startups).await?;
         let nodes: Vec<Node> = servers.iter().map(|server| server.node().clone()).collect();
-        Node::link_process_nodes(&nodes);
-        Ok(Cluster { servers, access })
+        Node::register_nodes_in_process(&nodes);
+        Ok(Cluster { servers, operator_access_file })
     }
 
     /// Returns the file with the cluster's addresses and the operator's credentials, if the cluster is secure.
-    pub fn access(&self) -> Option<&Path> {
-        self.access.as_deref()
+    pub fn operator_access_file(&self) -> Option<&Path> {
+        self.operator_access_file.as_deref()
     }
 
     /// Returns the servers in the order of their node ids.
@@ -99,23 +101,25 @@ impl Cluster {
     }
 
     /// Waits until every node is ready.
-    pub async fn ready(&self) {
+    pub async fn wait_until_ready(&self) {
         for server in &self.servers {
             server.node().wait_until_ready().await;
         }
     }
 
     /// Waits for a fatal error of any node, and returns it with the node's id.
-    pub async fn fatal(&self) -> String {
+    pub async fn wait_for_fatal_error(&self) -> String {
         let fatal = self.servers.iter().map(|server| {
-            Box::pin(async move { format!("node {}: {}", server.node().raft().id(), server.fatal().await) })
+            Box::pin(
+                async move { format!("node {}: {}", server.node().raft().id(), server.wait_for_fatal_error().await) },
+            )
         });
         futures::future::select_all(fatal).await.0
     }
 
     /// Stops all nodes. Leadership is not transferred, because no node remains.
     pub async fn shutdown(self) {
-        futures::future::join_all(self.servers.into_iter().map(Server::stop)).await;
+        futures::future::join_all(self.servers.into_iter().map(Server::stop_without_handover)).await;
     }
 }
 
@@ -140,7 +144,7 @@ fn node_config(
     options: &Options,
     values: &OptionValues,
     node: u32,
-    folder: Option<&mut Folder>,
+    folder: Option<&mut SecretsFolder>,
 ) -> anyhow::Result<Config> {
     let mut values = values.clone();
     let port = |offset: u16| match options.port {
@@ -156,13 +160,13 @@ fn node_config(
         // All nodes share one key, which is created if it does not exist.
         std::fs::create_dir_all(&options.data)?;
         let key = options.data.join("gift.key");
-        Vault::open(&key, true)?;
+        Vault::from_key_file(&key, true)?;
         values.set("gift.key_file", key.display().to_string(), ValueOrigin::Flag);
     }
     if let Some(folder) = folder {
-        certify(folder, node.into(), &mut values)?;
+        set_up_node_tls(folder, node.into(), &mut values)?;
     }
-    let mut config = Config::check(&values)?;
+    let mut config = Config::from_options(&values)?;
     if values.is_default("storage.cache") && values.is_default("storage.write_buffer") {
         // The nodes share one machine.
         let share = |bytes: u64| (bytes / u64::from(options.nodes)).max(128 << 20);
@@ -170,18 +174,18 @@ fn node_config(
         config.write_buffer_bytes = share(config.write_buffer_bytes);
     }
     // Every node of the cluster is an initial member.
-    config.founder_wait = std::time::Duration::ZERO;
-    config.trial_page = true;
+    config.wait_before_bootstrap = std::time::Duration::ZERO;
+    config.serves_trial_page = true;
     config.loopback_hosts_only = true;
     config.wallet_enabled |= values.is_default("wallet.enabled");
     Ok(config)
 }
 
 /// Issues the certificate of a node, and sets the options of TLS and keys that were not given.
-fn certify(folder: &mut Folder, node: u64, values: &mut OptionValues) -> Result<(), tls::Error> {
-    folder.certify(node, &["127.0.0.1".into(), "localhost".into()], false)?;
-    let files = TLS_FILES.into_iter().chain([("api.keys_file", KEYS)]);
-    let files = files.map(|(option, file)| (option, folder.node(node).join(file).display().to_string()));
+fn set_up_node_tls(folder: &mut SecretsFolder, node: u64, values: &mut OptionValues) -> Result<(), tls::Error> {
+    folder.write_node_certificate(node, &["127.0.0.1".into(), "localhost".into()], false)?;
+    let files = TLS_FILES.into_iter().chain([("api.keys_file", API_KEYS_FILE)]);
+    let files = files.map(|(option, file)| (option, folder.node_dir(node).join(file).display().to_string()));
     for (option, value) in files.chain([("tls.mode", "on".into())]) {
         if values.is_default(option) {
             values.set(option, value, ValueOrigin::Flag);
@@ -191,10 +195,10 @@ fn certify(folder: &mut Folder, node: u64, values: &mut OptionValues) -> Result<
 }
 
 /// Creates the API keys if needed, and writes the current ports into the access files. Returns the operator's file.
-fn write_keys(mut folder: Folder, members: &[raft::Member]) -> Result<PathBuf, tls::Error> {
+fn write_api_keys_and_access_files(mut folder: SecretsFolder, members: &[raft::Member]) -> Result<PathBuf, tls::Error> {
     let (nodes, addresses): (Vec<_>, Vec<_>) =
         members.iter().map(|member| (member.node, format!("https://{}", member.endpoint))).unzip();
-    folder.share_keys(&nodes, &addresses)?;
-    folder.renew_access(&addresses)?;
-    Ok(folder.access(OPERATOR))
+    folder.distribute_api_keys(&nodes, &addresses)?;
+    folder.renew_access_files(&addresses)?;
+    Ok(folder.access_file_path(OPERATOR))
 }

@@ -170,7 +170,7 @@ enum Command {
 }
 
 fn parse_time(text: &str) -> Result<Timestamp, &'static str> {
-    let millis = input::time::timestamp(text).and_then(|time| u64::try_from(time.as_millisecond()).ok());
+    let millis = input::time::parse_timestamp(text).and_then(|time| u64::try_from(time.as_millisecond()).ok());
     millis.map(Timestamp::from_millis).ok_or("expected a time with its offset, such as 2027-02-14T03:00:00+09:00")
 }
 
@@ -182,7 +182,7 @@ fn parse_zone(text: &str) -> Result<(u64, String), &'static str> {
 
 /// Runs the command. It is public because `bosingakd-next` calls it.
 pub fn main() -> ExitCode {
-    server::allocator::fit_to_memory();
+    server::allocator::reexec_if_memory_is_low();
     match run(Arguments::parse().command) {
         Ok(code) => code,
         Err(error) => {
@@ -216,7 +216,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Serve { config, mut set, data, json, ready_file } => {
             set.extend(data.map(|dir| format!("node.data={dir}")));
             set.extend(json.then(|| "log.format=json".to_string()));
-            let config = Config::check(&read_options(config.as_deref(), &set)?)?;
+            let config = Config::from_options(&read_options(config.as_deref(), &set)?)?;
             preflight::check_bootstrap(&config)?;
             preflight::check_files(&config)?;
             logs::start(&config)?;
@@ -236,7 +236,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
                 let hosts = [values.list("api.dev_hosts")?, hosts].concat();
                 values.set("api.dev_hosts", hosts.join(","), ValueOrigin::Flag);
             }
-            logs::start(&Config::check(&values)?)?;
+            logs::start(&Config::from_options(&values)?)?;
             let is_temporary = data.is_none();
             let data = data.map_or_else(create_temporary_dir, Ok)?;
             let options = Options { nodes, virtual_clock: clock == "virtual", data: data.clone(), port };
@@ -268,10 +268,10 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             json,
         } => {
             set.extend([format!("node.data={data}"), format!("cluster.name={cluster}")]);
-            let config = Config::check(&read_options(config.as_deref(), &set)?)?;
-            let placement = time.filter(|_| placed).map(|time| server::restore::Placement { time, zones });
+            let config = Config::from_options(&read_options(config.as_deref(), &set)?)?;
+            let placement = time.filter(|_| placed).map(|time| server::restore::PlacementOptions { time, zones });
             let options = server::restore::Options { partitions, planned, gift_key_lost, placement };
-            match server::restore::restore(&from, &config, options, Clock::real().wall()) {
+            match server::restore::restore(&from, &config, options, Clock::real().wall_time()) {
                 Ok(report) if json => print_line(&serde_json::to_string(&report)?),
                 Ok(report) => print_line(&report.to_string()),
                 Err(error) => {
@@ -281,7 +281,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             }
             Ok(())
         }
-        Command::Options => Ok(std::io::stdout().write_all(config::reference().as_bytes())?),
+        Command::Options => Ok(std::io::stdout().write_all(config::reference_toml().as_bytes())?),
         Command::Check { config } => check_config(config.as_deref()),
     };
     outcome.map(|()| ExitCode::SUCCESS)
@@ -289,9 +289,9 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
 
 fn check_config(file: Option<&str>) -> anyhow::Result<()> {
     let values = read_options(file, &[])?;
-    let config = Config::check(&values)?;
+    let config = Config::from_options(&values)?;
     let warn = |warning: String| eprintln!("bosingakd: warning: {warning}");
-    values.hidden_files().into_iter().for_each(warn);
+    values.shadowed_file_warnings().into_iter().for_each(warn);
     preflight::check_files(&config)?;
     Tls::open(&config)?.expiry_warnings().into_iter().for_each(warn);
     // Only a warning here: the check may run in another directory, or on another machine, than the node.
@@ -307,16 +307,16 @@ async fn serve(config: Config, ready_file: Option<&Path>) -> anyhow::Result<()> 
     ready_file.map(remove_ready_file).transpose()?;
     let clock = Clock::from_config(&config);
     let json = config.log_json;
-    let node = config.node;
+    let node = config.node_id;
     let startup = Server::start(config, listeners, clock);
     // Bootstrapping waits for the other members, and a signal must interrupt that wait.
     let server = tokio::select! {
         server = startup => server?,
-        () = signals.until_stop(&[]) => return Ok(()),
+        () = signals.wait_for_stop(&[]) => return Ok(()),
     };
     print_addresses(node, server.addresses(), json);
     // Do not wait for leaders: a joining node has none until it is added.
-    server::systemd::ready();
+    server::systemd::notify_ready();
     let report_ready = async {
         if let Some(file) = ready_file {
             server.node().wait_until_ready().await;
@@ -326,8 +326,8 @@ async fn serve(config: Config, ready_file: Option<&Path>) -> anyhow::Result<()> 
     };
     tokio::select! {
         failed = report_ready => failed?,
-        () = signals.until_stop(std::slice::from_ref(&server)) => {}
-        _ = server.fatal() => {
+        () = signals.wait_for_stop(std::slice::from_ref(&server)) => {}
+        _ = server.wait_for_fatal_error() => {
             // The reason is in the log already. Exit at once: any further response of this process could be wrong.
             std::process::exit(1);
         }
@@ -367,12 +367,12 @@ async fn run_dev_cluster(
     ready_file.map(remove_ready_file).transpose()?;
     let cluster = tokio::select! {
         cluster = Cluster::start_with(options, values, secure, clock_start) => cluster?,
-        () = signals.until_stop(&[]) => return Ok(()),
+        () = signals.wait_for_stop(&[]) => return Ok(()),
     };
     let was_interrupted = tokio::select! {
-        () = cluster.ready() => false,
-        reason = cluster.fatal() => anyhow::bail!("{reason}"),
-        () = signals.until_stop(cluster.servers()) => true,
+        () = cluster.wait_until_ready() => false,
+        reason = cluster.wait_for_fatal_error() => anyhow::bail!("{reason}"),
+        () = signals.wait_for_stop(cluster.servers()) => true,
     };
     if was_interrupted {
         cluster.shutdown().await;
@@ -382,9 +382,9 @@ async fn run_dev_cluster(
         print_addresses(server.node().raft().id(), server.addresses(), false);
     }
     if options.virtual_clock {
-        print_line(&format!("the virtual clock is at {}", cluster.servers()[0].node().clock().wall()));
+        print_line(&format!("the virtual clock is at {}", cluster.servers()[0].node().clock().wall_time()));
     }
-    if let Some(access) = cluster.access() {
+    if let Some(access) = cluster.operator_access_file() {
         print_line(&format!("export BOSINGAK_ACCESS={}", std::path::absolute(access)?.display()));
     }
     if let Some(server) = cluster.servers().first().filter(|server| server.node().config().console_enabled) {
@@ -398,20 +398,20 @@ async fn run_dev_cluster(
         write_ready_file(file, &lines.collect::<Vec<_>>())?;
     }
     tokio::select! {
-        () = signals.until_stop(cluster.servers()) => {}
-        reason = cluster.fatal() => anyhow::bail!("{reason}"),
+        () = signals.wait_for_stop(cluster.servers()) => {}
+        reason = cluster.wait_for_fatal_error() => anyhow::bail!("{reason}"),
     }
     cluster.shutdown().await;
     Ok(())
 }
 
-fn read_options(file: Option<&str>, set: &[String]) -> Result<OptionValues, config::Error> {
+fn read_options(file: Option<&str>, overrides: &[String]) -> Result<OptionValues, config::Error> {
     let mut values = OptionValues::defaults();
     if let Some(file) = file {
         values.read_file(file)?;
     }
     values.read_environment(std::env::vars())?;
-    set.iter().try_for_each(|text| values.read_flag(text))?;
+    overrides.iter().try_for_each(|text| values.read_flag(text))?;
     Ok(values)
 }
 

@@ -25,20 +25,20 @@ pub(crate) fn router(
     scheduling: &Scheduling,
     commerce: &Commerce,
     metrics: PrometheusHandle,
-    sockets: TaskTracker,
+    websockets: TaskTracker,
 ) -> Router {
-    admin::executors::serve(node);
+    admin::executors::register_queries(node);
     let admin = AdminHandler {
         node: node.clone(),
-        fences: commerce.fences(),
-        mover: ReplicaMover::new(node, &scheduling.calls()),
+        step_fences: commerce.step_fences(),
+        replica_mover: ReplicaMover::new(node, &scheduling.calls()),
     };
     let calls = [scheduling.calls(), commerce.calls(), admin.calls()].concat();
     let gateway = Gateway::new(node.clone(), commerce.customers(), calls);
 
     // The health service needs no API key, so its requests get a small size limit.
     let bytes_max = node.config().message_bytes_max;
-    let small_bytes_max = gzip::SMALL_BYTES_MAX;
+    let small_bytes_max = gzip::CUSTOMER_REQUEST_BYTES_MAX;
     let mut routes = RoutesBuilder::default();
     scheduling.add_grpc(&mut routes);
     routes
@@ -46,9 +46,9 @@ pub(crate) fn router(
         .add_service(with_gzip!(RecoveryServiceServer::new(admin.clone()), bytes_max))
         .add_service(with_gzip!(ClusterServiceServer::new(admin.clone()), bytes_max));
 
-    let api = http::Api::new(gateway.clone(), sockets);
-    let clock_routes = rpc::routes::ADVANCE_CLOCK.serve(admin::http::advance, &api.with(&admin));
-    let handwritten_routes = scheduling.http(&api).merge(commerce.http(&api)).merge(clock_routes);
+    let api = http::HttpState::new(gateway.clone(), websockets);
+    let clock_routes = rpc::routes::ADVANCE_CLOCK.router(admin::http::advance_clock, &api.with_handler(&admin));
+    let handwritten_routes = scheduling.http(&api).merge(commerce.http_routes(&api)).merge(clock_routes);
     let all_routes = routes
         .routes()
         .into_axum_router()
@@ -57,10 +57,10 @@ pub(crate) fn router(
         .merge(rpc::forwarded::router(&gateway))
         .merge(admin::identity_route(node))
         .merge(scheduling.stream_routes())
-        .merge(commerce.grpc())
-        .merge(http::router(api, handwritten_routes, commerce.pages()))
+        .merge(commerce.grpc_routes())
+        .merge(http::router(api, handwritten_routes, commerce.page_routes()))
         .merge(console::router(gateway.clone()))
-        .merge(admin_port::client_router(node.clone(), metrics))
+        .merge(admin_port::client_port_router(node.clone(), metrics))
         .fallback(http::fallback);
     // CORS is outermost: a browser sends its preflight request without a key, and must be able to read a rejection.
     http::allow_origins(rpc::authenticate::authenticate(all_routes, gateway), &node.config().allowed_origins)
@@ -71,11 +71,11 @@ pub async fn serve(
     node: Node,
     router: Router,
     listener: TcpListener,
-    sockets: TaskTracker,
+    websockets: TaskTracker,
     closing: CancellationToken,
 ) {
     listener::serve(node, listener::PortRole::Client, router, listener, closing).await;
     // A WebSocket outlives its HTTP connection, and still has to send its close frame.
-    sockets.close();
-    sockets.wait().await;
+    websockets.close();
+    websockets.wait().await;
 }

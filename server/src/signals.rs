@@ -26,7 +26,7 @@ impl Signals {
     }
 
     /// Returns when the process must stop. Until then, each SIGHUP reloads the files of `servers`.
-    pub async fn until_stop(&mut self, servers: &[Server]) {
+    pub async fn wait_for_stop(&mut self, servers: &[Server]) {
         loop {
             tokio::select! {
                 _ = self.interrupt.recv() => return,
@@ -37,7 +37,7 @@ impl Signals {
             if self.had_terminal && !io::stderr().is_terminal() {
                 return;
             }
-            servers.iter().for_each(Server::reload);
+            servers.iter().for_each(Server::reload_files);
         }
     }
 }

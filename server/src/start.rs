@@ -77,43 +77,46 @@ impl Server {
     /// Fails if the data directory is damaged or belongs to another node, if a port does not work, or if an initial
     /// member rejects this node or runs an outdated release.
     pub async fn start(config: Config, listeners: Listeners, clock: Clock) -> anyhow::Result<Server> {
-        let metrics = node::metrics::install(&config.cluster, config.node).map_err(anyhow::Error::msg)?;
+        let metrics = node::metrics::install(&config.cluster_name, config.node_id).map_err(anyhow::Error::msg)?;
         let addresses = listeners.addresses()?;
         let own_member = raft::Member {
-            node: config.node,
+            node: config.node_id,
             endpoint: config.advertise_client.clone().unwrap_or_else(|| addresses.client.to_string()),
             peer_endpoint: config.advertise_peers.clone().unwrap_or_else(|| addresses.peers.to_string()),
         };
-        let node = tasks::open(config, own_member.clone(), listeners.peers, clock).await?;
+        let node = tasks::open_node(config, own_member.clone(), listeners.peers, clock).await?;
         let scheduling = Scheduling::new(&node);
         let commerce = Commerce::new(&node)?;
-        crate::backup::serve(&node);
+        crate::backup::register_queries(&node);
 
         let port_tasks = TaskGroup::default();
         let background_tasks = TaskGroup::default();
-        let scrub = vec![admin::scrub::task(&node, &scheduling.calls())];
-        for task in [tasks::background(&node), scheduling.tasks(), commerce.tasks(), scrub].into_iter().flatten() {
+        let scrub = vec![admin::scrub::background_task(&node, &scheduling.calls())];
+        for task in [tasks::background_tasks(&node), scheduling.background_tasks(), commerce.background_tasks(), scrub]
+            .into_iter()
+            .flatten()
+        {
             background_tasks.tracker.spawn(background_tasks.closing.clone().run_until_cancelled_owned(task));
         }
-        let sockets = TaskTracker::new();
-        let router = router::router(&node, &scheduling, &commerce, metrics.clone(), sockets.clone());
+        let websockets = TaskTracker::new();
+        let router = router::router(&node, &scheduling, &commerce, metrics.clone(), websockets.clone());
         port_tasks.tracker.spawn(router::serve(
             node.clone(),
             router,
             listeners.client,
-            sockets,
+            websockets,
             port_tasks.closing.clone(),
         ));
         port_tasks.tracker.spawn(admin_port::serve(node.clone(), listeners.admin, metrics, port_tasks.closing.clone()));
 
         let server = Server { node: node.clone(), commerce, addresses, port_tasks, background_tasks };
-        if !node.config().join {
+        if !node.config().joins_existing_cluster {
             let fatal = tokio::select! {
                 bootstrapped = bootstrap::run(&node, own_member) => bootstrapped.map(|()| None)?,
-                reason = server.fatal() => Some(reason),
+                reason = server.wait_for_fatal_error() => Some(reason),
             };
             if let Some(reason) = fatal {
-                server.stop().await;
+                server.stop_without_handover().await;
                 anyhow::bail!(reason);
             }
             node.lifecycle().end_bootstrap();
@@ -127,13 +130,13 @@ impl Server {
 
     /// Reloads the files that can change at run time, on another thread. An invalid file is logged, and its previous
     /// content stays in use.
-    pub fn reload(&self) {
+    pub fn reload_files(&self) {
         let node = self.node.clone();
         let commerce = self.commerce.clone();
         tokio::task::spawn_blocking(move || {
             node.tls().reload();
             node.api_keys().reload();
-            commerce.reload();
+            commerce.reload_kakao_directory();
             tracing::info!("SIGHUP: the reload has finished; changed options need a restart");
         });
     }
@@ -144,8 +147,8 @@ impl Server {
 
     /// Waits for a fatal error, and returns it. The process must then exit: after a failed sync, the log may lose
     /// entries that it has acknowledged.
-    pub async fn fatal(&self) -> String {
-        let mut fatal = self.node.raft().fatal();
+    pub async fn wait_for_fatal_error(&self) -> String {
+        let mut fatal = self.node.raft().watch_fatal_error();
         let reason = fatal.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone());
         let Some(reason) = reason else { return std::future::pending().await };
         reason
@@ -159,7 +162,7 @@ impl Server {
         tracing::info!("stopping: transferring leadership");
         let is_only_member = self.node.raft().members().len() <= 1;
         if !is_only_member && !grace.is_zero() {
-            match tokio::time::timeout(grace, self.node.raft().hand_over()).await {
+            match tokio::time::timeout(grace, self.node.raft().drain_before_shutdown()).await {
                 Ok(partitions) if partitions.is_empty() => {}
                 Ok(partitions) => {
                     tracing::info!(?partitions, "no other voter can take over")
@@ -167,11 +170,11 @@ impl Server {
                 Err(_) => tracing::warn!("leadership was not transferred within shutdown.grace"),
             }
         }
-        self.stop().await;
+        self.stop_without_handover().await;
     }
 
     /// Stops without transferring leadership.
-    pub async fn stop(self) {
+    pub async fn stop_without_handover(self) {
         let grace = self.node.config().shutdown_grace;
         self.node.begin_stopping();
         // Streams now end by themselves, and calls in flight get their responses.
@@ -181,7 +184,7 @@ impl Server {
             tokio::select! {
                 () = tracker.wait() => {}
                 () = tokio::time::sleep(grace) => tracing::info!("{name} were still running after shutdown.grace"),
-                () = self.majority_lost() => tracing::info!("{name} cannot finish without a majority"),
+                () = self.wait_until_majority_lost() => tracing::info!("{name} cannot finish without a majority"),
             }
         }
         self.node.raft().shutdown().await;
@@ -190,10 +193,10 @@ impl Server {
 
     /// Resolves when this node leads a partition without a majority, in which writes would wait until their deadline.
     /// Other calls get at least one election timeout to finish.
-    async fn majority_lost(&self) {
+    async fn wait_until_majority_lost(&self) {
         loop {
             tokio::time::sleep(self.node.config().election_max).await;
-            if self.node.raft().status().iter().any(|group| group.leadership.we_lead && !group.led) {
+            if self.node.raft().status().iter().any(|group| group.leadership.we_lead && !group.has_live_leader) {
                 return;
             }
         }

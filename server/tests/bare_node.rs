@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
-use node::replica::feed::ReplicaFeed;
+use node::replica::feed::PublishedState;
 use node::replica::machine::{EntryReplies, PartitionMachine};
 use node::replica::recount::Recounter;
 use prost::Message;
@@ -26,7 +26,7 @@ fn config(cluster: &str, dir: &Path, port: u16) -> Config {
         election_max: Duration::from_millis(600),
     };
     config.checkpoints = CheckpointConfig {
-        follower_patience: Duration::ZERO,
+        silent_follower_timeout: Duration::ZERO,
         interval: Duration::from_millis(10),
         ..CheckpointConfig::default()
     };
@@ -47,7 +47,7 @@ pub async fn open(
     change(&mut config);
     let member = config.member.clone();
     let recounter = Recounter::start().expect("a thread");
-    let machine = move |partition| PartitionMachine::new(ReplicaFeed::new(partition, recounter.clone()));
+    let machine = move |partition| PartitionMachine::new(PublishedState::new(partition, recounter.clone()));
     let node = Node::open(config, listener, machine).await?;
     // This does nothing if the cluster already exists.
     if let Err(error) = node.init(&[member]).await {
@@ -72,7 +72,7 @@ pub async fn propose(
 ) -> Result<EntryReplies, String> {
     let term = leads(node, partition).await.ok_or("no leader")?;
     let commands = commands.into_iter().map(|kind| Command { kind: Some(kind) }).collect();
-    let payload = Bytes::from(Entry { time, commands, level: 1 }.encode_to_vec());
+    let payload = Bytes::from(Entry { time, commands, feature_level: 1 }.encode_to_vec());
     let proposed = node.group(partition).ok_or("no such group")?.propose(term, payload).await;
     proposed.map(|proposed| proposed.reply).map_err(|error| error.to_string())
 }

@@ -37,16 +37,16 @@ impl Site {
     async fn start(&self, node: u64) -> Server {
         let member = self.members.get(node as usize - 1);
         let config = Config {
-            node,
-            partitions: 1,
-            join: member.is_none(),
-            members: member.map(|_| self.members.clone()).unwrap_or_default(),
+            node_id: node,
+            partition_count: 1,
+            joins_existing_cluster: member.is_none(),
+            initial_members: member.map(|_| self.members.clone()).unwrap_or_default(),
             advertise_client: member.map(|member| member.endpoint.clone()),
             advertise_peers: member.map(|member| member.peer_endpoint.clone()),
             log_segment_bytes: 2 << 20,
             ..Config::for_tests(self.dir.path().join(node.to_string()))
         };
-        unlocked(&config.data).await;
+        unlocked(&config.data_dir).await;
         within(Server::start(config, self.ports.listeners(node), Clock::real())).await.unwrap()
     }
 
@@ -132,7 +132,7 @@ async fn a_restarted_node_counts_only_when_it_has_caught_up() {
     let (relayed, switch) = relay(Route::To(peer_port.clone()));
     site.members[2].peer_endpoint = relayed;
     let mut servers = site.start_all().await;
-    within(servers.remove(2).stop()).await;
+    within(servers.remove(2).stop_without_handover()).await;
     switch.send_replace(Route::Throttled(peer_port.clone()));
     let request = proto::v1::ScheduleRequest { payload: MARKER.into(), ..after("a", "t", Duration::from_secs(3_600)) };
     let mut client = SchedulerServiceClient::new(channel(&site.members[0].endpoint));
@@ -145,20 +145,26 @@ async fn a_restarted_node_counts_only_when_it_has_caught_up() {
     assert!(readiness.starts_with("HTTP/1.1 503"), "{readiness}");
     let first = servers[0].node();
     until(async || {
-        let (stop, removal) =
-            tokio::join!(drain::check_stop(first, 2, Duration::ZERO), drain::check_removal(first, 2, Duration::ZERO));
+        let (stop, removal) = tokio::join!(
+            drain::check_safe_to_stop(first, 2, Duration::ZERO),
+            drain::check_safe_to_remove(first, 2, Duration::ZERO)
+        );
         let names_lag = |reason: &String| reason.contains("stall partition 0: node 3 is") && reason.contains("behind");
         [stop.unwrap_err(), removal.unwrap_err()].iter().all(names_lag).then_some(())
     })
     .await;
-    assert_eq!(drain::check_stop(first, 3, drain::CATCH_UP_WITHIN).await, Ok(()), "the lagging node itself may stop");
+    assert_eq!(
+        drain::check_safe_to_stop(first, 3, drain::CATCH_UP_TIMEOUT).await,
+        Ok(()),
+        "the lagging node itself may stop"
+    );
 
     // The drain waits for node 3.
     switch.send_replace(Route::To(peer_port));
     within(admin(&servers[0]).drain_node(DrainNodeRequest { node: 2, ..Default::default() })).await.expect("drained");
     until(async || servers[2].node().is_available().then_some(())).await;
     until_alarms(&servers, <[String]>::is_empty).await;
-    within(join_all(servers.into_iter().map(Server::stop))).await;
+    within(join_all(servers.into_iter().map(Server::stop_without_handover))).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -178,7 +184,7 @@ async fn every_node_reports_a_client_port_that_does_not_lead_to_its_node() {
     until_reported("it does not respond").await;
     switch.send_replace(Route::To(own_port));
     until_alarms(&servers, <[String]>::is_empty).await;
-    within(join_all(servers.into_iter().map(Server::stop))).await;
+    within(join_all(servers.into_iter().map(Server::stop_without_handover))).await;
 }
 
 /// Raft works, so only the fitness of the node can move its partition.
@@ -189,7 +195,7 @@ async fn a_leader_whose_client_port_is_blocked_stands_aside_until_it_is_open_aga
     let (relayed, switch) = relay(Route::To(client_port.clone()));
     site.members[0].endpoint = relayed;
     let servers = site.start_all().await;
-    let leads = |server: &Server| server.node().partitions()[0].leads();
+    let leads = |server: &Server| server.node().partitions()[0].is_leader();
     until(async || leads(&servers[0]).then_some(())).await;
 
     switch.send_replace(Route::Nowhere);
@@ -203,7 +209,7 @@ async fn a_leader_whose_client_port_is_blocked_stands_aside_until_it_is_open_aga
 
     switch.send_replace(Route::To(client_port));
     until(async || (leads(&servers[0]) && servers[0].node().is_available()).then_some(())).await;
-    within(join_all(servers.into_iter().map(Server::stop))).await;
+    within(join_all(servers.into_iter().map(Server::stop_without_handover))).await;
 }
 
 /// Node 3 misses an entry. Fails if it counts the triggers in its own replica.
@@ -215,17 +221,17 @@ async fn an_unfit_node_reads_from_the_leader() {
     let servers = site.start_all().await;
     let [mut healthy, mut unfit] =
         [0, 2].map(|index| SchedulerServiceClient::new(channel(&site.members[index].endpoint)));
-    until(async || servers[0].node().partitions()[0].leads().then_some(())).await;
+    until(async || servers[0].node().partitions()[0].is_leader().then_some(())).await;
     until(async || (servers[2].node().partitions()[0].leader() == Some(1)).then_some(())).await;
 
     switch.send_replace(Route::Nowhere);
-    until(async || servers[2].node().fitness().stands_aside().then_some(())).await;
+    until(async || servers[2].node().fitness().is_unfit_while_majority_serves().then_some(())).await;
     until(async || healthy.schedule(after("a", "t", Duration::from_secs(600))).await.ok()).await;
     let forecast = until(async || unfit.forecast(proto::v1::ForecastRequest::default()).await.ok()).await;
     assert_eq!(forecast.into_inner().cells.iter().map(|cell| cell.count).sum::<u64>(), 1);
     let alarms = within(admin(&servers[2]).status(StatusRequest {})).await.unwrap().into_inner().alarms;
     assert!(!alarms.iter().any(|alarm| alarm.starts_with("partition 0")), "{alarms:?}");
-    within(join_all(servers.into_iter().map(Server::stop))).await;
+    within(join_all(servers.into_iter().map(Server::stop_without_handover))).await;
 }
 
 /// An orchestrator must not stop another node while an emptied one is being replaced.
@@ -235,11 +241,11 @@ async fn a_new_node_is_not_ready_until_it_has_filled_the_gap_among_the_voters() 
     let third = site.members.pop().unwrap();
     let servers = join_all((1..=3).map(|node| site.start(node))).await;
     let (raft, new) = (servers[0].node().raft(), servers[2].node());
-    until(async || raft.join(third.clone()).await.ok()).await;
+    until(async || raft.add_node_as_learner(third.clone()).await.ok()).await;
     until(async || new.is_ready().then_some(())).await;
     let readiness = page(servers[2].addresses().admin, "/readyz").await;
     assert!(readiness.starts_with("HTTP/1.1 503") && readiness.contains("not vote in partition 0"), "{readiness}");
-    until(async || raft.place(0, &[1, 2, 3]).await.ok()).await;
+    until(async || raft.move_partition(0, &[1, 2, 3]).await.ok()).await;
     until(async || new.is_available().then_some(())).await;
-    within(join_all(servers.into_iter().map(Server::stop))).await;
+    within(join_all(servers.into_iter().map(Server::stop_without_handover))).await;
 }

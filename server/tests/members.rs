@@ -29,16 +29,16 @@ fn closed() -> (String, TcpSocket) {
 }
 
 fn config(dir: &Path, name: &str, node: u64) -> Config {
-    Config { node, partitions: 2, log_segment_bytes: 2 << 20, ..Config::for_tests(dir.join(name)) }
+    Config { node_id: node, partition_count: 2, log_segment_bytes: 2 << 20, ..Config::for_tests(dir.join(name)) }
 }
 
 fn joiner(dir: &Path, name: &str, node: u64) -> Config {
-    Config { join: true, ..config(dir, name, node) }
+    Config { joins_existing_cluster: true, ..config(dir, name, node) }
 }
 
 /// Starts a node on new ports.
 async fn start(config: Config) -> Server {
-    unlocked(&config.data).await;
+    unlocked(&config.data_dir).await;
     let listeners = Listeners::bind(&config).await.expect("free ports");
     within(Server::start(config, listeners, Clock::real())).await.expect("starts")
 }
@@ -81,7 +81,7 @@ async fn until_stored(servers: &[&Server], member: &Member) {
 
 /// Starts a cluster that has grown from one node to three.
 async fn grown(dir: &Path, replicas: Option<u32>, shutdown_grace: Duration) -> [Server; 3] {
-    let first = start(Config { replicas, shutdown_grace, ..config(dir, "1", 1) }).await;
+    let first = start(Config { initial_replica_count: replicas, shutdown_grace, ..config(dir, "1", 1) }).await;
     let second = start(Config { shutdown_grace, ..joiner(dir, "2", 2) }).await;
     let third = start(Config { shutdown_grace, ..joiner(dir, "3", 3) }).await;
     for new in [&second, &third] {
@@ -98,24 +98,24 @@ fn trigger(id: &str) -> ScheduleRequest {
 async fn a_node_that_can_never_join_is_rejected_and_stays_empty() {
     join_all([None, Some(3)].map(async |replicas| {
         let dir = tempfile::tempdir().expect("a directory");
-        let first = start(Config { replicas, ..config(dir.path(), "1", 1) }).await;
+        let first = start(Config { initial_replica_count: replicas, ..config(dir.path(), "1", 1) }).await;
         for (config, words) in [
-            (Config { cluster: "other".into(), ..joiner(dir.path(), "name", 2) }, "belongs to cluster \"other\""),
-            (Config { partitions: 1, ..joiner(dir.path(), "fewer", 2) }, "cluster.partitions = 1"),
-            (Config { partitions: 3, ..joiner(dir.path(), "more", 2) }, "cluster.partitions = 3"),
+            (Config { cluster_name: "other".into(), ..joiner(dir.path(), "name", 2) }, "belongs to cluster \"other\""),
+            (Config { partition_count: 1, ..joiner(dir.path(), "fewer", 2) }, "cluster.partitions = 1"),
+            (Config { partition_count: 3, ..joiner(dir.path(), "more", 2) }, "cluster.partitions = 3"),
             (joiner(dir.path(), "id", 5), "node.id = 5"),
         ] {
             let new = start(config).await;
             assert_rejected(&first, &Member { node: 2, ..member(&new) }, words).await;
             assert!(!new.node().is_member());
-            new.stop().await;
+            new.stop_without_handover().await;
         }
         // It has the same name, but has bootstrapped a cluster of its own.
         let twin = start(config(dir.path(), "twin", 2)).await;
         assert_rejected(&first, &member(&twin), "cannot add node 2").await;
         let swapped = Member { peer_endpoint: member(&twin).endpoint, ..member(&twin) };
         assert_rejected(&first, &swapped, "not a peer port").await;
-        join_all([first, twin].map(Server::stop)).await;
+        join_all([first, twin].map(Server::stop_without_handover)).await;
     }))
     .await;
 }
@@ -124,7 +124,7 @@ async fn a_node_that_can_never_join_is_rejected_and_stays_empty() {
 async fn adding_a_member_again_corrects_its_addresses_or_fails() {
     join_all([None, Some(3)].map(async |replicas| {
         let dir = tempfile::tempdir().expect("a directory");
-        let first = start(Config { replicas, ..config(dir.path(), "1", 1) }).await;
+        let first = start(Config { initial_replica_count: replicas, ..config(dir.path(), "1", 1) }).await;
         let second = start(joiner(dir.path(), "2", 2)).await;
         let (closed, _socket) = closed();
         let endpoint = member(&first).endpoint;
@@ -134,7 +134,7 @@ async fn adding_a_member_again_corrects_its_addresses_or_fails() {
             until(async || admin.add_node(request.clone()).await.err().filter(|it| it.code() != Code::Unavailable));
         assert!(wrong.await.message().contains("node 1 responds there"));
         add(&first, &Member { endpoint: closed.clone(), ..member(&second) }).await.expect("added");
-        until(async || first.node().raft().transfer(1, 2).await.ok()).await;
+        until(async || first.node().raft().transfer_leadership(1, 2).await.ok()).await;
         add(&first, &member(&second)).await.expect("corrected");
         until_stored(&[&first, &second], &member(&second)).await;
         let id = (0..).map(|n| format!("t-{n}")).find(|id| first.node().partition_of("default", id).number() == 1);
@@ -148,11 +148,11 @@ async fn adding_a_member_again_corrects_its_addresses_or_fails() {
         assert_rejected(&first, &member(&empty), "has none of its data").await;
 
         // Both votes are needed, and the node does not announce its new ports.
-        second.stop().await;
+        second.stop_without_handover().await;
         let second = start(joiner(dir.path(), "2", 2)).await;
         add(&first, &member(&second)).await.expect("corrected");
         until_stored(&[&first, &second], &member(&second)).await;
-        join_all([first, second, empty].map(Server::stop)).await;
+        join_all([first, second, empty].map(Server::stop_without_handover)).await;
     }))
     .await;
 }
@@ -188,7 +188,7 @@ async fn a_node_that_is_not_a_member_reports_only_that() {
         let client = Client::builder().endpoints([member(&second).endpoint]).timeout(PATIENCE);
         let client = client.attempt_timeout(PATIENCE).connect_lazy().expect("valid");
         until(async || (third.node().raft().members().len() == 3).then_some(())).await;
-        third.stop().await;
+        third.stop_without_handover().await;
         client.remove_node(RemoveNodeRequest { node: 3 }).await.expect("removed while it is down");
         let third = start(joiner(dir.path(), "3", 3)).await;
         assert_not_member(&third, &second).await;
@@ -198,7 +198,7 @@ async fn a_node_that_is_not_a_member_reports_only_that() {
 
         add(&second, &member(&third)).await.expect("added again");
         until(async || third.node().is_member().then_some(())).await;
-        join_all([first, second, third, waiting].map(Server::stop)).await;
+        join_all([first, second, third, waiting].map(Server::stop_without_handover)).await;
     }))
     .await;
 }
@@ -220,7 +220,7 @@ async fn a_caller_that_hangs_does_not_delay_the_stop() {
     caller.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").await.expect("sent");
     within(caller.read_u8()).await.expect("the server's settings");
     // The keep-alive of HTTP/2 would end the connection only after the timeout of the test.
-    within(server.stop()).await;
+    within(server.stop_without_handover()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -230,15 +230,15 @@ async fn a_member_that_returns_with_the_data_of_another_cluster_is_named() {
     let (elsewhere, added) =
         (start(config(dir.path(), "elsewhere", 1)).await, start(joiner(dir.path(), "other", 3)).await);
     add(&elsewhere, &member(&added)).await.expect("added");
-    join_all([elsewhere, added].map(Server::stop)).await;
+    join_all([elsewhere, added].map(Server::stop_without_handover)).await;
     let [first, second, third] = grown(dir.path(), None, PATIENCE).await;
     let listen_peers = third.addresses().peers;
-    third.stop().await;
+    third.stop_without_handover().await;
     let third = start(Config { listen_peers, ..joiner(dir.path(), "other", 3) }).await;
     let mut admin = ClusterServiceClient::new(connect(&first));
     let is_named = |alarm: &String| alarm.starts_with("node 3 is unreachable") && alarm.contains("another cluster");
     until(async || admin.status(StatusRequest {}).await.ok()?.into_inner().alarms.into_iter().find(is_named)).await;
-    join_all([first, second, third].map(Server::stop)).await;
+    join_all([first, second, third].map(Server::stop_without_handover)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -248,7 +248,7 @@ async fn a_write_without_a_majority_does_not_delay_the_stop() {
     // The long election timeout keeps the lease valid until the write has arrived.
     let (election_min, election_max) = (Duration::from_millis(1_800), Duration::from_secs(2));
     let tuned = |config| Config {
-        partitions: 1,
+        partition_count: 1,
         shutdown_grace: long,
         call_timeout: long,
         election_min,
@@ -265,7 +265,7 @@ async fn a_write_without_a_majority_does_not_delay_the_stop() {
     let write = tokio::spawn(async move { client.schedule(trigger("stuck")).await });
     until(async || (write.is_finished() || group.status().last_index > group.status().committed_index).then_some(()))
         .await;
-    within(first.stop()).await;
+    within(first.stop_without_handover()).await;
     assert!(within(write).await.expect("no panic").is_err());
-    second.stop().await;
+    second.stop_without_handover().await;
 }

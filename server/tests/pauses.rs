@@ -39,21 +39,21 @@ fn hurried<T>(message: T) -> Request<T> {
 
 /// Returns whether the topic `mail` is paused in a replica: by its own pause, and by that of a namespace.
 fn paused(node: &Node, partition: usize) -> Option<(bool, bool)> {
-    let topics = node.partitions()[partition].local_replica()?.feed().topics();
+    let topics = node.partitions()[partition].local_replica()?.published_state().topics();
     topics.iter().find(|topic| topic.name == "mail").map(|topic| (topic.settings.paused, topic.namespace_paused))
 }
 
 /// Stops the only voter of partition 0, and waits until the other node has noticed.
 async fn lose_first(server: Server, holder: &Server) -> Config {
     let config = server.node().config().clone();
-    within(server.stop()).await;
+    within(server.stop_without_handover()).await;
     until(async || (!holder.node().partitions()[0].has_leader()).then_some(())).await;
     config
 }
 
 /// Starts a stopped node again, on new ports.
 async fn restart_with(mut config: Config, clock: Clock) -> Server {
-    unlocked(&config.data).await;
+    unlocked(&config.data_dir).await;
     let listeners = Listeners::bind(&config).await.expect("free ports");
     let bound = listeners.addresses().expect("bound");
     (config.advertise_client, config.advertise_peers) = (Some(bound.client.to_string()), Some(bound.peers.to_string()));
@@ -70,7 +70,7 @@ async fn a_pause_without_partition_0_is_in_force_there_before_it_delivers_again(
     let holder = holder.expect("placed");
     // The alarm reads this node's replica of partition 0, which learns nothing after its only voter has stopped.
     until(async || {
-        let topics = holder.node().partitions()[0].local_replica()?.feed().topics();
+        let topics = holder.node().partitions()[0].local_replica()?.published_state().topics();
         topics.iter().any(|topic| topic.settings.rate_per_second_total == 5).then_some(())
     })
     .await;
@@ -122,10 +122,10 @@ async fn a_trigger_that_falls_due_during_a_missed_pause_does_not_fire() {
     .await;
 
     // A virtual clock needs no other node's agreement.
-    let later = holder.node().clock().wall().after(Delay::from_secs(7_200));
+    let later = holder.node().clock().wall_time().after(Delay::from_secs(7_200));
     let server = restart_with(config, Clock::virtual_at(later)).await;
     let first = server.node().partitions()[0].clone();
-    until(async || (first.watermark_here() >= later).then_some(())).await;
+    until(async || (first.local_watermark() >= later).then_some(())).await;
     let get = v1::GetTopicRequest { name: "mail".into(), ..Default::default() };
     let topic = until(async || {
         topics.get_topic(get.clone()).await.ok()?.into_inner().topic.filter(|it| it.unconfirmed.is_empty())
@@ -156,8 +156,8 @@ async fn a_resume_a_pause_and_their_audit_entries_outlast_partition_0_and_a_rest
     assert_eq!((topic.paused, topic.unconfirmed), (false, vec![0]));
     assert_eq!(topic.pause.map(|pause| pause.namespace).as_deref(), Some("*"));
     assert_eq!(paused(holder.node(), 1), Some((false, true)));
-    let stopped_at = node::wire::timestamp_to_proto(holder.node().clock().wall());
-    within(holder.stop()).await;
+    let stopped_at = node::wire::timestamp_to_proto(holder.node().clock().wall_time());
+    within(holder.stop_without_handover()).await;
 
     let one = One::open(dir, Clock::real(), |_| {}).await;
     until(async || (paused(one.server.node(), 0) == Some((false, true))).then_some(())).await;
@@ -194,7 +194,7 @@ async fn counts_and_executors_are_complete_or_name_the_missing_partitions() {
     let topic = within(topics.pause_topic(pause)).await.expect("paused").into_inner().topic;
     assert_eq!(topic.as_ref().map(partial), Some((2, Vec::new())));
 
-    within(one.holder.take().expect("placed").stop()).await;
+    within(one.holder.take().expect("placed").stop_without_handover()).await;
     assert_eq!(until(async || executors_of(&[0]).await).await, [vec![0], vec![]]);
     let listed = until(async || topics.list_topics(hurried(v1::ListTopicsRequest::default())).await.ok()).await;
     assert_eq!(listed.get_ref().topics.iter().map(partial).collect::<Vec<_>>(), [(1, vec![1])]);
@@ -218,7 +218,7 @@ async fn a_partition_that_missed_the_deletion_of_a_paused_topic_gets_it_later() 
     within(one.topics().pause_topic(pause)).await.expect("paused");
     let stored = |partition: usize| {
         let find = |rows: &dyn scheduler::store::Read| scheduler::read::find_topic(rows, "default", "mail");
-        replica(one.partitions()[partition]).find_local(find).expect("readable").expect("a topic")
+        replica(one.partitions()[partition]).point_read_local(find).expect("readable").expect("a topic")
     };
     let (version, pause_stamp) = (stored(0).version + 1, stored(0).settings.pause_stamp + 1);
     let command = DeleteTopic { namespace: "default".into(), topic: "mail".into(), version, pause_stamp };

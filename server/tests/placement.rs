@@ -152,8 +152,8 @@ async fn initial_members_with_different_counts_do_not_bootstrap() {
     let mut configs = Vec::new();
     for node in 1..=2 {
         configs.push(Config {
-            node,
-            replicas: Some(node as u32),
+            node_id: node,
+            initial_replica_count: Some(node as u32),
             ..Config::for_tests(dir.path().join(node.to_string()))
         });
     }

@@ -17,7 +17,7 @@ const BASE: &str = "/v1/namespaces/default";
 const PARTITIONS: u32 = 4;
 
 async fn start() -> (One, Http) {
-    let one = One::start_with(|config| config.partitions = PARTITIONS).await;
+    let one = One::start_with(|config| config.partition_count = PARTITIONS).await;
     assert_eq!(replicas(one.server.node()), [0]);
     let http = Http::of(&one).await;
     (one, http)
@@ -93,7 +93,7 @@ async fn settings_quotas_and_reserved_topics_cover_all_partitions() {
     let trigger = |id: &str, topic: &str| json!({ "id": id, "topic": topic, "when": { "after": "3600s" } });
     assert_eq!(http.post(&format!("{BASE}/topics/mail/pause"), json!({})).await.status, 200);
     for replica in holder(&one).led_replicas() {
-        assert!(replica.feed().topics().iter().any(|topic| topic.name == "mail" && topic.is_paused()));
+        assert!(replica.published_state().topics().iter().any(|topic| topic.name == "mail" && topic.is_paused()));
     }
 
     assert_eq!(http.patch(BASE, json!({ "pendingMax": 4 })).await.status, 200);
@@ -116,7 +116,7 @@ async fn settings_quotas_and_reserved_topics_cover_all_partitions() {
 async fn a_missing_partition_is_an_error_and_not_a_smaller_result() {
     let (mut one, http) = start().await;
     schedule(&one, "mail", "mail", 0..PARTITIONS).await;
-    within(one.holder.take().expect("placed").stop()).await;
+    within(one.holder.take().expect("placed").stop_without_handover()).await;
     let paths = [&format!("{BASE}/topics/mail"), &format!("{BASE}/series"), "/v1/namespaces", "/v1/forecast"];
     for answer in futures::future::join_all(paths.map(|path| http.get(path))).await {
         assert_eq!(answer.reason(), (503, "NO_QUORUM"), "{answer:?}");
@@ -145,8 +145,8 @@ async fn a_watch_follows_a_partition_that_arrives_and_leaves() {
     expect(&mut events, v1::WatchEventKind::Listed, listed).await;
     expect(&mut events, v1::WatchEventKind::Changed, schedule(&one, "remote", "mail", 0..PARTITIONS).await).await;
 
-    within(node.raft().place(1, &[node.raft().id()])).await.expect("moves");
-    let feed = until(async || partition.led_replica()).await.feed().clone();
+    within(node.raft().move_partition(1, &[node.raft().id()])).await.expect("moves");
+    let feed = until(async || partition.replica_if_leader()).await.published_state().clone();
     let mut record = feed.record_watchers().watch("default", "gift a");
     expect(&mut events, v1::WatchEventKind::Changed, schedule(&one, "local", "mail", [1]).await).await;
     // The leader's tasks run on the replica that has arrived.
@@ -155,9 +155,9 @@ async fn a_watch_follows_a_partition_that_arrives_and_leaves() {
     until(async || (http.get(&series).await.json["status"]["counts"]["ran"] == 1).then_some(())).await;
     assert!(record.changed().now_or_never().is_none());
 
-    within(node.raft().place(1, &[holder(&one).raft().id()])).await.expect("moves");
+    within(node.raft().move_partition(1, &[holder(&one).raft().id()])).await.expect("moves");
     within(record.changed()).await;
-    assert_eq!((replicas(node), feed.pending(), feed.topics().len()), (vec![0], 0, 0));
+    assert_eq!((replicas(node), feed.pending_trigger_count(), feed.topics().len()), (vec![0], 0, 0));
     expect(&mut events, v1::WatchEventKind::Changed, schedule(&one, "again", "mail", [1]).await).await;
     assert_eq!(http.get(&format!("{BASE}/topics/mail")).await.json["counts"]["scheduled"], "10");
     let metrics = page(one.server.addresses().admin, "/metrics").await;

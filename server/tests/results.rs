@@ -11,7 +11,7 @@ use proto::admin::v1::cluster_service_client::ClusterServiceClient;
 use proto::v1::executor_service_client::ExecutorServiceClient;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use proto::v1::{self, OutcomeVerdict, TriggerState};
-use scheduler::command::sealed::MARK;
+use scheduler::command::encrypted_payload::PREFIX;
 use scheduler::dispatcher::WorkResult;
 use scheduler::machine::FEATURE_LEVEL;
 use scheduler::time::Timestamp;
@@ -91,7 +91,7 @@ async fn three(dir: &tempfile::TempDir) -> (Cluster, Vec<Channel>, usize) {
     let channels = cluster.servers().iter().map(|one| channel(&one.addresses().client.to_string())).collect();
     let leader = until(async || {
         let mut partitions = cluster.servers().iter().map(|one| &one.node().partitions()[0]);
-        partitions.position(|it| it.dispatcher().is_some() && it.write_level() == FEATURE_LEVEL)
+        partitions.position(|it| it.dispatcher().is_some() && it.feature_level_for_writes() == FEATURE_LEVEL)
     })
     .await;
     (cluster, channels, leader)
@@ -103,10 +103,11 @@ async fn open_wait(
     host: &server::start::Server,
     id: &'static str,
 ) -> tokio::task::JoinHandle<Result<v1::WaitResponse, Status>> {
-    let probe = replica(host.node().partition_of("default", id)).feed().trigger_watchers().watch("default", id);
-    let (before, channel) = (probe.other_watchers(), channel.clone());
+    let probe =
+        replica(host.node().partition_of("default", id)).published_state().trigger_watchers().watch("default", id);
+    let (before, channel) = (probe.other_watcher_count(), channel.clone());
     let waiting = tokio::spawn(async move { wait(&channel, id, 60).await });
-    until(async || (probe.other_watchers() > before).then_some(())).await;
+    until(async || (probe.other_watcher_count() > before).then_some(())).await;
     waiting
 }
 
@@ -137,7 +138,7 @@ async fn outputs_and_progress_reach_every_node_through_changes_of_leader() {
     assert_eq!(progress().await.unwrap(), with_progress(small, 8, "again").progress);
 
     let largest: Bytes = (0..64 << 10).map(|at| at as u8).collect();
-    let rejected = vec![with_output(large, vec![0; (64 << 10) + 1]), with_output(small, [&MARK[..], b"x"].concat())];
+    let rejected = vec![with_output(large, vec![0; (64 << 10) + 1]), with_output(small, [&PREFIX[..], b"x"].concat())];
     assert_eq!(complete(follower, rejected).await, ["INVALID_FIELD"; 2]);
     assert!(wait(follower, "small", 0).await.unwrap().trigger.unwrap().delivered, "the lease continues");
     let waiting = open_wait(follower, &cluster.servers()[next], "small").await;
@@ -181,8 +182,8 @@ fn the_trigger_of_a_gift_keeps_no_output() {
 #[tokio::test(flavor = "multi_thread")]
 async fn open_waits_are_limited_and_leave_room_for_other_calls() {
     let one = One::start_with(|config| {
-        assert_eq!(config.waits_max, 10_000);
-        (config.waits_max, config.call_timeout) = (100, Duration::from_secs(100));
+        assert_eq!(config.wait_calls_max, 10_000);
+        (config.wait_calls_max, config.call_timeout) = (100, Duration::from_secs(100));
     });
     let one = one.await;
     let ids = ["a", "b", "c", "d", "e", "f", "g", "h"];
@@ -198,8 +199,8 @@ async fn open_waits_are_limited_and_leave_room_for_other_calls() {
     });
     let hasty = hasty.await.into_inner();
     assert_eq!((hasty.ended, hasty.trigger.unwrap().state()), (false, TriggerState::Scheduled));
-    let probe = replica(one.partition_of(id)).feed().trigger_watchers().watch("default", id);
-    until(async || (probe.other_watchers() == 0).then_some(())).await;
+    let probe = replica(one.partition_of(id)).published_state().trigger_watchers().watch("default", id);
+    until(async || (probe.other_watcher_count() == 0).then_some(())).await;
 
     let mut waits: FuturesUnordered<_> = (0..101).map(|_| wait(&one.channel, id, 60)).collect();
     assert_eq!(reason(within(waits.next()).await.unwrap()).1, "OVERLOADED");
@@ -213,15 +214,16 @@ async fn open_waits_are_limited_and_leave_room_for_other_calls() {
         let waiting = open_wait(&channel(&server.addresses().client.to_string()), one.host(1), other).await;
         server.node().begin_stopping();
         assert_eq!(reason(within(waiting).await.unwrap()).1, "SHUTTING_DOWN");
-        let probe = replica(one.partition_of(other)).feed().trigger_watchers().watch("default", other);
-        until(async || (probe.other_watchers() == 0).then_some(())).await;
+        let probe = replica(one.partition_of(other)).published_state().trigger_watchers().watch("default", other);
+        until(async || (probe.other_watcher_count() == 0).then_some(())).await;
     }
     one.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_largest_outputs_stay_within_the_limits_of_queues_and_messages() {
-    let one = One::start_with(|config| (config.partitions, config.proposer.queue_bytes_max) = (1, 512 << 10)).await;
+    let one =
+        One::start_with(|config| (config.partition_count, config.proposer.queue_bytes_max) = (1, 512 << 10)).await;
     let long = |name: String| format!("{{t}}{name:x<125}");
     let sources: Vec<String> = (0..32).map(|number| long(format!("source-{number:02}"))).collect();
     let labels = (0..16).map(|number| (format!("{number:𝄞<63}"), "𝄞".repeat(255)));
@@ -262,7 +264,7 @@ async fn the_largest_outputs_stay_within_the_limits_of_queues_and_messages() {
 #[tokio::test(flavor = "multi_thread")]
 async fn blocked_work_and_progress_on_a_standing_clock() {
     let clock = Clock::virtual_at(Timestamp::from_millis(START_MS));
-    let one = One::open(tempfile::tempdir().unwrap(), clock.clone(), |config| config.partitions = 1).await;
+    let one = One::open(tempfile::tempdir().unwrap(), clock.clone(), |config| config.partition_count = 1).await;
     let mut work = Work::open(one.executor(), "e", "t", 0, Vec::new()).await;
 
     // Unblocking adds a millisecond, so the first parent is exactly as late as its policy allows.

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use bytes::Bytes;
-use node::replica::feed::ReplicaFeed;
+use node::replica::feed::PublishedState;
 use node::replica::machine::{PartitionMachine, RaftRows};
 use node::replica::recount::Recounter;
 use prost::Message;
@@ -29,12 +29,12 @@ struct Replica {
 impl Replica {
     /// Opens the replica on the rows in `dir`.
     fn open(dir: TempDir, applied: u64) -> Replica {
-        let mut adapter = PartitionMachine::new(ReplicaFeed::new(0, Recounter::start().unwrap()));
+        let mut adapter = PartitionMachine::new(PublishedState::new(0, Recounter::start().unwrap()));
         let config = StoreConfig { memory_bytes: 16 << 20, write_buffer_bytes: 4 << 20, background_threads: 1 };
-        let store = Store::open_alone(&dir.path().join("rows"), &config, adapter.compaction_filter()).unwrap();
-        adapter.restored(&store).unwrap();
+        let store = Store::open_standalone(&dir.path().join("rows"), &config, adapter.compaction_filter()).unwrap();
+        adapter.on_store_opened(&store).unwrap();
         // A newly opened store is entirely on disk, so its state decides what compaction may drop from now on.
-        adapter.flushed(&store.snapshot());
+        adapter.on_flushed(&store.snapshot());
         Replica { dir, store, adapter, applied }
     }
 
@@ -45,19 +45,19 @@ impl Replica {
     fn apply(&mut self, entry: &(u64, Vec<Kind>)) -> Vec<Reply> {
         self.applied += 1;
         let commands = entry.1.iter().map(|kind| Command { kind: Some(kind.clone()) }).collect();
-        let payload = Entry { time: entry.0, commands, level: 1 }.encode_to_vec().into();
+        let payload = Entry { time: entry.0, commands, feature_level: 1 }.encode_to_vec().into();
         let mut batch = Batch::default();
         let committed = CommittedEntry { index: self.applied, term: 1, payload };
         let answers = self.adapter.apply(&self.store, &[committed], &mut batch).unwrap();
         self.store.write(batch).unwrap();
-        self.adapter.applied(&self.store);
+        self.adapter.on_batch_written(&self.store);
         answers.into_iter().flat_map(|answer| answer.replies).collect()
     }
 
     fn flush_and_compact(&mut self) {
         let durable = self.store.snapshot();
         self.store.flush().unwrap();
-        self.adapter.flushed(&durable);
+        self.adapter.on_flushed(&durable);
         self.store.compact();
     }
 
@@ -74,7 +74,7 @@ impl Replica {
             }
         };
         let mut replica = Replica::open(left, 0);
-        replica.applied = read::meta(&RaftRows(&replica.store)).unwrap().applied;
+        replica.applied = read::meta(&RaftRows(&replica.store)).unwrap().applied_index;
         replica
     }
 }

@@ -55,17 +55,17 @@ impl One {
     pub async fn open(dir: tempfile::TempDir, clock: Clock, change: impl FnOnce(&mut Config)) -> One {
         let config = config(&dir, change);
         let holder_data = dir.path().join("holder");
-        if config.partitions == 1 || (config.data.exists() && !holder_data.exists()) {
+        if config.partition_count == 1 || (config.data_dir.exists() && !holder_data.exists()) {
             return Self::single(dir, clock, |it| *it = config).await;
         }
         if let Some(key) = &config.gift_key_file {
             // Only a single node creates its key.
-            Vault::open(key, true).expect("a key");
+            Vault::from_key_file(key, true).expect("a key");
         }
         // With `join`, the nodes do not calculate a balanced layout, and wait for the one below.
         let start = async |node: u64, data: std::path::PathBuf| {
             unlocked(&data).await;
-            let mut config = Config { node, data, join: true, ..config.clone() };
+            let mut config = Config { node_id: node, data_dir: data, joins_existing_cluster: true, ..config.clone() };
             let listeners = Listeners::bind(&config).await.expect("free ports");
             let bound = listeners.addresses().expect("bound");
             let (endpoint, peer_endpoint) = (bound.client.to_string(), bound.peers.to_string());
@@ -74,18 +74,19 @@ impl One {
             (server, raft::Member { node, endpoint, peer_endpoint })
         };
         let ((server, first), (holder, second)) =
-            tokio::join!(start(config.node, config.data.clone()), start(config.node + 1, holder_data));
-        let voters: Vec<_> = (0..config.partitions).map(|it| vec![config.node + u64::from(it > 0)]).collect();
+            tokio::join!(start(config.node_id, config.data_dir.clone()), start(config.node_id + 1, holder_data));
+        let voters: Vec<_> = (0..config.partition_count).map(|it| vec![config.node_id + u64::from(it > 0)]).collect();
         let (nodes, members) = ([server.node().clone(), holder.node().clone()], [first, second]);
-        Node::link_process_nodes(&nodes);
+        Node::register_nodes_in_process(&nodes);
         within(join_all(nodes.iter().map(async |node| {
-            node.raft().init_placed(&members, &voters).await.expect("bootstraps");
-            node.cluster().layout.set_initial_count(node.raft(), 1).await;
+            node.raft().init_with_placement(&members, &voters).await.expect("bootstraps");
+            node.cluster().layout.set_initial_replica_count(node.raft(), 1).await;
             node.wait_until_ready().await;
         })))
         .await;
         let one = One { server, channel: channel(&members[0].endpoint), dir, holder: Some(holder) };
-        until(async || one.partitions().iter().all(|it| it.write_level() == FEATURE_LEVEL).then_some(())).await;
+        until(async || one.partitions().iter().all(|it| it.feature_level_for_writes() == FEATURE_LEVEL).then_some(()))
+            .await;
         one
     }
 
@@ -99,7 +100,7 @@ impl One {
     /// Like [`single`](Self::single), without waiting for the node to lead its partitions.
     pub async fn opening(dir: tempfile::TempDir, clock: Clock, change: impl FnOnce(&mut Config)) -> One {
         let config = config(&dir, change);
-        unlocked(&config.data).await;
+        unlocked(&config.data_dir).await;
         let listeners = Listeners::bind(&config).await.expect("free ports");
         let server = Server::start(config, listeners, clock).await.expect("starts");
         let channel = channel(&server.addresses().client.to_string());
@@ -127,7 +128,7 @@ impl One {
         let mut metrics = page(self.server.addresses().admin, "/metrics").await;
         if let Some(holder) = &self.holder {
             // The holder also reports its copy of partition 0.
-            let gauges = server::scrape::page(holder.node()).await;
+            let gauges = server::scrape::render_metrics(holder.node()).await;
             metrics.extend(gauges.split_inclusive('\n').filter(|line| !line.contains("partition=\"0\"")));
         }
         metrics
@@ -165,14 +166,14 @@ impl One {
     }
 
     pub async fn stop(self) -> tempfile::TempDir {
-        within(join_all([self.server].into_iter().chain(self.holder).map(Server::stop))).await;
+        within(join_all([self.server].into_iter().chain(self.holder).map(Server::stop_without_handover))).await;
         self.dir
     }
 }
 
 fn config(dir: &tempfile::TempDir, change: impl FnOnce(&mut Config)) -> Config {
     let mut config = Config::for_tests(dir.path().join("data"));
-    (config.partitions, config.log_segment_bytes) = (2, LOG_SEGMENT_MIB << 20);
+    (config.partition_count, config.log_segment_bytes) = (2, LOG_SEGMENT_MIB << 20);
     change(&mut config);
     config
 }
@@ -408,7 +409,7 @@ pub async fn cluster_with_clock(dir: &std::path::Path, nodes: u32, virtual_clock
     }
     let options = Options { nodes, virtual_clock, data: dir.into(), port: 0 };
     let cluster = within(Cluster::start(&options, &values)).await.expect("starts");
-    within(cluster.ready()).await;
+    within(cluster.wait_until_ready()).await;
     cluster
 }
 
@@ -419,10 +420,13 @@ pub async fn bind_members(configs: impl IntoIterator<Item = Config>) -> Vec<(Con
         let listeners = Listeners::bind(&config).await.expect("free ports");
         let bound = listeners.addresses().expect("bound");
         let (endpoint, peer_endpoint) = (bound.client.to_string(), bound.peers.to_string());
-        members.push(raft::Member { node: config.node, endpoint, peer_endpoint });
+        members.push(raft::Member { node: config.node_id, endpoint, peer_endpoint });
         nodes.push((config, listeners));
     }
-    nodes.into_iter().map(|(config, listeners)| (Config { members: members.clone(), ..config }, listeners)).collect()
+    nodes
+        .into_iter()
+        .map(|(config, listeners)| (Config { initial_members: members.clone(), ..config }, listeners))
+        .collect()
 }
 
 /// Returns an HTTP client. It needs a crypto provider even for plain HTTP, and another test may have installed one.

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use futures::future::join_all;
 use node::config::Config;
 use node::error::Error;
-use node::partition::commands::require_level;
-use node::replica::feed::ReplicaFeed;
+use node::partition::commands::require_feature_level;
+use node::replica::feed::PublishedState;
 use node::replica::machine::PartitionMachine;
 use node::replica::recount::Recounter;
 use node::time::clock::Clock;
@@ -43,17 +43,17 @@ impl Site {
 
     fn config(&self, node: u64) -> Config {
         Config {
-            node,
-            partitions: 1,
-            members: (1..=3).map(|node| self.ports.member(node)).collect(),
+            node_id: node,
+            partition_count: 1,
+            initial_members: (1..=3).map(|node| self.ports.member(node)).collect(),
             log_segment_bytes: SEGMENT_BYTES,
             ..Config::for_tests(self.dir.path().join(node.to_string()))
         }
     }
 
     async fn start(&self, config: Config) -> anyhow::Result<Server> {
-        let listeners = self.ports.listeners(config.node);
-        unlocked(&config.data).await;
+        let listeners = self.ports.listeners(config.node_id);
+        unlocked(&config.data_dir).await;
         within(Server::start(config, listeners, Clock::real())).await
     }
 
@@ -62,14 +62,15 @@ impl Site {
     }
 
     async fn start_at_level(&self, node: u64, level: u32) -> Old {
-        let (Config { cluster, data, .. }, Listeners { peers, .. }) = (self.config(node), self.ports.listeners(node));
+        let (Config { cluster_name: cluster, data_dir: data, .. }, Listeners { peers, .. }) =
+            (self.config(node), self.ports.listeners(node));
         unlocked(&data).await;
         let config = raft::Config {
             partitions: 1,
             log: raft::LogConfig { segment_bytes: SEGMENT_BYTES, ..Default::default() },
             ..raft::Config::new(cluster, self.ports.member(node), data)
         };
-        let feed = ReplicaFeed::new(0, Recounter::start().unwrap());
+        let feed = PublishedState::new(0, Recounter::start().unwrap());
         let fed = feed.clone();
         let raft = raft::Node::open(config, peers, move |_| PartitionMachine::new(fed.clone())).await.unwrap();
         raft.set_call_handler(Arc::new(OldResponder(level)));
@@ -79,7 +80,7 @@ impl Site {
     /// Starts a cluster of old nodes that have the trigger `first`.
     async fn start_old_cluster(&self) -> [Old; 3] {
         let nodes = [self.start_old(1).await, self.start_old(2).await, self.start_old(3).await];
-        let members = self.config(1).members;
+        let members = self.config(1).initial_members;
         within(join_all(nodes.iter().map(async |old| old.raft.init(&members).await.unwrap()))).await;
         schedule(&nodes.each_ref(), "first").await;
         nodes
@@ -88,7 +89,7 @@ impl Site {
 
 struct Old {
     raft: raft::Node<PartitionMachine>,
-    feed: Arc<ReplicaFeed>,
+    feed: Arc<PublishedState>,
 }
 
 impl Old {
@@ -115,12 +116,14 @@ async fn schedule(nodes: &[&Old], id: &str) {
     let index = until(async || {
         let leader = nodes.iter().find(|old| old.raft.status()[0].leadership.we_lead)?;
         let group = &leader.raft.groups()[0];
-        let entry = Entry { time: Clock::real().wall().as_millis(), commands: commands.clone(), level: OLD_LEVEL };
+        let entry =
+            Entry { time: Clock::real().wall_time().as_millis(), commands: commands.clone(), feature_level: OLD_LEVEL };
         group.propose(group.status().leadership.term, entry.encode_to_vec().into()).await.ok().map(|it| it.index)
     })
     .await;
     for old in nodes {
-        let level = within(old.feed.progress().wait_for(|progress| progress.index >= index)).await.unwrap().level;
+        let level =
+            within(old.feed.watch_progress().wait_for(|progress| progress.index >= index)).await.unwrap().feature_level;
         assert_eq!(level, OLD_LEVEL, "node {}", old.raft.id());
     }
 }
@@ -146,13 +149,13 @@ async fn a_new_node_among_old_ones_stops_and_can_be_rolled_back() {
     let [first, second, third] = site.start_old_cluster().await;
     first.stop().await;
     // With `join`, the start does not wait for a bootstrap, so the error always arrives after it.
-    let server = site.start(Config { join: true, ..site.config(1) }).await.unwrap();
-    assert_advises_a_path(&within(server.fatal()).await);
+    let server = site.start(Config { joins_existing_cluster: true, ..site.config(1) }).await.unwrap();
+    assert_advises_a_path(&within(server.wait_for_fatal_error()).await);
 
     // A real process has exited by now. This one must be harmless even so.
     schedule(&[&second, &third], "second").await;
-    assert!(within(second.raft.transfer(0, 1)).await.is_err(), "the new node was elected");
-    server.stop().await;
+    assert!(within(second.raft.transfer_leadership(0, 1)).await.is_err(), "the new node was elected");
+    server.stop_without_handover().await;
 
     let first = site.start_old(1).await;
     schedule(&[&first, &second, &third], "third").await;
@@ -164,7 +167,9 @@ async fn a_bootstrap_with_an_old_node_fails() {
     join_all([None, Some(3)].map(async |replicas| {
         let site = Site::new();
         let old = site.start_old(2).await;
-        let Err(error) = site.start(Config { replicas, ..site.config(1) }).await else { panic!("it started") };
+        let Err(error) = site.start(Config { initial_replica_count: replicas, ..site.config(1) }).await else {
+            panic!("it started")
+        };
         assert_advises_a_path(&error.to_string());
         old.stop().await;
     }))
@@ -175,8 +180,8 @@ async fn a_bootstrap_with_an_old_node_fails() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_below_the_level_of_the_cluster_is_not_added() {
     let site = Site::new();
-    let server = site.start(Config { members: vec![site.ports.member(1)], ..site.config(1) }).await.unwrap();
-    until(async || (server.node().partitions()[0].write_level() == FEATURE_LEVEL).then_some(())).await;
+    let server = site.start(Config { initial_members: vec![site.ports.member(1)], ..site.config(1) }).await.unwrap();
+    until(async || (server.node().partitions()[0].feature_level_for_writes() == FEATURE_LEVEL).then_some(())).await;
     let mut client = ClusterServiceClient::new(channel(&server.addresses().client.to_string()));
     for (node, level) in [(2, LEVEL_PREVIOUS), (3, OLD_LEVEL)] {
         let old = site.start_at_level(node, level).await;
@@ -188,7 +193,7 @@ async fn a_node_below_the_level_of_the_cluster_is_not_added() {
         assert_eq!(server.node().raft().members().len(), 1);
         old.stop().await;
     }
-    server.stop().await;
+    server.stop_without_handover().await;
 }
 
 /// Fails if a stopped cluster needs all members to start with this release, or if an old member that returns stops an
@@ -214,20 +219,20 @@ async fn a_majority_starts_from_old_data_and_reports_a_member_that_returns_old()
         status.alarms.iter().any(is_alarm) && status.nodes[2].feature_level == OLD_LEVEL
     };
     until_status(&first, has_alarm).await;
-    second.stop().await;
+    second.stop_without_handover().await;
     let second = site.start(site.config(2)).await.unwrap();
     until_status(&second, has_alarm).await;
     let request = crate::support::after("second", "t", std::time::Duration::ZERO);
     until(async || client.schedule(request.clone()).await.ok()).await;
-    assert!(old.feed.progress().borrow().level <= OLD_LEVEL);
+    assert!(old.feed.watch_progress().borrow().feature_level <= OLD_LEVEL);
     old.stop().await;
 
     let third = site.start(site.config(3)).await.unwrap();
     until_status(&third, |status| status.partitions[0].feature_level == FEATURE_LEVEL).await;
     until_status(&first, |status| status.alarms.is_empty()).await;
     for server in [first, second, third] {
-        assert_eq!(*server.node().raft().fatal().borrow(), None);
-        server.stop().await;
+        assert_eq!(*server.node().raft().watch_fatal_error().borrow(), None);
+        server.stop_without_handover().await;
     }
 }
 
@@ -245,7 +250,7 @@ async fn the_features_of_the_previous_release_work_on_older_data_while_a_member_
     let found = SchedulerServiceClient::new(channel.clone()).get(get).await.unwrap().into_inner().trigger.unwrap();
     assert_eq!(found.output, "42");
     let leader = until(async || servers.iter().find_map(|server| server.node().led_replicas().pop())).await;
-    assert!(matches!(require_level(&leader, FEATURE_LEVEL), Err(Error::UpgradeUnfinished { .. })));
+    assert!(matches!(require_feature_level(&leader, FEATURE_LEVEL), Err(Error::UpgradeUnfinished { .. })));
     drop(leader);
-    join_all(servers.map(Server::stop)).await;
+    join_all(servers.map(Server::stop_without_handover)).await;
 }

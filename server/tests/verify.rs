@@ -76,13 +76,17 @@ async fn run_workload(node: &Node<PartitionMachine>, partition: u32) {
             executor: "e".into(),
         };
         let successes: Vec<_> = [0, 2, 4, 6, 8]
-            .map(|place| Success { position: scheduled(place), executor: "e".into(), counter: place as u64 })
+            .map(|place| Success { position: scheduled(place), executor: "e".into(), token_counter: place as u64 })
             .into();
         let mut commands = vec![
             Kind::CompleteRun(run_codec::encode(lane, 1, 1, successes.iter())),
-            Kind::Complete(Complete { report: Some(report(10)), business: Bytes::new(), output: Bytes::new() }),
-            Kind::Retry(Retry { report: Some(report(12)), retry_after_ms: 70_000, ..Retry::default() }),
-            Kind::Fail(Fail { report: Some(report(14)), error: "no".into() }),
+            Kind::Complete(Complete {
+                delivery: Some(report(10)),
+                business_command: Bytes::new(),
+                output: Bytes::new(),
+            }),
+            Kind::Retry(Retry { delivery: Some(report(12)), retry_after_ms: 70_000, ..Retry::default() }),
+            Kind::Fail(Fail { delivery: Some(report(14)), error: "no".into() }),
             cancel(format!("{round}-1")),
         ];
         if round % 3 != 2 {
@@ -215,7 +219,7 @@ async fn damage_is_reported_or_harmless() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_changed_and_a_directory_in_use_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
-    assert!(matches!(verify(dir.path()), Err(Error::Directory(raft::verify::Error::Foreign(_)))));
+    assert!(matches!(verify(dir.path()), Err(Error::Directory(raft::verify::Error::NotADataDirectory(_)))));
     assert!(matches!(verify(&dir.path().join("none")), Err(Error::Directory(raft::verify::Error::Io { .. }))));
     let node = open(dir.path()).await.unwrap();
     for partition in 0..PARTITIONS {
@@ -285,7 +289,7 @@ async fn a_damaged_row_is_never_answered() {
     let begun = Instant::now();
     let mut compared = false;
     // A checkpoint or a compaction may find the damage first. The whole node must then exit.
-    let fatal = node.fatal();
+    let fatal = node.watch_fatal_error();
     let ends = || fatal.borrow().is_some();
     while !halted() && !ends() {
         assert!(begun.elapsed() < LIMIT, "no command met a damaged row");
@@ -323,7 +327,8 @@ async fn a_server_that_reads_a_damaged_row_stops_the_replica() {
     let dir = directory().await;
     damage_tables(dir.path());
     let mut config = node::config::Config::for_tests(dir.path().to_owned());
-    (config.cluster, config.node, config.partitions, config.canary_interval) = ("test".into(), 1, PARTITIONS, None);
+    (config.cluster_name, config.node_id, config.partition_count, config.canary_interval) =
+        ("test".into(), 1, PARTITIONS, None);
     let listeners = Listeners::bind(&config).await.unwrap();
     let started = Server::start(config, listeners, Clock::real()).await;
     let server = started.expect("the damage is found only after the start");
@@ -335,7 +340,7 @@ async fn a_server_that_reads_a_damaged_row_stops_the_replica() {
         matches!(group.status().health, Health::Halted(_))
     };
     // If a checkpoint or a compaction cannot read a table, the disk is at fault and the whole node must exit.
-    let fatal = server.node().raft().fatal();
+    let fatal = server.node().raft().watch_fatal_error();
     let ends = || fatal.borrow().is_some();
     let begun = Instant::now();
     let mut answered = 0;
@@ -350,5 +355,5 @@ async fn a_server_that_reads_a_damaged_row_stops_the_replica() {
             }
         }
     }
-    server.stop().await;
+    server.stop_without_handover().await;
 }

@@ -64,14 +64,14 @@ async fn until_series_is_due(world: &World, due: &str) {
 async fn restarted(world: World, now: &str, version: &str, like: &str) -> World {
     let dir = world.one.stop().await;
     let data = zone_data(dir.path(), version, like);
-    World::open(dir, ms(now), |config| (config.partitions, config.time_zone_database) = (1, data)).await
+    World::open(dir, ms(now), |config| (config.partition_count, config.time_zone_database) = (1, data)).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn local_times_follow_new_zone_data() {
     use v1::LocalTimePolicy::{Compatible, Reject};
     let world =
-        World::open(tempfile::tempdir().unwrap(), ms("2027-01-10T00:00Z"), |config| config.partitions = 1).await;
+        World::open(tempfile::tempdir().unwrap(), ms("2027-01-10T00:00Z"), |config| config.partition_count = 1).await;
     world.work().await;
     world.put_product("coffee", 4_500).await;
     let mut request = gift::ReserveRequest { send: Some(on(MORNING)), ..reservation("gift") };
@@ -140,7 +140,7 @@ async fn while_nodes_differ_status_warns_and_the_newer_one_moves_in_every_term()
     let (mut nodes, mut members) = (Vec::new(), Vec::new());
     for node in 1..=2 {
         let mut config = Config::for_tests(dir.path().join(node.to_string()));
-        (config.node, config.partitions) = (node, 1);
+        (config.node_id, config.partition_count) = (node, 1);
         config.time_zone_database = zone_data(dir.path(), "2999a", "America/Los_Angeles").filter(|_| node == 2);
         let listeners = Listeners::bind(&config).await.unwrap();
         let addresses = listeners.addresses().unwrap();
@@ -152,7 +152,7 @@ async fn while_nodes_differ_status_warns_and_the_newer_one_moves_in_every_term()
         nodes.push((config, listeners));
     }
     let starting = nodes.into_iter().map(|(mut config, listeners)| {
-        config.members = members.clone();
+        config.initial_members = members.clone();
         Server::start(config, listeners, clock.clone())
     });
     let servers = within(futures::future::try_join_all(starting)).await.unwrap();
@@ -186,7 +186,7 @@ async fn while_nodes_differ_status_warns_and_the_newer_one_moves_in_every_term()
         lead(2).await;
         until_due(&to, id, "2027-01-15T17:00:00Z").await;
     }
-    futures::future::join_all(servers.into_iter().map(Server::stop)).await;
+    futures::future::join_all(servers.into_iter().map(Server::stop_without_handover)).await;
 }
 
 /// The holder of a key moves past its successor, which takes the slot and so moves behind the cursor of the pass.
@@ -194,7 +194,7 @@ async fn while_nodes_differ_status_warns_and_the_newer_one_moves_in_every_term()
 async fn blocked_triggers_follow_new_zone_data() {
     use serde_json::json;
     let world =
-        World::open(tempfile::tempdir().unwrap(), ms("2027-01-10T00:00Z"), |config| config.partitions = 1).await;
+        World::open(tempfile::tempdir().unwrap(), ms("2027-01-10T00:00Z"), |config| config.partition_count = 1).await;
     let keyed = ["00", "10", "20"].map(|minute| {
         let local = json!({ "dateTime": format!("2027-01-15T09:{minute}"), "timeZone": VANCOUVER });
         json!({ "id": format!("{{k}}{minute}"), "when": { "local": local }, "concurrency": { "key": "k" } })

@@ -4,7 +4,7 @@
 use crate::text::normalize_ascii;
 
 /// Normalizes a phone number to `+` and digits. A number without a country code is Korean. Empty input stays empty.
-pub fn phone(input: &str) -> Option<String> {
+pub fn normalize_phone(input: &str) -> Option<String> {
     let input = normalize_ascii(input);
     if input.is_empty() {
         return Some(input);
@@ -25,26 +25,27 @@ pub fn phone(input: &str) -> Option<String> {
 
 /// Like [`normalize_phone`], for a spreadsheet cell. It restores the leading 0 or + of a Korean mobile number that the
 /// spreadsheet treated as a numeric value.
-pub fn phone_in_cell(input: &str) -> Option<String> {
+pub fn normalize_phone_in_cell(input: &str) -> Option<String> {
     let input = normalize_ascii(input);
     let input = input.trim_start_matches('\'');
-    let digits = crate::number::whole(input).map_or_else(|| input.replace([' ', '-'], ""), |number| number.to_string());
-    phone(input).or_else(|| match digits.len() {
-        10 if digits.starts_with("10") => phone(&format!("0{digits}")),
-        12 if digits.starts_with("8210") => phone(&format!("+{digits}")),
+    let digits =
+        crate::number::parse_whole(input).map_or_else(|| input.replace([' ', '-'], ""), |number| number.to_string());
+    normalize_phone(input).or_else(|| match digits.len() {
+        10 if digits.starts_with("10") => normalize_phone(&format!("0{digits}")),
+        12 if digits.starts_with("8210") => normalize_phone(&format!("+{digits}")),
         _ => None,
     })
 }
 
 /// Normalizes an e-mail address, and removes `mailto:`. Returns `None` for a doubled, leading or trailing dot, which is
 /// a typing error. Empty input stays empty.
-pub fn email(input: &str) -> Option<String> {
+pub fn normalize_email(input: &str) -> Option<String> {
     let input = normalize_ascii(input);
     let address = input.strip_prefix("mailto:").unwrap_or(&input);
     (input.is_empty() || !address.split(['.', '@']).any(str::is_empty)).then(|| address.to_owned())
 }
 
 /// Returns the language of a tag or a locale: `ko` for `ko-KR` and for `ko_KR.UTF-8`.
-pub fn language(input: &str) -> String {
+pub fn language_code(input: &str) -> String {
     normalize_ascii(input).split(['-', '_']).next().unwrap_or_default().to_ascii_lowercase()
 }

@@ -35,7 +35,7 @@ const DAY_SECONDS: f64 = 86_400.0;
 
 /// The order of year, month and day, for dates in which it is ambiguous.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Order {
+pub enum DateOrder {
     /// `27.02.14`.
     YearMonthDay,
     /// `14/02/27`.
@@ -52,14 +52,14 @@ pub enum Error {
     /// The meaning depends on the [`DateOrder`].
     Ambiguous,
     /// The weekday does not match the date.
-    Weekday,
+    WeekdayMismatch,
 }
 
 /// Parses a date, and returns it with the time since midnight if one is given.
 ///
 /// Examples: `2027-02-14 9:30`, `2027. 2. 14. (일) 오후 3시`, `14 Feb 2027 3:30 PM`, `20270214`, and a spreadsheet
 /// serial number such as `46432.5`.
-pub fn day_and_time(input: &str, order: Option<Order>) -> Result<(Date, Option<SignedDuration>), Error> {
+pub fn parse_date_and_time(input: &str, order: Option<DateOrder>) -> Result<(Date, Option<SignedDuration>), Error> {
     let text = normalize_lowercase(input);
     if let Some(serial) = parse_decimal(&text).filter(|serial| SPREADSHEET_SERIALS.contains(serial)) {
         // A serial number counts the days since 1899-12-30.
@@ -68,12 +68,12 @@ pub fn day_and_time(input: &str, order: Option<Order>) -> Result<(Date, Option<S
     }
     let mut rest = text.as_str();
     let mut weekday = take_weekday(&mut rest);
-    let day = take_day(&mut rest, order)?;
+    let day = take_date(&mut rest, order)?;
     // Skip the Korean suffix 일 ("day"), unless it begins 일요일 ("Sunday").
     rest = rest.strip_prefix('일').filter(|after| !after.starts_with('요')).unwrap_or(rest);
     weekday = take_weekday(&mut rest).or(weekday);
     if weekday.is_some_and(|weekday| weekday != day.weekday().to_monday_zero_offset() as usize) {
-        return Err(Error::Weekday);
+        return Err(Error::WeekdayMismatch);
     }
     match rest.trim_start_matches([' ', '.', ',', 't']) {
         "" => Ok((day, None)),
@@ -83,7 +83,7 @@ pub fn day_and_time(input: &str, order: Option<Order>) -> Result<(Date, Option<S
 
 /// Parses a time of day into the time since midnight: `9:30`, `09:30:00`, `3 PM`, `오후 3시 30분`, `24:00`, or a
 /// spreadsheet's fraction of a day such as `0.375`.
-pub fn time_of_day(input: &str) -> Option<SignedDuration> {
+pub fn parse_time_of_day(input: &str) -> Option<SignedDuration> {
     let text = normalize_lowercase(input);
     // A value with two decimals is ambiguous: 0.30 may mean half past midnight.
     let is_day_fraction =
@@ -127,7 +127,7 @@ fn take_weekday(rest: &mut &str) -> Option<usize> {
     Some(weekday_index)
 }
 
-fn take_day(rest: &mut &str, order: Option<Order>) -> Result<Date, Error> {
+fn take_date(rest: &mut &str, order: Option<DateOrder>) -> Result<Date, Error> {
     let first = take_word(rest);
     if first.len() == 8 && first.bytes().all(|byte| byte.is_ascii_digit()) {
         return date_from_parts([&first[..4], &first[4..6], &first[6..]]);
@@ -142,35 +142,36 @@ fn take_day(rest: &mut &str, order: Option<Order>) -> Result<Date, Error> {
         return Err(Error::Unreadable);
     }
     let parse_as = |order| match order {
-        Order::YearMonthDay => date_from_parts([first, second, third]),
-        Order::DayMonthYear => date_from_parts([third, second, first]),
-        Order::MonthDayYear => date_from_parts([third, first, second]),
+        DateOrder::YearMonthDay => date_from_parts([first, second, third]),
+        DateOrder::DayMonthYear => date_from_parts([third, second, first]),
+        DateOrder::MonthDayYear => date_from_parts([third, first, second]),
     };
-    if first.len() == 4 && month_named(first).is_none() || has_year_suffix {
-        return parse_as(Order::YearMonthDay);
+    if first.len() == 4 && parse_month_name(first).is_none() || has_year_suffix {
+        return parse_as(DateOrder::YearMonthDay);
     }
-    if month_named(first).is_some() {
-        return parse_as(Order::MonthDayYear);
+    if parse_month_name(first).is_some() {
+        return parse_as(DateOrder::MonthDayYear);
     }
-    if month_named(second).is_some() {
-        return parse_as(order.filter(|order| *order == Order::YearMonthDay).unwrap_or(Order::DayMonthYear));
+    if parse_month_name(second).is_some() {
+        return parse_as(order.filter(|order| *order == DateOrder::YearMonthDay).unwrap_or(DateOrder::DayMonthYear));
     }
     match (order, third.len()) {
         (Some(order), _) => parse_as(order),
-        (None, 4) if has_dots => parse_as(Order::DayMonthYear),
-        (None, 4) => match (parse_as(Order::DayMonthYear), parse_as(Order::MonthDayYear)) {
+        (None, 4) if has_dots => parse_as(DateOrder::DayMonthYear),
+        (None, 4) => match (parse_as(DateOrder::DayMonthYear), parse_as(DateOrder::MonthDayYear)) {
             (Ok(one), Ok(other)) if one != other => Err(Error::Ambiguous),
             (one, other) => one.or(other),
         },
         (None, _) => {
-            let in_any_order =
-                parse_as(Order::YearMonthDay).or(parse_as(Order::DayMonthYear)).or(parse_as(Order::MonthDayYear));
+            let in_any_order = parse_as(DateOrder::YearMonthDay)
+                .or(parse_as(DateOrder::DayMonthYear))
+                .or(parse_as(DateOrder::MonthDayYear));
             in_any_order.and(Err(Error::Ambiguous))
         }
     }
 }
 
-fn month_named(word: &str) -> Option<i8> {
+fn parse_month_name(word: &str) -> Option<i8> {
     (1..).zip(MONTHS).find(|(_, name)| word.len() >= 3 && name.starts_with(word)).map(|(number, _)| number)
 }
 
@@ -181,7 +182,7 @@ fn date_from_parts([year, month, day]: [&str; 3]) -> Result<Date, Error> {
         _ => None,
     };
     let parse = || {
-        let month = month_named(month).or_else(|| month.parse().ok())?;
+        let month = parse_month_name(month).or_else(|| month.parse().ok())?;
         Date::new(century? + year.parse::<i16>().ok()?, month, day.parse().ok()?).ok()
     };
     parse().ok_or(Error::Unreadable)

@@ -9,12 +9,12 @@ use encoding_rs::{EUC_KR, Encoding, UTF_8};
 use crate::text::{is_blank, is_stray_control, normalize_line_endings};
 
 /// Reads a text file and decodes it with [`decode_text`].
-pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
-    decode(&std::fs::read(path)?)
+pub fn read_text(path: impl AsRef<Path>) -> io::Result<String> {
+    decode_text(&std::fs::read(path)?)
 }
 
 /// Decodes the bytes of a text file, and converts its line endings to LF. Fails for other encodings and binary data.
-pub fn decode(bytes: &[u8]) -> io::Result<String> {
+pub fn decode_text(bytes: &[u8]) -> io::Result<String> {
     let text = decode_with_charset(bytes, "cp949").filter(|text| !text.contains('\0'));
     let not_text = || {
         io::Error::new(io::ErrorKind::InvalidData, "expected text in UTF-8, CP949, or UTF-16 with a byte order mark")
@@ -41,7 +41,7 @@ pub fn decode_with_charset<'a>(bytes: &'a [u8], charset: &str) -> Option<Cow<'a,
 
 /// Parses JSON or TOML. If that fails, replaces the unusual spaces of text copied from web pages with ASCII spaces,
 /// except inside quotes, and returns the result of parsing again.
-pub fn parse_pasted<T, E>(text: &str, parser: impl Fn(&str) -> Result<T, E>) -> Result<T, E> {
+pub fn parse_tolerating_unicode_spaces<T, E>(text: &str, parser: impl Fn(&str) -> Result<T, E>) -> Result<T, E> {
     parser(text).or_else(|_| parser(&replace_unusual_spaces(text)))
 }
 

@@ -3,7 +3,7 @@
 use crate::text::normalize_ascii;
 
 /// Returns the last path segment of a URL, without its query and without surrounding punctuation or Korean words.
-pub fn token(input: &str) -> String {
+pub fn token_from_url(input: &str) -> String {
     let is_outside_token = |c: char| !c.is_ascii_alphanumeric() && !matches!(c, '-' | '_');
     let input = normalize_ascii(input);
     let path = input.split(['?', '#']).next().unwrap_or_default().trim_matches(is_outside_token);

@@ -14,7 +14,7 @@ use icu_calendar::cal::KoreanTraditional;
 use jiff::civil;
 
 /// The supported lunar years. For other years, `icu_calendar` only approximates the calendar.
-pub const YEARS: RangeInclusive<i16> = 1900..=2100;
+pub const SUPPORTED_YEARS: RangeInclusive<i16> = 1900..=2100;
 
 /// The solar date on which the first supported year begins.
 const FIRST_DAY: civil::Date = civil::date(1900, 1, 31);
@@ -42,9 +42,9 @@ pub struct Month {
     /// Whether this is a leap month.
     pub is_leap: bool,
     /// The solar date of the first day.
-    pub first: civil::Date,
+    pub first_day: civil::Date,
     /// The length: 29 or 30 days.
-    pub days: i8,
+    pub day_count: i8,
     /// The number of supported months before this one.
     pub index: usize,
 }
@@ -52,8 +52,13 @@ pub struct Month {
 impl Date {
     /// Returns the solar date. The error is a message for the caller.
     pub fn to_solar(self) -> Result<civil::Date, String> {
-        if !YEARS.contains(&self.year) {
-            return Err(format!("expected a lunar year from {} to {}, got {}", YEARS.start(), YEARS.end(), self.year));
+        if !SUPPORTED_YEARS.contains(&self.year) {
+            return Err(format!(
+                "expected a lunar year from {} to {}, got {}",
+                SUPPORTED_YEARS.start(),
+                SUPPORTED_YEARS.end(),
+                self.year
+            ));
         }
         if !(1..=12).contains(&self.month) || !(1..=30).contains(&self.day) {
             return Err(format!("expected a lunar month from 1 to 12 and a day from 1 to 30, got {self}"));
@@ -68,11 +73,14 @@ impl Date {
             let regular = Date { is_leap: false, ..self };
             return Err(format!("{self} does not exist: {reason}; in the regular month, the date is {regular}"));
         };
-        if self.day > month.days {
-            let last = Date { day: month.days, ..self };
-            return Err(format!("{self} does not exist: the month ends on {last} (solar {})", month.day(month.days)));
+        if self.day > month.day_count {
+            let last = Date { day: month.day_count, ..self };
+            return Err(format!(
+                "{self} does not exist: the month ends on {last} (solar {})",
+                month.solar_date(month.day_count)
+            ));
         }
-        Ok(month.day(self.day))
+        Ok(month.solar_date(self.day))
     }
 }
 
@@ -84,15 +92,15 @@ impl fmt::Display for Date {
 
 impl Month {
     /// Returns the solar date of a day, counted from 1.
-    fn day(&self, day: i8) -> civil::Date {
-        self.first + jiff::SignedDuration::from_hours(24 * (i64::from(day) - 1))
+    fn solar_date(&self, day: i8) -> civil::Date {
+        self.first_day + jiff::SignedDuration::from_hours(24 * (i64::from(day) - 1))
     }
 }
 
 /// Returns the month that contains a solar date, or `None` outside the supported years.
 pub fn month_of(day: civil::Date) -> Option<Month> {
-    let month = MONTHS[MONTHS.partition_point(|month| month.first <= day).checked_sub(1)?];
-    (month.index + 1 < MONTHS.len() || day <= month.day(month.days)).then_some(month)
+    let month = MONTHS[MONTHS.partition_point(|month| month.first_day <= day).checked_sub(1)?];
+    (month.index + 1 < MONTHS.len() || day <= month.solar_date(month.day_count)).then_some(month)
 }
 
 /// Returns the 12 or 13 months of a year in order, or none if the year is not supported.
@@ -112,15 +120,15 @@ static MONTHS: LazyLock<Vec<Month>> = LazyLock::new(|| {
             year: lunar.cyclic_year().related_iso as i16,
             number: lunar.month().number() as i8,
             is_leap: lunar.month().to_input().is_leap(),
-            first,
-            days: lunar.days_in_month() as i8,
+            first_day: first,
+            day_count: lunar.days_in_month() as i8,
             index: months.len(),
         };
-        if !YEARS.contains(&month.year) {
+        if !SUPPORTED_YEARS.contains(&month.year) {
             return months;
         }
         months.push(month);
-        first = month.day(month.days + 1);
+        first = month.solar_date(month.day_count + 1);
     }
 });
 

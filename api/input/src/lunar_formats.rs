@@ -19,7 +19,7 @@ pub enum Error {
     /// The format is unknown. Holds the start of the text.
     Unreadable(String),
     /// The calendar has no such date. Holds the reason.
-    Missing(String),
+    NoSuchDate(String),
 }
 
 impl fmt::Display for Error {
@@ -29,7 +29,7 @@ impl fmt::Display for Error {
                 f,
                 "expected a lunar date such as \"lunar 2027-08-15T09:00\" or \"음력 2028년 윤5월 1일\", got {input:?}"
             ),
-            Error::Missing(reason) => f.write_str(reason),
+            Error::NoSuchDate(reason) => f.write_str(reason),
         }
     }
 }
@@ -39,22 +39,23 @@ impl std::error::Error for Error {}
 /// Replaces a lunar date at the start of a text by its solar date, and keeps the rest: `음력 2027-08-15 09:00` becomes
 /// `2027-09-15 09:00`. Returns `None` if the text is not marked as lunar.
 pub fn to_solar(input: &str) -> Result<Option<String>, Error> {
-    Ok(split(input)?.map(|(day, rest)| if rest.is_empty() { day.to_string() } else { format!("{day} {rest}") }))
+    Ok(split_solar_date_and_rest(input)?
+        .map(|(day, rest)| if rest.is_empty() { day.to_string() } else { format!("{day} {rest}") }))
 }
 
 /// Parses a lunar date and a time of day, such as `09:00` or `오전 9시`. A date without a time means 00:00. Returns
 /// `None` if the text is not marked as lunar.
-pub fn date_time(input: &str) -> Result<Option<DateTime>, Error> {
+pub fn parse_date_time(input: &str) -> Result<Option<DateTime>, Error> {
     let Some(solar) = to_solar(input)? else { return Ok(None) };
-    let (day, time) = date_formats::day_and_time(&solar, None).map_err(|_| unreadable(input))?;
+    let (day, time) = date_formats::parse_date_and_time(&solar, None).map_err(|_| unreadable_error(input))?;
     Ok(Some(DateTime::from(day).saturating_add(time.unwrap_or_default())))
 }
 
 /// Returns the date at the start of a text that is marked as lunar. The calendar may not have that date.
-pub fn marked(input: &str) -> Option<lunar::Date> {
+pub fn parse_if_marked_lunar(input: &str) -> Option<lunar::Date> {
     let text = normalize_ascii(&to_nfc(input));
     let mut reader = LunarDateReader { rest: &text, is_lunar: false, is_leap: false };
-    reader.date().filter(|_| reader.is_lunar)
+    reader.take_date().filter(|_| reader.is_lunar)
 }
 
 /// Returns whether a column header declares that all of its dates are lunar, as `발송일(음력)` does.
@@ -65,22 +66,24 @@ pub fn is_lunar_header(header: &str) -> bool {
 }
 
 /// Returns the solar date of a lunar date, and the text that follows it.
-fn split(input: &str) -> Result<Option<(Date, String)>, Error> {
+fn split_solar_date_and_rest(input: &str) -> Result<Option<(Date, String)>, Error> {
     let text = normalize_ascii(&to_nfc(input));
     let mut reader = LunarDateReader { rest: &text, is_lunar: false, is_leap: false };
-    match reader.date() {
+    match reader.take_date() {
         Some(date) if reader.is_lunar => {
-            let day = date.to_solar().map_err(Error::Missing)?;
+            let day = date.to_solar().map_err(Error::NoSuchDate)?;
             let rest = reader.rest.trim_start_matches([' ', '.', ',']);
             let time = rest.strip_prefix('T').filter(|time| time.starts_with(|c: char| c.is_ascii_digit()));
             Ok(Some((day, time.unwrap_or(rest).to_owned())))
         }
-        _ if MARKERS.iter().any(|(marker, _)| text.to_ascii_lowercase().contains(marker)) => Err(unreadable(input)),
+        _ if MARKERS.iter().any(|(marker, _)| text.to_ascii_lowercase().contains(marker)) => {
+            Err(unreadable_error(input))
+        }
         _ => Ok(None),
     }
 }
 
-fn unreadable(input: &str) -> Error {
+fn unreadable_error(input: &str) -> Error {
     Error::Unreadable(truncate(input, 64).to_owned())
 }
 
@@ -91,7 +94,7 @@ struct LunarDateReader<'a> {
 }
 
 impl<'a> LunarDateReader<'a> {
-    fn date(&mut self) -> Option<lunar::Date> {
+    fn take_date(&mut self) -> Option<lunar::Date> {
         self.take_markers();
         let (year, month, day) = match self.take_digits() {
             compact if compact.len() == 8 => (&compact[..4], &compact[4..6], &compact[6..]),
@@ -187,7 +190,7 @@ mod tests {
             ("2028-05L-01T09:00", "2028-06-23T09:00:00"),
         ] {
             for given in [given.to_owned(), given.nfd().collect()] {
-                assert_eq!(date_time(&given), Ok(Some(solar.parse().unwrap())), "{given}");
+                assert_eq!(parse_date_time(&given), Ok(Some(solar.parse().unwrap())), "{given}");
             }
         }
     }
@@ -221,9 +224,9 @@ mod tests {
             "2028 윤년 5월 1일",
             "2027-08-15 09:00 음력",
         ] {
-            assert_eq!(date_time(given), Err(Error::Unreadable(given.into())));
+            assert_eq!(parse_date_time(given), Err(Error::Unreadable(given.into())));
         }
-        assert!(matches!(date_time("음력 2027년 윤5월 1일"), Err(Error::Missing(_))));
+        assert!(matches!(parse_date_time("음력 2027년 윤5월 1일"), Err(Error::NoSuchDate(_))));
     }
 
     #[test]
@@ -235,7 +238,7 @@ mod tests {
     proptest! {
         #[test]
         fn no_text_causes_a_panic(given in "(음|lunar |윤)?[0-9]{0,9}[-. 년월일윤L(0-9é]{0,12}.{0,4}") {
-            let _ = date_time(&given);
+            let _ = parse_date_time(&given);
         }
     }
 }

@@ -56,13 +56,13 @@ pub fn normalize_line_endings(text: &str) -> String {
 }
 
 /// Returns the grapheme clusters of a text. A flag or a family emoji is one cluster.
-pub fn characters(text: &str) -> impl Iterator<Item = &str> {
+pub fn graphemes(text: &str) -> impl Iterator<Item = &str> {
     text.graphemes(true)
 }
 
 /// Returns the number of [`graphemes`], which users perceive as characters.
-pub fn count(text: &str) -> usize {
-    characters(text).count()
+pub fn grapheme_count(text: &str) -> usize {
+    graphemes(text).count()
 }
 
 /// Truncates a text to at most `code_points` code points, without splitting a grapheme cluster. Message providers count

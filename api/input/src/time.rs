@@ -13,7 +13,7 @@ pub const DEFAULT_ZONE: &str = "Asia/Seoul";
 ///
 /// Callers write the end of the year 9999 to mean "no end", but [`Timestamp`] ends 26 hours earlier. A time in those
 /// hours becomes the last second that it can hold.
-pub fn timestamp(input: &str) -> Option<Timestamp> {
+pub fn parse_timestamp(input: &str) -> Option<Timestamp> {
     let text = normalize_ascii(input);
     text.parse().ok().or_else(|| {
         format!("9998-12-{}", text.strip_prefix("9999-12-")?).parse::<Timestamp>().ok()?;
@@ -26,36 +26,36 @@ pub fn timestamp(input: &str) -> Option<Timestamp> {
 /// A range of times, such as `2027-02-14 09:00-10:00`, has the same syntax as a time with a negative offset. The text
 /// is rejected as a likely range if it would end later on the same day, or before 03:00 on the next. So `2027-02-14
 /// 18:00-05:00` is still a time with an offset.
-pub fn typed_timestamp(input: &str) -> Option<Timestamp> {
+pub fn parse_human_timestamp(input: &str) -> Option<Timestamp> {
     let text = normalize_ascii(input);
     let times = text.split_once(' ').and_then(|(_, times)| times.split_once('-'));
     let is_range = times.is_some_and(|(start, end)| start.len() == end.len() && (start < end || end < "03"));
-    timestamp(&text).filter(|_| !is_range)
+    parse_timestamp(&text).filter(|_| !is_range)
 }
 
 /// Restores the `+` of a timestamp's offset, which decoding a query string turns into a space. Other text is returned
 /// unchanged.
 pub fn restore_offset_plus(input: String) -> String {
     let restored = input.rsplit_once(' ').map(|(time, offset)| format!("{time}+{offset}"));
-    restored.filter(|restored| timestamp(restored).is_some()).unwrap_or(input)
+    restored.filter(|restored| parse_timestamp(restored).is_some()).unwrap_or(input)
 }
 
 /// Parses a date in the format 2027-02-14.
-pub fn day(input: &str) -> Option<Date> {
+pub fn parse_date(input: &str) -> Option<Date> {
     let input = normalize_ascii(input);
     input.parse().ok().filter(|day: &Date| day.to_string() == input)
 }
 
 /// Parses a date and a time without an offset, separated by `T` or a space. 24:00 means the end of the day.
-pub fn date_time(input: &str) -> Option<DateTime> {
+pub fn parse_date_time(input: &str) -> Option<DateTime> {
     let input = normalize_ascii(input);
     let (date, time) = input.split_once(['T', ' '])?;
     if matches!(time, "24:00" | "24:00:00") {
-        return Some(day(date)?.tomorrow().ok()?.into());
+        return Some(parse_date(date)?.tomorrow().ok()?.into());
     }
     // jiff also accepts a bare hour or an offset, which would be ambiguous here.
     let is_plain = time.contains(':') && time.bytes().all(|byte| byte.is_ascii_digit() || b":.".contains(&byte));
-    Some(day(date)?.to_datetime(time.parse().ok().filter(|_| is_plain)?))
+    Some(parse_date(date)?.to_datetime(time.parse().ok().filter(|_| is_plain)?))
 }
 
 /// Splits `2027-02-14 09:00 Asia/Seoul` or `2027-02-14T09:00[Asia/Seoul]` into a text for [`parse_date_time`] and a
@@ -65,12 +65,12 @@ pub fn split_time_and_zone(input: &str) -> Option<(String, String)> {
     let bracketed = input.strip_suffix(']').and_then(|text| text.split_once('['));
     let last_word = input.rsplit_once(' ').filter(|(_, word)| word.starts_with(char::is_alphabetic));
     let (time, zone) = bracketed.or(last_word).unwrap_or((&input, ""));
-    let time = day(time).map_or_else(|| time.trim().replacen(' ', "T", 1), |day| format!("{day}T00:00"));
-    date_time(&time).map(|_| (time, zone.trim().to_owned()))
+    let time = parse_date(time).map_or_else(|| time.trim().replacen(' ', "T", 1), |day| format!("{day}T00:00"));
+    parse_date_time(&time).map(|_| (time, zone.trim().to_owned()))
 }
 
 /// Looks up a time zone in the bundled database, which includes obsolete names. The system's database may be older, so
 /// it is only a fallback.
-pub fn zone(name: &str) -> Option<TimeZone> {
+pub fn find_zone(name: &str) -> Option<TimeZone> {
     TimeZoneDatabase::bundled().get(name).or_else(|_| TimeZone::get(name)).ok().filter(|zone| !zone.is_unknown())
 }

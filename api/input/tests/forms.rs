@@ -6,17 +6,17 @@ use proptest::prelude::*;
 #[test]
 fn unambiguous_numbers_are_parsed() {
     for given in ["4500", " 4,500 won", "4,500원", "₩4,500", "KRW 4500.00", "４５００\n"] {
-        assert_eq!(number::won(given), Some(4_500), "{given}");
+        assert_eq!(number::parse_won(given), Some(4_500), "{given}");
     }
     for given in
         ["", "원", "45,00", "0,500", "4500,000", "4.000", "4.5", "-1", "+1", "4²", "4 500", "1E+11", "$45", "4천원"]
     {
-        assert_eq!(number::won(given), None, "{given}");
+        assert_eq!(number::parse_won(given), None, "{given}");
     }
 }
 
-fn written_as(given: &str, order: Option<date_formats::Order>) -> Result<String, date_formats::Error> {
-    let (day, time) = date_formats::day_and_time(given, order)?;
+fn written_as(given: &str, order: Option<date_formats::DateOrder>) -> Result<String, date_formats::Error> {
+    let (day, time) = date_formats::parse_date_and_time(given, order)?;
     Ok(time.map_or(day.to_string(), |time| (jiff::civil::DateTime::from(day) + time).to_string()))
 }
 
@@ -57,14 +57,17 @@ fn common_date_formats_are_parsed() {
     ] {
         assert_eq!(written_as(given, None).as_deref(), Ok(expected), "{given}");
     }
-    assert_eq!(date_formats::time_of_day("0.375"), date_formats::time_of_day("9시"));
-    assert_eq!(["9", "9.30", "0.30", "930", "9:60", "25:00", "오전 13시"].map(date_formats::time_of_day), [None; 7]);
+    assert_eq!(date_formats::parse_time_of_day("0.375"), date_formats::parse_time_of_day("9시"));
+    assert_eq!(
+        ["9", "9.30", "0.30", "930", "9:60", "25:00", "오전 13시"].map(date_formats::parse_time_of_day),
+        [None; 7]
+    );
 }
 
 #[test]
 fn a_day_is_never_guessed() {
-    use date_formats::Error::{Ambiguous, Unreadable, Weekday};
-    use date_formats::Order::{DayMonthYear, MonthDayYear, YearMonthDay};
+    use date_formats::DateOrder::{DayMonthYear, MonthDayYear, YearMonthDay};
+    use date_formats::Error::{Ambiguous, Unreadable, WeekdayMismatch};
     for (given, order, expected) in [
         ("03/04/2027", None, Err(Ambiguous)),
         ("03/04/2027", Some(DayMonthYear), Ok("2027-04-03")),
@@ -72,7 +75,7 @@ fn a_day_is_never_guessed() {
         ("14/02/2027", Some(MonthDayYear), Err(Unreadable)),
         ("27.02.14", None, Err(Ambiguous)),
         ("27.02.14", Some(YearMonthDay), Ok("2027-02-14")),
-        ("2027-02-14 (월)", None, Err(Weekday)),
+        ("2027-02-14 (월)", None, Err(WeekdayMismatch)),
         ("2027-02-30", None, Err(Unreadable)),
         ("2월 14일", None, Err(Unreadable)),
         ("2/14 10:30", Some(MonthDayYear), Err(Unreadable)),
@@ -92,17 +95,17 @@ fn the_leading_zero_of_a_mobile_number_is_restored() {
     for given in
         ["010-1234-5678", "1012345678", "1012345678.0", "1,012,345,678", "10-1234-5678", "821012345678", "'01012345678"]
     {
-        assert_eq!(contact::phone_in_cell(given).as_deref(), Some("+821012345678"), "{given}");
+        assert_eq!(contact::normalize_phone_in_cell(given).as_deref(), Some("+821012345678"), "{given}");
     }
     for given in ["1.01235E+09", "101234567", "2125550100", "12345678"] {
-        assert_eq!(contact::phone_in_cell(given), None, "{given}");
+        assert_eq!(contact::normalize_phone_in_cell(given), None, "{given}");
     }
 }
 
 proptest! {
     #[test]
     fn no_date_causes_a_panic(given in "[0-9]{0,9}([ ./:,년월일시반(-]{1,2}([0-9]{1,5}|feb|pm|é)){0,7}") {
-        let _ = (date_formats::day_and_time(&given, None), date_formats::time_of_day(&given));
+        let _ = (date_formats::parse_date_and_time(&given, None), date_formats::parse_time_of_day(&given));
     }
 }
 
@@ -115,10 +118,10 @@ fn the_encoding_of_a_file_is_found() {
         b"\xfe\xff\xac\x00\x00\n",
         b"\xb0\xa1\r\n",
     ] {
-        assert_eq!(file::decode(bytes).unwrap(), "가\n", "{bytes:?}");
+        assert_eq!(file::decode_text(bytes).unwrap(), "가\n", "{bytes:?}");
     }
     for bytes in [&b"PK\x03\x04\x14\x00"[..], b"a\0b\0", b"caf\xe9,"] {
-        assert!(file::decode(bytes).is_err(), "{bytes:?}");
+        assert!(file::decode_text(bytes).is_err(), "{bytes:?}");
     }
     assert_eq!(file::decode_with_charset(b"\xb0\xa1", "ISO-8859-1"), None);
 }
@@ -126,7 +129,7 @@ fn the_encoding_of_a_file_is_found() {
 #[test]
 fn copied_blanks_are_replaced_outside_of_quotes_only() {
     let given = "# it's\n~a~=~\"~\\\"~\"~\nb='\\'~".replace('~', "\u{a0}");
-    let second = file::parse_pasted(&given, |text| Err::<(), _>(text.replace('\u{a0}', "~")));
+    let second = file::parse_tolerating_unicode_spaces(&given, |text| Err::<(), _>(text.replace('\u{a0}', "~")));
     assert_eq!(second.unwrap_err(), "# it's\n a = \"~\\\"~\" \nb='\\' ");
 }
 
@@ -140,7 +143,7 @@ fn no_character_is_cut_in_two() {
 
 #[test]
 fn a_time_is_never_guessed() {
-    assert_eq!(time::date_time("2027-12-31 24:00"), time::date_time("2028-01-01T00:00"));
+    assert_eq!(time::parse_date_time("2027-12-31 24:00"), time::parse_date_time("2028-01-01T00:00"));
     for given in [
         "2027-02-14T09",
         "2027-02-14T09:00-05:00",
@@ -152,10 +155,10 @@ fn a_time_is_never_guessed() {
         assert_eq!(time::split_time_and_zone(given), None, "{given}");
     }
     for given in ["2027-02-14 09:00", "2027-02-14 09:00 10:00", "2027-02-14T09:00 10:00"] {
-        assert_eq!(time::timestamp(given), None, "{given}");
+        assert_eq!(time::parse_timestamp(given), None, "{given}");
     }
     for range in ["14:00-16:00", "09:00-10:00", "22:00-02:00", "0900-1000", "14-16", "09:00:00-10:00:00"] {
-        assert_eq!(time::typed_timestamp(&format!("2027-02-14 {range}")), None, "{range}");
+        assert_eq!(time::parse_human_timestamp(&format!("2027-02-14 {range}")), None, "{range}");
     }
     for given in [
         "2027-02-14 09:00-05:00",
@@ -166,7 +169,7 @@ fn a_time_is_never_guessed() {
         "2027-02-14 09:00-05",
         "2027-02-14 23:00+09:00",
     ] {
-        assert_eq!(time::typed_timestamp(given), "2027-02-14T14:00:00Z".parse().ok(), "{given}");
+        assert_eq!(time::parse_human_timestamp(given), "2027-02-14T14:00:00Z".parse().ok(), "{given}");
     }
 }
 
@@ -179,17 +182,17 @@ proptest! {
         for read in [text::normalize_line, text::normalize_lines, text::normalize_ascii] {
             prop_assert_eq!(read(&read(&given)), read(&given));
         }
-        let _ = (link::token(&given), contact::phone(&given), contact::email(&given), time::split_time_and_zone(&given), number::won(&given));
+        let _ = (link::token_from_url(&given), contact::normalize_phone(&given), contact::normalize_email(&given), time::split_time_and_zone(&given), number::parse_won(&given));
     }
 }
 
 #[test]
 fn the_end_of_the_year_9999_is_a_timestamp() {
-    let last = time::timestamp("9999-12-30T22:00:00Z").expect("the last second of the type");
+    let last = time::parse_timestamp("9999-12-30T22:00:00Z").expect("the last second of the type");
     for given in ["9999-12-31T23:59:59Z", "9999-12-31T23:59:59.9999999+09:00"] {
-        assert_eq!(time::timestamp(given), Some(last), "{given}");
+        assert_eq!(time::parse_timestamp(given), Some(last), "{given}");
     }
     for given in ["9999-12-32T00:00:00Z", "9999-12-31T23:59:59", "9999-12-31"] {
-        assert_eq!(time::timestamp(given), None, "{given}");
+        assert_eq!(time::parse_timestamp(given), None, "{given}");
     }
 }

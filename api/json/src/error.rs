@@ -11,22 +11,22 @@ pub struct Error {
 }
 
 impl Error {
-    pub fn field(field: impl Into<String>, expected: impl Into<String>) -> Error {
+    pub fn for_field(field: impl Into<String>, expected: impl Into<String>) -> Error {
         Error { field: field.into(), expected: expected.into() }
     }
 
     /// Returns the error for a field that a request gives twice.
-    pub fn twice(field: &str) -> Error {
-        Error::field(truncate_for_error(field), "expected one value, got two different ones")
+    pub fn conflicting_values(field: &str) -> Error {
+        Error::for_field(truncate_for_error(field), "expected one value, got two different ones")
     }
 
     /// Returns an error about the whole message.
     pub(crate) fn without_path(expected: impl ToString) -> Error {
-        Error::field("", expected.to_string())
+        Error::for_field("", expected.to_string())
     }
 
     /// Puts a key, or an index in brackets, before the path.
-    pub(crate) fn within(self, outer: &str) -> Error {
+    pub(crate) fn with_path_prefix(self, outer: &str) -> Error {
         let dot = if self.field.is_empty() || self.field.starts_with('[') { "" } else { "." };
         Error { field: format!("{}{dot}{}", truncate_for_error(outer), self.field), ..self }
     }

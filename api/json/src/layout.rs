@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use prost_reflect::{FieldDescriptor, Kind as ProtoKind, MessageDescriptor};
 
 use crate::error::Error;
-use crate::form::{self, Form, POOL};
+use crate::field_options::{self, DESCRIPTOR_POOL, JsonOptions};
 
 /// The tables of one message. Fields are referred to by their index in `fields`.
 pub(crate) struct MessageLayout {
@@ -16,7 +16,7 @@ pub(crate) struct MessageLayout {
     pub is_well_known: bool,
     pub fields: Vec<FieldLayout>,
     /// The field for each field number.
-    pub by_number: Vec<Option<usize>>,
+    pub field_index_by_number: Vec<Option<usize>>,
     /// The keys of a response, in alphabetical order.
     pub response_keys: Vec<JsonKey>,
     /// The keys that a request may have, the usual ones first.
@@ -27,14 +27,14 @@ pub(crate) struct MessageLayout {
 #[derive(Clone)]
 pub(crate) struct JsonKey {
     pub name: String,
-    pub field: usize,
-    pub spelling: Spelling,
+    pub field_index: usize,
+    pub spelling: KeySpelling,
 }
 
 /// The way in which a key gives its field: `payload`, `payloadText` or `payloadJson`. Only a field with
 /// [`JsonOptions::has_text_form`] has the last two.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Spelling {
+pub(crate) enum KeySpelling {
     Plain,
     Text,
     Json,
@@ -49,13 +49,13 @@ pub(crate) struct FieldLayout {
     pub cardinality: Cardinality,
     /// The kind of the value, or of each value in a list or a map.
     pub kind: ValueKind,
-    pub form: &'static Form,
+    pub options: &'static JsonOptions,
     /// A response omits the field if it is not set.
     pub is_optional: bool,
     /// The first field of the same oneof, or else this field.
     pub oneof_group: usize,
     /// The `_local` field that is an alternative to this timestamp.
-    pub local: Option<usize>,
+    pub local_time_field: Option<usize>,
     /// The most items that a request may have in this list or map.
     pub items_max: Option<usize>,
 }
@@ -82,25 +82,26 @@ pub(crate) enum ValueKind {
     /// A message, with the index of its layout for [`by_index`].
     Message(usize),
     /// The reader rejects a value of this kind. The writer returns `None`, and its caller falls back to reflection.
-    Other,
+    Unsupported,
 }
 
-static INDEXES: LazyLock<HashMap<String, usize>> =
-    LazyLock::new(|| POOL.all_messages().map(|message| message.full_name().to_owned()).zip(0..).collect());
+static LAYOUT_INDEX_BY_NAME: LazyLock<HashMap<String, usize>> =
+    LazyLock::new(|| DESCRIPTOR_POOL.all_messages().map(|message| message.full_name().to_owned()).zip(0..).collect());
 
-static LAYOUTS: LazyLock<Vec<MessageLayout>> = LazyLock::new(|| POOL.all_messages().map(MessageLayout::new).collect());
+static LAYOUTS: LazyLock<Vec<MessageLayout>> =
+    LazyLock::new(|| DESCRIPTOR_POOL.all_messages().map(MessageLayout::new).collect());
 
 /// Returns the layout of the message with this full name.
 pub(crate) fn by_name(name: &str) -> Result<&'static MessageLayout, Error> {
     let unknown = || Error::without_path(format!("{name} is not a message of the protocol"));
-    INDEXES.get(name).copied().map(by_index).ok_or_else(unknown)
+    LAYOUT_INDEX_BY_NAME.get(name).copied().map(by_index).ok_or_else(unknown)
 }
 
 /// Finds a field by its name in the HTTP API, in ProtoJSON, or in the .proto file.
 pub fn find_field(message: &MessageDescriptor, name: &str) -> Option<FieldDescriptor> {
     let layout = by_name(message.full_name()).ok()?;
-    let key = layout.key(name).filter(|key| key.spelling == Spelling::Plain)?;
-    Some(layout.fields[key.field].descriptor.clone())
+    let key = layout.find_request_key(name).filter(|key| key.spelling == KeySpelling::Plain)?;
+    Some(layout.fields[key.field_index].descriptor.clone())
 }
 
 pub(crate) fn by_index(index: usize) -> &'static MessageLayout {
@@ -109,7 +110,7 @@ pub(crate) fn by_index(index: usize) -> &'static MessageLayout {
 
 impl MessageLayout {
     /// Finds a key of a request: a field's name in ProtoJSON, in the .proto file, or in the HTTP API.
-    pub fn key(&self, name: &str) -> Option<&JsonKey> {
+    pub fn find_request_key(&self, name: &str) -> Option<&JsonKey> {
         self.request_keys.iter().find(|key| key.name == name)
     }
 
@@ -123,17 +124,18 @@ impl MessageLayout {
         let mut aliases = Vec::new();
         for (index, field) in declared.iter().enumerate() {
             by_number[field.number() as usize] = Some(index);
-            let form = form::form(field);
+            let options = field_options::json_options(field);
             let json_name = field.json_name();
             let keys = |name: &str| {
-                let spellings = [("", Spelling::Plain), ("Text", Spelling::Text), ("Json", Spelling::Json)];
-                let key = |(suffix, spelling)| JsonKey { name: format!("{name}{suffix}"), field: index, spelling };
-                spellings.into_iter().take(if form.text { 3 } else { 1 }).map(key).collect::<Vec<_>>()
+                let spellings = [("", KeySpelling::Plain), ("Text", KeySpelling::Text), ("Json", KeySpelling::Json)];
+                let key =
+                    |(suffix, spelling)| JsonKey { name: format!("{name}{suffix}"), field_index: index, spelling };
+                spellings.into_iter().take(if options.has_text_form { 3 } else { 1 }).map(key).collect::<Vec<_>>()
             };
-            response_keys.extend(keys(json_name).into_iter().filter(|key| key.spelling != Spelling::Json));
+            response_keys.extend(keys(json_name).into_iter().filter(|key| key.spelling != KeySpelling::Json));
             request_keys.extend(keys(json_name));
             let other_names =
-                [field.name(), &form.name].into_iter().filter(|name| !name.is_empty() && *name != json_name);
+                [field.name(), &options.name].into_iter().filter(|name| !name.is_empty() && *name != json_name);
             aliases.extend(other_names.flat_map(keys));
             let (cardinality, kind) = cardinality_and_kind(field);
             let oneof = field.containing_oneof();
@@ -145,17 +147,24 @@ impl MessageLayout {
                 number: field.number(),
                 cardinality,
                 kind,
-                form,
+                options,
                 is_optional: field.supports_presence(),
                 oneof_group: first_of_oneof.unwrap_or(index),
-                local: declared.iter().position(|other| other.name() == local),
+                local_time_field: declared.iter().position(|other| other.name() == local),
                 items_max: proto::limits::max_items(descriptor.full_name(), field.number()),
             });
         }
         request_keys.extend(aliases);
         response_keys.sort_by(|a, b| a.name.cmp(&b.name));
         let is_well_known = descriptor.package_name() == "google.protobuf";
-        MessageLayout { descriptor, is_well_known, fields, by_number, response_keys, request_keys }
+        MessageLayout {
+            descriptor,
+            is_well_known,
+            fields,
+            field_index_by_number: by_number,
+            response_keys,
+            request_keys,
+        }
     }
 }
 
@@ -164,13 +173,13 @@ fn cardinality_and_kind(field: &FieldDescriptor) -> (Cardinality, ValueKind) {
         ProtoKind::Message(entry) if field.is_map() => {
             let value = entry.map_entry_value_field().kind();
             let is_plain = entry.map_entry_key_field().kind() == ProtoKind::String && value.as_message().is_none();
-            (Cardinality::Map, if is_plain { kind(value) } else { ValueKind::Other })
+            (Cardinality::Map, if is_plain { value_kind(value) } else { ValueKind::Unsupported })
         }
-        declared => (if field.is_list() { Cardinality::List } else { Cardinality::Single }, kind(declared)),
+        declared => (if field.is_list() { Cardinality::List } else { Cardinality::Single }, value_kind(declared)),
     }
 }
 
-fn kind(declared: ProtoKind) -> ValueKind {
+fn value_kind(declared: ProtoKind) -> ValueKind {
     match declared {
         ProtoKind::Bool => ValueKind::Bool,
         ProtoKind::Int32 => ValueKind::Int32,
@@ -185,8 +194,8 @@ fn kind(declared: ProtoKind) -> ValueKind {
         ProtoKind::Message(message) => match message.full_name() {
             "google.protobuf.Timestamp" => ValueKind::Timestamp,
             "google.protobuf.Duration" => ValueKind::Duration,
-            name => ValueKind::Message(INDEXES[name]),
+            name => ValueKind::Message(LAYOUT_INDEX_BY_NAME[name]),
         },
-        _ => ValueKind::Other,
+        _ => ValueKind::Unsupported,
     }
 }

@@ -23,10 +23,10 @@
 //! - `writer`: converts the Protobuf encoding to JSON.
 //! - `encoded`: the public type for both directions.
 
-mod day;
+mod date_shorthand;
 mod encoded;
 mod error;
-mod form;
+mod field_options;
 mod layout;
 mod payload;
 mod raw;
@@ -44,24 +44,26 @@ use prost::Name;
 use prost_reflect::{DynamicMessage, MessageDescriptor};
 use serde_json::{Map, Value};
 
-pub use encoded::Encoded;
+pub use encoded::EncodedMessage;
 pub use error::Error;
-pub use form::{Form, POOL, dynamic_response, dynamic_value, form, name};
+pub use field_options::{
+    DESCRIPTOR_POOL, JsonOptions, dynamic_to_http_json, dynamic_to_proto_json, http_field_name, json_options,
+};
 pub use layout::find_field;
-pub use payload::rounded_payload;
+pub use payload::legacy_rounded_payload;
 pub use prost_reflect;
-pub use raw::{Json, Member};
-pub use syntax::{Document, values};
-pub use text::{find_name, parse_duration, parse_timestamp};
+pub use raw::{Member, RawJson};
+pub use syntax::{Document, split_values};
+pub use text::{find_enum_value, parse_duration, parse_timestamp};
 
 /// Returns the descriptor of a message, given its full name.
-pub fn describe(name: &str) -> Result<MessageDescriptor, Error> {
+pub fn message_descriptor(name: &str) -> Result<MessageDescriptor, Error> {
     layout::by_name(name).map(|layout| layout.descriptor.clone())
 }
 
 /// Converts the members of a JSON object into a message. Fails like [`EncodedMessage::from_json_members`].
-pub fn read<'a, M: Name + Default>(members: impl IntoIterator<Item = Member<'a>>) -> Result<M, Error> {
-    decode(&Encoded::read(&M::full_name(), members)?.into_bytes())
+pub fn from_members<'a, M: Name + Default>(members: impl IntoIterator<Item = Member<'a>>) -> Result<M, Error> {
+    decode(&EncodedMessage::from_json_members(&M::full_name(), members)?.into_bytes())
 }
 
 fn decode<M: Name + Default>(bytes: &[u8]) -> Result<M, Error> {
@@ -70,20 +72,20 @@ fn decode<M: Name + Default>(bytes: &[u8]) -> Result<M, Error> {
 
 /// Converts JSON text into a message.
 pub fn parse<M: Name + Default>(text: &str) -> Result<M, Error> {
-    read(Document::parse(text)?.json().members()?)
+    from_members(Document::parse(text)?.json().members()?)
 }
 
 /// Converts an object that the program has built into a message. Use [`parse`] for input, because a `Value` rounds
 /// numbers and drops repeated keys.
-pub fn message<M: Name + Default>(object: Map<String, Value>) -> Result<M, Error> {
+pub fn from_object<M: Name + Default>(object: Map<String, Value>) -> Result<M, Error> {
     parse(&Value::Object(object).to_string())
 }
 
 /// Parses the JSON of the batch request `B`, and converts each of its `items` separately into an `I`. An invalid item
 /// does not fail the others.
-pub fn items<B: Name, I: Name + Default>(text: &str) -> Result<Vec<Result<I, Error>>, Error> {
+pub fn parse_batch_items<B: Name, I: Name + Default>(text: &str) -> Result<Vec<Result<I, Error>>, Error> {
     let document = Document::parse(text)?;
-    let mut reader = reader::Reader::new();
+    let mut reader = reader::RequestReader::new();
     let batch_layout = layout::by_name(&B::full_name())?;
     let item_layout = layout::by_name(&I::full_name())?;
     let mut list = None;
@@ -98,31 +100,32 @@ pub fn items<B: Name, I: Name + Default>(text: &str) -> Result<Vec<Result<I, Err
     reader.read(batch_layout, &mut other_members)?;
     // If `items` is repeated, `get` checks that its values agree. That takes another pass over the text.
     let list = if list_count > 1 { document.json().get("items")? } else { list };
-    let (Some(list), Some(key)) = (list, batch_layout.key("items")) else { return Ok(Vec::new()) };
-    let within_items = |error: Error| error.within("items");
+    let (Some(list), Some(key)) = (list, batch_layout.find_request_key("items")) else { return Ok(Vec::new()) };
+    let within_items = |error: Error| error.with_path_prefix("items");
     let mut items = Vec::new();
     for item in list.items().map_err(within_items)? {
-        reader.count_item(&batch_layout.fields[key.field], items.len() + 1).map_err(within_items)?;
+        reader.count_item(&batch_layout.fields[key.field_index], items.len() + 1).map_err(within_items)?;
         items.push(syntax::as_object(item).and_then(|item| decode(reader.read(item_layout, &mut item.members()?)?)));
     }
-    reader.check_total().map(|()| items).map_err(within_items)
+    reader.check_total_items().map(|()| items).map_err(within_items)
 }
 
 /// Appends the JSON text of an HTTP response. This is much faster than serializing the result of [`to_http_json`].
-pub fn write_response<M: Name>(message: &M, out: &mut Vec<u8>) -> Result<(), Error> {
-    Encoded::new(&M::full_name(), message.encode_to_vec())?.write_json(out)
+pub fn write_http_json<M: Name>(message: &M, out: &mut Vec<u8>) -> Result<(), Error> {
+    EncodedMessage::new(&M::full_name(), message.encode_to_vec())?.write_json(out)
 }
 
 /// Converts a protocol message into ProtoJSON.
-pub fn value<M: Name>(message: &M) -> Result<Value, Error> {
-    dynamic_value(&to_dynamic(message)?)
+pub fn to_proto_json<M: Name>(message: &M) -> Result<Value, Error> {
+    dynamic_to_proto_json(&to_dynamic(message)?)
 }
 
 /// Converts a protocol message into the JSON of an HTTP response.
-pub fn response<M: Name>(message: &M) -> Result<Value, Error> {
-    dynamic_response(&to_dynamic(message)?)
+pub fn to_http_json<M: Name>(message: &M) -> Result<Value, Error> {
+    dynamic_to_http_json(&to_dynamic(message)?)
 }
 
 fn to_dynamic<M: Name>(message: &M) -> Result<DynamicMessage, Error> {
-    DynamicMessage::decode(describe(&M::full_name())?, message.encode_to_vec().as_slice()).map_err(Error::without_path)
+    DynamicMessage::decode(message_descriptor(&M::full_name())?, message.encode_to_vec().as_slice())
+        .map_err(Error::without_path)
 }

@@ -25,27 +25,27 @@ pub(crate) enum PayloadForm {
     Exact,
     /// As up to release 0.3.0: a number that is no 64-bit integer is rounded to a float, and only the last of repeated
     /// keys is kept.
-    Rounded,
+    LegacyRounded,
 }
 
 /// Returns a payload as releases up to 0.3.0 stored it, if it is in the exact form and the two differ.
-pub fn rounded_payload(payload: &[u8]) -> Option<Vec<u8>> {
+pub fn legacy_rounded_payload(payload: &[u8]) -> Option<Vec<u8>> {
     let text = std::str::from_utf8(payload).ok()?;
     serde_json::from_str::<IgnoredAny>(text).ok()?;
-    let form = |payload_form| {
+    let encode_as = |payload_form| {
         let mut out = Vec::new();
-        write(text.trim(), payload_form, &mut out).ok().map(|()| out)
+        write_canonical(text.trim(), payload_form, &mut out).ok().map(|()| out)
     };
-    form(PayloadForm::Rounded)
-        .filter(|rounded| rounded != payload && form(PayloadForm::Exact).as_deref() == Some(payload))
+    encode_as(PayloadForm::LegacyRounded)
+        .filter(|rounded| rounded != payload && encode_as(PayloadForm::Exact).as_deref() == Some(payload))
 }
 
 /// Appends the stored form of a value, whose text has passed a syntax check.
-pub(crate) fn write(json: &str, payload_form: PayloadForm, out: &mut Vec<u8>) -> Result<(), Error> {
+pub(crate) fn write_canonical(json: &str, payload_form: PayloadForm, out: &mut Vec<u8>) -> Result<(), Error> {
     // Leave room for the Protobuf length prefix that the caller inserts.
     out.reserve(json.len() + 16);
     let mut tokens = Tokens(json);
-    let first = tokens.token();
+    let first = tokens.next_token();
     PayloadWriter { tokens, payload_form, sorted_end: out.len() + SORTED_BYTES_MAX, out }.write_value(first, 0)
 }
 
@@ -67,7 +67,7 @@ impl<'a> PayloadWriter<'a, '_> {
             "[" => self.write_list(depth + 1)?,
             "{" => self.write_object(depth + 1)?,
             _ if token.starts_with('"') && token.contains('\\') => {
-                let text = tokens::string(token)?;
+                let text = tokens::decode_string(token)?;
                 serde_json::to_writer(&mut *self.out, &text).map_err(Error::without_path)?;
             }
             _ => match self.rounded_number(token) {
@@ -80,12 +80,12 @@ impl<'a> PayloadWriter<'a, '_> {
 
     fn rounded_number(&self, token: &str) -> Option<Number> {
         let is_number = token.starts_with(|first: char| first == '-' || first.is_ascii_digit());
-        if self.payload_form == PayloadForm::Rounded && is_number { token.parse().ok() } else { None }
+        if self.payload_form == PayloadForm::LegacyRounded && is_number { token.parse().ok() } else { None }
     }
 
     fn write_list(&mut self, depth: usize) -> Result<(), Error> {
         self.out.push(b'[');
-        while let Some(token) = self.next_inside() {
+        while let Some(token) = self.next_token_in_container() {
             self.write_value(token, depth)?;
             self.out.push(b',');
         }
@@ -97,21 +97,21 @@ impl<'a> PayloadWriter<'a, '_> {
         self.out.push(b'{');
         let start = self.out.len();
         let mut members: Vec<(_, Range<usize>)> = Vec::new();
-        while let Some(key) = self.next_inside() {
+        while let Some(key) = self.next_token_in_container() {
             let member_start = self.out.len();
             self.write_value(key, depth)?;
             self.out.push(b':');
-            let first = self.tokens.token();
+            let first = self.tokens.next_token();
             self.write_value(first, depth)?;
             self.out.push(b',');
             if self.out.len() <= self.sorted_end {
-                members.push((tokens::string(key)?, member_start..self.out.len()));
+                members.push((tokens::decode_string(key)?, member_start..self.out.len()));
             }
         }
         if self.out.len() <= self.sorted_end && !members.is_sorted_by(|a, b| a.0 < b.0) {
             members.sort_by(|a, b| a.0.cmp(&b.0));
             let duplicates_to_drop =
-                |count: usize| if self.payload_form == PayloadForm::Rounded { count - 1 } else { 0 };
+                |count: usize| if self.payload_form == PayloadForm::LegacyRounded { count - 1 } else { 0 };
             let kept = members
                 .chunk_by(|a, b| a.0 == b.0)
                 .flat_map(|same_key| &same_key[duplicates_to_drop(same_key.len())..]);
@@ -123,8 +123,8 @@ impl<'a> PayloadWriter<'a, '_> {
     }
 
     /// Takes the next token, unless it ends the current list or object.
-    fn next_inside(&mut self) -> Option<&'a str> {
-        Some(self.tokens.token()).filter(|token| !is_closing(token))
+    fn next_token_in_container(&mut self) -> Option<&'a str> {
+        Some(self.tokens.next_token()).filter(|token| !is_closing(token))
     }
 
     /// Writes a closing bracket, in place of the comma after the last item.
@@ -143,7 +143,8 @@ mod tests {
 
     fn stored(text: &str, payload_form: PayloadForm) -> Result<String, Error> {
         let mut out = Vec::new();
-        write(crate::values(text)?[0].0, payload_form, &mut out).map(|()| String::from_utf8(out).expect("UTF-8"))
+        write_canonical(crate::split_values(text)?[0].0, payload_form, &mut out)
+            .map(|()| String::from_utf8(out).expect("UTF-8"))
     }
 
     /// The last column was recorded with release 0.3.0.
@@ -163,15 +164,19 @@ mod tests {
             ),
         ] {
             assert_eq!(stored(given, PayloadForm::Exact).as_deref(), Ok(exact));
-            assert_eq!(stored(given, PayloadForm::Rounded).as_deref(), Ok(released));
-            assert_eq!(rounded_payload(exact.as_bytes()), (exact != released).then(|| released.into()), "{given}");
+            assert_eq!(stored(given, PayloadForm::LegacyRounded).as_deref(), Ok(released));
+            assert_eq!(
+                legacy_rounded_payload(exact.as_bytes()),
+                (exact != released).then(|| released.into()),
+                "{given}"
+            );
         }
     }
 
     #[test]
     fn only_the_exact_form_has_a_rounded_one() {
         for payload in ["", "text", " 1.10", r#"{"b":1.10,"a":1}"#, "[1.10, 2]", "[1.10", "1e999"] {
-            assert_eq!(rounded_payload(payload.as_bytes()), None, "{payload}");
+            assert_eq!(legacy_rounded_payload(payload.as_bytes()), None, "{payload}");
         }
     }
 
@@ -199,9 +204,9 @@ mod tests {
         #[test]
         fn the_released_form_follows_from_the_exact_one(given in any_json()) {
             let released = serde_json::from_str::<Value>(&given).expect("JSON").to_string();
-            prop_assert_eq!(&stored(&given, PayloadForm::Rounded).expect("written"), &released);
+            prop_assert_eq!(&stored(&given, PayloadForm::LegacyRounded).expect("written"), &released);
             let exact = stored(&given, PayloadForm::Exact).expect("written").into_bytes();
-            prop_assert_eq!(rounded_payload(&exact).unwrap_or(exact), released.into_bytes());
+            prop_assert_eq!(legacy_rounded_payload(&exact).unwrap_or(exact), released.into_bytes());
         }
     }
 }

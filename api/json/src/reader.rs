@@ -15,12 +15,12 @@ use proto::limits::Exceeded;
 use proto::v1::LocalTime;
 
 use crate::error::{Error, truncate_for_error};
-use crate::layout::{self, Cardinality, FieldLayout, JsonKey, MessageLayout, Spelling, ValueKind};
+use crate::layout::{self, Cardinality, FieldLayout, JsonKey, KeySpelling, MessageLayout, ValueKind};
 use crate::payload::{self, PayloadForm};
-use crate::raw::{Json, Member};
+use crate::raw::{Member, RawJson};
 use crate::text::parse_timestamp;
 use crate::wire::{self, WireValue};
-use crate::{day, form, scalar};
+use crate::{date_shorthand, field_options, scalar};
 
 /// The expected value of a timestamp field that also accepts a local time.
 const EXPECTED_TIMESTAMP_OR_LOCAL: &str = "a timestamp such as \"2027-02-13T15:00:00Z\", or a local time with its zone such as \"2027-02-14T00:00 Asia/Seoul\"";
@@ -30,7 +30,7 @@ const EXPECTED_TIMESTAMP_OR_LOCAL: &str = "a timestamp such as \"2027-02-13T15:0
 const ITEMS_TOTAL_MAX: usize = 40_000;
 
 /// Reads one request.
-pub(crate) struct Reader {
+pub(crate) struct RequestReader {
     out: Vec<u8>,
     items_total: usize,
 }
@@ -39,13 +39,13 @@ pub(crate) struct Reader {
 struct EncodedField<'l> {
     key: &'l JsonKey,
     /// For the short form of a local time this is the `_local` field, while `key` names the timestamp field.
-    field: usize,
+    written_field_index: usize,
     bytes: Range<usize>,
 }
 
-impl Reader {
-    pub fn new() -> Reader {
-        Reader { out: Vec::with_capacity(256), items_total: 0 }
+impl RequestReader {
+    pub fn new() -> RequestReader {
+        RequestReader { out: Vec::with_capacity(256), items_total: 0 }
     }
 
     /// Encodes the members of an object. Fails on an unknown field, an invalid value, too many items, or a field with
@@ -68,11 +68,11 @@ impl Reader {
         self.items_total += 1;
         match field.items_max {
             Some(max) if count > max => Err(Error::without_path(Exceeded::items("", max).expected)),
-            _ => self.check_total(),
+            _ => self.check_total_items(),
         }
     }
 
-    pub fn check_total(&self) -> Result<(), Error> {
+    pub fn check_total_items(&self) -> Result<(), Error> {
         if self.items_total <= ITEMS_TOTAL_MAX {
             return Ok(());
         }
@@ -89,90 +89,94 @@ impl Reader {
         let mut encoded_fields = Vec::<EncodedField<'_>>::new();
         let mut has_unused_bytes = false;
         for (name, value) in members {
-            let key = layout.key(&name).ok_or_else(|| no_such_field(layout, &name))?;
+            let key = layout.find_request_key(&name).ok_or_else(|| no_such_field(layout, &name))?;
             if value.is_null() {
                 // Other parsers let a later null remove the earlier value, so the request is ambiguous.
                 if encoded_fields.iter().any(|earlier| earlier.key.name == key.name) {
-                    return Err(Error::twice(&name));
+                    return Err(Error::conflicting_values(&name));
                 }
                 continue;
             }
             let value_start = self.out.len();
-            let field = self.encode_field(layout, key, value).map_err(|error| error.within(&name))?;
+            let field = self.encode_field(layout, key, value).map_err(|error| error.with_path_prefix(&name))?;
             let oneof_group = layout.fields[field].oneof_group;
-            let current = EncodedField { key, field, bytes: value_start..self.out.len() };
-            match encoded_fields
-                .iter_mut()
-                .find(|other| other.key.field == key.field || layout.fields[other.field].oneof_group == oneof_group)
-            {
+            let current = EncodedField { key, written_field_index: field, bytes: value_start..self.out.len() };
+            match encoded_fields.iter_mut().find(|other| {
+                other.key.field_index == key.field_index
+                    || layout.fields[other.written_field_index].oneof_group == oneof_group
+            }) {
                 None => encoded_fields.push(current),
-                Some(earlier) if earlier.field == field && self.repeats(&earlier.bytes, value_start) => {
+                Some(earlier)
+                    if earlier.written_field_index == field
+                        && self.repeats_earlier_value(&earlier.bytes, value_start) =>
+                {
                     self.out.truncate(value_start)
                 }
                 // A caller that edits a response may send both forms of a local time. Keep the long one, which also has
                 // the policy for daylight saving time.
-                Some(earlier) if self.is_short_form(&current, earlier) => self.out.truncate(value_start),
-                Some(earlier) if self.is_short_form(earlier, &current) => {
+                Some(earlier) if self.is_short_form_of(&current, earlier) => self.out.truncate(value_start),
+                Some(earlier) if self.is_short_form_of(earlier, &current) => {
                     (*earlier, has_unused_bytes) = (current, true)
                 }
                 Some(earlier) => return Err(conflict_error(layout, earlier, key, field)),
             }
         }
-        let is_given = |index: usize| encoded_fields.iter().any(|encoded| encoded.key.field == index);
+        let is_given = |index: usize| encoded_fields.iter().any(|encoded| encoded.key.field_index == index);
         if let Some((field, _)) =
-            layout.fields.iter().zip(0..).find(|(field, index)| field.form.required && !is_given(*index))
+            layout.fields.iter().zip(0..).find(|(field, index)| field.options.is_required && !is_given(*index))
         {
             let expected =
                 if matches!(field.kind, ValueKind::Bool) { "expected true or false" } else { "expected a value" };
-            return Err(Error::field(form::name(&field.descriptor), expected));
+            return Err(Error::for_field(field_options::http_field_name(&field.descriptor), expected));
         }
-        if has_unused_bytes || !encoded_fields.is_sorted_by_key(|encoded| encoded.field) {
-            encoded_fields.sort_unstable_by_key(|encoded| encoded.field);
+        if has_unused_bytes || !encoded_fields.is_sorted_by_key(|encoded| encoded.written_field_index) {
+            encoded_fields.sort_unstable_by_key(|encoded| encoded.written_field_index);
             wire::rearrange(&mut self.out, start, encoded_fields.into_iter().map(|encoded| encoded.bytes));
         }
         Ok(())
     }
 
     /// Returns whether the output from `value_start` on equals an earlier part.
-    fn repeats(&self, earlier: &Range<usize>, value_start: usize) -> bool {
+    fn repeats_earlier_value(&self, earlier: &Range<usize>, value_start: usize) -> bool {
         self.out[earlier.clone()] == self.out[value_start..]
     }
 
     /// Returns whether a timestamp field was given as a local time, and its `_local` field has the same time and zone.
-    fn is_short_form(&self, short: &EncodedField<'_>, long: &EncodedField<'_>) -> bool {
+    fn is_short_form_of(&self, short: &EncodedField<'_>, long: &EncodedField<'_>) -> bool {
         let time_and_zone = |encoded: &EncodedField<'_>| {
             let (_, raw) = wire::take_field(&mut &self.out[encoded.bytes.clone()])?;
             let local = LocalTime::decode(raw.bytes()?).ok()?;
             let (date_time, _) = input::time::split_time_and_zone(&local.date_time)?;
-            Some((input::time::date_time(&date_time)?, local.time_zone.to_ascii_lowercase()))
+            Some((input::time::parse_date_time(&date_time)?, local.time_zone.to_ascii_lowercase()))
         };
-        let is_pair = short.key.field != short.field && [long.key.field, long.field] == [short.field; 2];
+        let is_pair = short.key.field_index != short.written_field_index
+            && [long.key.field_index, long.written_field_index] == [short.written_field_index; 2];
         is_pair && time_and_zone(short).is_some_and(|short| Some(short) == time_and_zone(long))
     }
 
     /// Writes the value of a key, and returns the index of the field that has it.
-    fn encode_field(&mut self, layout: &MessageLayout, key: &JsonKey, value: Json<'_>) -> Result<usize, Error> {
-        let field = &layout.fields[key.field];
+    fn encode_field(&mut self, layout: &MessageLayout, key: &JsonKey, value: RawJson<'_>) -> Result<usize, Error> {
+        let field = &layout.fields[key.field_index];
         let value_start = self.out.len();
-        if let Some(local_field) = field.local
-            && let Some(text) = value.text()?
+        if let Some(local_field) = field.local_time_field
+            && let Some(text) = value.decode_string()?
             && parse_timestamp(&text).is_none()
         {
-            let local = local_time(&text).ok_or_else(|| value.expected(EXPECTED_TIMESTAMP_OR_LOCAL))?;
+            let local = parse_local_time(&text).ok_or_else(|| value.expected_error(EXPECTED_TIMESTAMP_OR_LOCAL))?;
             wire::put_bytes(&mut self.out, layout.fields[local_field].number, &local.encode_to_vec());
             return Ok(local_field);
         }
         match (field.cardinality, key.spelling) {
             (Cardinality::List, _) => self.encode_list(field, value)?,
             (Cardinality::Map, _) => self.encode_map(field, value)?,
-            (Cardinality::Single, Spelling::Plain) => self.encode_value(field, field.number, value)?,
-            (Cardinality::Single, Spelling::Text) => {
-                let text = value.text()?.ok_or_else(|| value.expected("text"))?;
+            (Cardinality::Single, KeySpelling::Plain) => self.encode_value(field, field.number, value)?,
+            (Cardinality::Single, KeySpelling::Text) => {
+                let text = value.decode_string()?.ok_or_else(|| value.expected_error("text"))?;
                 wire::put_bytes(&mut self.out, field.number, text.as_bytes());
             }
-            (Cardinality::Single, Spelling::Json) => {
+            (Cardinality::Single, KeySpelling::Json) => {
                 let start = wire::begin_delimited(&mut self.out, field.number);
-                payload::write(value.0, PayloadForm::Exact, &mut self.out)?;
+                payload::write_canonical(value.0, PayloadForm::Exact, &mut self.out)?;
                 wire::end_delimited(&mut self.out, start);
             }
         }
@@ -183,37 +187,38 @@ impl Reader {
         if is_default && field.cardinality == Cardinality::Single && !field.is_optional {
             self.out.truncate(value_start);
         }
-        Ok(key.field)
+        Ok(key.field_index)
     }
 
-    fn encode_list(&mut self, field: &FieldLayout, value: Json<'_>) -> Result<(), Error> {
+    fn encode_list(&mut self, field: &FieldLayout, value: RawJson<'_>) -> Result<(), Error> {
         let start = self.out.len();
         for (index, item) in value.items()?.enumerate() {
             self.count_item(field, index + 1)?;
-            self.encode_value(field, field.number, item).map_err(|error| error.within(&format!("[{index}]")))?;
+            self.encode_value(field, field.number, item)
+                .map_err(|error| error.with_path_prefix(&format!("[{index}]")))?;
         }
-        if field.form.none && self.out.len() == start {
-            wire::put_number(&mut self.out, field.number, proto::NONE.into());
+        if field.options.zero_means_none && self.out.len() == start {
+            wire::put_varint(&mut self.out, field.number, proto::NONE.into());
         }
         Ok(())
     }
 
-    fn encode_map(&mut self, field: &FieldLayout, value: Json<'_>) -> Result<(), Error> {
+    fn encode_map(&mut self, field: &FieldLayout, value: RawJson<'_>) -> Result<(), Error> {
         let start = self.out.len();
         let mut entries: BTreeMap<Cow<'_, str>, Range<usize>> = BTreeMap::new();
         for (key, value) in value.entries()? {
-            let key = key.text()?.unwrap_or_default();
+            let key = key.decode_string()?.unwrap_or_default();
             let value_start = self.out.len();
             if !value.is_null() {
                 let entry = wire::begin_delimited(&mut self.out, field.number);
                 // In a Protobuf map entry, the key is field 1 and the value is field 2.
                 wire::put_bytes(&mut self.out, 1, key.as_bytes());
-                self.encode_value(field, 2, value).map_err(|error| error.within(&key))?;
+                self.encode_value(field, 2, value).map_err(|error| error.with_path_prefix(&key))?;
                 wire::end_delimited(&mut self.out, entry);
             }
             match entries.get(&key) {
-                Some(earlier) if self.repeats(earlier, value_start) => self.out.truncate(value_start),
-                Some(_) => return Err(Error::twice(&key)),
+                Some(earlier) if self.repeats_earlier_value(earlier, value_start) => self.out.truncate(value_start),
+                Some(_) => return Err(Error::conflicting_values(&key)),
                 None if value.is_null() => {}
                 None => {
                     entries.insert(key, value_start..self.out.len());
@@ -226,14 +231,14 @@ impl Reader {
     }
 
     /// Writes one value of a field. `number` differs from that of the field in a map entry.
-    fn encode_value(&mut self, field: &FieldLayout, number: u32, value: Json<'_>) -> Result<(), Error> {
+    fn encode_value(&mut self, field: &FieldLayout, number: u32, value: RawJson<'_>) -> Result<(), Error> {
         let ValueKind::Message(index) = field.kind else { return scalar::write(field, number, value, &mut self.out) };
         let layout = layout::by_index(index);
         let start = wire::begin_delimited(&mut self.out, number);
-        if field.form.day {
-            let local = day::local_time(value)?;
-            let local = local.as_deref().map(|local| (Cow::Borrowed("local"), Json(local)));
-            self.encode_message(layout, &mut value.without(day::KEYS)?.chain(local))?;
+        if field.options.accepts_date_shorthand {
+            let local = date_shorthand::expand_to_local_time(value)?;
+            let local = local.as_deref().map(|local| (Cow::Borrowed("local"), RawJson(local)));
+            self.encode_message(layout, &mut value.members_except(date_shorthand::KEYS)?.chain(local))?;
         } else {
             self.encode_message(layout, &mut value.members()?)?;
         }
@@ -243,17 +248,17 @@ impl Reader {
 }
 
 /// Parses `2027-02-14T00:00 Asia/Seoul`. The zone may be in brackets, and the time may follow a space or be omitted.
-fn local_time(text: &str) -> Option<LocalTime> {
+fn parse_local_time(text: &str) -> Option<LocalTime> {
     let (date_time, time_zone) = input::time::split_time_and_zone(text).filter(|(_, zone)| !zone.is_empty())?;
     Some(LocalTime { date_time, time_zone, ..LocalTime::default() })
 }
 
 fn join_names<'l>(fields: impl Iterator<Item = &'l FieldLayout>) -> String {
-    fields.map(|field| form::name(&field.descriptor)).collect::<Vec<_>>().join(", ")
+    fields.map(|field| field_options::http_field_name(&field.descriptor)).collect::<Vec<_>>().join(", ")
 }
 
 fn no_such_field(layout: &MessageLayout, name: &str) -> Error {
-    Error::field(
+    Error::for_field(
         truncate_for_error(name),
         format!("no such field: expected one of {}", join_names(layout.fields.iter())),
     )
@@ -262,20 +267,23 @@ fn no_such_field(layout: &MessageLayout, name: &str) -> Error {
 /// Returns the error for a key whose value, which is for the field `index`, contradicts an earlier one.
 fn conflict_error(layout: &MessageLayout, earlier: &EncodedField<'_>, key: &JsonKey, index: usize) -> Error {
     let field = &layout.fields[index];
-    if earlier.field != index && earlier.key.field != key.field {
+    if earlier.written_field_index != index && earlier.key.field_index != key.field_index {
         let choices = join_names(layout.fields.iter().filter(|other| other.oneof_group == field.oneof_group));
         return Error::without_path(format!("expected one of {choices}, got several"));
     }
-    if earlier.key.field != key.field {
+    if earlier.key.field_index != key.field_index {
         let [short, long] =
-            if key.field == index { [earlier.key, key] } else { [key, earlier.key] }.map(|key| &key.name);
-        return Error::field(short, format!("expected the same time as in {long}: change both, or leave out {long}"));
+            if key.field_index == index { [earlier.key, key] } else { [key, earlier.key] }.map(|key| &key.name);
+        return Error::for_field(
+            short,
+            format!("expected the same time as in {long}: change both, or leave out {long}"),
+        );
     }
     if earlier.key.spelling != key.spelling {
         let name = field.descriptor.json_name();
-        return Error::field(name, format!("expected one of {name}, {name}Text, {name}Json, got several"));
+        return Error::for_field(name, format!("expected one of {name}, {name}Text, {name}Json, got several"));
     }
-    Error::twice(&key.name)
+    Error::conflicting_values(&key.name)
 }
 
 #[cfg(test)]

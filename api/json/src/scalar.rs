@@ -6,32 +6,32 @@ use prost::Message as _;
 
 use crate::error::Error;
 use crate::layout::{Cardinality, FieldLayout, ValueKind};
-use crate::raw::Json;
-use crate::text::{find_name, parse_duration, parse_timestamp};
+use crate::raw::RawJson;
+use crate::text::{find_enum_value, parse_duration, parse_timestamp};
 use crate::wire;
 
 /// Appends a value of a field, under the field number `number`.
-pub(crate) fn write(field: &FieldLayout, number: u32, value: Json<'_>, out: &mut Vec<u8>) -> Result<(), Error> {
-    let text = value.text()?;
+pub(crate) fn write(field: &FieldLayout, number: u32, value: RawJson<'_>, out: &mut Vec<u8>) -> Result<(), Error> {
+    let text = value.decode_string()?;
     let text = text.as_deref();
     match &field.kind {
         ValueKind::Bool => {
             let flag = text.unwrap_or(value.0).trim().to_ascii_lowercase().parse::<bool>();
-            wire::put_number(out, number, flag.map_err(|_| value.expected("true or false"))?.into());
+            wire::put_varint(out, number, flag.map_err(|_| value.expected_error("true or false"))?.into());
         }
-        ValueKind::Uint32 => wire::put_number(out, number, parse_unsigned(field, value, text, u32::MAX.into())?),
-        ValueKind::Uint64 => wire::put_number(out, number, parse_unsigned(field, value, text, u64::MAX)?),
-        ValueKind::Enum(names) => wire::put_number(out, number, parse_enum(names, value, text)? as u64),
-        ValueKind::String => wire::put_bytes(out, number, text.ok_or_else(|| value.expected("text"))?.as_bytes()),
+        ValueKind::Uint32 => wire::put_varint(out, number, parse_unsigned(field, value, text, u32::MAX.into())?),
+        ValueKind::Uint64 => wire::put_varint(out, number, parse_unsigned(field, value, text, u64::MAX)?),
+        ValueKind::Enum(names) => wire::put_varint(out, number, parse_enum(names, value, text)? as u64),
+        ValueKind::String => wire::put_bytes(out, number, text.ok_or_else(|| value.expected_error("text"))?.as_bytes()),
         ValueKind::Bytes => {
-            wire::put_bytes(out, number, &text.and_then(base64).ok_or_else(|| value.expected("base64"))?)
+            wire::put_bytes(out, number, &text.and_then(decode_base64).ok_or_else(|| value.expected_error("base64"))?)
         }
         ValueKind::Timestamp => {
             let expectation = "an RFC 3339 timestamp such as \"2027-02-13T15:00:00Z\"";
             wire::put_bytes(
                 out,
                 number,
-                &text.and_then(parse_timestamp).ok_or_else(|| value.expected(expectation))?.encode_to_vec(),
+                &text.and_then(parse_timestamp).ok_or_else(|| value.expected_error(expectation))?.encode_to_vec(),
             );
         }
         ValueKind::Duration => {
@@ -39,7 +39,7 @@ pub(crate) fn write(field: &FieldLayout, number: u32, value: Json<'_>, out: &mut
             wire::put_bytes(
                 out,
                 number,
-                &text.and_then(parse_duration).ok_or_else(|| value.expected(expectation))?.encode_to_vec(),
+                &text.and_then(parse_duration).ok_or_else(|| value.expected_error(expectation))?.encode_to_vec(),
             );
         }
         // No JSON request has a field of another kind.
@@ -50,40 +50,40 @@ pub(crate) fn write(field: &FieldLayout, number: u32, value: Json<'_>, out: &mut
 
 /// Accepts the standard and the URL-safe alphabet, optional padding, and the line breaks that the base64 command
 /// prints.
-fn base64(text: &str) -> Option<Vec<u8>> {
+fn decode_base64(text: &str) -> Option<Vec<u8>> {
     let decode = |text: &str| BASE64_STANDARD_NO_PAD.decode(text.trim_end_matches('=')).ok();
     decode(text).or_else(|| decode(&text.replace('-', "+").replace('_', "/").replace(['\r', '\n'], "")))
 }
 
 /// Reads a whole number, which may be a string or have a fraction of zero.
-fn parse_unsigned(field: &FieldLayout, value: Json<'_>, text: Option<&str>, max: u64) -> Result<u64, Error> {
+fn parse_unsigned(field: &FieldLayout, value: RawJson<'_>, text: Option<&str>, max: u64) -> Result<u64, Error> {
     // A larger float may have been rounded.
     let is_whole = |number: &f64| number.fract() == 0.0 && (0.0..1e15).contains(number);
     let digits = Some(text.unwrap_or(value.0)).filter(|digits| !digits.starts_with('+'));
     let is_money = || field.name.ends_with("_won");
     let number = digits.and_then(|digits| digits.parse().ok()).or_else(|| match text {
-        Some(text) if is_money() => input::number::won(text),
-        Some(text) => input::number::whole(text),
+        Some(text) if is_money() => input::number::parse_won(text),
+        Some(text) => input::number::parse_whole(text),
         None => value.0.parse().ok().filter(is_whole).map(|number| number as u64),
     });
     match number.filter(|number| *number <= max) {
-        Some(0) if field.form.none && field.cardinality == Cardinality::Single => Ok(proto::NONE.into()),
+        Some(0) if field.options.zero_means_none && field.cardinality == Cardinality::Single => Ok(proto::NONE.into()),
         Some(number) => Ok(number),
-        None if is_money() => Err(value.expected("a whole number of won such as 4500")),
-        None => Err(value.expected(&format!("a whole number from 0 to {max}"))),
+        None if is_money() => Err(value.expected_error("a whole number of won such as 4500")),
+        None => Err(value.expected_error(&format!("a whole number from 0 to {max}"))),
     }
 }
 
 /// Reads an enum value by its name or its number.
-fn parse_enum(names: &[(String, i32)], value: Json<'_>, text: Option<&str>) -> Result<i32, Error> {
+fn parse_enum(names: &[(String, i32)], value: RawJson<'_>, text: Option<&str>) -> Result<i32, Error> {
     let names: Vec<(&str, i32)> = names.iter().map(|(name, number)| (name.as_str(), *number)).collect();
     let enum_number = match text {
-        Some(text) => find_name(&names, text),
+        Some(text) => find_enum_value(&names, text),
         None => value.0.parse().ok().filter(|parsed| names.iter().any(|(_, number)| number == parsed)),
     };
     enum_number.ok_or_else(|| {
         // The first name is that of UNSPECIFIED.
         let names: Vec<&str> = names.iter().skip(1).map(|(name, _)| *name).collect();
-        value.expected(&format!("one of {}", names.join(", ")))
+        value.expected_error(&format!("one of {}", names.join(", ")))
     })
 }

@@ -7,7 +7,7 @@ use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Vis
 use serde_json::value::RawValue;
 
 use crate::error::{Error, truncate_for_error};
-use crate::raw::Json;
+use crate::raw::RawJson;
 
 /// Valid JSON text.
 pub struct Document<'a>(Cow<'a, str>);
@@ -15,7 +15,7 @@ pub struct Document<'a>(Cow<'a, str>);
 impl<'a> Document<'a> {
     /// Checks the text of an object. Empty text, `null` and `[]` count as an empty object.
     pub fn parse(original: &'a str) -> Result<Document<'a>, Error> {
-        input::file::parse_pasted(original, |text| {
+        input::file::parse_tolerating_unicode_spaces(original, |text| {
             if is_empty_object(text)? {
                 return Ok(Document("{}".into()));
             }
@@ -25,24 +25,24 @@ impl<'a> Document<'a> {
     }
 
     /// Returns a document that is one string.
-    pub fn string(text: &str) -> Document<'static> {
+    pub fn from_string_value(text: &str) -> Document<'static> {
         Document(serde_json::Value::from(text).to_string().into())
     }
 
-    pub fn json(&self) -> Json<'_> {
-        Json(self.0.trim())
+    pub fn json(&self) -> RawJson<'_> {
+        RawJson(self.0.trim())
     }
 }
 
 /// Checks a text with any number of values, such as one on each line.
-pub fn values(text: &str) -> Result<Vec<Json<'_>>, Error> {
+pub fn split_values(text: &str) -> Result<Vec<RawJson<'_>>, Error> {
     let values = serde_json::Deserializer::from_str(text).into_iter::<&RawValue>();
-    values.map(|value| value.map(|value| Json(value.get())).map_err(|error| syntax_error("", &error))).collect()
+    values.map(|value| value.map(|value| RawJson(value.get())).map_err(|error| syntax_error("", &error))).collect()
 }
 
 /// Applies the rules of [`Document::parse`] to a part of a document.
-pub(crate) fn as_object(json: Json<'_>) -> Result<Json<'_>, Error> {
-    Ok(if is_empty_object(json.0)? { Json("{}") } else { json })
+pub(crate) fn as_object(json: RawJson<'_>) -> Result<RawJson<'_>, Error> {
+    Ok(if is_empty_object(json.0)? { RawJson("{}") } else { json })
 }
 
 /// Returns whether a text stands for an empty object. Fails if it cannot be an object.
@@ -59,7 +59,7 @@ fn is_empty_object(text: &str) -> Result<bool, Error> {
 }
 
 fn syntax_error(path: &str, error: &serde_json::Error) -> Error {
-    Error::field(truncate_for_error(path.trim_end_matches(['.', '?'])), format!("expected JSON: {error}"))
+    Error::for_field(truncate_for_error(path.trim_end_matches(['.', '?'])), format!("expected JSON: {error}"))
 }
 
 /// Parses an invalid text again, to find the path of its error.

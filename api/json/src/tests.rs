@@ -7,7 +7,7 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescri
 use proto::v1::{BatchScheduleRequest, ScheduleRequest};
 use serde_json::{Value, json};
 
-use crate::{Document, Encoded, Error, POOL, layout, writer};
+use crate::{DESCRIPTOR_POOL, Document, EncodedMessage, Error, layout, writer};
 
 #[global_allocator]
 static COUNTED: Counted = Counted;
@@ -70,7 +70,7 @@ impl Random {
         for field in descriptor.fields() {
             let kind = field.kind();
             let is_skipped = kind.as_message().is_some_and(|inner| depth > 3 || inner.name() == "Any");
-            if crate::form(&field).none {
+            if crate::json_options(&field).zero_means_none {
                 // JSON has another meaning for the default value.
                 let one = Field::U32(1);
                 message.set_field(&field, if field.is_list() { Field::List(vec![one]) } else { one });
@@ -156,7 +156,8 @@ fn for_random_messages(
     mut check: impl FnMut(&mut Random, &MessageDescriptor, DynamicMessage, bool),
 ) {
     let mut random = Random(1, nanos);
-    for descriptor in POOL.all_messages().filter(|it| it.package_name().starts_with("bosingak.") && !it.is_map_entry())
+    for descriptor in
+        DESCRIPTOR_POOL.all_messages().filter(|it| it.package_name().starts_with("bosingak.") && !it.is_map_entry())
     {
         let is_frequent = descriptor.package_name() == "bosingak.v1" && FREQUENT.contains(&descriptor.name());
         for _ in 0..if is_frequent { 150 } else { 8 } {
@@ -167,16 +168,16 @@ fn for_random_messages(
 }
 
 fn general_json(message: &DynamicMessage) -> Result<String, Error> {
-    crate::dynamic_response(message).map(|json| json.to_string())
+    crate::dynamic_to_http_json(message).map(|json| json.to_string())
 }
 
-fn json(encoded: &Encoded) -> Result<String, Error> {
+fn json(encoded: &EncodedMessage) -> Result<String, Error> {
     let mut out = Vec::new();
     encoded.write_json(&mut out).map(|()| String::from_utf8(out).expect("UTF-8"))
 }
 
-fn encoded(name: &str, text: &str) -> Result<Encoded, Error> {
-    Encoded::read(name, Document::parse(text)?.json().members()?)
+fn encoded(name: &str, text: &str) -> Result<EncodedMessage, Error> {
+    EncodedMessage::from_json_members(name, Document::parse(text)?.json().members()?)
 }
 
 /// Decodes a message twice, because encoding drops the fields that are set to their defaults.
@@ -199,9 +200,9 @@ fn is_json_request(descriptor: &MessageDescriptor) -> bool {
 fn the_writer_agrees_with_protojson() {
     for_random_messages(&[0, 250_000_000, 7_000, 1], |_, descriptor, message, is_frequent| {
         let (name, bytes) = (descriptor.full_name(), message.encode_to_vec());
-        let is_fast = writer::message(layout::by_name(name).expect(name), &bytes, &mut Vec::new()).is_some();
+        let is_fast = writer::try_write_message(layout::by_name(name).expect(name), &bytes, &mut Vec::new()).is_some();
         assert!(is_fast || !is_frequent, "{name}: {message:?}");
-        assert_eq!(json(&Encoded::new(name, bytes).expect(name)), general_json(&message), "{name}");
+        assert_eq!(json(&EncodedMessage::new(name, bytes).expect(name)), general_json(&message), "{name}");
     });
 }
 
@@ -214,7 +215,7 @@ fn the_reader_agrees_with_protojson() {
             return;
         }
         let (usual, expected) =
-            (crate::dynamic_value(&message).expect("written"), decoded(descriptor, message.encode_to_vec()));
+            (crate::dynamic_to_proto_json(&message).expect("written"), decoded(descriptor, message.encode_to_vec()));
         let text = format!("{usual:#}");
         assert_eq!(read(descriptor, &text).as_ref(), Ok(&expected), "{text}");
         if text != "{}" {
@@ -241,7 +242,7 @@ fn the_reader_agrees_with_protojson() {
 #[test]
 fn every_list_and_map_is_counted() {
     let mut counted = 0;
-    for descriptor in POOL.all_messages() {
+    for descriptor in DESCRIPTOR_POOL.all_messages() {
         for field in descriptor.fields() {
             let Some(max) = proto::limits::max_items(descriptor.full_name(), field.number()) else { continue };
             let item = match field.kind() {
@@ -290,7 +291,7 @@ fn a_large_body_costs_a_few_times_its_size() {
         (item(format!(r#""payloadJson": {nested}"#)), Some("payloadJson")),
         (item(format!(r#""payloadJson": [{}"#, fill("0,"))), Some("items[0].payloadJson[524288]")),
     ] {
-        let read = || crate::items::<BatchScheduleRequest, ScheduleRequest>(&text)?.remove(0);
+        let read = || crate::parse_batch_items::<BatchScheduleRequest, ScheduleRequest>(&text)?.remove(0);
         let (read, allocated) = allocations::during(read);
         assert_eq!(read.err().map(|error| error.field).as_deref(), wrong_field, "{}", &text[..50]);
         // The sum includes memory that was freed.
@@ -307,7 +308,7 @@ fn nested_lists_have_a_total_limit_that_the_largest_valid_requests_meet() {
     let batch = |labels: usize| {
         let labels: serde_json::Map<_, _> = (0..labels).map(|key| (key.to_string(), "".into())).collect();
         let text = json!({ "items": vec![json!({ "labels": labels }); 1_000] }).to_string();
-        crate::items::<BatchScheduleRequest, ScheduleRequest>(&text).map(drop)
+        crate::parse_batch_items::<BatchScheduleRequest, ScheduleRequest>(&text).map(drop)
     };
     assert_eq!([sale(64, 500), batch(16)], [Ok(()), Ok(())]);
     for too_many in [sale(80, 500), batch(40)] {
@@ -318,10 +319,10 @@ fn nested_lists_have_a_total_limit_that_the_largest_valid_requests_meet() {
 #[test]
 fn a_batch_has_one_list() {
     let ids = |text| {
-        let items = crate::items::<BatchScheduleRequest, ScheduleRequest>(text)?;
+        let items = crate::parse_batch_items::<BatchScheduleRequest, ScheduleRequest>(text)?;
         Ok(items.into_iter().map(|item| item.map(|item| item.id).ok()).collect::<Vec<_>>())
     };
-    assert_eq!(ids(r#"{"items": [{"id": "a"}], "items": [{"id": "b"}]}"#), Err(Error::twice("items")));
+    assert_eq!(ids(r#"{"items": [{"id": "a"}], "items": [{"id": "b"}]}"#), Err(Error::conflicting_values("items")));
     assert_eq!(ids(r#"{"items": [{"id": "a"}, 7], "items": [{"id":"a"},7]}"#), Ok(vec![Some("a".into()), None]));
 }
 
@@ -331,8 +332,8 @@ fn unusual_values_are_written_as_in_protojson() {
     for (outcome, seconds) in [(99, 0), (-1, 0), (1, -1), (1, i64::MAX)] {
         let due = Some(prost_types::Timestamp { seconds, nanos: 0 });
         let receipt = proto::v1::Receipt { outcome, due, ..Default::default() };
-        let general = crate::response(&receipt).map(|json| json.to_string());
-        assert_eq!(json(&Encoded::new(name, receipt.encode_to_vec()).expect(name)), general);
+        let general = crate::to_http_json(&receipt).map(|json| json.to_string());
+        assert_eq!(json(&EncodedMessage::new(name, receipt.encode_to_vec()).expect(name)), general);
     }
 }
 
@@ -340,12 +341,15 @@ fn unusual_values_are_written_as_in_protojson() {
 fn fields_of_an_encoded_message_can_be_read_and_set() {
     let text = r#"{"id": "a", "ifExists": "keep", "when": {"local": {"timeZone": "UTC"}}}"#;
     let mut request = encoded("bosingak.v1.ScheduleRequest", text).expect("valid");
-    assert_eq!([request.text("id"), request.text("topic"), request.text("etag")], [Some("a"), Some(""), None]);
-    assert_eq!([request.number("if_exists"), request.number("replayed")], [2, 0]);
-    let local = request.message("when").and_then(|when| when.message("local")).expect("a message");
-    assert_eq!(local.text("time_zone"), Some("UTC"));
-    request.set_text("id", "b");
-    assert_eq!(request.text("id"), Some("b"));
+    assert_eq!(
+        [request.text_field("id"), request.text_field("topic"), request.text_field("etag")],
+        [Some("a"), Some(""), None]
+    );
+    assert_eq!([request.number_field("if_exists"), request.number_field("replayed")], [2, 0]);
+    let local = request.message_field("when").and_then(|when| when.message_field("local")).expect("a message");
+    assert_eq!(local.text_field("time_zone"), Some("UTC"));
+    request.set_text_field("id", "b");
+    assert_eq!(request.text_field("id"), Some("b"));
     assert_eq!(ScheduleRequest::decode(request.into_bytes().as_slice()).expect("valid").id, "b");
 }
 

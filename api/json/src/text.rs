@@ -4,7 +4,7 @@ use prost_types::{Duration, Timestamp};
 
 /// Parses an RFC 3339 timestamp.
 pub fn parse_timestamp(text: &str) -> Option<Timestamp> {
-    let moment = input::time::timestamp(text)?;
+    let moment = input::time::parse_timestamp(text)?;
     let nanos = moment.as_nanosecond();
     let seconds = i64::try_from(nanos.div_euclid(1_000_000_000)).ok()?;
     let nanos = i32::try_from(nanos.rem_euclid(1_000_000_000)).ok()?;
@@ -18,7 +18,7 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
 
 /// Finds an enum value by name, ignoring case, with or without the common prefix: `PRIORITY_HIGH`, `HIGH`, `high`. The
 /// first name in `variants` must be that prefix followed by `UNSPECIFIED`.
-pub fn find_name<T: Copy>(variants: &[(&str, T)], name: &str) -> Option<T> {
+pub fn find_enum_value<T: Copy>(variants: &[(&str, T)], name: &str) -> Option<T> {
     let prefix = variants.first()?.0.strip_suffix("UNSPECIFIED")?;
     let name = input::text::normalize_ascii(name).to_ascii_uppercase().replace('-', "_");
     let variant = variants.iter().find(|(text, _)| *text == name || text.strip_prefix(prefix) == Some(name.as_str()));

@@ -10,7 +10,7 @@ pub(crate) struct Tokens<'a>(pub &'a str);
 
 impl<'a> Tokens<'a> {
     /// Takes the next bracket, string, number or literal. Returns an empty text at the end.
-    pub fn token(&mut self) -> &'a str {
+    pub fn next_token(&mut self) -> &'a str {
         self.skip_separators();
         let length = match self.0.as_bytes() {
             [] => 0,
@@ -39,7 +39,7 @@ impl<'a> Iterator for Tokens<'a> {
     fn next(&mut self) -> Option<&'a str> {
         self.skip_separators();
         if !matches!(self.0.as_bytes().first(), Some(b'[' | b'{')) {
-            return Some(self.token()).filter(|token| !is_closing(token));
+            return Some(self.next_token()).filter(|token| !is_closing(token));
         }
         let (value, rest) = self.0.split_at(nested_length(self.0.as_bytes()));
         self.0 = rest;
@@ -48,7 +48,7 @@ impl<'a> Iterator for Tokens<'a> {
 }
 
 /// Decodes a token that is a string. Returns `None` for any other token. Fails on an unpaired surrogate.
-pub(crate) fn string(token: &str) -> Result<Option<Cow<'_, str>>, Error> {
+pub(crate) fn decode_string(token: &str) -> Result<Option<Cow<'_, str>>, Error> {
     let Some(inner) = token.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) else { return Ok(None) };
     if !inner.contains('\\') {
         return Ok(Some(inner.into()));

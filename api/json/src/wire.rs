@@ -8,7 +8,7 @@ use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_va
 #[derive(Clone, Copy)]
 pub(crate) enum WireValue<'a> {
     /// The field is absent, so it has its default value.
-    Default,
+    Absent,
     Varint(u64),
     Bytes(&'a [u8]),
     /// A number of fixed width. It is only skipped.
@@ -18,7 +18,7 @@ pub(crate) enum WireValue<'a> {
 impl<'a> WireValue<'a> {
     pub fn varint(self) -> Option<u64> {
         match self {
-            WireValue::Default => Some(0),
+            WireValue::Absent => Some(0),
             WireValue::Varint(number) => Some(number),
             WireValue::Bytes(_) | WireValue::Fixed => None,
         }
@@ -26,7 +26,7 @@ impl<'a> WireValue<'a> {
 
     pub fn bytes(self) -> Option<&'a [u8]> {
         match self {
-            WireValue::Default => Some(&[]),
+            WireValue::Absent => Some(&[]),
             WireValue::Bytes(bytes) => Some(bytes),
             WireValue::Varint(_) | WireValue::Fixed => None,
         }
@@ -50,7 +50,7 @@ pub(crate) fn take_field<'a>(bytes: &mut &'a [u8]) -> Option<(u32, WireValue<'a>
 }
 
 /// Returns the values of one field of a message.
-pub(crate) fn values(mut bytes: &[u8], number: u32) -> impl Iterator<Item = WireValue<'_>> {
+pub(crate) fn field_values(mut bytes: &[u8], number: u32) -> impl Iterator<Item = WireValue<'_>> {
     std::iter::from_fn(move || take_field(&mut bytes))
         .filter(move |(field_number, _)| *field_number == number)
         .map(|(_, value)| value)
@@ -66,7 +66,7 @@ pub(crate) fn take_varint(bytes: &mut &[u8]) -> Option<u64> {
     decode_varint(bytes).ok()
 }
 
-pub(crate) fn put_number(out: &mut Vec<u8>, field: u32, number: u64) {
+pub(crate) fn put_varint(out: &mut Vec<u8>, field: u32, number: u64) {
     encode_key(field, WireType::Varint, out);
     encode_varint(number, out);
 }

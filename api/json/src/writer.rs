@@ -10,7 +10,7 @@ use prost::Message as _;
 use prost_types::{Duration, Timestamp};
 use serde::Serialize;
 
-use crate::layout::{self, Cardinality, FieldLayout, MessageLayout, Spelling, ValueKind};
+use crate::layout::{self, Cardinality, FieldLayout, KeySpelling, MessageLayout, ValueKind};
 use crate::wire::{self, WireValue};
 
 /// 9999-12-31T23:59:59Z, the last time that ProtoJSON can write.
@@ -19,33 +19,33 @@ const TIMESTAMP_SECONDS_MAX: i64 = 253_402_300_799;
 const DURATION_SECONDS_MAX: i64 = 315_576_000_000;
 
 /// Appends a message. If this returns `None`, `out` may end with incomplete JSON, which the caller must remove.
-pub(crate) fn message(layout: &MessageLayout, bytes: &[u8], out: &mut Vec<u8>) -> Option<()> {
+pub(crate) fn try_write_message(layout: &MessageLayout, bytes: &[u8], out: &mut Vec<u8>) -> Option<()> {
     out.reserve(bytes.len() * 3);
-    ResponseWriter { out, values: Vec::new() }.message(layout, bytes)
+    ResponseWriter { out, value_stack: Vec::new() }.write_message(layout, bytes)
 }
 
 struct ResponseWriter<'a, 'o> {
     out: &'o mut Vec<u8>,
     /// A stack with an entry for each field of the messages that are being written. The entry of a list or a map is the
     /// rest of its message, from the first item on.
-    values: Vec<WireValue<'a>>,
+    value_stack: Vec<WireValue<'a>>,
 }
 
 impl<'a> ResponseWriter<'a, '_> {
-    fn message(&mut self, layout: &MessageLayout, bytes: &'a [u8]) -> Option<()> {
+    fn write_message(&mut self, layout: &MessageLayout, bytes: &'a [u8]) -> Option<()> {
         if layout.is_well_known {
             return None;
         }
-        let stack_start = self.values.len();
+        let stack_start = self.value_stack.len();
         self.push_values(layout, bytes)?;
         self.out.push(b'{');
         for key in &layout.response_keys {
-            let field = &layout.fields[key.field];
-            let raw = self.values[stack_start + key.field];
-            if field.is_optional && matches!(raw, WireValue::Default) {
+            let field = &layout.fields[key.field_index];
+            let raw = self.value_stack[stack_start + key.field_index];
+            if field.is_optional && matches!(raw, WireValue::Absent) {
                 continue;
             }
-            if key.spelling == Spelling::Text {
+            if key.spelling == KeySpelling::Text {
                 if let Ok(text) = std::str::from_utf8(raw.bytes()?) {
                     self.write_key(&key.name);
                     self.write_json(text)?;
@@ -54,35 +54,35 @@ impl<'a> ResponseWriter<'a, '_> {
                 self.write_key(&key.name);
                 match field.cardinality {
                     Cardinality::Single => self.write_value(field, raw)?,
-                    Cardinality::List => self.list(field, raw.bytes()?)?,
-                    Cardinality::Map => self.map(field, raw.bytes()?)?,
+                    Cardinality::List => self.write_list(field, raw.bytes()?)?,
+                    Cardinality::Map => self.write_map(field, raw.bytes()?)?,
                 }
             }
         }
         self.out.push(b'}');
-        self.values.truncate(stack_start);
+        self.value_stack.truncate(stack_start);
         Some(())
     }
 
     fn push_values(&mut self, layout: &MessageLayout, mut bytes: &'a [u8]) -> Option<()> {
-        let stack_start = self.values.len();
-        self.values.resize(stack_start + layout.fields.len(), WireValue::Default);
+        let stack_start = self.value_stack.len();
+        self.value_stack.resize(stack_start + layout.fields.len(), WireValue::Absent);
         while !bytes.is_empty() {
             let from_here = bytes;
             let (number, raw) = wire::take_field(&mut bytes)?;
-            let index = (*layout.by_number.get(number as usize)?)?;
-            let entry = &mut self.values[stack_start + index];
+            let index = (*layout.field_index_by_number.get(number as usize)?)?;
+            let entry = &mut self.value_stack[stack_start + index];
             match (layout.fields[index].cardinality, *entry) {
-                (Cardinality::Single, WireValue::Default) => *entry = raw,
+                (Cardinality::Single, WireValue::Absent) => *entry = raw,
                 (Cardinality::Single, _) => return None,
-                (_, WireValue::Default) => *entry = WireValue::Bytes(from_here),
+                (_, WireValue::Absent) => *entry = WireValue::Bytes(from_here),
                 _ => {}
             }
         }
         Some(())
     }
 
-    fn list(&mut self, field: &FieldLayout, bytes: &'a [u8]) -> Option<()> {
+    fn write_list(&mut self, field: &FieldLayout, bytes: &'a [u8]) -> Option<()> {
         let may_be_packed = matches!(
             field.kind,
             ValueKind::Bool
@@ -93,7 +93,7 @@ impl<'a> ResponseWriter<'a, '_> {
                 | ValueKind::Enum(_)
         );
         self.out.push(b'[');
-        for raw in wire::values(bytes, field.number) {
+        for raw in wire::field_values(bytes, field.number) {
             match raw {
                 WireValue::Bytes(mut packed) if may_be_packed => {
                     while !packed.is_empty() {
@@ -111,12 +111,13 @@ impl<'a> ResponseWriter<'a, '_> {
         Some(())
     }
 
-    fn map(&mut self, field: &FieldLayout, bytes: &'a [u8]) -> Option<()> {
+    fn write_map(&mut self, field: &FieldLayout, bytes: &'a [u8]) -> Option<()> {
         let mut entries = Vec::new();
-        for entry in wire::values(bytes, field.number) {
+        for entry in wire::field_values(bytes, field.number) {
             let entry = entry.bytes()?;
             // In a Protobuf map entry, the key is field 1 and the value is field 2.
-            let [key, value] = [1, 2].map(|number| wire::values(entry, number).last().unwrap_or(WireValue::Default));
+            let [key, value] =
+                [1, 2].map(|number| wire::field_values(entry, number).last().unwrap_or(WireValue::Absent));
             entries.push((std::str::from_utf8(key.bytes()?).ok()?, value));
         }
         entries.sort_by_key(|(key, _)| *key);
@@ -139,7 +140,7 @@ impl<'a> ResponseWriter<'a, '_> {
             ValueKind::Uint64 => self.write_int64(field, raw.varint()?),
             ValueKind::Int64 => self.write_int64(field, raw.varint()? as i64),
             ValueKind::String => self.write_json(std::str::from_utf8(raw.bytes()?).ok()?),
-            ValueKind::Bytes => self.base64(raw.bytes()?),
+            ValueKind::Bytes => self.write_base64(raw.bytes()?),
             ValueKind::Enum(names) => {
                 let number = raw.varint()? as i32;
                 match names.iter().find(|(_, variant_number)| *variant_number == number) {
@@ -159,14 +160,14 @@ impl<'a> ResponseWriter<'a, '_> {
                 is_in_range.then_some(())?;
                 write!(self.out, "\"{duration}\"").ok()
             }
-            ValueKind::Message(index) => self.message(layout::by_index(*index), raw.bytes()?),
-            ValueKind::Other => None,
+            ValueKind::Message(index) => self.write_message(layout::by_index(*index), raw.bytes()?),
+            ValueKind::Unsupported => None,
         }
     }
 
     /// Writes a 64-bit integer as a string, unless the field is singular and its options ask for a number.
     fn write_int64(&mut self, field: &FieldLayout, number: impl Serialize) -> Option<()> {
-        if field.form.number && field.cardinality == Cardinality::Single {
+        if field.options.is_written_as_number && field.cardinality == Cardinality::Single {
             return self.write_json(number);
         }
         self.out.push(b'"');
@@ -175,7 +176,7 @@ impl<'a> ResponseWriter<'a, '_> {
         Some(())
     }
 
-    fn base64(&mut self, bytes: &[u8]) -> Option<()> {
+    fn write_base64(&mut self, bytes: &[u8]) -> Option<()> {
         self.out.push(b'"');
         let start = self.out.len();
         self.out.resize(start + base64::encoded_len(bytes.len(), true)?, 0);

@@ -9,7 +9,7 @@ use protox::prost_reflect::{DescriptorPool, DynamicMessage, FieldDescriptor, Kin
 use crate::BuildResult;
 
 /// Returns the source of the tables. Fails if a list or a map of a request declares no limit.
-pub fn tables(pool: &DescriptorPool) -> BuildResult<String> {
+pub fn generate_tables(pool: &DescriptorPool) -> BuildResult<String> {
     let mut methods = BTreeMap::new();
     let mut messages = BTreeMap::new();
     for method in pool.services().flat_map(|service| service.methods().collect::<Vec<_>>()) {
@@ -17,11 +17,11 @@ pub fn tables(pool: &DescriptorPool) -> BuildResult<String> {
         let row = format!(
             "    Method {{ path: {path:?}, request: {:?}, is_large: {}, is_stream: {} }},\n",
             method.input().full_name(),
-            option(pool, &method.options(), "large_request").as_bool() == Some(true),
+            option_value(pool, &method.options(), "large_request").as_bool() == Some(true),
             method.is_client_streaming(),
         );
         methods.insert(path, row);
-        collect(method.input(), &mut messages);
+        collect_nested_messages(method.input(), &mut messages);
     }
     let mut shapes = String::new();
     let mut list_count = 0;
@@ -30,7 +30,7 @@ pub fn tables(pool: &DescriptorPool) -> BuildResult<String> {
         for number in 0..=message.fields().map(|field| field.number()).max().unwrap_or(0) {
             match message.get_field(number) {
                 Some(field) => {
-                    let kind = kind(&field, &messages);
+                    let kind = kind_source(&field, &messages);
                     let list = list_limit_source(&field, &mut list_count)?;
                     write!(shapes, "Some(Field {{ name: {:?}, kind: Kind::{kind}, list: {list} }}), ", field.name())?;
                 }
@@ -46,17 +46,17 @@ pub fn tables(pool: &DescriptorPool) -> BuildResult<String> {
     ))
 }
 
-fn collect(message: MessageDescriptor, messages: &mut BTreeMap<String, MessageDescriptor>) {
+fn collect_nested_messages(message: MessageDescriptor, messages: &mut BTreeMap<String, MessageDescriptor>) {
     if messages.insert(message.full_name().to_owned(), message.clone()).is_none() {
         for field in message.fields() {
             if let Kind::Message(inner) = field.kind() {
-                collect(inner, messages);
+                collect_nested_messages(inner, messages);
             }
         }
     }
 }
 
-fn kind(field: &FieldDescriptor, messages: &BTreeMap<String, MessageDescriptor>) -> String {
+fn kind_source(field: &FieldDescriptor, messages: &BTreeMap<String, MessageDescriptor>) -> String {
     match field.kind() {
         Kind::Message(inner) => {
             let index = messages.keys().take_while(|name| name.as_str() != inner.full_name()).count();
@@ -80,7 +80,7 @@ fn list_limit_source(field: &FieldDescriptor, list_count: &mut usize) -> BuildRe
     ) {
         return Err(format!("{name}: src/limits.rs can count packed numbers only if they are varints").into());
     }
-    let Value::U32(max @ 1..) = option(field.parent_pool(), &field.options(), "max_items") else {
+    let Value::U32(max @ 1..) = option_value(field.parent_pool(), &field.options(), "max_items") else {
         return Err(format!("{name} is part of a request, so it needs [(bosingak.call.v1.max_items) = N]").into());
     };
     *list_count += 1;
@@ -88,7 +88,7 @@ fn list_limit_source(field: &FieldDescriptor, list_count: &mut usize) -> BuildRe
 }
 
 /// Returns an option of `call.proto`, or its default.
-fn option(pool: &DescriptorPool, options: &DynamicMessage, name: &str) -> Value {
+fn option_value(pool: &DescriptorPool, options: &DynamicMessage, name: &str) -> Value {
     let extension = pool.get_extension_by_name(&format!("bosingak.call.v1.{name}")).expect("declared in call.proto");
     options.get_extension(&extension).into_owned()
 }

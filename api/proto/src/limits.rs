@@ -19,7 +19,7 @@ const ENTRY_BYTES: usize = 128;
 /// The further memory of a message in a list.
 const ITEM_BYTES: usize = 512;
 /// The memory of an unknown field. Decoders that use reflection keep them.
-const UNKNOWN_BYTES: usize = 256;
+const UNKNOWN_FIELD_BYTES: usize = 256;
 /// The depth at which prost stops decoding.
 const DEPTH_MAX: usize = 100;
 
@@ -80,8 +80,8 @@ pub fn check(message: &str, bytes: &[u8]) -> Result<usize, Exceeded> {
     let mut estimate = MemoryEstimate(0);
     let expected = match estimate.add_message(shape, bytes, &mut [0; LISTS], 0) {
         Ok(()) => return Ok(estimate.0),
-        Err(CheckFailure::Items { path, max }) => return Err(Exceeded::items(path, max as usize)),
-        Err(CheckFailure::Total) => {
+        Err(CheckFailure::TooManyItems { path, max }) => return Err(Exceeded::items(path, max as usize)),
+        Err(CheckFailure::TooMuchMemory) => {
             "expected fewer items and fields in total: send several smaller requests".to_owned()
         }
         Err(CheckFailure::Malformed) => format!("expected a {message}, got malformed protobuf"),
@@ -138,16 +138,16 @@ impl Shape {
 }
 
 enum CheckFailure {
-    Items { path: String, max: u32 },
-    Total,
+    TooManyItems { path: String, max: u32 },
+    TooMuchMemory,
     Malformed,
 }
 
 impl CheckFailure {
-    fn within(self, field: &Field, counts: &ListLengths) -> CheckFailure {
-        let CheckFailure::Items { path, max } = self else { return self };
+    fn with_path_prefix(self, field: &Field, counts: &ListLengths) -> CheckFailure {
+        let CheckFailure::TooManyItems { path, max } = self else { return self };
         let index = field.list.map(|list| format!("[{}]", counts[list.counter] - 1)).unwrap_or_default();
-        CheckFailure::Items { path: format!("{}{index}.{path}", field.name), max }
+        CheckFailure::TooManyItems { path: format!("{}{index}.{path}", field.name), max }
     }
 }
 
@@ -163,7 +163,7 @@ struct MemoryEstimate(usize);
 impl MemoryEstimate {
     fn add(&mut self, bytes: usize) -> Result<(), CheckFailure> {
         self.0 += bytes;
-        if self.0 > DECODED_BYTES_MAX { Err(CheckFailure::Total) } else { Ok(()) }
+        if self.0 > DECODED_BYTES_MAX { Err(CheckFailure::TooMuchMemory) } else { Ok(()) }
     }
 
     fn add_message(
@@ -191,7 +191,7 @@ impl MemoryEstimate {
                     Some(_) => self.add_message(&SHAPES[index], content, &mut [0; LISTS], depth + 1),
                     None => self.add_message(&SHAPES[index], content, counts, depth + 1),
                 };
-                inner.map_err(|failure| failure.within(field, counts))?;
+                inner.map_err(|failure| failure.with_path_prefix(field, counts))?;
             }
         }
         Ok(())
@@ -217,14 +217,14 @@ impl MemoryEstimate {
             (Kind::Message(_), _) => (1, ITEM_BYTES),
         };
         if items > items_left {
-            return Err(CheckFailure::Items { path: field.name.to_owned(), max: list.max });
+            return Err(CheckFailure::TooManyItems { path: field.name.to_owned(), max: list.max });
         }
         *count += items as u32;
         self.add(FIELD_BYTES + bytes)
     }
 
     fn add_unknown_field(&mut self, wire_type: WireType, bytes: &mut &[u8], depth: usize) -> Result<(), CheckFailure> {
-        self.add(UNKNOWN_BYTES)?;
+        self.add(UNKNOWN_FIELD_BYTES)?;
         if wire_type != WireType::StartGroup || depth >= DEPTH_MAX {
             return take_value(wire_type, bytes).map(drop);
         }

@@ -61,14 +61,14 @@ impl Message {
         text
     }
 
-    pub(crate) fn in_row(self, row: u32) -> Message {
+    pub(crate) fn with_row_number(self, row: u32) -> Message {
         let cause = self;
         message!([cause] "row {row}: {cause}", "{row}행: {cause}")
     }
 
     /// Escapes the control characters of the quoted parts.
-    pub(crate) fn sanitize(self) -> Message {
-        Message(self.0.map(|text| crate::text::sanitize(&text).into()))
+    pub(crate) fn escape_controls(self) -> Message {
+        Message(self.0.map(|text| crate::text::escape_controls(&text).into()))
     }
 }
 
@@ -96,5 +96,5 @@ pub(crate) fn warning_with_list(text: Message, items: impl Iterator<Item = impl 
         1..=SHOWN_MAX => message!([text] "{text}: {first_items}", "{text}: {first_items}"),
         _ => message!([text] "{text}: {first_items} and {omitted} more", "{text}: {first_items} 외 {omitted}개"),
     };
-    Some(warning.sanitize())
+    Some(warning.escape_controls())
 }

@@ -2,7 +2,7 @@
 
 use proto::sale::v1::{Order, Voucher};
 
-use crate::csv_file::text;
+use crate::csv_file::escape_for_excel;
 
 pub const HEADER: [&str; 15] = [
     "order",
@@ -33,43 +33,46 @@ pub fn is_used(voucher: &Voucher) -> bool {
 }
 
 /// Returns the row of an order, with the columns of [`HEADER`].
-pub fn cells(order: &Order) -> [String; 15] {
+pub fn to_csv_row(order: &Order) -> [String; 15] {
     let placed_kst =
         order.placed.map(|placed| prost_types::Timestamp { seconds: placed.seconds + 9 * 3_600, nanos: 0 }.to_string());
     [
-        text(&order.id),
-        text(&order.item_id),
-        text(&order.user_id),
+        escape_for_excel(&order.id),
+        escape_for_excel(&order.item_id),
+        escape_for_excel(&order.user_id),
         order.number.to_string(),
         order_state(order),
         order.units.to_string(),
         order.cancelled_units.to_string(),
         // The name of a section may have spaces.
-        text(&order.seats.join(if order.seats.iter().any(|seat| seat.contains(' ')) { ", " } else { " " })),
+        escape_for_excel(&order.seats.join(if order.seats.iter().any(|seat| seat.contains(' ')) { ", " } else { " " })),
         order.price_won.to_string(),
         order.refund_won.to_string(),
         placed_kst.unwrap_or_default().replace('T', " ").replace('Z', ""),
-        text(&order.given_by),
+        escape_for_excel(&order.given_by),
         order.vouchers.iter().filter(|voucher| is_used(voucher)).count().to_string(),
         order.vouchers.iter().map(|voucher| voucher.spent_won).sum::<u64>().to_string(),
-        text(&order.rejection),
+        escape_for_excel(&order.rejection),
     ]
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::csv_file::lines;
+    use crate::csv_file::encode_rows;
 
     #[test]
     fn a_spreadsheet_shows_what_was_ordered() {
-        assert_eq!(["kim", "01012345678", "=A1&\"x\""].map(text), ["kim", "=\"01012345678\"", "=\"=A1&\"\"x\"\"\""]);
+        assert_eq!(
+            ["kim", "01012345678", "=A1&\"x\""].map(escape_for_excel),
+            ["kim", "=\"01012345678\"", "=\"=A1&\"\"x\"\"\""]
+        );
         let placed = Some(prost_types::Timestamp { seconds: 1_803_870_000, nanos: 5 });
         let order =
             Order { id: "order-1".into(), given_by: "박, 매표소".into(), state: 1, placed, ..Order::default() };
         let card = Voucher { spent_won: 700, used_at: placed, ..Voucher::default() };
         let order = Order { vouchers: vec![card, Voucher::default()], ..order };
-        let line = String::from_utf8(lines([cells(&order)]).expect("written")).expect("UTF-8");
+        let line = String::from_utf8(encode_rows([to_csv_row(&order)]).expect("written")).expect("UTF-8");
         assert_eq!(line, "order-1,,,0,completed,0,0,,0,0,2027-03-01 12:00:00,\"박, 매표소\",1,700,\r\n");
     }
 }

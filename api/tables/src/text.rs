@@ -3,7 +3,7 @@
 use unicode_width::UnicodeWidthStr;
 
 /// Escapes the control characters in untrusted text, so that it cannot control the terminal.
-pub fn sanitize(text: &str) -> String {
+pub fn escape_controls(text: &str) -> String {
     if !text.contains(char::is_control) {
         return text.to_owned();
     }
@@ -14,7 +14,7 @@ pub fn sanitize(text: &str) -> String {
 }
 
 /// Truncates a text to a width in terminal columns, and marks the cut with an ellipsis.
-pub fn truncate(text: &str, columns: usize) -> String {
+pub fn truncate_to_width(text: &str, columns: usize) -> String {
     if text.width() <= columns {
         return text.to_owned();
     }
@@ -23,7 +23,7 @@ pub fn truncate(text: &str, columns: usize) -> String {
         used_columns += character.width();
         used_columns < columns
     };
-    input::text::characters(text).take_while(fits).chain(["…"]).collect()
+    input::text::graphemes(text).take_while(fits).chain(["…"]).collect()
 }
 
 #[cfg(test)]
@@ -32,13 +32,13 @@ mod tests {
 
     #[test]
     fn control_characters_are_escaped() {
-        assert_eq!(sanitize("a\x1b[2Jb\nc"), "a\\u{1b}[2Jb\\nc");
+        assert_eq!(escape_controls("a\x1b[2Jb\nc"), "a\\u{1b}[2Jb\\nc");
     }
 
     #[test]
     fn truncation_is_marked() {
-        assert_eq!(truncate("abcdef", 4), "abc…");
-        assert_eq!(truncate("보신각 종", 5), "보신…");
-        assert_eq!(truncate("abc", 3), "abc");
+        assert_eq!(truncate_to_width("abcdef", 4), "abc…");
+        assert_eq!(truncate_to_width("보신각 종", 5), "보신…");
+        assert_eq!(truncate_to_width("abc", 3), "abc");
     }
 }

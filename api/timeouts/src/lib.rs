@@ -16,7 +16,7 @@ pub const PING_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The longest time until the caller of a node notices that their connection is dead. A new leader waits this long for
 /// executors to report the running jobs that have a concurrency key.
-pub const SILENCE_MAX: Duration = PING_INTERVAL.saturating_add(PING_TIMEOUT);
+pub const DISCONNECT_DETECTION_MAX: Duration = PING_INTERVAL.saturating_add(PING_TIMEOUT);
 
 /// The interval and the timeout of a node's pings to its clients. A client may pause for garbage collection, and
 /// replaces a dead connection by itself, so the node can be patient.
@@ -24,4 +24,4 @@ pub const CLIENT_PING: Duration = PING_TIMEOUT.saturating_mul(5);
 
 /// The pause after which an executor asks for the leaders again. A frozen leader keeps its streams open, and the
 /// executor must reach the next one within [`DISCONNECT_DETECTION_MAX`].
-pub const LEADER_LOOKUP_INTERVAL: Duration = SILENCE_MAX.checked_div(2).expect("the divisor is not zero");
+pub const LEADER_LOOKUP_INTERVAL: Duration = DISCONNECT_DETECTION_MAX.checked_div(2).expect("the divisor is not zero");

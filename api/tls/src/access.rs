@@ -24,12 +24,13 @@ impl Access {
     /// Reads an access file. An error names the file and the field, and never quotes a secret.
     pub fn read(path: impl AsRef<Path>) -> Result<Access, Error> {
         let file = path.as_ref().display().to_string();
-        let text = input::file::read(path).map_err(|error| Error::new(&file, error))?;
-        let access: Access = input::file::parse_pasted(&text, |text| toml::from_str(text)).map_err(|error| {
-            // The full error quotes the input, which may be a bare API key.
-            let reason = error.message();
-            Error::new(&file, format!("expected an access file, as `bosingak setup` writes it: {reason}"))
-        })?;
+        let text = input::file::read_text(path).map_err(|error| Error::new(&file, error))?;
+        let access: Access =
+            input::file::parse_tolerating_unicode_spaces(&text, |text| toml::from_str(text)).map_err(|error| {
+                // The full error quotes the input, which may be a bare API key.
+                let reason = error.message();
+                Error::new(&file, format!("expected an access file, as `bosingak setup` writes it: {reason}"))
+            })?;
         if access.addresses.is_empty() {
             return Err(Error::new(file, "addresses: expected at least one, such as \"https://10.0.0.1:7300\""));
         }
@@ -60,7 +61,7 @@ impl Access {
     pub fn connector(&self) -> Result<Connector, Error> {
         let pem = |field, text: &Option<String>| Some(Pem::new(format!("`{field}` of {}", self.file), text.as_ref()?));
         let pair = pem("certificate", &self.certificate).zip(pem("private_key", &self.private_key));
-        let identity = pair.map(|(certificate, key)| certificate.with_key(&key)).transpose()?;
+        let identity = pair.map(|(certificate, key)| certificate.pair_with_private_key(&key)).transpose()?;
         Connector::new(pem("ca", &self.ca).as_ref(), identity)
     }
 }

@@ -17,7 +17,7 @@ pub struct ApiKey {
     /// The shop that a key with the role `shop` is bound to.
     pub shop: Option<String>,
     /// The rights that a key with the role `support` is denied.
-    pub deny: Vec<String>,
+    pub denied_rights: Vec<String>,
 }
 
 impl ApiKey {
@@ -30,25 +30,26 @@ impl ApiKey {
             namespaces: Vec::new(),
             topics: Vec::new(),
             shop: None,
-            deny: Vec::new(),
+            denied_rights: Vec::new(),
         }
     }
 
     /// Returns the bearer token: `ID.SECRET`.
-    pub fn token(&self) -> String {
+    pub fn bearer_token(&self) -> String {
         format!("{}.{}", self.id, self.secret)
     }
 
     /// Returns the hash of the secret, which is all that nodes store.
-    pub fn sha256(&self) -> String {
-        sha256(self.secret.as_bytes())
+    pub fn secret_sha256(&self) -> String {
+        sha256_hex(self.secret.as_bytes())
     }
 
     /// Returns the key's entry for the keys file, without a trailing newline.
-    pub fn row(&self) -> String {
+    pub fn keys_file_entry(&self) -> String {
         let mut row =
-            format!("[[keys]]\nid = \"{}\"\nsha256 = \"{}\"\nrole = \"{}\"", self.id, self.sha256(), self.role);
-        for (field, list) in [("namespaces", &self.namespaces), ("topics", &self.topics), ("deny", &self.deny)] {
+            format!("[[keys]]\nid = \"{}\"\nsha256 = \"{}\"\nrole = \"{}\"", self.id, self.secret_sha256(), self.role);
+        for (field, list) in [("namespaces", &self.namespaces), ("topics", &self.topics), ("deny", &self.denied_rights)]
+        {
             if !list.is_empty() {
                 row += &format!("\n{field} = {}", toml::Value::from(list.clone()));
             }
@@ -65,7 +66,7 @@ pub fn new_secret() -> String {
     hex(&rand::random::<[u8; 32]>())
 }
 
-pub(crate) fn sha256(bytes: &[u8]) -> String {
+pub(crate) fn sha256_hex(bytes: &[u8]) -> String {
     hex(&Sha256::digest(bytes))
 }
 

@@ -7,7 +7,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
 };
 
-use crate::api_key::sha256;
+use crate::api_key::sha256_hex;
 use crate::certificate::node_name;
 use crate::{Error, Pem};
 
@@ -23,7 +23,7 @@ pub struct Authority {
 }
 
 /// A certificate and its private key, in PEM format.
-pub struct Pair {
+pub struct CertificateAndKey {
     pub certificate: String,
     pub private_key: String,
 }
@@ -35,29 +35,34 @@ impl Authority {
     }
 
     /// Restores a CA from its private key.
-    pub fn with_key(key: &Pem, now: SystemTime) -> Result<Authority, Error> {
+    pub fn from_private_key(key: &Pem, now: SystemTime) -> Result<Authority, Error> {
         let parsed = KeyPair::from_pem(key.text());
         Ok(Authority { key: parsed.map_err(|_| key.error("expected the key that `bosingak setup` wrote"))?, now })
     }
 
     /// Returns the CA's own certificate and key.
-    pub fn pair(&self) -> Result<Pair, Error> {
+    pub fn ca_certificate_and_key(&self) -> Result<CertificateAndKey, Error> {
         let certificate = self.ca_params()?.self_signed(&self.key).map_err(generation_error)?;
-        Ok(Pair { certificate: certificate.pem(), private_key: self.key.serialize_pem() })
+        Ok(CertificateAndKey { certificate: certificate.pem(), private_key: self.key.serialize_pem() })
     }
 
     /// Issues a certificate for a node that clients reach at these host names and addresses.
-    pub fn node(&self, node: u64, hosts: &[String]) -> Result<Pair, Error> {
+    pub fn issue_node_certificate(&self, node: u64, hosts: &[String]) -> Result<CertificateAndKey, Error> {
         let name = node_name(node);
         self.issue(&name, [std::slice::from_ref(&name), hosts].concat(), vec![ServerAuth, ClientAuth])
     }
 
     /// Issues a client certificate. It names no host, so it cannot be used to impersonate a node.
-    pub fn caller(&self, name: &str) -> Result<Pair, Error> {
+    pub fn issue_client_certificate(&self, name: &str) -> Result<CertificateAndKey, Error> {
         self.issue(name, Vec::new(), vec![ClientAuth])
     }
 
-    fn issue(&self, name: &str, hosts: Vec<String>, purposes: Vec<ExtendedKeyUsagePurpose>) -> Result<Pair, Error> {
+    fn issue(
+        &self,
+        name: &str,
+        hosts: Vec<String>,
+        purposes: Vec<ExtendedKeyUsagePurpose>,
+    ) -> Result<CertificateAndKey, Error> {
         let mut params = self.params(name, hosts, CERTIFICATE_YEARS)?;
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -67,11 +72,11 @@ impl Authority {
         let key = KeyPair::generate().map_err(generation_error)?;
         let certificate =
             params.signed_by(&key, &Issuer::new(self.ca_params()?, &self.key)).map_err(generation_error)?;
-        Ok(Pair { certificate: certificate.pem(), private_key: key.serialize_pem() })
+        Ok(CertificateAndKey { certificate: certificate.pem(), private_key: key.serialize_pem() })
     }
 
     fn ca_params(&self) -> Result<CertificateParams, Error> {
-        let name = format!("Bosingak CA {}", &sha256(self.key.public_key_raw())[..16]);
+        let name = format!("Bosingak CA {}", &sha256_hex(self.key.public_key_raw())[..16]);
         let mut params = self.params(&name, Vec::new(), CA_YEARS)?;
         // A path length of 0 allows no intermediate CAs below this one.
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));

@@ -12,7 +12,7 @@ use rustls::sign::CertifiedKey;
 use rustls::{CertificateError, RootCertStore};
 use webpki::EndEntityCert;
 
-use crate::{Error, provider};
+use crate::{Error, crypto_provider};
 
 /// The suffix of the node names in certificates.
 pub const NODE_DOMAIN: &str = ".bosingak.internal";
@@ -36,7 +36,7 @@ impl Pem {
 
     /// Reads a PEM file. Errors refer to it as `origin`.
     pub fn read(origin: String, path: &Path) -> Result<Pem, Error> {
-        match input::file::read(path) {
+        match input::file::read_text(path) {
             Ok(text) => Ok(Pem::new(origin, &text)),
             Err(error) => Err(Error::new(origin, format!("expected a PEM file: {error}"))),
         }
@@ -55,7 +55,7 @@ impl Pem {
     }
 
     /// Returns the certificates as a store of trusted CAs.
-    pub fn roots(&self) -> Result<Arc<RootCertStore>, Error> {
+    pub fn root_store(&self) -> Result<Arc<RootCertStore>, Error> {
         let mut roots = RootCertStore::empty();
         for certificate in self.certificates()? {
             roots.add(certificate).map_err(|error| self.error(error))?;
@@ -64,12 +64,12 @@ impl Pem {
     }
 
     /// Pairs the certificate chain with the private key of its first certificate. Fails if the key does not match.
-    pub fn with_key(&self, key: &Pem) -> Result<Arc<CertifiedKey>, Error> {
+    pub fn pair_with_private_key(&self, key: &Pem) -> Result<Arc<CertifiedKey>, Error> {
         let chain = self.certificates()?;
         let private_key = PrivateKeyDer::from_pem_slice(key.text.as_bytes()).map_err(|_| {
             key.error("expected a private key in PEM format without a password; `openssl pkey -in FILE` removes one")
         })?;
-        CertifiedKey::from_der(chain, private_key, &provider()).map(Arc::new).map_err(|error| match error {
+        CertifiedKey::from_der(chain, private_key, &crypto_provider()).map(Arc::new).map_err(|error| match error {
             rustls::Error::InconsistentKeys(_) => {
                 self.error(format!("the certificate does not match {}; install both files of one pair", key.origin))
             }
@@ -79,7 +79,7 @@ impl Pem {
     }
 
     /// Returns the earliest expiry among the certificates, in seconds since 1970.
-    pub fn expires(&self) -> Result<i64, Error> {
+    pub fn earliest_expiry_seconds(&self) -> Result<i64, Error> {
         let earliest_expiry =
             |end: i64, certificate| Ok(end.min(not_after(certificate).map_err(|error| self.error(error))?));
         self.certificates()?.iter().try_fold(i64::MAX, earliest_expiry)
@@ -91,7 +91,7 @@ impl Pem {
         let name = node_name(node);
         let leaf = &chain[0];
         let intermediates = &chain[1..];
-        if node_of(leaf) != Some(node) {
+        if node_id_of(leaf) != Some(node) {
             return Err(self.error(format!(
                 "expected a certificate for {name} and no other node, got one for {:?}; \
                  `bosingak setup` writes it to the folder node-{node}",
@@ -99,11 +99,11 @@ impl Pem {
             )));
         }
         let name = ServerName::try_from(name).map_err(|error| self.error(error))?;
-        let server_verifier = WebPkiServerVerifier::builder_with_provider(ca.roots()?, provider()).build();
-        let client_verifier = WebPkiClientVerifier::builder_with_provider(ca.roots()?, provider()).build();
+        let server_verifier = WebPkiServerVerifier::builder_with_provider(ca.root_store()?, crypto_provider()).build();
+        let client_verifier = WebPkiClientVerifier::builder_with_provider(ca.root_store()?, crypto_provider()).build();
         let server_verifier = server_verifier.map_err(|error| ca.error(error))?;
         let client_verifier = client_verifier.map_err(|error| ca.error(error))?;
-        let rejected = |error| self.error(explain(&error, &ca.origin));
+        let rejected = |error| self.error(explain_rejection(&error, &ca.origin));
         server_verifier.verify_server_cert(leaf, intermediates, &name, &[], now).map_err(rejected)?;
         client_verifier.verify_client_cert(leaf, intermediates, now).map(drop).map_err(rejected)
     }
@@ -120,7 +120,7 @@ pub fn node_name(node: u64) -> String {
 }
 
 /// Returns the node that a certificate names, or `None` if it has a wildcard or names several nodes.
-pub fn node_of(certificate: &CertificateDer<'_>) -> Option<u64> {
+pub fn node_id_of(certificate: &CertificateDer<'_>) -> Option<u64> {
     let names = dns_names(certificate);
     let mut node_names = names.iter().filter_map(|name| name.strip_suffix(NODE_DOMAIN));
     let node = node_names.next()?.strip_prefix("node-")?.parse().ok()?;
@@ -128,7 +128,7 @@ pub fn node_of(certificate: &CertificateDer<'_>) -> Option<u64> {
 }
 
 /// Returns whether a certificate is valid for a host, by name or by wildcard.
-pub fn is_for(certificate: &CertificateDer<'_>, host: &str) -> bool {
+pub fn is_valid_for_host(certificate: &CertificateDer<'_>, host: &str) -> bool {
     let (Ok(certificate), Ok(host)) = (EndEntityCert::try_from(certificate), ServerName::try_from(host)) else {
         return false;
     };
@@ -136,7 +136,7 @@ pub fn is_for(certificate: &CertificateDer<'_>, host: &str) -> bool {
 }
 
 /// Returns whether a text is a valid host name or IP address for a certificate.
-pub fn is_host(text: &str) -> bool {
+pub fn is_valid_host(text: &str) -> bool {
     ServerName::try_from(text).is_ok()
 }
 
@@ -161,7 +161,7 @@ fn not_after(certificate: &CertificateDer<'_>) -> yasna::ASN1Result<i64> {
 }
 
 /// Explains why a certificate was rejected and how to fix it. `ca_origin` names the CA file.
-pub fn explain(error: &rustls::Error, ca_origin: &str) -> String {
+pub fn explain_rejection(error: &rustls::Error, ca_origin: &str) -> String {
     let rustls::Error::InvalidCertificate(error) = error else { return error.to_string() };
     match error {
         CertificateError::UnknownIssuer | CertificateError::BadSignature => format!(

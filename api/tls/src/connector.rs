@@ -11,8 +11,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use crate::certificate::explain;
-use crate::{Error, Pem, provider};
+use crate::certificate::explain_rejection;
+use crate::{Error, Pem, crypto_provider};
 
 /// A TLS connector for HTTP/2 that always verifies the server. It is cheap to clone.
 #[derive(Clone)]
@@ -49,11 +49,11 @@ impl Connector {
     pub fn new(ca: Option<&Pem>, identity: Option<Arc<CertifiedKey>>) -> Result<Connector, Error> {
         let ca_origin = ca.map_or("the system's trust store", |ca| &ca.origin);
         let config_error = |error| Error::new(ca_origin, error);
-        let builder = ClientConfig::builder_with_provider(provider())
+        let builder = ClientConfig::builder_with_provider(crypto_provider())
             .with_safe_default_protocol_versions()
             .map_err(config_error)?;
         let builder = match ca {
-            Some(ca) => builder.with_root_certificates(ca.roots()?),
+            Some(ca) => builder.with_root_certificates(ca.root_store()?),
             None => builder.with_platform_verifier().map_err(config_error)?,
         };
         let mut config = match identity {
@@ -75,7 +75,7 @@ impl Connector {
             match error.get_ref().and_then(|cause| cause.downcast_ref()) {
                 None => HandshakeError::NoTls(error.to_string()),
                 Some(rustls::Error::InvalidMessage(_)) => HandshakeError::NoTls("the answer is plain text".into()),
-                Some(error) => refused(explain(error, &self.ca_origin)),
+                Some(error) => refused(explain_rejection(error, &self.ca_origin)),
             }
         })
     }

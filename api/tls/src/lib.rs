@@ -26,8 +26,8 @@ use std::sync::Arc;
 
 pub use access::Access;
 pub use api_key::{ApiKey, new_secret};
-pub use authority::{Authority, Pair};
-pub use certificate::{Pem, explain};
+pub use authority::{Authority, CertificateAndKey};
+pub use certificate::{Pem, explain_rejection};
 pub use connector::{Connector, HandshakeError};
 
 /// An error in a file. The message names the file and the expected content.
@@ -47,6 +47,6 @@ impl Error {
 
 /// Returns the crypto provider that all connections use.
 #[expect(deprecated, reason = "ring lacks post-quantum algorithms, but builds without cmake")]
-pub fn provider() -> Arc<rustls::crypto::CryptoProvider> {
+pub fn crypto_provider() -> Arc<rustls::crypto::CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }

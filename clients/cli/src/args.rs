@@ -218,7 +218,7 @@ mod tests {
     use client::FieldViolation;
 
     use super::*;
-    use crate::common::options::InvokedCommand;
+    use crate::common::option_names::InvokedCommand;
 
     #[test]
     fn an_invalid_field_is_named_by_its_option() {
@@ -244,7 +244,7 @@ mod tests {
             let matches = command.try_get_matches_from_mut(format!("bosingak {line}").split(' ')).expect(line);
             let (field, description) = violation.split_once(": ").expect("a violation");
             let violation = FieldViolation { field: field.into(), description: description.into() };
-            assert_eq!(InvokedCommand::new(&command, &matches).describe(&violation), expected);
+            assert_eq!(InvokedCommand::new(&command, &matches).describe_violation(&violation), expected);
         }
     }
 }

@@ -10,7 +10,7 @@ use proto::v1::{ScheduleRequest, Trigger, when};
 use crate::common::{duration, json, timestamp, when as due};
 
 #[global_allocator]
-static COUNTED: Counted = Counted;
+static COUNTING_ALLOCATOR: Counted = Counted;
 
 fn text(input: &[u8]) -> Option<&str> {
     std::str::from_utf8(input).ok()
@@ -19,19 +19,22 @@ fn text(input: &[u8]) -> Option<&str> {
 fn check_duration(input: &[u8]) -> bool {
     let Some(Ok(length)) = text(input).map(duration::parse) else { return false };
     assert_eq!(duration::from_proto(Some(duration::to_proto(length))), Some(length), "the protocol says the same");
-    let shown = duration::parse(&duration::show(length)).expect("a formatted duration can be parsed");
+    let shown = duration::parse(&duration::format(length)).expect("a formatted duration can be parsed");
     assert!(shown <= length, "formatting never rounds up");
     true
 }
 
 fn check_time(input: &[u8]) -> bool {
     // The parser for gifts, where the zone is optional, must accept every time that the parser for triggers accepts.
-    let gift = text(input).is_some_and(|text| due::parse_timestamp_or_local("--at", text).is_ok());
-    assert!(gift || text(input).is_none_or(|text| due::parse_at(text).is_err()), "what is a time is one for gifts too");
+    let is_valid_for_gifts = text(input).is_some_and(|text| due::parse_timestamp_or_local("--at", text).is_ok());
+    assert!(
+        is_valid_for_gifts || text(input).is_none_or(|text| due::parse_at(text).is_err()),
+        "what is a time is one for gifts too"
+    );
     let Some(Ok(when)) = text(input).map(due::parse_at) else { return false };
     match when {
         when::When::At(at) => {
-            let shown = timestamp::show(Some(at));
+            let shown = timestamp::format(Some(at));
             assert_eq!(due::parse_timestamp(&shown), Some(at), "{shown} is the same moment");
         }
         when::When::Local(local) => assert!(!local.time_zone.is_empty(), "a local time has a zone"),
@@ -42,15 +45,15 @@ fn check_time(input: &[u8]) -> bool {
 
 fn check_message(input: &[u8]) -> bool {
     let Ok(value) = serde_json::from_slice::<serde_json::Value>(input) else { return false };
-    if let Ok(trigger) = json::message::<Trigger>(value.clone()) {
-        let _ = json::value(&trigger).expect("a message can be shown");
+    if let Ok(trigger) = json::to_message::<Trigger>(value.clone()) {
+        let _ = json::to_value(&trigger).expect("a message can be shown");
     }
-    let Ok(request) = json::message::<ScheduleRequest>(value) else { return false };
-    let mut shown = json::value(&request).expect("a message can be shown");
+    let Ok(request) = json::to_message::<ScheduleRequest>(value) else { return false };
+    let mut shown = json::to_value(&request).expect("a message can be shown");
     if let Some(fields) = shown.as_object_mut() {
         fields.remove("payloadText");
     }
-    assert_eq!(json::message::<ScheduleRequest>(shown), Ok(request));
+    assert_eq!(json::to_message::<ScheduleRequest>(shown), Ok(request));
     true
 }
 
@@ -80,7 +83,7 @@ fn any_json_is_parsed_or_rejected() {
         r#"{"namespace": "shop", "when": {"local": {"dateTime": "2027-02-14T00:00", "timeZone": "Asia/Seoul"}}, "priority": "PRIORITY_HIGH"}"#,
     ];
     // The protocol's descriptors are built on first use. Do that now, so that no input is charged for the allocation.
-    let _ = json::message::<Trigger>(serde_json::json!({}));
+    let _ = json::to_message::<Trigger>(serde_json::json!({}));
     let target = Target::new("cli-json", check_message).rounds(4_000).allocates(4 << 20);
     fuzz::sweep(&target, &valid.map(|text| text.as_bytes().to_vec()));
 }

@@ -38,24 +38,24 @@ use clap::FromArgMatches;
 use args::{Args, Command};
 use commerce::{gift, notification, payment, product, sale, shop, user, wallet};
 use common::failure::{self, Failure};
-use common::options::InvokedCommand;
+use common::option_names::InvokedCommand;
 use common::output::{self, Output};
 use common::{Context, timestamp};
 use operations::{alert, api_key, audit, clock, cluster, setup, top};
 use scheduling::{bulk, calendar, dead_letter, executor, forecast, namespace, series, topic, trigger};
 
 fn main() -> ExitCode {
-    let mut command = help::command();
+    let mut command = help::command_with_help();
     let parsed = command.try_get_matches_from_mut(std::env::args_os());
     let (args, matches) = match parsed.and_then(|matches| Ok((Args::from_arg_matches(&matches)?, matches))) {
         Ok(parsed) => parsed,
         Err(error) => {
             // Help and version go to stdout. A closed pipe is not an error.
             let _ = error.print();
-            return ExitCode::from(if error.use_stderr() { failure::USAGE } else { 0 });
+            return ExitCode::from(if error.use_stderr() { failure::EXIT_USAGE } else { 0 });
         }
     };
-    let is_live_view = matches!(args.command, Command::Top(_)) && output::is_live(args.global.output);
+    let is_live_view = matches!(args.command, Command::Top(_)) && output::shows_live_view(args.global.output);
     // Log lines would corrupt the live view.
     init_logging(if is_live_view { "off" } else { args.global.log_filter() });
     let format = args.global.output;
@@ -77,7 +77,7 @@ fn main() -> ExitCode {
         Err(failure) => {
             let failure = reword_for_command(failure, &command, &matches);
             failure.print(format, &mut std::io::stderr());
-            ExitCode::from(failure.code())
+            ExitCode::from(failure.exit_code())
         }
     }
 }
@@ -85,11 +85,13 @@ fn main() -> ExitCode {
 /// Words a failure in the terms of the command line: options instead of API fields, and the object that is missing.
 fn reword_for_command(failure: Failure, command: &clap::Command, matches: &clap::ArgMatches) -> Failure {
     let invoked = InvokedCommand::new(command, matches);
-    let failure = failure.reword_fields(|field| invoked.describe(field));
+    let failure = failure.reword_fields(|field| invoked.describe_violation(field));
     match args::describe_target(matches) {
         // Some messages of the server name the object and its namespace already.
-        Some(subject) if failure.code() == failure::NOT_FOUND && !failure.message().contains(" in namespace ") => {
-            failure.with_subject(&subject)
+        Some(subject)
+            if failure.exit_code() == failure::EXIT_NOT_FOUND && !failure.message().contains(" in namespace ") =>
+        {
+            failure.with_prefix(&subject)
         }
         _ => failure,
     }
@@ -98,18 +100,18 @@ fn reword_for_command(failure: Failure, command: &clap::Command, matches: &clap:
 /// Runs a command, and returns its exit code.
 async fn run(args: Args) -> Result<u8, Failure> {
     let mut out = Output::new(args.global.output);
-    timestamp::read_zone(out.is_json())?;
+    timestamp::init_zone_from_env(out.is_json())?;
     match args.command {
         Command::Completion { shell } => {
             let mut script = Vec::new();
-            clap_complete::generate(shell, &mut help::command(), "bosingak", &mut script);
-            out.bytes(&script)?;
+            clap_complete::generate(shell, &mut help::command_with_help(), "bosingak", &mut script);
+            out.write_bytes(&script)?;
         }
         Command::ApiKey(subcommand) => api_key::run(&mut out, subcommand)?,
         Command::Setup(options) => setup::run(&mut out, options)?,
         Command::Version => match out.is_json() {
-            true => out.json(&serde_json::json!({ "version": env!("CARGO_PKG_VERSION") }))?,
-            false => out.line(&format!("bosingak {}", args::VERSION))?,
+            true => out.write_json(&serde_json::json!({ "version": env!("CARGO_PKG_VERSION") }))?,
+            false => out.write_line(&format!("bosingak {}", args::VERSION))?,
         },
         Command::Top(options) => {
             let context = Context::new(&args.global, out)?;

@@ -55,25 +55,25 @@ impl Builder {
 
     /// Sets the time limit of a call, including all its attempts. Default: 10 s.
     pub fn timeout(mut self, total: Duration) -> Self {
-        self.settings.policy.total = total;
+        self.settings.retry_policy.total = total;
         self
     }
 
     /// Sets the time limit of one attempt, after which another node is tried. Default: 3 s.
     pub fn attempt_timeout(mut self, attempt: Duration) -> Self {
-        self.settings.policy.attempt = attempt;
+        self.settings.retry_policy.attempt = attempt;
         self
     }
 
     /// Sets the maximum number of attempts per call; 1 disables retries. Default: 32.
     pub fn attempts_max(mut self, attempts: u32) -> Self {
-        self.settings.policy.attempts_max = attempts.max(1);
+        self.settings.retry_policy.attempts_max = attempts.max(1);
         self
     }
 
     /// Sets the delay between attempts. Default: 50 ms, doubling up to 1 s, with up to 50 % jitter.
     pub fn backoff(mut self, backoff: Backoff) -> Self {
-        self.settings.policy.backoff = backoff;
+        self.settings.retry_policy.backoff = backoff;
         self
     }
 
@@ -86,7 +86,7 @@ impl Builder {
     /// Sets whether a call goes directly to the leader for its id. Default: true. With false, all calls go to one node,
     /// which forwards them.
     pub fn routing(mut self, routing: bool) -> Self {
-        self.settings.routing = routing;
+        self.settings.routes_to_leader = routing;
         self
     }
 
@@ -113,7 +113,7 @@ impl Builder {
     /// Sets the generator of request ids and missing trigger ids. Default: a UUIDv7 with the server's time, estimated
     /// from its last response.
     pub fn ids(mut self, ids: impl Fn() -> String + Send + Sync + 'static) -> Self {
-        self.settings.ids = Some(Arc::new(ids));
+        self.settings.id_generator = Some(Arc::new(ids));
         self
     }
 
@@ -130,17 +130,17 @@ impl Builder {
         if settings.endpoints.is_empty() {
             return Err(Error::invalid("endpoints", "at least one is needed, as in http://127.0.0.1:7300"));
         }
-        if settings.policy.total.is_zero() || settings.policy.attempt.is_zero() {
+        if settings.retry_policy.total.is_zero() || settings.retry_policy.attempt.is_zero() {
             return Err(Error::invalid("timeout", "must be greater than zero"));
         }
-        settings.secure =
+        settings.uses_tls =
             access.needs_tls() || settings.endpoints.iter().any(|endpoint| endpoint.starts_with("https://"));
         let seeds = settings.endpoints.iter().map(|endpoint| Ok(settings.parse_endpoint(endpoint)?.uri().clone()));
         let seeds = seeds.collect::<Result<Vec<_>, Error>>()?;
         settings.endpoints = settings.endpoints.iter().map(|endpoint| settings.normalize_endpoint(endpoint)).collect();
-        if settings.secure && settings.dial.is_none() {
+        if settings.uses_tls && settings.dial.is_none() {
             let connector = access.connector().map_err(|error| Error::invalid("access", error.to_string()))?;
-            settings.dial = Some(dial::secure(connector, seeds));
+            settings.dial = Some(dial::tls_dialer(connector, seeds));
         }
         Ok(Client::new(settings))
     }

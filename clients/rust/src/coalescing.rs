@@ -48,7 +48,7 @@ pub struct CoalescingStream {
 struct Outbox {
     /// The wrapper keeps the public stream unwind safe.
     state: AssertUnwindSafe<Mutex<OutboxState>>,
-    wake: Notify,
+    wake_sender: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -64,10 +64,10 @@ struct OutboxState {
 impl Outbox {
     fn close(&self) {
         self.state.lock().closing = true;
-        self.wake.notify_one();
+        self.wake_sender.notify_one();
     }
 
-    fn end(&self, outcome: Result<(), io::ErrorKind>) {
+    fn finish_sending(&self, outcome: Result<(), io::ErrorKind>) {
         let writer_waker = {
             let mut state = self.state.lock();
             state.send_result = Some(outcome);
@@ -80,7 +80,7 @@ impl Outbox {
     }
 
     /// Swaps the buffered bytes for an empty buffer. Returns `None` if the stream is closing and nothing is left.
-    fn take(&self, empty: Vec<u8>) -> Option<Vec<u8>> {
+    fn take_buffered(&self, empty: Vec<u8>) -> Option<Vec<u8>> {
         let (bytes, writer_waker) = {
             let mut state = self.state.lock();
             if state.buffered.is_empty() && state.closing {
@@ -102,7 +102,7 @@ impl CoalescingStream {
         let remote = stream.peer_addr().ok();
         let (read, write) = stream.into_split();
         let outbox = Arc::<Outbox>::default();
-        tokio::spawn(send(outbox.clone(), write));
+        tokio::spawn(send_until_closed(outbox.clone(), write));
         CoalescingStream { read, outbox, local, remote }
     }
 
@@ -128,7 +128,7 @@ impl CoalescingStream {
         }
         drop(state);
         if was_empty && added > 0 {
-            self.outbox.wake.notify_one();
+            self.outbox.wake_sender.notify_one();
         }
         Poll::Ready(Ok(added))
     }
@@ -141,19 +141,19 @@ impl Drop for CoalescingStream {
 }
 
 /// Sends buffered bytes until the connection is closed or breaks.
-async fn send(outbox: Arc<Outbox>, mut write: OwnedWriteHalf) {
+async fn send_until_closed(outbox: Arc<Outbox>, mut write: OwnedWriteHalf) {
     let outcome = async {
         let mut chunk = Vec::new();
         loop {
             if chunk.capacity() > IDLE_BUFFER_BYTES_MAX {
                 chunk = Vec::new();
             }
-            outbox.wake.notified().await;
+            outbox.wake_sender.notified().await;
             loop {
                 // Let the other ready tasks run first, since they may write more.
                 tokio::task::yield_now().await;
                 chunk.clear();
-                match outbox.take(chunk) {
+                match outbox.take_buffered(chunk) {
                     None => return write.shutdown().await,
                     Some(bytes) => chunk = bytes,
                 }
@@ -168,14 +168,14 @@ async fn send(outbox: Arc<Outbox>, mut write: OwnedWriteHalf) {
         }
     };
     let outcome = outcome.await;
-    outbox.end(outcome.map_err(|error: io::Error| error.kind()));
+    outbox.finish_sending(outcome.map_err(|error: io::Error| error.kind()));
 }
 
 /// Waits until the stream begins to close, and then for `delay`.
 async fn wait_after_close(outbox: &Outbox, delay: Duration) {
     // Consuming notifications here is safe: `send_until_closed` checks the outbox again before it waits for one.
     while !outbox.state.lock().closing {
-        outbox.wake.notified().await;
+        outbox.wake_sender.notified().await;
     }
     tokio::time::sleep(delay).await;
 }
@@ -246,7 +246,7 @@ mod tests {
         (CoalescingStream::new(ours), theirs)
     }
 
-    /// Fails if `send` does not yield before it takes the buffer.
+    /// Fails if `send_until_closed` does not yield before it takes the buffer.
     #[test]
     fn writes_of_tasks_that_are_ready_together_arrive_together() {
         // Keep the worker from polling for I/O in the middle of the test, as it otherwise does at intervals.
@@ -317,7 +317,7 @@ mod tests {
         drop(theirs);
     }
 
-    /// Fails if `end` does not record the error.
+    /// Fails if `finish_sending` does not record the error.
     #[tokio::test]
     async fn a_broken_connection_is_reported_to_the_writer() {
         let (mut ours, theirs) = pair().await;

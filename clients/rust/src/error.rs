@@ -195,7 +195,7 @@ impl Error {
     }
 
     /// Returns whether the error shows that its own attempt had no effect. An earlier attempt may have had one.
-    pub(crate) fn had_no_effect(&self) -> bool {
+    pub(crate) fn attempt_had_no_effect(&self) -> bool {
         // These may persist, which makes a retry useless, but the attempt still had no effect.
         let needs_operator =
             matches!(self.reason(), Some(Reason::DiskLow | Reason::ClockHeld | Reason::TerminalLocked));
@@ -260,8 +260,8 @@ impl Error {
     }
 
     /// Fails if a request has an order or a filter that the responding node has ignored.
-    pub(crate) fn check_options_applied(has_options: bool, is_applied: bool) -> Result<(), Error> {
-        if is_applied || !has_options {
+    pub(crate) fn check_list_options_applied(needs_release_0_4: bool, is_applied: bool) -> Result<(), Error> {
+        if is_applied || !needs_release_0_4 {
             return Ok(());
         }
         let message = "the node runs a release before 0.4.0, which cannot order by time or filter dead letters";
@@ -374,7 +374,7 @@ fn root_cause(status: &Status) -> String {
 }
 
 /// Returns the error for an item without a response. Its outcome is unknown, as after a timeout.
-pub(crate) fn no_response() -> Error {
+pub(crate) fn missing_item_result() -> Error {
     let error = Error::Disconnected {
         endpoint: "the server".to_owned(),
         message: "no result was received for this item".to_owned(),
@@ -386,7 +386,7 @@ pub(crate) fn no_response() -> Error {
 #[cfg(test)]
 impl Refusal {
     /// Returns a rejection without details.
-    pub(crate) fn of(code: Code, reason: Reason) -> Self {
+    pub(crate) fn without_details(code: Code, reason: Reason) -> Self {
         let (message, metadata, fields) = Default::default();
         Refusal { code, reason, message, metadata, fields, retry_after: None, receipt: None }
     }

@@ -24,9 +24,9 @@ pub struct Leaders {
     /// The number of seeds.
     seed_count: usize,
     /// Index in `endpoints` of the one in use.
-    current: usize,
+    current_index: usize,
     by_partition: BTreeMap<u32, CachedLeader>,
-    partitions: u32,
+    partition_count: u32,
     /// The time until which each failed endpoint is skipped.
     skipped_until: BTreeMap<String, Duration>,
     /// The time of the next refresh.
@@ -50,9 +50,9 @@ impl Leaders {
         Leaders {
             seed_count: seeds.len(),
             endpoints: seeds,
-            current: 0,
+            current_index: 0,
             by_partition: BTreeMap::new(),
-            partitions: 0,
+            partition_count: 0,
             skipped_until: BTreeMap::new(),
             refresh_at: Duration::ZERO,
         }
@@ -60,7 +60,7 @@ impl Leaders {
 
     /// Returns the number of partitions, or 0 while it is unknown.
     pub fn partitions(&self) -> u32 {
-        self.partitions
+        self.partition_count
     }
 
     /// Records a node's list of leaders, as (partition, endpoint, term). An empty endpoint means that the partition has
@@ -81,7 +81,7 @@ impl Leaders {
             }
         }
         // The number of partitions never changes. A shorter list comes from a node that is still starting.
-        self.partitions = self.partitions.max(count);
+        self.partition_count = self.partition_count.max(count);
         self.refresh_at = now.saturating_add(REFRESH);
     }
 
@@ -92,9 +92,9 @@ impl Leaders {
         }
         if self.endpoints.len() >= self.seed_count + DISCOVERED_NODES_MAX {
             // Evict the oldest discovered node, unless it is in use.
-            let oldest = if self.current == self.seed_count { self.seed_count + 1 } else { self.seed_count };
+            let oldest = if self.current_index == self.seed_count { self.seed_count + 1 } else { self.seed_count };
             self.endpoints.remove(oldest);
-            self.current -= usize::from(self.current > oldest);
+            self.current_index -= usize::from(self.current_index > oldest);
         }
         self.endpoints.push(endpoint.to_owned());
     }
@@ -112,8 +112,8 @@ impl Leaders {
         self.by_partition.retain(|_, leader| leader.endpoint != endpoint);
         self.skipped_until.retain(|_, until| *until > now);
         self.skipped_until.insert(endpoint.to_owned(), now.saturating_add(COOL_DOWN));
-        if self.endpoints[self.current] == endpoint {
-            self.current = (self.current + 1) % self.endpoints.len();
+        if self.endpoints[self.current_index] == endpoint {
+            self.current_index = (self.current_index + 1) % self.endpoints.len();
         }
         // Leadership has probably moved. Refresh soon, but not once for every failure.
         self.refresh_at = self.refresh_at.min(now.saturating_add(COOL_DOWN));
@@ -130,14 +130,14 @@ impl Leaders {
         {
             return &leader.endpoint;
         }
-        let candidates =
-            (0..self.endpoints.len()).map(|offset| &self.endpoints[(self.current + offset) % self.endpoints.len()]);
+        let candidates = (0..self.endpoints.len())
+            .map(|offset| &self.endpoints[(self.current_index + offset) % self.endpoints.len()]);
         let usable = candidates.clone().find(|endpoint| !self.has_failed_recently(now, endpoint));
-        usable.unwrap_or(&self.endpoints[self.current])
+        usable.unwrap_or(&self.endpoints[self.current_index])
     }
 
     /// Returns the endpoint after this one, and skips those that failed recently.
-    pub(crate) fn next_after(&self, now: Duration, endpoint: &str) -> Option<String> {
+    pub(crate) fn next_endpoint_after(&self, now: Duration, endpoint: &str) -> Option<String> {
         let later = self.endpoints.iter().skip_while(|known| *known != endpoint).skip(1);
         later.chain(&self.endpoints).find(|known| !self.has_failed_recently(now, known)).cloned()
     }

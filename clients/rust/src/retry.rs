@@ -97,7 +97,7 @@ pub struct Attempts {
     policy: Policy,
     deadline: Duration,
     /// Whether the call may be retried after an unknown outcome.
-    repeatable: bool,
+    is_idempotent: bool,
     attempt_count: u32,
     /// The time from the start of the call to its latest failure.
     elapsed: Duration,
@@ -115,7 +115,7 @@ impl Attempts {
         Attempts {
             policy,
             deadline: now.saturating_add(policy.total),
-            repeatable,
+            is_idempotent: repeatable,
             attempt_count: 0,
             elapsed: Duration::ZERO,
             followed_hint: false,
@@ -147,7 +147,7 @@ impl Attempts {
             Repeat::NotExecuted => true,
             Repeat::MaybeExecuted => {
                 self.unknown_outcome = Some(error.clone());
-                self.repeatable
+                self.is_idempotent
             }
         };
         if !may_retry || self.attempt_count >= self.policy.attempts_max {
@@ -171,7 +171,7 @@ impl Attempts {
 
     /// Returns the error of the whole call, given the error of its last attempt.
     pub fn verdict(&self, last: Error) -> Error {
-        match (verdict(self.unknown_outcome.as_ref(), last), &self.outage_message) {
+        match (final_error(self.unknown_outcome.as_ref(), last), &self.outage_message) {
             // Add what another node reported. Otherwise a lost partition or a full disk would look like a wrong
             // address.
             (Error::Disconnected { endpoint, message }, Some(outage_message)) => {
@@ -226,9 +226,9 @@ impl Attempts {
 
 /// Chooses the error of a call with several attempts, from its `last` error and the latest one with an `unknown`
 /// outcome. The result reports "no effect" only if no attempt can have taken effect.
-pub(crate) fn verdict(unknown: Option<&Error>, last: Error) -> Error {
+pub(crate) fn final_error(unknown: Option<&Error>, last: Error) -> Error {
     match unknown {
-        Some(unknown) if last.had_no_effect() => unknown.clone(),
+        Some(unknown) if last.attempt_had_no_effect() => unknown.clone(),
         _ => last,
     }
 }
@@ -245,7 +245,7 @@ mod tests {
     fn refused(reason: Reason, leader: Option<&str>, retry_after: Option<Duration>) -> Error {
         let metadata: BTreeMap<String, String> =
             leader.map(|at| ("leader_endpoint".to_owned(), at.to_owned())).into_iter().collect();
-        let refusal = Refusal::of(Code::Unavailable, reason);
+        let refusal = Refusal::without_details(Code::Unavailable, reason);
         Error::Refused(Box::new(Refusal { message: "no".into(), metadata, retry_after, ..refusal }))
     }
 

@@ -30,7 +30,7 @@ pub struct Window<T> {
     /// detected if the items' timeout is shorter than that of a stall.
     expired_in_flight: usize,
     /// The time of the last response, or at which the first item in flight was sent, whichever is later.
-    progress_at: Duration,
+    last_progress_at: Duration,
 }
 
 #[derive(Debug)]
@@ -73,7 +73,7 @@ impl<T> Window<T> {
             backing_off: BTreeSet::new(),
             in_flight: 0,
             expired_in_flight: 0,
-            progress_at: Duration::ZERO,
+            last_progress_at: Duration::ZERO,
         }
     }
 
@@ -108,7 +108,7 @@ impl<T> Window<T> {
                 continue;
             }
             if self.in_flight == 0 {
-                self.progress_at = now;
+                self.last_progress_at = now;
             }
             self.in_flight += 1;
             item.state = ItemState::InFlight;
@@ -124,7 +124,7 @@ impl<T> Window<T> {
 
     /// Records the server's response to an item. `rejection` is its error, if it failed.
     pub fn answered(&mut self, now: Duration, sequence: u64, rejection: Option<&Error>, random: u32) -> Answered<T> {
-        self.progress_at = now;
+        self.last_progress_at = now;
         self.in_flight -= std::mem::take(&mut self.expired_in_flight);
         let Some(item) = self.items.get_mut(&sequence) else {
             return Answered::Unknown;
@@ -206,14 +206,14 @@ impl<T> Window<T> {
 
     /// Returns whether items are in flight and the stream has been silent for the time limit of one attempt.
     pub fn is_stalled(&self, now: Duration) -> bool {
-        self.in_flight > 0 && now >= self.progress_at.saturating_add(self.policy.attempt)
+        self.in_flight > 0 && now >= self.last_progress_at.saturating_add(self.policy.attempt)
     }
 
     /// Returns the time of the next deadline, end of a backoff, or stall check.
     pub fn wake_at(&self) -> Option<Duration> {
         let deadline = self.items.first_key_value().map(|(_, item)| item.attempts.deadline());
         let backoff_end = self.backing_off.first().map(|(until, _)| *until);
-        let stall = (self.in_flight > 0).then(|| self.progress_at.saturating_add(self.policy.attempt));
+        let stall = (self.in_flight > 0).then(|| self.last_progress_at.saturating_add(self.policy.attempt));
         [deadline, backoff_end, stall].into_iter().flatten().min()
     }
 
@@ -237,7 +237,7 @@ mod tests {
     const MS: Duration = Duration::from_millis(1);
 
     fn overloaded() -> Error {
-        let refusal = Refusal::of(Code::ResourceExhausted, Reason::Overloaded);
+        let refusal = Refusal::without_details(Code::ResourceExhausted, Reason::Overloaded);
         Error::Refused(Box::new(Refusal { retry_after: Some(100 * MS), ..refusal }))
     }
 

@@ -35,8 +35,8 @@ pub fn local_time(date_time: NaiveDateTime, zone: Tz) -> LocalTime {
 pub fn local_time_of(instant: DateTime<Tz>) -> LocalTime {
     let date_time = instant.naive_local();
     let zone = instant.timezone();
-    let is_second_pass = zone.from_local_datetime(&date_time).earliest().is_some_and(|first| first < instant);
-    let policy = if is_second_pass { LocalTimePolicy::Later } else { LocalTimePolicy::Unspecified };
+    let is_second_occurrence = zone.from_local_datetime(&date_time).earliest().is_some_and(|first| first < instant);
+    let policy = if is_second_occurrence { LocalTimePolicy::Later } else { LocalTimePolicy::Unspecified };
     LocalTime { policy: policy.into(), ..local_time(date_time, zone) }
 }
 

@@ -59,7 +59,7 @@ pub struct Entry {
 /// From feature level 4, a new entry that has a time is **late**, and keeps that time. Writing it again only sets its
 /// outcome.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Write {
+pub struct WriteEntry {
     #[prost(message, required, tag = "1")]
     pub entry: Entry,
     /// The age at which entries are deleted.
@@ -69,15 +69,18 @@ pub struct Write {
 
 impl Business for Audit {
     const NUMBER: u32 = 4;
-    const LEVEL: u32 = LEVEL_0_2;
-    type Command = Write;
+    const FEATURE_LEVEL: u32 = LEVEL_0_2;
+    type Command = WriteEntry;
     type Answer = Entry;
 
-    fn apply(cx: &mut Context, Write { entry, retention_ms }: Write) -> Result<CommandOutcome<Entry>, DomainError> {
+    fn apply(
+        cx: &mut Context,
+        WriteEntry { entry, retention_ms }: WriteEntry,
+    ) -> Result<CommandOutcome<Entry>, DomainError> {
         let now = cx.now().as_millis();
         let is_late = entry.number == 0 && entry.time > 0 && cx.has_level_4();
         let stored_entry = match entry.number {
-            0 if is_late => earlier_copy(cx, &entry)?,
+            0 if is_late => find_stored_duplicate(cx, &entry)?,
             0 => None,
             number => cx.get::<Entry>("audit", &keys::audit(entry.time, number))?,
         };
@@ -100,7 +103,7 @@ impl Business for Audit {
 }
 
 /// Returns the stored entry for the same call as a late one.
-fn earlier_copy(rows: &dyn Read, late_entry: &Entry) -> Result<Option<Entry>, StoreError> {
+fn find_stored_duplicate(rows: &dyn Read, late_entry: &Entry) -> Result<Option<Entry>, StoreError> {
     let from = keys::audit(late_entry.time, 0);
     let to = keys::audit(late_entry.time, u64::MAX);
     let call_fields = |entry: &Entry| Entry { number: 0, outcome: String::new(), ..entry.clone() };

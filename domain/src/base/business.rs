@@ -14,7 +14,7 @@ pub trait Business {
     const NUMBER: u32;
     /// The feature level of the first release that has this business. Older nodes halt on its commands, so none is
     /// proposed before this level is in force.
-    const LEVEL: u32;
+    const FEATURE_LEVEL: u32;
     /// The command type. It is stored in logs, so fields keep their numbers and meanings.
     type Command: Message + Default;
     /// The answer type. It travels between nodes of different builds, so fields keep their numbers and meanings.
@@ -28,13 +28,13 @@ pub trait Business {
 
     /// Passes the keys that this command will read to `prefetch_key`, so that the rows of a whole entry are fetched in
     /// one batch. A row that is left out is read on demand.
-    fn reads(command: &Self::Command, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
+    fn prefetch_keys(command: &Self::Command, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
         let _ = (command, namespace, prefetch_key);
     }
 
     /// Returns how many triggers a command about many records may schedule, so that its log entry has room for them.
     /// Every command has room for the few triggers of one record.
-    fn triggers(command: &Self::Command) -> usize {
+    fn extra_trigger_count(command: &Self::Command) -> usize {
         let _ = command;
         0
     }
@@ -87,7 +87,7 @@ pub struct BusinessCommand {
 
 impl BusinessCommand {
     /// Wraps a command of the business `B`.
-    pub fn of<B: Business>(command: &B::Command) -> BusinessCommand {
+    pub fn wrap<B: Business>(command: &B::Command) -> BusinessCommand {
         BusinessCommand { business: B::NUMBER, command: command.encode_to_vec().into() }
     }
 

@@ -20,7 +20,7 @@ pub struct Context<'a, 'c, 's, 'o> {
     cx: &'a mut DomainContext<'c, 's, 'o>,
     namespace: &'a str,
     /// The number of ledger movements that this command has posted.
-    pub(crate) ledger_movements: u32,
+    pub(crate) ledger_movement_count: u32,
     /// Set while a dead letter is handled, which cannot be rejected. A trigger that cannot be scheduled then leads to
     /// manual review.
     cannot_reject: bool,
@@ -31,7 +31,7 @@ pub struct Context<'a, 'c, 's, 'o> {
 impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     /// Creates the context of a command in `namespace`.
     pub fn new(cx: &'a mut DomainContext<'c, 's, 'o>, namespace: &'a str) -> Self {
-        Context { cx, namespace, ledger_movements: 0, cannot_reject: false, skipped_triggers: 0 }
+        Context { cx, namespace, ledger_movement_count: 0, cannot_reject: false, skipped_triggers: 0 }
     }
 
     /// Creates the context for handling a dead letter. That cannot be rejected, so a trigger that cannot be scheduled
@@ -65,38 +65,38 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     }
 
     /// Returns the index of the current log entry.
-    pub fn index(&self) -> u64 {
-        self.cx.index()
+    pub fn log_index(&self) -> u64 {
+        self.cx.log_index()
     }
 
     /// Returns the feature level in force.
-    pub fn level(&self) -> u32 {
-        self.cx.level()
+    pub fn feature_level(&self) -> u32 {
+        self.cx.feature_level()
     }
 
     /// Returns whether feature level 2, which corrects rules of the first release, is in force.
     pub(crate) fn has_level_2(&self) -> bool {
-        self.level() >= LEVEL_0_2
+        self.feature_level() >= LEVEL_0_2
     }
 
     /// Returns whether feature level 3, or a later one, is in force.
     pub(crate) fn has_level_3(&self) -> bool {
-        self.level() >= LEVEL_0_3
+        self.feature_level() >= LEVEL_0_3
     }
 
     /// Returns whether feature level 4, or a later one, is in force.
     pub(crate) fn has_level_4(&self) -> bool {
-        self.level() >= LEVEL_0_4
+        self.feature_level() >= LEVEL_0_4
     }
 
     /// Returns whether feature level 5, or a later one, is in force.
     pub(crate) fn has_level_5(&self) -> bool {
-        self.level() >= LEVEL_0_5
+        self.feature_level() >= LEVEL_0_5
     }
 
     /// Cuts a name or note to its stored length. The server's limit `chars_max` counts visible characters, which can
     /// have several code points. From feature level 2, a text within that limit stays whole.
-    pub(crate) fn truncate(&self, text: String, chars_max: usize) -> String {
+    pub(crate) fn truncate_text(&self, text: String, chars_max: usize) -> String {
         let code_points_per_char = if self.has_level_2() { text::CODE_POINTS_PER_CHAR } else { 1 };
         text::truncate(text, chars_max * code_points_per_char)
     }
@@ -142,30 +142,30 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     }
 
     /// Adds `delta` to the counter at `key`.
-    pub(crate) fn add(&mut self, key: &[u8], delta: i64) -> Result<(), DomainError> {
-        self.cx.add(key, delta)
+    pub(crate) fn add_to_counter(&mut self, key: &[u8], delta: i64) -> Result<(), DomainError> {
+        self.cx.add_to_counter(key, delta)
     }
 
     /// Records that this command has removed personal data, so that the nodes remove it from their files too.
     pub(crate) fn request_scrub(&mut self) -> Result<(), DomainError> {
-        self.cx.erased();
+        self.cx.request_scrub();
         Ok(())
     }
 
     /// Notifies the watchers of the record with this watch id.
     pub(crate) fn notify_watchers(&mut self, id: &str) {
-        self.cx.changed(self.namespace, id);
+        self.cx.notify_watchers(self.namespace, id);
     }
 
     /// Notifies the watchers of a record that does not belong to the command's namespace.
     pub(crate) fn notify_watchers_in(&mut self, namespace: &str, id: &str) {
-        self.cx.changed(namespace, id);
+        self.cx.notify_watchers(namespace, id);
     }
 
     /// Schedules a trigger of a business. Its id must contain the generation of the command ([`Context::generation`]).
     /// Such triggers are always valid, but are rejected if they need a new topic and the limit of topics is reached.
     pub(crate) fn schedule(&mut self, schedule: Schedule) -> Result<(), DomainError> {
-        match self.cx.schedule_numbered(schedule)? {
+        match self.cx.schedule_with_unique_id(schedule)? {
             Ok(_) => Ok(()),
             Err(_) if self.cannot_reject => {
                 self.skipped_triggers += 1;
@@ -198,13 +198,13 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
 
     /// Schedules a trigger in a caller's topic, with the limits that apply to callers. Returns false, and changes
     /// nothing, if the trigger is rejected.
-    pub(crate) fn try_schedule(&mut self, schedule: Schedule) -> Result<bool, DomainError> {
+    pub(crate) fn try_schedule_for_caller(&mut self, schedule: Schedule) -> Result<bool, DomainError> {
         Ok(self.cx.schedule(schedule)?.is_ok())
     }
 
     /// Returns whether a trigger has ended, or `None` if it is unknown. See [`DomainContext::has_ended`].
-    pub(crate) fn has_ended(&self, id: &str) -> Result<Option<bool>, DomainError> {
-        self.cx.has_ended(self.namespace, id)
+    pub(crate) fn has_trigger_ended(&self, id: &str) -> Result<Option<bool>, DomainError> {
+        self.cx.has_ended_or_is_dead(self.namespace, id)
     }
 
     /// Returns whether a trigger is a dead letter that can still be requeued.
@@ -221,13 +221,13 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
 
     /// Cancels a trigger and returns its receipt: the outcome, and the log entry that decided it. If the trigger has
     /// fired or ended, the inner error holds the receipt of that.
-    pub(crate) fn cancel(&mut self, id: &str) -> Result<Result<Receipt, Box<Receipt>>, DomainError> {
+    pub(crate) fn cancel_trigger(&mut self, id: &str) -> Result<Result<Receipt, Box<Receipt>>, DomainError> {
         let cancel = Cancel { namespace: self.namespace.to_owned(), id: id.to_owned(), ..Cancel::default() };
         receipt_or_too_late(self.cx.cancel(cancel)?)
     }
 
     /// Cancels a trigger if that is still possible.
-    pub(crate) fn cancel_if_possible(&mut self, id: &str) -> Result<(), DomainError> {
+    pub(crate) fn cancel_trigger_if_possible(&mut self, id: &str) -> Result<(), DomainError> {
         let cancel = Cancel { namespace: self.namespace.to_owned(), id: id.to_owned(), ..Cancel::default() };
         // It does not matter whether the trigger has fired, has ended or is past its retention.
         let _ = self.cx.cancel(cancel)?;
@@ -241,18 +241,21 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     }
 
     /// Returns the payload of a trigger, for as long as it is stored.
-    pub(crate) fn payload(&self, id: &str) -> Result<Option<Bytes>, DomainError> {
+    pub(crate) fn trigger_payload(&self, id: &str) -> Result<Option<Bytes>, DomainError> {
         self.cx.payload(self.namespace, id)
     }
 
     /// Replaces the stored payload of a trigger and clears its last error. Returns whether that changed anything. Needs
     /// feature level 4.
-    pub(crate) fn redact(&mut self, id: &str, payload: Bytes) -> Result<bool, DomainError> {
+    pub(crate) fn redact_trigger(&mut self, id: &str, payload: Bytes) -> Result<bool, DomainError> {
         self.cx.redact(self.namespace, id, payload)
     }
 
     /// Moves a trigger and returns its receipt. If it is too late, the inner error holds the receipt that shows why.
-    pub(crate) fn reschedule(&mut self, reschedule: Reschedule) -> Result<Result<Receipt, Box<Receipt>>, DomainError> {
+    pub(crate) fn reschedule_trigger(
+        &mut self,
+        reschedule: Reschedule,
+    ) -> Result<Result<Receipt, Box<Receipt>>, DomainError> {
         receipt_or_too_late(self.cx.reschedule(reschedule)?)
     }
 }
@@ -297,7 +300,7 @@ fn receipt_or_too_late(answer: Result<Reply, SchedulerRefusal>) -> Result<Result
 fn caller_scheduling_error(refusal: &SchedulerRefusal) -> DomainError {
     match refusal {
         SchedulerRefusal::TooManyTopics { max } | SchedulerRefusal::TooManyNamespaces { max } => {
-            Refusal::named("TOO_MANY_TOPICS", refusal.to_string(), [crate::Detail::text("max", max)]).into()
+            Refusal::with_reason("TOO_MANY_TOPICS", refusal.to_string(), [crate::Detail::text("max", max)]).into()
         }
         _ => scheduling_error(refusal),
     }
@@ -309,7 +312,7 @@ fn scheduling_error(refusal: &SchedulerRefusal) -> DomainError {
     let lacks_topic =
         matches!(refusal, SchedulerRefusal::TooManyTopics { .. } | SchedulerRefusal::TooManyNamespaces { .. });
     if lacks_topic || matches!(refusal, SchedulerRefusal::Invalid { field: "entry", .. }) {
-        return Refusal::no_room(refusal.to_string()).into();
+        return Refusal::no_room_for_triggers(refusal.to_string()).into();
     }
     Refusal::invalid("trigger", refusal.to_string()).into()
 }

@@ -26,7 +26,7 @@ pub(crate) fn schedule(cx: &mut Context, event: SellerEvent<'_>) -> Result<(), D
     // 36 attempts, with delays that grow from a second to an hour, cover a day in which the seller's handler fails.
     let retry = triggers::retry_policy(36, 1_000, 3_600_000);
     let plan =
-        TriggerPlan { subject, purpose, topic, due: cx.now(), local: None, payload, class: Class::Normal, retry };
+        TriggerPlan { subject, purpose, topic, due: cx.now(), local_time: None, payload, class: Class::Normal, retry };
     let mut trigger = triggers::to_command(cx, plan);
     if cx.has_level_3() {
         // Labels are sorted by key, and this one precedes those of the subject.

@@ -67,7 +67,7 @@ impl State {
     }
 
     /// Returns the states that can follow this one.
-    pub fn next(self) -> &'static [State] {
+    pub fn next_states(self) -> &'static [State] {
         match self {
             State::Unspecified => &[State::PendingPayment],
             State::PendingPayment => &[State::Reserved, State::Cancelled, State::Failed],
@@ -82,12 +82,12 @@ impl State {
     }
 
     /// Returns whether `to` can follow this state.
-    pub fn leads_to(self, to: State) -> bool {
-        self.next().contains(&to)
+    pub fn can_transition_to(self, to: State) -> bool {
+        self.next_states().contains(&to)
     }
 
     /// Returns whether the recipient holds the gift, and it is neither used nor expired.
-    pub fn is_held(self) -> bool {
+    pub fn is_held_by_recipient(self) -> bool {
         matches!(self, State::Sent | State::Accepted)
     }
 }
@@ -101,7 +101,7 @@ mod tests {
         let mut reached = vec![State::PendingPayment];
         let mut at = 0;
         while at < reached.len() {
-            for &next in reached[at].next() {
+            for &next in reached[at].next_states() {
                 if !reached.contains(&next) {
                     reached.push(next);
                 }
@@ -110,7 +110,7 @@ mod tests {
         }
         reached.sort();
         assert_eq!(reached, State::ALL);
-        let ends: Vec<State> = State::ALL.into_iter().filter(|state| state.next().is_empty()).collect();
+        let ends: Vec<State> = State::ALL.into_iter().filter(|state| state.next_states().is_empty()).collect();
         assert_eq!(ends, [State::Used, State::Refunded]);
     }
 

@@ -23,7 +23,7 @@ use crate::base::refusal::Refusal;
 /// The most requests in an inline list. When the list is full, the oldest is dropped.
 const INLINE_REQUESTS_MAX: usize = 8;
 /// Once a gift has this many idempotency records, its edits and cancellations go to the inline list.
-const ROWS_MAX: usize = 100;
+const RECORDS_MAX: usize = 100;
 /// The length of a request id.
 const REQUEST_ID_BYTES: usize = 16;
 
@@ -49,24 +49,24 @@ pub(crate) enum RequestKind {
 
 /// The index and time of the log entry that applied a request. Zeros stand for the current entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct OriginalReceipt {
+pub(crate) struct OriginalLogEntry {
     log_index: u64,
     time: u64,
 }
 
-impl OriginalReceipt {
-    pub fn new(log_index: u64, time: u64) -> OriginalReceipt {
-        OriginalReceipt { log_index, time }
+impl OriginalLogEntry {
+    pub fn new(log_index: u64, time: u64) -> OriginalLogEntry {
+        OriginalLogEntry { log_index, time }
     }
 
     /// Returns the outcome of a duplicate: `answer`, with the log index and time of the original request.
-    pub fn replay<A>(self, answer: A) -> CommandOutcome<A> {
+    pub fn replayed_outcome<A>(self, answer: A) -> CommandOutcome<A> {
         CommandOutcome { answer, replayed: true, log_index: self.log_index, time: self.time }
     }
 }
 
 /// A request id, with the kind and a digest of the request that uses it.
-pub(crate) struct Request {
+pub(crate) struct IdempotentRequest {
     kind: RequestKind,
     id: Bytes,
     digest: Bytes,
@@ -74,7 +74,7 @@ pub(crate) struct Request {
 
 /// The stored form of an [`IdempotentRequest`], with the log entry that applied it.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-struct RequestRow {
+struct IdempotencyRecord {
     #[prost(bytes = "bytes", tag = "1")]
     digest: Bytes,
     #[prost(uint64, tag = "2")]
@@ -83,11 +83,11 @@ struct RequestRow {
     time: u64,
 }
 
-impl Request {
+impl IdempotentRequest {
     /// Describes a request. `content` holds the fields that a duplicate must not change.
-    pub fn new(kind: RequestKind, id: &Bytes, content: &impl Message) -> Request {
+    pub fn new(kind: RequestKind, id: &Bytes, content: &impl Message) -> IdempotentRequest {
         let digest = Sha256::new().chain_update([kind as u8]).chain_update(content.encode_to_vec()).finalize();
-        Request { kind, id: id.clone(), digest: Bytes::copy_from_slice(&digest[..16]) }
+        IdempotentRequest { kind, id: id.clone(), digest: Bytes::copy_from_slice(&digest[..16]) }
     }
 
     /// Returns the entry that applied the request, if one did. Rejects an id that was used with other content.
@@ -97,9 +97,9 @@ impl Request {
         cx: &Context,
         subject: &str,
         inline_list: &[Bytes],
-    ) -> Result<Option<OriginalReceipt>, DomainError> {
-        match cx.get::<RequestRow>("request", &keys::request(cx.namespace(), subject, &self.id))? {
-            Some(row) if row.digest == self.digest => Ok(Some(OriginalReceipt::new(row.log_index, row.time))),
+    ) -> Result<Option<OriginalLogEntry>, DomainError> {
+        match cx.get::<IdempotencyRecord>("request", &keys::idempotency_record(cx.namespace(), subject, &self.id))? {
+            Some(row) if row.digest == self.digest => Ok(Some(OriginalLogEntry::new(row.log_index, row.time))),
             Some(_) => Err(Refusal::invalid("request_id", "a new one: this one was used with other content").into()),
             None => Ok(find_inline(inline_list, self.kind, &self.id)?),
         }
@@ -108,44 +108,46 @@ impl Request {
     /// Returns the time at which this very request was applied. Unlike [`Self::find_original`], it returns `None` if
     /// the id was used with other content.
     pub fn applied_at(&self, cx: &Context, subject: &str) -> Result<Option<u64>, DomainError> {
-        let row = cx.get::<RequestRow>("request", &keys::request(cx.namespace(), subject, &self.id))?;
+        let row =
+            cx.get::<IdempotencyRecord>("request", &keys::idempotency_record(cx.namespace(), subject, &self.id))?;
         Ok(row.filter(|row| row.digest == self.digest).map(|row| row.time))
     }
 
     /// Returns whether any request has used its id.
     pub fn is_id_known(&self, cx: &Context, subject: &str, inline_list: &[Bytes]) -> Result<bool, DomainError> {
         let is_listed = inline_list.iter().filter_map(parse_inline_item).any(|(_, id, _)| id == self.id);
-        Ok(is_listed || cx.get_raw(&keys::request(cx.namespace(), subject, &self.id))?.is_some())
+        Ok(is_listed || cx.get_raw(&keys::idempotency_record(cx.namespace(), subject, &self.id))?.is_some())
     }
 
     /// Records that the current entry applies the request.
     pub fn remember(&self, cx: &mut Context, subject: &str, inline_list: &mut Vec<Bytes>) -> Result<(), DomainError> {
         let is_limited = cx.has_level_4() && matches!(self.kind, RequestKind::Edit | RequestKind::Cancel);
-        let is_full = is_limited && row_keys(cx, subject, ROWS_MAX)?.len() == ROWS_MAX;
+        let is_full = is_limited && record_keys(cx, subject, RECORDS_MAX)?.len() == RECORDS_MAX;
         if is_full || !cx.has_level_3() || self.id.len() != REQUEST_ID_BYTES {
             return Ok(remember_inline(cx, inline_list, self.kind, &self.id)?);
         }
-        let row = RequestRow { digest: self.digest.clone(), log_index: cx.index(), time: cx.now().as_millis() };
-        cx.put(&keys::request(cx.namespace(), subject, &self.id), &row)
+        let row =
+            IdempotencyRecord { digest: self.digest.clone(), log_index: cx.log_index(), time: cx.now().as_millis() };
+        cx.put(&keys::idempotency_record(cx.namespace(), subject, &self.id), &row)
     }
 }
 
 /// Deletes up to `max` idempotency records of a gift or an order, and returns their number. `max` must not be 0.
-pub(crate) fn delete_rows(cx: &mut Context, subject: &str, max: usize) -> Result<usize, DomainError> {
-    let keys = row_keys(cx, subject, max)?;
+pub(crate) fn delete_records(cx: &mut Context, subject: &str, max: usize) -> Result<usize, DomainError> {
+    let keys = record_keys(cx, subject, max)?;
     keys.iter().try_for_each(|key| cx.delete(key))?;
     Ok(keys.len())
 }
 
 /// Returns the keys of up to `max` idempotency records of a gift or an order.
-fn row_keys(cx: &Context, subject: &str, max: usize) -> Result<Vec<Vec<u8>>, DomainError> {
-    cx.first_keys(keys::first_field_range(keys::REQUEST, cx.namespace(), subject), max)
+fn record_keys(cx: &Context, subject: &str, max: usize) -> Result<Vec<Vec<u8>>, DomainError> {
+    cx.first_keys(keys::first_field_range(keys::IDEMPOTENCY_RECORD, cx.namespace(), subject), max)
 }
 
 /// Looks a request up in a record's own list, and returns the entry that applied it.
-fn find_inline(requests: &[Bytes], kind: RequestKind, request: &Bytes) -> Result<Option<OriginalReceipt>, Refusal> {
-    match requests.iter().filter_map(parse_inline_item).find(|(_, stored_id, _)| stored_id == request) {
-        Some((stored_kind, _, receipt)) if stored_kind == kind as u8 => Ok(Some(receipt)),
+fn find_inline(requests: &[Bytes], kind: RequestKind, request_id: &Bytes) -> Result<Option<OriginalLogEntry>, Refusal> {
+    match requests.iter().filter_map(parse_inline_item).find(|(_, stored_id, _)| stored_id == request_id) {
+        Some((stored_kind, _, original)) if stored_kind == kind as u8 => Ok(Some(original)),
         // The caller would mistake the answer to another command for the answer to this one.
         Some(_) => Err(Refusal::invalid("request_id", "one that no other command has used")),
         None => Ok(None),
@@ -153,30 +155,35 @@ fn find_inline(requests: &[Bytes], kind: RequestKind, request: &Bytes) -> Result
 }
 
 /// Adds a request to a record's own list, which keeps the newest ids and no content.
-fn remember_inline(cx: &Context, requests: &mut Vec<Bytes>, kind: RequestKind, request: &Bytes) -> Result<(), Refusal> {
-    if request.is_empty() {
+fn remember_inline(
+    cx: &Context,
+    requests: &mut Vec<Bytes>,
+    kind: RequestKind,
+    request_id: &Bytes,
+) -> Result<(), Refusal> {
+    if request_id.is_empty() {
         return Ok(());
     }
-    if request.len() != REQUEST_ID_BYTES {
+    if request_id.len() != REQUEST_ID_BYTES {
         return Err(Refusal::invalid("request_id", "16 bytes"));
     }
     if requests.len() >= INLINE_REQUESTS_MAX {
         requests.remove(0);
     }
-    let log_index = cx.index().to_be_bytes();
+    let log_index = cx.log_index().to_be_bytes();
     let time = cx.now().as_millis().to_be_bytes();
-    requests.push([&[kind as u8], &request[..], &log_index, &time].concat().into());
+    requests.push([&[kind as u8], &request_id[..], &log_index, &time].concat().into());
     Ok(())
 }
 
 /// Parses an item of the list into kind, request id and log entry. The older, shorter format has no entry and yields
 /// zeros.
-fn parse_inline_item(item: &Bytes) -> Option<(u8, &[u8], OriginalReceipt)> {
+fn parse_inline_item(item: &Bytes) -> Option<(u8, &[u8], OriginalLogEntry)> {
     let (kind, rest) = item.split_first()?;
-    let (request, rest) = rest.split_at_checked(REQUEST_ID_BYTES)?;
+    let (request_id, rest) = rest.split_at_checked(REQUEST_ID_BYTES)?;
     let mut numbers = rest.as_chunks::<8>().0.iter().map(|bytes| u64::from_be_bytes(*bytes));
     let mut next_number = || numbers.next().unwrap_or_default();
-    Some((*kind, request, OriginalReceipt { log_index: next_number(), time: next_number() }))
+    Some((*kind, request_id, OriginalLogEntry { log_index: next_number(), time: next_number() }))
 }
 
 #[cfg(test)]
@@ -190,7 +197,7 @@ mod tests {
         let short = [&[5][..], &request].concat();
         let whole = [&short[..], &9_u64.to_be_bytes(), &1_000_u64.to_be_bytes()].concat();
         for (item, expected) in
-            [(short, OriginalReceipt::default()), (whole, OriginalReceipt { log_index: 9, time: 1_000 })]
+            [(short, OriginalLogEntry::default()), (whole, OriginalLogEntry { log_index: 9, time: 1_000 })]
         {
             let requests = [item.into()];
             assert_eq!(find_inline(&requests, RequestKind::Edit, &request), Ok(Some(expected)));

@@ -21,17 +21,17 @@ pub const GIFT: u8 = 0x82;
 /// (namespace, sender, newest first) → gift, for lists.
 pub const GIFT_OF_SENDER: u8 = 0x83;
 /// (namespace, hash of the link's token) → gift.
-pub const LINK: u8 = 0x84;
+pub const GIFT_OF_LINK: u8 = 0x84;
 /// (namespace, hash of the code) → gift.
-pub const CODE: u8 = 0x85;
+pub const GIFT_OF_CODE: u8 = 0x85;
 /// (namespace, payment) → payment.
 pub const PAYMENT: u8 = 0x86;
 /// (namespace, time, generation, number) → movement of money.
-pub const JOURNAL: u8 = 0x87;
+pub const LEDGER_JOURNAL: u8 = 0x87;
 /// (namespace, day, account) → counter of the account's net change on that day, in won.
-pub const DAY: u8 = 0x88;
+pub const LEDGER_DAY: u8 = 0x88;
 /// (namespace, gift) → nothing: gifts that need manual review.
-pub const ATTENTION: u8 = 0x89;
+pub const GIFT_NEEDING_REVIEW: u8 = 0x89;
 /// (namespace, gift) → its newest notifications.
 pub const NOTIFICATIONS: u8 = 0x8a;
 /// (namespace, shop) → shop.
@@ -44,33 +44,33 @@ pub const SALE: u8 = 0x8d;
 pub const ITEM: u8 = 0x8e;
 /// (namespace, sale, item) → the item's counters. With an empty item: the sale's newest tally, which is a leader's
 /// report of the orders that it answered without a log entry.
-pub const COUNTS: u8 = 0x8f;
+pub const ITEM_COUNTS: u8 = 0x8f;
 /// (namespace, sale, order) → order.
 pub const ORDER: u8 = 0x90;
 /// (namespace, sale, item, end, order) → nothing: unpaid orders by the end of their hold.
-pub const UNPAID: u8 = 0x91;
+pub const UNPAID_ORDER: u8 = 0x91;
 /// (namespace, sale, item, user) → the units that the user has.
-pub const BUYER: u8 = 0x92;
+pub const BUYER_UNITS: u8 = 0x92;
 /// (namespace, user, newest first) → order, for lists.
 pub const ORDER_OF_USER: u8 = 0x93;
 /// (namespace, sale, item, seat) → the order that has the seat. Free seats have no row.
 pub const SEAT: u8 = 0x94;
 /// (namespace, sale, user) → place in the line.
-pub const PLACE: u8 = 0x95;
+pub const PLACE_IN_LINE: u8 = 0x95;
 /// (namespace, hash of the voucher's code) → voucher.
 pub const VOUCHER: u8 = 0x96;
 /// (namespace, user) → wallet.
 pub const WALLET: u8 = 0x97;
 /// (namespace, sale, order) → nothing: orders that need manual review.
-pub const ORDER_ATTENTION: u8 = 0x98;
+pub const ORDER_NEEDING_REVIEW: u8 = 0x98;
 /// (namespace, sale) → the counters of its line.
-pub const LINE: u8 = 0x99;
+pub const LINE_COUNTERS: u8 = 0x99;
 /// (namespace, user, id) → the first answer to a charge, a debit or a refund.
 pub const WALLET_MOVEMENT: u8 = 0x9a;
 /// (namespace) → counter of won in all wallets.
 pub const WALLET_TOTAL: u8 = 0x9b;
 /// (namespace, sale, order) → the start of the payment: orders whose payment is UNKNOWN.
-pub const ORDER_UNKNOWN: u8 = 0x9c;
+pub const ORDER_WITH_UNKNOWN_PAYMENT: u8 = 0x9c;
 /// (namespace, provider, outcome) → counter of payments of orders.
 pub const PAYMENT_OUTCOMES: u8 = 0x9d;
 /// (namespace, user) → user, with its sessions.
@@ -78,7 +78,7 @@ pub const USER: u8 = 0x9e;
 /// (namespace, keyed hash of the login) → user id.
 pub const LOGIN: u8 = 0x9f;
 /// (due, user), for all namespaces → erased user whose gifts are still to be overwritten.
-pub const ERASURE: u8 = 0xa0;
+pub const PENDING_ERASURE: u8 = 0xa0;
 /// (time, number), for all namespaces → entry of the audit log.
 pub const AUDIT: u8 = 0xa1;
 /// () → the time of the newest complete backup. In partition 0.
@@ -99,7 +99,7 @@ pub const DEBOUNCE: u8 = 0xab;
 /// (namespace, series) → series id: series that keep skipping occurrences because their work does not end.
 pub const SERIES_SKIPPING: u8 = 0xac;
 /// (namespace, subject, request) → a request that has changed a gift or an order.
-pub const REQUEST: u8 = 0xad;
+pub const IDEMPOTENCY_RECORD: u8 = 0xad;
 /// (namespace, order's subject, voucher, number) → an older use of the voucher, moved out of the order's own row.
 pub const VOUCHER_USE: u8 = 0xae;
 /// (namespace, order's subject, voucher, request id) → the number of a use in [`VOUCHER_USE`], or a request to undo a
@@ -109,9 +109,9 @@ pub const VOUCHER_REQUEST: u8 = 0xaf;
 /// (namespace, user, newest first) → a change of a wallet's balance. From feature level 3 on.
 pub const WALLET_HISTORY: u8 = 0xb0;
 /// (namespace, gift) → nothing: gifts whose payment is UNKNOWN. From feature level 3 on.
-pub const GIFT_UNKNOWN: u8 = 0xb1;
+pub const GIFT_WITH_UNKNOWN_PAYMENT: u8 = 0xb1;
 /// (namespace, sale, queue, block) → the queue numbers of users who left the line before they were admitted.
-pub const LEAVERS: u8 = 0xb4;
+pub const LINE_LEAVERS: u8 = 0xb4;
 /// (namespace) → the days that ended gifts are kept. In partition 0.
 pub const GIFT_RETENTION: u8 = 0xb8;
 /// (namespace, payment) → the amounts of a captured payment that was deleted.
@@ -123,14 +123,14 @@ pub const GIFT_OF_DAY: u8 = 0xba;
 pub const GIFT_BACKFILL: u8 = 0xbb;
 /// (namespace, gift) → the second, small row of a prepared gift, until it is settled (merged into the gift's row). From
 /// feature level 3 on.
-pub const PREPARED: u8 = 0xbc;
+pub const PREPARED_GIFT: u8 = 0xbc;
 /// (version), for all namespaces → a prepared gift that was sent and waits to be settled.
-pub const UNSETTLED: u8 = 0xbd;
+pub const UNSETTLED_GIFT: u8 = 0xbd;
 /// (namespace, digest of a phone number, gift) → nothing: gifts by sender and recipient. From feature level 3 on.
 /// From level 4 on, the digest may also be that of a recipient's id.
 pub const GIFT_OF_PHONE: u8 = 0xc2;
 /// (namespace) → its recent bulk shifts of due times. In the first and the last partition, from feature level 4 on.
-pub const SHIFTS: u8 = 0xd0;
+pub const BULK_SHIFTS: u8 = 0xd0;
 
 fn table_prefix(tag: u8, namespace: &str) -> Vec<u8> {
     let mut key = Vec::with_capacity(64);
@@ -186,7 +186,7 @@ pub fn gift(namespace: &str, id: &str) -> Vec<u8> {
 }
 
 /// Returns the prefix of a sender's gifts, which sort newest first.
-pub fn gifts_of_sender(namespace: &str, sender: &str) -> Vec<u8> {
+pub fn gifts_of_sender_prefix(namespace: &str, sender: &str) -> Vec<u8> {
     let mut key = table_prefix(GIFT_OF_SENDER, namespace);
     push_text(&mut key, sender);
     key
@@ -195,7 +195,7 @@ pub fn gifts_of_sender(namespace: &str, sender: &str) -> Vec<u8> {
 /// Returns the key of a gift in its sender's index. `created_generation` is the generation of the command that created
 /// it.
 pub fn gift_of_sender(namespace: &str, sender: &str, created_generation: Generation) -> Vec<u8> {
-    let mut key = gifts_of_sender(namespace, sender);
+    let mut key = gifts_of_sender_prefix(namespace, sender);
     key.extend_from_slice(&(!created_generation.number()).to_be_bytes());
     key
 }
@@ -223,24 +223,24 @@ pub(crate) fn gift_index_fields(key: &[u8]) -> Option<(u32, &str)> {
 }
 
 /// Returns the key of a gift's preparation.
-pub fn prepared(namespace: &str, id: &str) -> Vec<u8> {
-    one_field_key(PREPARED, namespace, id.as_bytes())
+pub fn prepared_gift(namespace: &str, id: &str) -> Vec<u8> {
+    one_field_key(PREPARED_GIFT, namespace, id.as_bytes())
 }
 
 /// Returns the key of a gift that waits to be settled. `version` is the generation of the command that reported it as
 /// sent.
-pub fn unsettled(version: u64) -> Vec<u8> {
-    [&[UNSETTLED][..], &version.to_be_bytes()].concat()
+pub fn unsettled_gift(version: u64) -> Vec<u8> {
+    [&[UNSETTLED_GIFT][..], &version.to_be_bytes()].concat()
 }
 
 /// Returns the key that maps a link to its gift.
-pub fn link(namespace: &str, hash: &[u8]) -> Vec<u8> {
-    one_field_key(LINK, namespace, hash)
+pub fn gift_of_link(namespace: &str, hash: &[u8]) -> Vec<u8> {
+    one_field_key(GIFT_OF_LINK, namespace, hash)
 }
 
 /// Returns the key that maps a code to its gift.
-pub fn code(namespace: &str, hash: &[u8]) -> Vec<u8> {
-    one_field_key(CODE, namespace, hash)
+pub fn gift_of_code(namespace: &str, hash: &[u8]) -> Vec<u8> {
+    one_field_key(GIFT_OF_CODE, namespace, hash)
 }
 
 pub fn payment(namespace: &str, id: &str) -> Vec<u8> {
@@ -248,40 +248,40 @@ pub fn payment(namespace: &str, id: &str) -> Vec<u8> {
 }
 
 /// Returns the key of a ledger movement.
-pub fn journal(namespace: &str, time: Timestamp, generation: Generation, number: u32) -> Vec<u8> {
-    let mut key = journal_from(namespace, time);
+pub fn ledger_journal(namespace: &str, time: Timestamp, generation: Generation, number: u32) -> Vec<u8> {
+    let mut key = ledger_journal_from(namespace, time);
     key.extend_from_slice(&generation.number().to_be_bytes());
     key.extend_from_slice(&number.to_be_bytes());
     key
 }
 
 /// Returns the lowest key of the movements at or after this time.
-pub fn journal_from(namespace: &str, time: Timestamp) -> Vec<u8> {
-    one_field_key(JOURNAL, namespace, &time.as_millis().to_be_bytes())
+pub fn ledger_journal_from(namespace: &str, time: Timestamp) -> Vec<u8> {
+    one_field_key(LEDGER_JOURNAL, namespace, &time.as_millis().to_be_bytes())
 }
 
 /// Returns the key of an account's net change on a ledger day.
-pub fn day(namespace: &str, day: u32, account: u8) -> Vec<u8> {
-    let mut key = day_from(namespace, day);
+pub fn ledger_day(namespace: &str, day: u32, account: u8) -> Vec<u8> {
+    let mut key = ledger_day_from(namespace, day);
     key.push(account);
     key
 }
 
 /// Returns the lowest key of a ledger day.
-pub fn day_from(namespace: &str, day: u32) -> Vec<u8> {
-    one_field_key(DAY, namespace, &day.to_be_bytes())
+pub fn ledger_day_from(namespace: &str, day: u32) -> Vec<u8> {
+    one_field_key(LEDGER_DAY, namespace, &day.to_be_bytes())
 }
 
 /// Returns the day and the account number in a key of [`ledger_day`].
-pub fn day_fields(key: &[u8]) -> Option<(u32, u8)> {
+pub fn ledger_day_fields(key: &[u8]) -> Option<(u32, u8)> {
     let (rest, account) = key.split_last_chunk::<1>()?;
     let (_, day) = rest.split_last_chunk::<4>()?;
     Some((u32::from_be_bytes(*day), account[0]))
 }
 
 /// Returns the key that marks a gift for manual review.
-pub fn attention(namespace: &str, id: &str) -> Vec<u8> {
-    one_field_key(ATTENTION, namespace, id.as_bytes())
+pub fn gift_needing_review(namespace: &str, id: &str) -> Vec<u8> {
+    one_field_key(GIFT_NEEDING_REVIEW, namespace, id.as_bytes())
 }
 
 /// Returns the key of a gift's notifications.
@@ -301,7 +301,7 @@ pub fn terminal(namespace: &str, shop: &str, id: &str) -> Vec<u8> {
 }
 
 /// Returns the half-open range of a shop's terminals.
-pub fn terminals(namespace: &str, shop: &str) -> (Vec<u8>, Vec<u8>) {
+pub fn terminals_range(namespace: &str, shop: &str) -> (Vec<u8>, Vec<u8>) {
     prefix_range(terminal(namespace, shop, ""))
 }
 
@@ -309,16 +309,16 @@ pub fn sale(namespace: &str, id: &str) -> Vec<u8> {
     one_field_key(SALE, namespace, id.as_bytes())
 }
 
-fn two_field_key(tag: u8, namespace: &str, owner: &str, name: &str) -> Vec<u8> {
+fn two_field_key(tag: u8, namespace: &str, first_field: &str, second_field: &str) -> Vec<u8> {
     let mut key = table_prefix(tag, namespace);
-    push_text(&mut key, owner);
-    key.extend_from_slice(name.as_bytes());
+    push_text(&mut key, first_field);
+    key.extend_from_slice(second_field.as_bytes());
     key
 }
 
 /// Returns the half-open range of the keys in a table with this first field: a sale, or a subject.
-pub fn first_field_range(tag: u8, namespace: &str, owner: &str) -> (Vec<u8>, Vec<u8>) {
-    prefix_range(two_field_key(tag, namespace, owner, ""))
+pub fn first_field_range(tag: u8, namespace: &str, first_field: &str) -> (Vec<u8>, Vec<u8>) {
+    prefix_range(two_field_key(tag, namespace, first_field, ""))
 }
 
 pub fn item_of_sale(namespace: &str, sale: &str, item: &str) -> Vec<u8> {
@@ -326,8 +326,8 @@ pub fn item_of_sale(namespace: &str, sale: &str, item: &str) -> Vec<u8> {
 }
 
 /// Returns the key of an item's counters, or of the sale's newest tally if `item` is empty.
-pub fn counts_of_sale(namespace: &str, sale: &str, item: &str) -> Vec<u8> {
-    two_field_key(COUNTS, namespace, sale, item)
+pub fn item_counts(namespace: &str, sale: &str, item: &str) -> Vec<u8> {
+    two_field_key(ITEM_COUNTS, namespace, sale, item)
 }
 
 pub fn order(namespace: &str, sale: &str, id: &str) -> Vec<u8> {
@@ -335,15 +335,15 @@ pub fn order(namespace: &str, sale: &str, id: &str) -> Vec<u8> {
 }
 
 /// Returns the key of an unpaid order whose hold ends at `end`.
-pub fn unpaid(namespace: &str, sale: &str, item: &str, end: Timestamp, order: &str) -> Vec<u8> {
-    let mut key = unpaid_from(namespace, sale, item, end);
+pub fn unpaid_order(namespace: &str, sale: &str, item: &str, end: Timestamp, order: &str) -> Vec<u8> {
+    let mut key = unpaid_orders_from(namespace, sale, item, end);
     key.extend_from_slice(order.as_bytes());
     key
 }
 
 /// Returns the lowest key of an item's unpaid orders whose holds end at or after `end`.
-pub fn unpaid_from(namespace: &str, sale: &str, item: &str, end: Timestamp) -> Vec<u8> {
-    let mut key = two_field_key(UNPAID, namespace, sale, "");
+pub fn unpaid_orders_from(namespace: &str, sale: &str, item: &str, end: Timestamp) -> Vec<u8> {
+    let mut key = two_field_key(UNPAID_ORDER, namespace, sale, "");
     push_text(&mut key, item);
     key.extend_from_slice(&end.as_millis().to_be_bytes());
     key
@@ -351,14 +351,14 @@ pub fn unpaid_from(namespace: &str, sale: &str, item: &str, end: Timestamp) -> V
 
 /// Returns the end of the hold in a key of [`unpaid_order`]. `from` is a key of [`unpaid_orders_from`] for the same
 /// item.
-pub fn end_of_unpaid(key: &[u8], from: &[u8]) -> Option<Timestamp> {
+pub fn hold_end_of_unpaid_order(key: &[u8], from: &[u8]) -> Option<Timestamp> {
     let end = key.get(from.len().checked_sub(8)?..from.len())?;
     Some(Timestamp::from_millis(u64::from_be_bytes(end.try_into().ok()?)))
 }
 
 /// Returns the key that marks an order for manual review.
-pub fn order_attention(namespace: &str, sale: &str, id: &str) -> Vec<u8> {
-    two_field_key(ORDER_ATTENTION, namespace, sale, id)
+pub fn order_needing_review(namespace: &str, sale: &str, id: &str) -> Vec<u8> {
+    two_field_key(ORDER_NEEDING_REVIEW, namespace, sale, id)
 }
 
 /// Returns the first two texts after the namespace in a key, such as the sale and the order in one of
@@ -371,8 +371,8 @@ pub fn text_fields(key: &[u8]) -> (String, String) {
 }
 
 /// Returns the key of the units that a user has of an item.
-pub fn buyer(namespace: &str, sale: &str, item: &str, user: &str) -> Vec<u8> {
-    let mut key = two_field_key(BUYER, namespace, sale, "");
+pub fn buyer_units(namespace: &str, sale: &str, item: &str, user: &str) -> Vec<u8> {
+    let mut key = two_field_key(BUYER_UNITS, namespace, sale, "");
     push_text(&mut key, item);
     key.extend_from_slice(user.as_bytes());
     key
@@ -389,7 +389,7 @@ pub fn order_of_user(namespace: &str, user: &str, created_generation: Generation
 
 /// Returns the half-open range of a user's orders, newest first. Unless `before` is 0, they were created before the
 /// command with that generation.
-pub fn orders_of_user(namespace: &str, user: &str, before: u64) -> (Vec<u8>, Vec<u8>) {
+pub fn orders_of_user_range(namespace: &str, user: &str, before: u64) -> (Vec<u8>, Vec<u8>) {
     let mut from = table_prefix(ORDER_OF_USER, namespace);
     push_text(&mut from, user);
     let mut to = from.clone();
@@ -409,8 +409,8 @@ pub fn voucher(namespace: &str, hash: &[u8]) -> Vec<u8> {
 }
 
 /// Returns the key of a request that has changed a gift or an order.
-pub fn request(namespace: &str, subject: &str, request: &[u8]) -> Vec<u8> {
-    [&two_field_key(REQUEST, namespace, subject, ""), request].concat()
+pub fn idempotency_record(namespace: &str, subject: &str, request: &[u8]) -> Vec<u8> {
+    [&two_field_key(IDEMPOTENCY_RECORD, namespace, subject, ""), request].concat()
 }
 
 /// Returns the key of an archived use of an order's voucher.
@@ -432,29 +432,29 @@ pub fn seat(namespace: &str, sale: &str, item: &str, seat: &str) -> Vec<u8> {
 }
 
 /// Returns the half-open range of an item's seats.
-pub fn seats(namespace: &str, sale: &str, item: &str) -> (Vec<u8>, Vec<u8>) {
+pub fn seats_range(namespace: &str, sale: &str, item: &str) -> (Vec<u8>, Vec<u8>) {
     prefix_range(seat(namespace, sale, item, ""))
 }
 
 /// Returns the key of a line's counters.
-pub fn line(namespace: &str, sale: &str) -> Vec<u8> {
-    one_field_key(LINE, namespace, sale.as_bytes())
+pub fn line_counters(namespace: &str, sale: &str) -> Vec<u8> {
+    one_field_key(LINE_COUNTERS, namespace, sale.as_bytes())
 }
 
 /// Returns the key of a user's place in a line.
-pub fn place(namespace: &str, sale: &str, user: &str) -> Vec<u8> {
-    two_field_key(PLACE, namespace, sale, user)
+pub fn place_in_line(namespace: &str, sale: &str, user: &str) -> Vec<u8> {
+    two_field_key(PLACE_IN_LINE, namespace, sale, user)
 }
 
 /// Returns the key of one block of the queue numbers whose users have left a line. `priority` selects the priority
 /// queue.
-pub fn leavers(namespace: &str, sale: &str, priority: bool, block: u64) -> Vec<u8> {
-    [&two_field_key(LEAVERS, namespace, sale, "")[..], &[u8::from(priority)], &block.to_be_bytes()].concat()
+pub fn line_leavers(namespace: &str, sale: &str, priority: bool, block: u64) -> Vec<u8> {
+    [&two_field_key(LINE_LEAVERS, namespace, sale, "")[..], &[u8::from(priority)], &block.to_be_bytes()].concat()
 }
 
 /// Returns the key that marks an order's payment as UNKNOWN.
-pub fn order_unknown(namespace: &str, sale: &str, id: &str) -> Vec<u8> {
-    two_field_key(ORDER_UNKNOWN, namespace, sale, id)
+pub fn order_with_unknown_payment(namespace: &str, sale: &str, id: &str) -> Vec<u8> {
+    two_field_key(ORDER_WITH_UNKNOWN_PAYMENT, namespace, sale, id)
 }
 
 /// Returns the key of the counter of gifts whose sending ended in this state.
@@ -500,8 +500,8 @@ pub fn login(namespace: &str, hash: &[u8]) -> Vec<u8> {
 }
 
 /// Returns the key of an erasure that is due at this time.
-pub fn erasure(due: u64, user: &str) -> Vec<u8> {
-    [&[ERASURE][..], &due.to_be_bytes(), user.as_bytes()].concat()
+pub fn pending_erasure(due: u64, user: &str) -> Vec<u8> {
+    [&[PENDING_ERASURE][..], &due.to_be_bytes(), user.as_bytes()].concat()
 }
 
 pub fn audit(time: u64, number: u64) -> Vec<u8> {
@@ -528,13 +528,13 @@ pub fn wallet_history(namespace: &str, user: &str, created_generation: u64) -> V
 }
 
 /// Returns the range of a user's keys in [`WALLET_MOVEMENT`] or [`WALLET_HISTORY`].
-pub fn within_wallet(tag: u8, namespace: &str, user: &str) -> (Vec<u8>, Vec<u8>) {
+pub fn wallet_range(tag: u8, namespace: &str, user: &str) -> (Vec<u8>, Vec<u8>) {
     prefix_range(two_field_key(tag, namespace, user, ""))
 }
 
 /// Returns the key that marks a gift's payment as UNKNOWN.
-pub fn gift_unknown(namespace: &str, id: &str) -> Vec<u8> {
-    one_field_key(GIFT_UNKNOWN, namespace, id.as_bytes())
+pub fn gift_with_unknown_payment(namespace: &str, id: &str) -> Vec<u8> {
+    one_field_key(GIFT_WITH_UNKNOWN_PAYMENT, namespace, id.as_bytes())
 }
 
 /// Returns the key of a namespace's retention of ended gifts.
@@ -543,8 +543,8 @@ pub fn gift_retention(namespace: &str) -> Vec<u8> {
 }
 
 /// Returns the key of a namespace's recent bulk shifts.
-pub fn shifts(namespace: &str) -> Vec<u8> {
-    table_prefix(SHIFTS, namespace)
+pub fn bulk_shifts(namespace: &str) -> Vec<u8> {
+    table_prefix(BULK_SHIFTS, namespace)
 }
 
 /// Returns the key of a deleted payment's summary.
@@ -573,19 +573,19 @@ mod tests {
         ];
         assert!(sorted.is_sorted());
         let sorted = [
-            journal("a", at(5), made(1), 1),
-            journal("a", at(5), made(1), 2),
-            journal("a", at(5), made(2), 0),
-            journal_from("a", at(6)),
-            journal("a", at(256), made(1), 0),
+            ledger_journal("a", at(5), made(1), 1),
+            ledger_journal("a", at(5), made(1), 2),
+            ledger_journal("a", at(5), made(2), 0),
+            ledger_journal_from("a", at(6)),
+            ledger_journal("a", at(256), made(1), 0),
         ];
         assert!(sorted.is_sorted());
         let (from, to) = namespace_range(GIFT, "a");
         assert!((from..to).contains(&gift("a", "x")));
         let orders = [order_of_user("a", "kim", made(9)), order_of_user("a", "kim", made(2))];
         assert!(orders.is_sorted());
-        let all = orders_of_user("a", "kim", 0);
-        let before = orders_of_user("a", "kim", made(9).number());
+        let all = orders_of_user_range("a", "kim", 0);
+        let before = orders_of_user_range("a", "kim", made(9).number());
         assert!(orders.iter().all(|key| (&all.0..&all.1).contains(&key)));
         assert!(!(&before.0..&before.1).contains(&&orders[0]) && (&before.0..&before.1).contains(&&orders[1]));
     }
@@ -595,19 +595,19 @@ mod tests {
         let (from, to) = namespace_range(GIFT, "shop");
         assert!(!(from.clone()..to.clone()).contains(&gift("shop-2", "x")));
         assert!(!(from..to).contains(&gift("sho", "px")));
-        let (from, to) = terminals("shop", "a");
+        let (from, to) = terminals_range("shop", "a");
         assert!((from.clone()..to.clone()).contains(&terminal("shop", "a", "t-1")));
         assert!(!(from.clone()..to.clone()).contains(&terminal("shop", "a.b", "t-1")));
         assert!(!(from..to).contains(&terminal("shop-2", "a", "t-1")));
         // A zero byte must not terminate a namespace, because the hash after it can hold any bytes.
-        assert_ne!(link("a\0b", b"12345678"), link("a", b"b\x0012345678"));
-        assert_ne!(link("a\x01b", b"12345678"), link("a\0b", b"12345678"));
+        assert_ne!(gift_of_link("a\0b", b"12345678"), gift_of_link("a", b"b\x0012345678"));
+        assert_ne!(gift_of_link("a\x01b", b"12345678"), gift_of_link("a\0b", b"12345678"));
     }
 
     #[test]
     fn days_are_read_back() {
-        let key = day("shop", 20_000, 2);
-        assert_eq!(day_fields(&key), Some((20_000, 2)));
-        assert_eq!(day_fields(&[1, 2]), None);
+        let key = ledger_day("shop", 20_000, 2);
+        assert_eq!(ledger_day_fields(&key), Some((20_000, 2)));
+        assert_eq!(ledger_day_fields(&[1, 2]), None);
     }
 }

@@ -10,7 +10,7 @@ pub mod refusal;
 pub mod secret;
 pub mod stored;
 pub mod subject;
-pub mod tag;
+pub mod tag_id;
 pub mod text;
 pub mod triggers;
 pub(crate) mod user_id;

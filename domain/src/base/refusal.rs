@@ -29,15 +29,15 @@ pub enum Reason {
     /// The record's version is not the expected one.
     VersionMismatch = 6,
     /// A generated code or link is in use. Generate another and retry.
-    Collision = 7,
+    SecretCollision = 7,
     /// The link or nonce belongs to an earlier holder.
-    Stale = 8,
+    StaleLink = 8,
     /// The command is valid, but the entry or the partition had no room for its triggers. Retry it.
-    NoRoom = 9,
+    NoRoomForTriggers = 9,
     /// The terminal is missing, unknown or revoked, or its secret is wrong.
-    NotAuthenticated = 10,
+    TerminalNotAuthenticated = 10,
     /// The terminal is locked until `locked_until`.
-    Locked = 11,
+    TerminalLocked = 11,
     /// The public reason in `reason_name`. Businesses use this for everything that the other variants do not cover.
     Named = 12,
 }
@@ -58,31 +58,31 @@ pub struct Refusal {
     pub state: i32,
     /// For a gift: the state that the command asked for.
     #[prost(enumeration = "State", tag = "5")]
-    pub wanted: i32,
+    pub target_state: i32,
     /// For a version mismatch: the current version.
     #[prost(uint64, tag = "6")]
-    pub version: u64,
+    pub current_version: u64,
     /// For a locked terminal: the end of the lock, in replicated time.
     #[prost(uint64, tag = "7")]
-    pub until: u64,
+    pub locked_until: u64,
     /// For a locked terminal: the time from the rejection to the end of the lock.
     #[prost(uint64, tag = "8")]
-    pub left_ms: u64,
+    pub lock_remaining_ms: u64,
     /// For a payment or refund: the name of its current state.
     #[prost(string, tag = "9")]
-    pub found: String,
+    pub payment_state: String,
     /// For a payment or refund: the name of the state that the command asked for.
     #[prost(string, tag = "10")]
-    pub sought: String,
+    pub target_payment_state: String,
     /// The log entry that had already decided the matter; 0: none.
     #[prost(uint64, tag = "11")]
     pub log_index: u64,
     /// The time of that entry.
     #[prost(uint64, tag = "12")]
-    pub decided: u64,
+    pub decided_at: u64,
     /// For [`Reason::Named`]: the public reason, such as `SOLD_OUT`.
     #[prost(string, tag = "13")]
-    pub name: String,
+    pub reason_name: String,
     /// Further machine-readable values.
     #[prost(message, repeated, tag = "14")]
     pub details: Vec<Detail>,
@@ -106,7 +106,7 @@ impl Detail {
         Detail { name: name.to_owned(), text: value.to_string(), at: 0 }
     }
 
-    pub fn at(name: &str, at: u64) -> Detail {
+    pub fn timestamp(name: &str, at: u64) -> Detail {
         Detail { name: name.to_owned(), text: String::new(), at }
     }
 }
@@ -132,63 +132,76 @@ impl Refusal {
     }
 
     /// Rejects an invalid transition of a gift.
-    pub fn wrong_state(state: State, wanted: State) -> Refusal {
-        Refusal { state: state.into(), wanted: wanted.into(), ..Refusal::new(Reason::WrongState) }
+    pub fn wrong_state(state: State, target_state: State) -> Refusal {
+        Refusal { state: state.into(), target_state: target_state.into(), ..Refusal::new(Reason::WrongState) }
     }
 
     /// Rejects an operator's command about a payment or refund that is still handled automatically, or has ended.
-    pub fn no_review_needed(name: &str, found: &str, sought: &str) -> Refusal {
+    pub fn no_review_needed(name: &str, payment_state: &str, target_payment_state: &str) -> Refusal {
         Refusal {
             field: name.to_owned(),
-            found: found.to_owned(),
-            sought: sought.to_owned(),
+            payment_state: payment_state.to_owned(),
+            target_payment_state: target_payment_state.to_owned(),
             ..Refusal::new(Reason::WrongState)
         }
     }
 
     /// Rejects a command about a gift after its deadline.
-    pub fn too_late(state: State, wanted: State, expected: &str) -> Refusal {
-        Refusal { expected: expected.to_owned(), reason: Reason::TooLate.into(), ..Refusal::wrong_state(state, wanted) }
+    pub fn too_late(state: State, target_state: State, expected: &str) -> Refusal {
+        Refusal {
+            expected: expected.to_owned(),
+            reason: Reason::TooLate.into(),
+            ..Refusal::wrong_state(state, target_state)
+        }
     }
 
     /// Adds the log entry that fired or ended the trigger.
     #[must_use]
-    pub fn decided_by(self, receipt: &Receipt) -> Refusal {
-        let decided = (receipt.log_index, receipt.decided);
+    pub fn with_deciding_entry(self, receipt: &Receipt) -> Refusal {
+        let decided = (receipt.log_index, receipt.decided_at);
         let (log_index, at) = receipt.fired.map_or(decided, |fired| (fired.index, fired.time));
-        Refusal { log_index, decided: at.as_millis(), ..self }
+        Refusal { log_index, decided_at: at.as_millis(), ..self }
     }
 
     /// Rejects a command whose expected version is not the current one.
-    pub fn version(current_version: u64) -> Refusal {
-        Refusal { version: current_version, ..Refusal::new(Reason::VersionMismatch) }
+    pub fn version_mismatch(current_version: u64) -> Refusal {
+        Refusal { current_version, ..Refusal::new(Reason::VersionMismatch) }
     }
 
     /// Rejects a generated code or link that is in use.
-    pub fn collision(name: &str) -> Refusal {
-        Refusal { field: name.to_owned(), ..Refusal::new(Reason::Collision) }
+    pub fn secret_collision(name: &str) -> Refusal {
+        Refusal { field: name.to_owned(), ..Refusal::new(Reason::SecretCollision) }
     }
 
     /// Rejects a command because there is no room for its triggers.
-    pub fn no_room(cause: impl Into<String>) -> Refusal {
-        Refusal { field: "trigger".to_owned(), expected: cause.into(), ..Refusal::new(Reason::NoRoom) }
+    pub fn no_room_for_triggers(cause: impl Into<String>) -> Refusal {
+        Refusal { field: "trigger".to_owned(), expected: cause.into(), ..Refusal::new(Reason::NoRoomForTriggers) }
     }
 
     /// Rejects a request without a terminal, or with wrong credentials.
-    pub fn not_authenticated() -> Refusal {
-        Refusal { field: "terminal".to_owned(), ..Refusal::new(Reason::NotAuthenticated) }
+    pub fn terminal_not_authenticated() -> Refusal {
+        Refusal { field: "terminal".to_owned(), ..Refusal::new(Reason::TerminalNotAuthenticated) }
     }
 
     /// Rejects a terminal that is locked after too many failures.
-    pub fn locked(until: Timestamp, now: Timestamp) -> Refusal {
+    pub fn terminal_locked(until: Timestamp, now: Timestamp) -> Refusal {
         let left_ms = until.since(now).as_millis();
-        Refusal { field: "terminal".to_owned(), until: until.as_millis(), left_ms, ..Refusal::new(Reason::Locked) }
+        Refusal {
+            field: "terminal".to_owned(),
+            locked_until: until.as_millis(),
+            lock_remaining_ms: left_ms,
+            ..Refusal::new(Reason::TerminalLocked)
+        }
     }
 
     /// Rejects with a public reason, a message for people and details for programs.
-    pub fn named(name: &str, text: impl Into<String>, details: impl IntoIterator<Item = Detail>) -> Refusal {
+    pub fn with_reason(
+        reason_name: &str,
+        text: impl Into<String>,
+        details: impl IntoIterator<Item = Detail>,
+    ) -> Refusal {
         Refusal {
-            name: name.to_owned(),
+            reason_name: reason_name.to_owned(),
             details: details.into_iter().collect(),
             expected: text.into(),
             ..Refusal::new(Reason::Named)
@@ -196,25 +209,29 @@ impl Refusal {
     }
 
     /// Rejects the link or nonce of an earlier holder.
-    pub fn stale(name: &str) -> Refusal {
-        Refusal { field: name.to_owned(), ..Refusal::new(Reason::Stale) }
+    pub fn stale_link(name: &str) -> Refusal {
+        Refusal { field: name.to_owned(), ..Refusal::new(Reason::StaleLink) }
     }
 
     /// Returns the names of the current and the target state.
-    pub fn states(&self) -> (&str, &str) {
+    pub fn state_names(&self) -> (&str, &str) {
         let name = |number| State::try_from(number).map_or("UNKNOWN", |state| state.name());
-        if self.found.is_empty() { (name(self.state), name(self.wanted)) } else { (&self.found, &self.sought) }
+        if self.payment_state.is_empty() {
+            (name(self.state), name(self.target_state))
+        } else {
+            (&self.payment_state, &self.target_payment_state)
+        }
     }
 }
 
 impl std::fmt::Display for Refusal {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (state, wanted) = self.states();
+        let (state, wanted) = self.state_names();
         match self.reason() {
             Reason::Invalid => write!(f, "{}: expected {}", self.field, self.expected),
             Reason::NotFound => write!(f, "{} not found", self.field),
             Reason::AlreadyExists => write!(f, "{} already exists with another content", self.field),
-            Reason::WrongState if !self.found.is_empty() => {
+            Reason::WrongState if !self.payment_state.is_empty() => {
                 write!(
                     f,
                     "the {} is {state} and needs no manual review, so an operator cannot make it {wanted}",
@@ -228,15 +245,19 @@ impl std::fmt::Display for Refusal {
             Reason::TooLate => {
                 write!(f, "too late: the gift is {state}, and could only become {wanted} {}", self.expected)
             }
-            Reason::VersionMismatch => write!(f, "the version is {}, which is not the expected version", self.version),
-            Reason::Collision => write!(f, "{} is already in use; retry to generate another", self.field),
-            Reason::Stale => write!(f, "{} belongs to an earlier holder of the gift", self.field),
-            Reason::NoRoom => write!(f, "no room for the request's triggers now; retry later: {}", self.expected),
-            Reason::NotAuthenticated => {
+            Reason::VersionMismatch => {
+                write!(f, "the version is {}, which is not the expected version", self.current_version)
+            }
+            Reason::SecretCollision => write!(f, "{} is already in use; retry to generate another", self.field),
+            Reason::StaleLink => write!(f, "{} belongs to an earlier holder of the gift", self.field),
+            Reason::NoRoomForTriggers => {
+                write!(f, "no room for the request's triggers now; retry later: {}", self.expected)
+            }
+            Reason::TerminalNotAuthenticated => {
                 write!(f, "expected a registered terminal of the shop, with its secret")
             }
-            Reason::Locked => {
-                let until = Timestamp::from_millis(self.until);
+            Reason::TerminalLocked => {
+                let until = Timestamp::from_millis(self.locked_until);
                 write!(f, "the terminal is locked until {until}, after ten failed attempts within an hour")
             }
             Reason::Named => f.write_str(&self.expected),

@@ -10,5 +10,5 @@ pub struct Secret {
     pub hash: Bytes,
     /// The text, encrypted.
     #[prost(bytes = "bytes", tag = "2")]
-    pub sealed: Bytes,
+    pub ciphertext: Bytes,
 }

@@ -65,7 +65,7 @@ pub(crate) fn scan<M: Message + Default>(
 pub type Page<M> = (Vec<(String, M)>, Option<Vec<u8>>);
 
 /// Returns at most `max` records of a table in all namespaces, from the key `from` or from the start.
-pub fn page<M: Message + Default>(
+pub fn scan_table_page<M: Message + Default>(
     rows: &dyn Read,
     row_name: &'static str,
     table: u8,
@@ -85,7 +85,7 @@ pub fn page<M: Message + Default>(
 }
 
 /// Returns all counters of a table, with their keys.
-pub(crate) fn counters(rows: &dyn Read, table: u8) -> Result<Vec<(Vec<u8>, i64)>, StoreError> {
+pub(crate) fn scan_counters(rows: &dyn Read, table: u8) -> Result<Vec<(Vec<u8>, i64)>, StoreError> {
     let mut counters = Vec::new();
     rows.scan(&[table], &[table + 1], &mut |key, value| {
         counters.push((key.to_vec(), scheduler::overlay::decode_counter(value)));

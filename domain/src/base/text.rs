@@ -10,8 +10,8 @@ pub(crate) fn fits_code_point_limit(text: &str, chars_max: usize) -> bool {
 }
 
 /// Cuts a text to at most `code_points_max` code points.
-pub(crate) fn truncate(mut text: String, chars_max: usize) -> String {
-    if let Some((end, _)) = text.char_indices().nth(chars_max) {
+pub(crate) fn truncate(mut text: String, code_points_max: usize) -> String {
+    if let Some((end, _)) = text.char_indices().nth(code_points_max) {
         text.truncate(end);
     }
     text

@@ -14,21 +14,21 @@ use crate::base::context::Context;
 use crate::base::subject;
 
 /// The topic of pure state changes, which the node runs itself.
-pub const INTERNAL: &str = "bosingak.internal";
+pub const INTERNAL_TOPIC: &str = "bosingak.internal";
 /// The topic of cross-partition steps ([`remote`](crate::remote)), which the node runs itself.
-pub const REMOTE: &str = "bosingak.remote";
+pub const REMOTE_STEP_TOPIC: &str = "bosingak.remote";
 /// The topic for confirming payments.
-pub const PAYMENT_CONFIRM: &str = "payment.confirm";
+pub const PAYMENT_CONFIRM_TOPIC: &str = "payment.confirm";
 /// The topic for querying payments whose result is unknown.
-pub const PAYMENT_QUERY: &str = "payment.query";
+pub const PAYMENT_QUERY_TOPIC: &str = "payment.query";
 /// The topic for full refunds.
-pub const PAYMENT_REFUND: &str = "payment.refund";
+pub const PAYMENT_REFUND_TOPIC: &str = "payment.refund";
 /// The topic for partial refunds.
-pub const PAYMENT_REFUND_PART: &str = "payment.refund-part";
+pub const PARTIAL_REFUND_TOPIC: &str = "payment.refund-part";
 /// The topic for sending gifts.
-pub const GIFT_SEND: &str = "gift.send";
+pub const GIFT_SEND_TOPIC: &str = "gift.send";
 /// The topic for checking whether a gift's message was sent or delivered.
-pub const GIFT_FIND: &str = "gift.find";
+pub const GIFT_SEND_CHECK_TOPIC: &str = "gift.find";
 
 /// The kind of record that a trigger belongs to, as its id shows. Clients cannot create these ids. The part in braces
 /// puts the trigger into the partition of that record.
@@ -49,7 +49,7 @@ impl TriggerOwner {
         [TriggerOwner::Gift, TriggerOwner::Shop, TriggerOwner::Order, TriggerOwner::Sale];
 
     /// Returns the owner of a trigger, or `None` for a trigger of a client or of the server itself.
-    pub fn of(id: &str) -> Option<TriggerOwner> {
+    pub fn from_trigger_id(id: &str) -> Option<TriggerOwner> {
         TriggerOwner::ALL.into_iter().find(|owner| id.starts_with(owner.prefix()))
     }
 
@@ -68,13 +68,13 @@ impl TriggerOwner {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Purpose {
     /// Confirm the payment.
-    Pay,
+    ConfirmPayment,
     /// Query the result of the payment.
-    Query,
+    QueryPayment,
     /// Send the gift.
     Send,
     /// Check whether the gift was sent or delivered.
-    Find,
+    CheckSend,
     /// Refund the payment.
     Refund,
     /// Remind the recipient.
@@ -84,54 +84,54 @@ pub enum Purpose {
     /// Send a notification.
     Notify,
     /// End the time for which an unpaid order reserves its units.
-    End,
+    EndOrderHold,
     /// Run a sale's housekeeping: admit the first users of its line, or delete its old rows.
     Housekeeping,
     /// Expire the offers to enter a sale that users in its line have not taken up.
-    Offer,
+    ExpireOffers,
     /// End a place in a line.
-    EndPlace,
+    EndPlaceInLine,
     /// Ask the seller to approve an order.
-    Approve,
+    ApproveOrder,
     /// Report a change of a gift to the seller. The events of orders use [`Purpose::Notify`].
-    Event,
+    GiftEvent,
 }
 
 impl Purpose {
     pub const ALL: [Purpose; 14] = [
-        Purpose::Pay,
-        Purpose::Query,
+        Purpose::ConfirmPayment,
+        Purpose::QueryPayment,
         Purpose::Send,
-        Purpose::Find,
+        Purpose::CheckSend,
         Purpose::Refund,
         Purpose::Remind,
         Purpose::Expire,
         Purpose::Notify,
-        Purpose::End,
+        Purpose::EndOrderHold,
         Purpose::Housekeeping,
-        Purpose::Offer,
-        Purpose::EndPlace,
-        Purpose::Approve,
-        Purpose::Event,
+        Purpose::ExpireOffers,
+        Purpose::EndPlaceInLine,
+        Purpose::ApproveOrder,
+        Purpose::GiftEvent,
     ];
 
     /// Returns the name that trigger ids use.
     pub fn name(self) -> &'static str {
         match self {
-            Purpose::Pay => "pay",
-            Purpose::Query => "query",
+            Purpose::ConfirmPayment => "pay",
+            Purpose::QueryPayment => "query",
             Purpose::Send => "send",
-            Purpose::Find => "find",
+            Purpose::CheckSend => "find",
             Purpose::Refund => "refund",
             Purpose::Remind => "remind",
             Purpose::Expire => "expire",
             Purpose::Notify => "notify",
-            Purpose::End => "end",
+            Purpose::EndOrderHold => "end",
             Purpose::Housekeeping => "tend",
-            Purpose::Offer => "offer",
-            Purpose::EndPlace => "end-place",
-            Purpose::Approve => "approve",
-            Purpose::Event => "event",
+            Purpose::ExpireOffers => "offer",
+            Purpose::EndPlaceInLine => "end-place",
+            Purpose::ApproveOrder => "approve",
+            Purpose::GiftEvent => "event",
         }
     }
 }
@@ -157,13 +157,13 @@ pub fn id(subject: &str, purpose: Purpose, number: u64) -> String {
 }
 
 /// Returns the id of a trigger that alerts operators about a shop. The braces put it into the shop's partition.
-pub fn id_of_shop(shop: &str, number: u64) -> String {
+pub fn shop_alert_id(shop: &str, number: u64) -> String {
     format!("{}{shop}}}.notify.{number}", TriggerOwner::Shop.prefix())
 }
 
 /// Parses an id that [`id`] returned. Returns `None` for any other id.
-pub fn parse(id: &str) -> Option<ParsedTriggerId> {
-    let owner = TriggerOwner::of(id)?;
+pub fn parse_id(id: &str) -> Option<ParsedTriggerId> {
+    let owner = TriggerOwner::from_trigger_id(id)?;
     let (tag, rest) = id.strip_prefix(owner.prefix())?.split_once("}.")?;
     let (subject, rest) = match owner {
         TriggerOwner::Gift => (tag.to_owned(), rest),
@@ -182,10 +182,12 @@ pub fn parse(id: &str) -> Option<ParsedTriggerId> {
 /// Checks that an operator may requeue the dead letter of a business. The error is advice for the operator: the gift or
 /// order has changed since, so a requeue could move money or send twice.
 pub fn check_requeue(id: &str) -> Result<(), &'static str> {
-    match parse(id).map(|parsed_id| parsed_id.purpose) {
-        Some(Purpose::Pay | Purpose::Query) => Err("see `payment get`, and use `payment resolve` if it stays UNKNOWN"),
+    match parse_id(id).map(|parsed_id| parsed_id.purpose) {
+        Some(Purpose::ConfirmPayment | Purpose::QueryPayment) => {
+            Err("see `payment get`, and use `payment resolve` if it stays UNKNOWN")
+        }
         Some(Purpose::Refund) => Err("use `payment retry-refund` or `payment resolve-refund`"),
-        Some(Purpose::Send | Purpose::Find) => Err("see `gift get`, and use `gift resolve` if it is SEND_UNKNOWN"),
+        Some(Purpose::Send | Purpose::CheckSend) => Err("see `gift get`, and use `gift resolve` if it is SEND_UNKNOWN"),
         _ => Ok(()),
     }
 }
@@ -193,8 +195,8 @@ pub fn check_requeue(id: &str) -> Result<(), &'static str> {
 /// Checks that an operator may drop the dead letter of a business. The error is advice for the operator: nothing else
 /// would do the trigger's work.
 pub fn check_drop(id: &str) -> Result<(), &'static str> {
-    match parse(id).map(|parsed_id| parsed_id.purpose) {
-        Some(Purpose::Remind | Purpose::Expire | Purpose::EndPlace) => {
+    match parse_id(id).map(|parsed_id| parsed_id.purpose) {
+        Some(Purpose::Remind | Purpose::Expire | Purpose::EndPlaceInLine) => {
             Err("requeue it, or its gift or place never ends")
         }
         _ => Ok(()),
@@ -210,7 +212,7 @@ pub(crate) struct TriggerPlan<'a> {
     /// A time that has passed means at once.
     pub due: Timestamp,
     /// `due` as the caller gave it, if that was a local time.
-    pub local: Option<LocalTime>,
+    pub local_time: Option<LocalTime>,
     pub payload: Vec<u8>,
     pub class: Class,
     pub retry: RetryPolicy,
@@ -238,7 +240,7 @@ pub(crate) fn to_command(cx: &Context, plan: TriggerPlan<'_>) -> Schedule {
         labels: labels(plan.subject),
         priority: plan.class as u32,
         retry: Some(plan.retry),
-        local: plan.local,
+        local_time: plan.local_time,
         ..Schedule::default()
     }
 }
@@ -265,13 +267,13 @@ pub(crate) fn schedule_internal(
     // The timers of orders and sales free units and places for which other users wait. They get a high priority, so
     // that the many gifts that expire at midnight do not delay them.
     let class = if subject::parse_order(subject).is_some() { Class::High } else { Class::Normal };
-    schedule(cx, TriggerPlan { subject, purpose, topic: INTERNAL, due, local: None, payload, class, retry })
+    schedule(cx, TriggerPlan { subject, purpose, topic: INTERNAL_TOPIC, due, local_time: None, payload, class, retry })
 }
 
 /// Cancels an obsolete trigger. It may have fired or not exist, and `id` may be empty.
 pub(crate) fn cancel_if_possible(cx: &mut Context, id: &str) -> Result<(), DomainError> {
     if !id.is_empty() {
-        cx.cancel_if_possible(id)?;
+        cx.cancel_trigger_if_possible(id)?;
     }
     Ok(())
 }
@@ -305,21 +307,21 @@ mod tests {
         {
             let named = ParsedTriggerId { subject: subject.into(), purpose, number: u64::MAX };
             let id = id(subject, purpose, u64::MAX);
-            assert_eq!(parse(&id), Some(named), "{id}");
+            assert_eq!(parse_id(&id), Some(named), "{id}");
         }
         let order = subject::of_order(&"s".repeat(24), &"o".repeat(36));
         let longest = [&"g".repeat(64), &order].map(|subject| id(subject, Purpose::Refund, u64::MAX));
-        for longest in longest.into_iter().chain([id_of_shop(&"s".repeat(64), u64::MAX)]) {
+        for longest in longest.into_iter().chain([shop_alert_id(&"s".repeat(64), u64::MAX)]) {
             assert!(longest.len() <= 128, "{} bytes", longest.len());
         }
         assert_eq!(
-            (parse(&id_of_shop("s", 7)), TriggerOwner::of(&id_of_shop("s", 7))),
+            (parse_id(&shop_alert_id("s", 7)), TriggerOwner::from_trigger_id(&shop_alert_id("s", 7))),
             (None, Some(TriggerOwner::Shop))
         );
-        assert_eq!(TriggerOwner::of(&id("g-1", Purpose::Send, 7)), Some(TriggerOwner::Gift));
-        assert_eq!(TriggerOwner::of(&id("s=o", Purpose::End, 7)), Some(TriggerOwner::Order));
+        assert_eq!(TriggerOwner::from_trigger_id(&id("g-1", Purpose::Send, 7)), Some(TriggerOwner::Gift));
+        assert_eq!(TriggerOwner::from_trigger_id(&id("s=o", Purpose::EndOrderHold, 7)), Some(TriggerOwner::Order));
         for other in ["", "g-1", "bosingak.gift.{g-1}", "bosingak.gift.{g-1}.send", "bosingak.gift.{g-1}.sent.1"] {
-            assert_eq!(parse(other), None, "{other}");
+            assert_eq!(parse_id(other), None, "{other}");
         }
     }
 }

@@ -3,7 +3,7 @@
 use crate::base::refusal::Refusal;
 
 /// Validates a user id. `field` is its name in the request.
-pub fn check_user(field: &str, user: &str) -> Result<(), Refusal> {
+pub fn check_user_id(field: &str, user: &str) -> Result<(), Refusal> {
     let is_valid = (1..=64).contains(&user.len()) && user.bytes().all(|byte| byte.is_ascii_graphic());
     if is_valid { Ok(()) } else { Err(Refusal::invalid(field, "1 to 64 printable ASCII characters without spaces")) }
 }

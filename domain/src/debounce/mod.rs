@@ -21,7 +21,7 @@
 mod record;
 mod timer;
 
-pub use record::{Call, Command, Debounce, Kind, RememberedCall, Round};
+pub use record::{Call, Command, DebounceRow, Kind, RememberedCall, Round};
 
 use scheduler::command::{Schedule, When};
 use scheduler::domain::DomainError;
@@ -35,10 +35,10 @@ use scheduler::upgrade::LEVEL_0_2;
 use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
-use crate::base::{keys, stored, tag};
+use crate::base::{keys, stored, tag_id};
 
 /// The prefix of the trigger ids of rounds.
-pub const PREFIX: &str = "bosingak.debounce.";
+pub const TRIGGER_ID_PREFIX: &str = "bosingak.debounce.";
 /// The shortest quiet time.
 pub const QUIET_MS_MIN: u64 = 100;
 /// The longest quiet time.
@@ -57,42 +57,42 @@ pub struct Debounces;
 
 impl Business for Debounces {
     const NUMBER: u32 = 7;
-    const LEVEL: u32 = LEVEL_0_2;
+    const FEATURE_LEVEL: u32 = LEVEL_0_2;
     type Command = Command;
     type Answer = Round;
 
     fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<Round>, DomainError> {
         match command.kind {
             Some(Kind::Call(call)) => apply_call(cx, &command.id, *call),
-            Some(Kind::Remove(())) => {
+            Some(Kind::TimerFired(())) => {
                 timer::handle_fired(cx, &command.id).map(|()| CommandOutcome::applied(Round::default()))
             }
             None => Err(DomainError::Halt("a debounce command of a kind this build does not know".to_owned())),
         }
     }
 
-    fn reads(command: &Command, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
+    fn prefetch_keys(command: &Command, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
         prefetch_key(keys::debounce(namespace, &command.id));
     }
 }
 
 /// Returns the trigger id of a round. The braces put the trigger into the partition of the row.
 pub fn trigger_id(id: &str, round: u64) -> String {
-    format!("{PREFIX}{{{id}}}.{round}")
+    format!("{TRIGGER_ID_PREFIX}{{{id}}}.{round}")
 }
 
 /// Returns how many triggers a call at `now` would create: one if it starts a round, and the timer of a new id.
-pub fn new_triggers(
+pub fn count_new_triggers(
     rows: &dyn Read,
     namespace: &str,
     id: &str,
     call: &Call,
     now: Timestamp,
 ) -> Result<u64, StoreError> {
-    let Some(row) = stored::read::<Debounce>(rows, "debounce", &keys::debounce(namespace, id))? else {
+    let Some(row) = stored::read::<DebounceRow>(rows, "debounce", &keys::debounce(namespace, id))? else {
         return Ok(2);
     };
-    if row.requests.iter().any(|remembered| remembered.request == call.request) {
+    if row.recent_calls.iter().any(|remembered| remembered.request_id == call.request_id) {
         return Ok(0);
     }
     let trigger = read::get(rows, namespace, &trigger_id(id, row.round.number))?;
@@ -103,19 +103,19 @@ pub fn new_triggers(
 fn apply_call(cx: &mut Context, id: &str, call: Call) -> Result<CommandOutcome<Round>, DomainError> {
     check_call(cx, id, &call)?;
     let key = keys::debounce(cx.namespace(), id);
-    let mut row: Debounce = cx.get("debounce", &key)?.unwrap_or_default();
-    if let Some(original) = row.requests.iter().find(|remembered| remembered.request == call.request) {
+    let mut row: DebounceRow = cx.get("debounce", &key)?.unwrap_or_default();
+    if let Some(original) = row.recent_calls.iter().find(|remembered| remembered.request_id == call.request_id) {
         return Ok(CommandOutcome::replayed(original.round.clone()));
     }
     row.round = match join_round(cx, id, &call, &row.round)? {
         Some(round) => round,
         None => start_round(cx, id, &call, &row.round)?,
     };
-    if !call.request.is_empty() {
-        if row.requests.len() >= REQUEST_IDS_MAX {
-            row.requests.remove(0);
+    if !call.request_id.is_empty() {
+        if row.recent_calls.len() >= REQUEST_IDS_MAX {
+            row.recent_calls.remove(0);
         }
-        row.requests.push(RememberedCall { request: call.request, round: row.round.clone() });
+        row.recent_calls.push(RememberedCall { request_id: call.request_id, round: row.round.clone() });
     }
     timer::ensure_scheduled(cx, id, &mut row)?;
     cx.put(&key, &row)?;
@@ -125,12 +125,12 @@ fn apply_call(cx: &mut Context, id: &str, call: Call) -> Result<CommandOutcome<R
 fn check_call(cx: &Context, id: &str, call: &Call) -> Result<(), Refusal> {
     let require = |is_valid, field, expected| if is_valid { Ok(()) } else { Err(Refusal::invalid(field, expected)) };
     match cx.has_level_3() {
-        true => require(tag::is_valid(id), "id", tag::EXPECTED)?,
-        false => require(tag::is_plain(id), "id", "1..64 characters of [A-Za-z0-9._-]")?,
+        true => require(tag_id::is_valid(id), "id", tag_id::EXPECTED_FORMAT)?,
+        false => require(tag_id::is_valid_before_level_3(id), "id", "1..64 characters of [A-Za-z0-9._-]")?,
     }
     require((QUIET_MS_MIN..=QUIET_MS_MAX).contains(&call.quiet_ms), "quiet", "100 ms..1 h")?;
     require((call.quiet_ms..=WAIT_MS_MAX).contains(&call.max_wait_ms), "max_wait", "quiet..24 h")?;
-    require(matches!(call.request.len(), 0 | 16), "request_id", "16 bytes")
+    require(matches!(call.request_id.len(), 0 | 16), "request_id", "16 bytes")
 }
 
 impl Round {
@@ -141,7 +141,7 @@ impl Round {
 
     /// Returns when its trigger is due, unless the previous round is still running then.
     pub fn due(&self) -> Timestamp {
-        Timestamp::from_millis(if self.awaited_round == 0 { self.receipt.due } else { self.wanted_due })
+        Timestamp::from_millis(if self.awaited_round == 0 { self.receipt.due } else { self.due_when_unparked })
     }
 }
 
@@ -181,12 +181,12 @@ fn start_round(cx: &mut Context, id: &str, call: &Call, last_round: &Round) -> R
 fn plan_trigger(cx: &Context, id: &str, call: &Call, round: &mut Round) -> Result<Schedule, DomainError> {
     let now = cx.now().as_millis();
     let mut due = round.deadline.min(now + call.quiet_ms);
-    if is_pending(cx, id, round.awaited_round)? {
-        round.wanted_due = due;
+    if is_round_pending(cx, id, round.awaited_round)? {
+        round.due_when_unparked = due;
         due = now + PARKED_DELAY_MS;
     } else {
         round.awaited_round = 0;
-        round.wanted_due = 0;
+        round.due_when_unparked = 0;
     }
     Ok(Schedule {
         namespace: cx.namespace().to_owned(),
@@ -197,8 +197,8 @@ fn plan_trigger(cx: &Context, id: &str, call: &Call, round: &mut Round) -> Resul
 }
 
 /// Returns whether the trigger of a round may still run. 0 is no round.
-fn is_pending(cx: &Context, id: &str, round_number: u64) -> Result<bool, DomainError> {
-    Ok(round_number != 0 && cx.has_ended(&trigger_id(id, round_number))? == Some(false))
+fn is_round_pending(cx: &Context, id: &str, round_number: u64) -> Result<bool, DomainError> {
+    Ok(round_number != 0 && cx.has_trigger_ended(&trigger_id(id, round_number))? == Some(false))
 }
 
 /// Drops the dead letter of an earlier round, because a requeue would apply its payload after a newer one.

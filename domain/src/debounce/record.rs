@@ -25,7 +25,7 @@ pub enum Kind {
     Call(Box<Call>),
     /// The timer of the row has fired.
     #[prost(message, tag = "3")]
-    Remove(()),
+    TimerFired(()),
 }
 
 /// One call.
@@ -42,7 +42,7 @@ pub struct Call {
     pub max_wait_ms: u64,
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "4")]
-    pub request: Bytes,
+    pub request_id: Bytes,
 }
 
 /// The state of a round after a call. It is also the answer to that call.
@@ -66,12 +66,12 @@ pub struct Round {
     /// While `awaited_round` is set, the trigger is parked with a due time far ahead. This is its real due time, in
     /// milliseconds. Since feature level 3.
     #[prost(uint64, tag = "6")]
-    pub wanted_due: u64,
+    pub due_when_unparked: u64,
 }
 
 /// The row of an id.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Debounce {
+pub struct DebounceRow {
     /// The newest round.
     #[prost(message, required, tag = "1")]
     pub round: Round,
@@ -80,14 +80,14 @@ pub struct Debounce {
     pub timer_due: u64,
     /// The last calls that had a request id, the newest last.
     #[prost(message, repeated, tag = "3")]
-    pub requests: Vec<RememberedCall>,
+    pub recent_calls: Vec<RememberedCall>,
 }
 
 /// A request id and the answer that it got.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct RememberedCall {
     #[prost(bytes = "bytes", tag = "1")]
-    pub request: Bytes,
+    pub request_id: Bytes,
     #[prost(message, required, tag = "2")]
     pub round: Round,
 }

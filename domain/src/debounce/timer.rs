@@ -8,7 +8,7 @@ use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::record::StoredReceipt;
 
-use super::{Command, Debounce, Debounces, Kind, Round, drop_dead_letter_of, is_pending, trigger_id};
+use super::{Command, DebounceRow, Debounces, Kind, Round, drop_dead_letter_of, is_round_pending, trigger_id};
 use crate::base::business::BusinessCommand;
 use crate::base::context::Context;
 use crate::base::{keys, triggers};
@@ -17,9 +17,10 @@ use crate::base::{keys, triggers};
 const ROW_RETENTION_MS: u64 = 60_000;
 
 /// Sets a timer after a call, unless the present one is early enough.
-pub(super) fn ensure_scheduled(cx: &mut Context, id: &str, row: &mut Debounce) -> Result<(), DomainError> {
+pub(super) fn ensure_scheduled(cx: &mut Context, id: &str, row: &mut DebounceRow) -> Result<(), DomainError> {
     let now = cx.now().as_millis();
-    let would_unpark_late = row.round.awaited_round != 0 && (now + 1..row.timer_due).contains(&row.round.wanted_due);
+    let would_unpark_late =
+        row.round.awaited_round != 0 && (now + 1..row.timer_due).contains(&row.round.due_when_unparked);
     // A timer that is overdue may have become a dead letter.
     if row.timer_due <= now || would_unpark_late { schedule(cx, id, row) } else { Ok(()) }
 }
@@ -28,7 +29,7 @@ pub(super) fn ensure_scheduled(cx: &mut Context, id: &str, row: &mut Debounce) -
 pub(super) fn handle_fired(cx: &mut Context, id: &str) -> Result<(), DomainError> {
     let key = keys::debounce(cx.namespace(), id);
     let now = cx.now().as_millis();
-    let Some(mut row) = cx.get::<Debounce>("debounce", &key)? else { return Ok(()) };
+    let Some(mut row) = cx.get::<DebounceRow>("debounce", &key)? else { return Ok(()) };
     if row.round.deadline + ROW_RETENTION_MS <= now && !must_keep_row(cx, id, &row.round)? {
         return cx.delete(&key);
     }
@@ -45,20 +46,20 @@ pub(super) fn handle_fired(cx: &mut Context, id: &str) -> Result<(), DomainError
 fn must_keep_row(cx: &Context, id: &str, round: &Round) -> Result<bool, DomainError> {
     Ok(cx.has_level_3()
         && (round.awaited_round != 0
-            || is_pending(cx, id, round.number)?
+            || is_round_pending(cx, id, round.number)?
             || cx.is_dead_letter(&trigger_id(id, round.number))?))
 }
 
 /// Gives a parked trigger its real due time, if the previous one has ended.
 fn unpark(cx: &mut Context, id: &str, round: &mut Round) -> Result<(), DomainError> {
-    if round.awaited_round == 0 || is_pending(cx, id, round.awaited_round)? {
+    if round.awaited_round == 0 || is_round_pending(cx, id, round.awaited_round)? {
         return Ok(());
     }
-    if is_pending(cx, id, round.number)? {
-        let move_result = cx.reschedule(Reschedule {
+    if is_round_pending(cx, id, round.number)? {
+        let move_result = cx.reschedule_trigger(Reschedule {
             namespace: cx.namespace().to_owned(),
             id: trigger_id(id, round.number),
-            when: Some(When::At(round.wanted_due)),
+            when: Some(When::At(round.due_when_unparked)),
             ..Default::default()
         })?;
         if let Ok(receipt) = move_result {
@@ -70,7 +71,7 @@ fn unpark(cx: &mut Context, id: &str, round: &mut Round) -> Result<(), DomainErr
         round.number = round.awaited_round;
     }
     round.awaited_round = 0;
-    round.wanted_due = 0;
+    round.due_when_unparked = 0;
     Ok(())
 }
 
@@ -82,18 +83,18 @@ fn next_check_at(cx: &Context, round: &Round) -> u64 {
     match round.awaited_round {
         0 if remove_at > now || !cx.has_level_3() => remove_at,
         0 => now + ((now - remove_at) / 2).clamp(ROW_RETENTION_MS, 86_400_000),
-        _ if round.wanted_due > now => round.wanted_due,
-        _ => now + ((now - round.wanted_due) / 10).clamp(250, 30_000),
+        _ if round.due_when_unparked > now => round.due_when_unparked,
+        _ => now + ((now - round.due_when_unparked) / 10).clamp(250, 30_000),
     }
 }
 
-fn schedule(cx: &mut Context, id: &str, row: &mut Debounce) -> Result<(), DomainError> {
+fn schedule(cx: &mut Context, id: &str, row: &mut DebounceRow) -> Result<(), DomainError> {
     row.timer_due = next_check_at(cx, &row.round);
-    let command = BusinessCommand::of::<Debounces>(&Command { id: id.to_owned(), kind: Some(Kind::Remove(())) });
+    let command = BusinessCommand::wrap::<Debounces>(&Command { id: id.to_owned(), kind: Some(Kind::TimerFired(())) });
     cx.schedule(Schedule {
         namespace: cx.namespace().to_owned(),
         id: format!("bosingak.debounce-timer.{{{id}}}.{}", cx.generation().number()),
-        topic: triggers::INTERNAL.to_owned(),
+        topic: triggers::INTERNAL_TOPIC.to_owned(),
         when: Some(When::At(row.timer_due)),
         payload: command.to_log_command().into(),
         priority: Class::Normal as u32,

@@ -18,7 +18,7 @@ use super::{Gift, GiftSecrets, Party, Secret, SendAttempt};
 pub struct Reserve {
     /// The gift id: 1..64 characters of `[A-Za-z0-9_-]`. It also identifies a duplicate request.
     #[prost(string, tag = "1")]
-    pub gift: String,
+    pub gift_id: String,
     #[prost(message, optional, tag = "2")]
     pub sender: Option<Party>,
     #[prost(message, optional, tag = "3")]
@@ -34,10 +34,10 @@ pub struct Reserve {
     pub send_at: u64,
     /// `send_at` as the caller gave it, if that was a local time.
     #[prost(message, optional, tag = "7")]
-    pub local: Option<LocalTime>,
+    pub send_at_local: Option<LocalTime>,
     /// A hash of the original request.
     #[prost(fixed64, tag = "8")]
-    pub fingerprint: u64,
+    pub reservation_fingerprint: u64,
     /// The payment to confirm.
     #[prost(message, optional, tag = "9")]
     pub payment: Option<PaymentAuthorization>,
@@ -47,10 +47,10 @@ pub struct Reserve {
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Edit {
     #[prost(string, tag = "1")]
-    pub gift: String,
+    pub gift_id: String,
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "2")]
-    pub request: Bytes,
+    pub request_id: Bytes,
     /// 0 matches any version.
     #[prost(uint64, tag = "3")]
     pub expected_version: u64,
@@ -65,33 +65,33 @@ pub struct Edit {
     pub send_at: u64,
     /// The new time as the caller gave it, if that was a local time.
     #[prost(message, optional, tag = "7")]
-    pub local: Option<LocalTime>,
+    pub send_at_local: Option<LocalTime>,
     /// The sender that the gift must belong to; empty: any.
     #[prost(string, tag = "8")]
-    pub sender: String,
+    pub expected_sender_id: String,
     /// The new link and code, for a new recipient of an undelivered gift.
     #[prost(message, optional, tag = "9")]
     pub secrets: Option<GiftSecrets>,
     /// A checksum of the changes as the caller sent them, which a duplicate request must match. The other fields cannot
     /// serve for that: the server completes them from the stored gift, from address lookups and from the clock.
     #[prost(uint32, tag = "10")]
-    pub checksum: u32,
+    pub request_checksum: u32,
 }
 
 /// Cancels a gift. This is possible until its time to be sent.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Cancel {
     #[prost(string, tag = "1")]
-    pub gift: String,
+    pub gift_id: String,
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "2")]
-    pub request: Bytes,
+    pub request_id: Bytes,
     /// 0 matches any version.
     #[prost(uint64, tag = "3")]
     pub expected_version: u64,
     /// The sender that the gift must belong to; empty: any.
     #[prost(string, tag = "4")]
-    pub sender: String,
+    pub expected_sender_id: String,
     /// True if the seller's staff cancels. Ignored below feature level 4.
     #[prost(bool, tag = "5")]
     pub by_seller: bool,
@@ -101,7 +101,7 @@ pub struct Cancel {
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct BeginSend {
     #[prost(string, tag = "1")]
-    pub gift: String,
+    pub gift_id: String,
     /// The round in the trigger's payload.
     #[prost(uint32, tag = "2")]
     pub round: u32,
@@ -130,7 +130,7 @@ pub struct BeginSend {
 
 /// The instructions for one attempt to send a gift.
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct Turn {
+pub struct SendTurn {
     /// The channel to send on.
     #[prost(enumeration = "Channel", tag = "1")]
     pub channel: i32,
@@ -156,7 +156,7 @@ pub struct Turn {
 
 /// Reports that a provider accepted the gift's message.
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct Sent {
+pub struct ReportSent {
     /// The gift's id.
     #[prost(string, tag = "1")]
     pub gift: String,
@@ -217,13 +217,13 @@ pub struct ResolveSend {
     #[prost(string, tag = "1")]
     pub gift: String,
     #[prost(enumeration = "SendCheckResult", tag = "2")]
-    pub found: i32,
+    pub check_result: i32,
     /// The provider's id of the message.
     #[prost(string, tag = "3")]
     pub provider_id: String,
     /// The source of the report: `provider`, or an operator's name.
     #[prost(string, tag = "4")]
-    pub by: String,
+    pub reported_by: String,
     /// For an executor's report on its own e-mail, the nonce of its turn; otherwise 0. Ignored below feature level 5.
     #[prost(fixed64, tag = "5")]
     pub nonce: u64,
@@ -250,10 +250,10 @@ pub enum SendCheckResult {
 pub struct Accept {
     /// Hash of the link's token.
     #[prost(bytes = "bytes", tag = "1")]
-    pub link: Bytes,
+    pub link_hash: Bytes,
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "2")]
-    pub request: Bytes,
+    pub request_id: Bytes,
 }
 
 /// Transfers a gift from its recipient to another person. This is possible once.
@@ -261,10 +261,10 @@ pub struct Accept {
 pub struct Transfer {
     /// Hash of the link's token.
     #[prost(bytes = "bytes", tag = "1")]
-    pub link: Bytes,
+    pub link_hash: Bytes,
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "2")]
-    pub request: Bytes,
+    pub request_id: Bytes,
     /// The new recipient.
     #[prost(message, optional, tag = "3")]
     pub to: Option<Party>,
@@ -278,10 +278,10 @@ pub struct Transfer {
 pub struct Redeem {
     /// Hash of the code.
     #[prost(bytes = "bytes", tag = "1")]
-    pub code: Bytes,
+    pub code_hash: Bytes,
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "2")]
-    pub request: Bytes,
+    pub request_id: Bytes,
     /// The shop, at most 64 characters.
     #[prost(string, tag = "3")]
     pub shop: String,
@@ -297,17 +297,17 @@ pub struct Redeem {
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Remind {
     #[prost(string, tag = "1")]
-    pub gift: String,
+    pub gift_id: String,
     /// The index of the reminder in `remind_at`.
     #[prost(uint32, tag = "2")]
-    pub number: u32,
+    pub reminder_index: u32,
 }
 
 /// Expires a gift.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Expire {
     #[prost(string, tag = "1")]
-    pub gift: String,
+    pub gift_id: String,
 }
 
 /// The payload of triggers that send a gift, or check whether its message was sent or delivered. It has the same
@@ -332,17 +332,17 @@ impl GiftSecrets {
     /// Returns the link and the code if both are present and have valid lengths.
     pub(crate) fn link_and_code(&self) -> Option<(&Secret, &Secret)> {
         let is_valid =
-            |secret: &&Secret| (8..=64).contains(&secret.hash.len()) && (1..=512).contains(&secret.sealed.len());
+            |secret: &&Secret| (8..=64).contains(&secret.hash.len()) && (1..=512).contains(&secret.ciphertext.len());
         Some((self.link.as_ref().filter(is_valid)?, self.code.as_ref().filter(is_valid)?))
     }
 }
 
 impl Remind {
     /// The field number in [`Command`](crate::Command).
-    pub(crate) const NUMBER: u32 = 16;
+    pub(crate) const COMMAND_FIELD_NUMBER: u32 = 16;
 }
 
 impl Expire {
     /// The field number in [`Command`](crate::Command).
-    pub(crate) const NUMBER: u32 = 17;
+    pub(crate) const COMMAND_FIELD_NUMBER: u32 = 17;
 }

@@ -6,14 +6,18 @@ use crate::base::context::Context;
 use crate::base::triggers::{ParsedTriggerId, Purpose};
 use crate::{notification, payment};
 
-use super::personal_data::scrub;
+use super::personal_data::redaction;
 use super::sending::{send, undelivered};
 use super::{GiftPaymentOwner, State, get, request_review};
 
 /// Updates a gift after one of its triggers has become a dead letter. This cannot be rejected.
-pub(crate) fn dead_lettered(cx: &mut Context, trigger_id: &str, trigger: &ParsedTriggerId) -> Result<(), DomainError> {
+pub(crate) fn handle_dead_letter(
+    cx: &mut Context,
+    trigger_id: &str,
+    trigger: &ParsedTriggerId,
+) -> Result<(), DomainError> {
     update_gift(cx, trigger_id, trigger)?;
-    scrub::after_dead_letter(cx, &trigger.subject)
+    redaction::redact_new_dead_letter(cx, &trigger.subject)
 }
 
 /// Passes the failure to the payment, sending or notification that the trigger belonged to, or marks the gift for
@@ -21,9 +25,9 @@ pub(crate) fn dead_lettered(cx: &mut Context, trigger_id: &str, trigger: &Parsed
 fn update_gift(cx: &mut Context, trigger_id: &str, trigger: &ParsedTriggerId) -> Result<(), DomainError> {
     if trigger.purpose == Purpose::Notify {
         // A notification changes the gift only if it was to deliver the gift's secret URL.
-        return match notification::dead_lettered(cx, &trigger.subject, trigger.number)? {
+        return match notification::record_dead_letter(cx, &trigger.subject, trigger.number)? {
             Some(notification) if notification.news().delivers_gift() => {
-                undelivered::dead_lettered(cx, &trigger.subject, &notification)
+                undelivered::handle_dead_letter(cx, &trigger.subject, &notification)
             }
             _ => Ok(()),
         };
@@ -31,15 +35,17 @@ fn update_gift(cx: &mut Context, trigger_id: &str, trigger: &ParsedTriggerId) ->
     let Some(gift) = get(cx, cx.namespace(), &trigger.subject)? else { return Ok(()) };
     let payment = payment::find(cx, &gift.id)?;
     let gift_waits_for_trigger = match trigger.purpose {
-        Purpose::Find => gift.state() == State::SendUnknown,
-        Purpose::Remind | Purpose::Expire => gift.state().is_held() && gift.lifetime_timer == trigger_id,
+        Purpose::CheckSend => gift.state() == State::SendUnknown,
+        Purpose::Remind | Purpose::Expire => {
+            gift.state().is_held_by_recipient() && gift.lifetime_timer_id == trigger_id
+        }
         _ => false,
     };
     match trigger.purpose {
-        Purpose::Pay | Purpose::Query | Purpose::Refund => {
-            payment::dead_lettered(cx, &GiftPaymentOwner, trigger_id, trigger.purpose, payment)?;
+        Purpose::ConfirmPayment | Purpose::QueryPayment | Purpose::Refund => {
+            payment::handle_dead_letter(cx, &GiftPaymentOwner, trigger_id, trigger.purpose, payment)?;
         }
-        Purpose::Send if gift.send_trigger == trigger_id => send::dead_lettered(cx, &gift.id)?,
+        Purpose::Send if gift.send_trigger_id == trigger_id => send::handle_dead_letter(cx, &gift.id)?,
         purpose if gift_waits_for_trigger => {
             drop(request_review(cx, &gift.id, &format!("the trigger that was to {} was given up", purpose.name()))?)
         }

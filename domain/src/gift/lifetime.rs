@@ -16,9 +16,9 @@ use super::{Expire, Gift, Remind, State, add_event, change_state, end_review, fi
 
 /// Reminds the recipient, unless the gift has been used.
 pub(crate) fn remind(cx: &mut Context, command: &Remind) -> Result<CommandOutcome<Gift>, DomainError> {
-    let mut gift = find(cx, &command.gift)?;
-    let due = usize::try_from(command.number).ok().and_then(|number| gift.remind_at.get(number).copied());
-    if !gift.state().is_held() || command.number != gift.next_reminder {
+    let mut gift = find(cx, &command.gift_id)?;
+    let due = usize::try_from(command.reminder_index).ok().and_then(|number| gift.remind_at.get(number).copied());
+    if !gift.state().is_held_by_recipient() || command.reminder_index != gift.next_reminder_index {
         // The gift has ended, or this is a duplicate and the next timer exists already.
         return Ok(CommandOutcome::replayed(gift));
     }
@@ -34,22 +34,22 @@ pub(crate) fn remind(cx: &mut Context, command: &Remind) -> Result<CommandOutcom
     }
     // End a manual review, such as one for a dead-lettered reminder, unless it is about an undelivered link.
     undelivered::clear_other_review_reasons(cx, &mut gift)?;
-    schedule_lifetime_timer(cx, &mut gift, command.number.saturating_add(1))?;
+    schedule_lifetime_timer(cx, &mut gift, command.reminder_index.saturating_add(1))?;
     save(cx, &mut gift)?;
     Ok(CommandOutcome::applied(gift))
 }
 
 /// Expires an unused gift and starts the refund.
 pub(crate) fn expire(cx: &mut Context, command: &Expire) -> Result<CommandOutcome<Gift>, DomainError> {
-    let mut gift = find(cx, &command.gift)?;
-    if !gift.state().is_held() {
+    let mut gift = find(cx, &command.gift_id)?;
+    if !gift.state().is_held_by_recipient() {
         return Ok(CommandOutcome::replayed(gift));
     }
     if gift.is_valid_at(cx.now()) {
         return reschedule_timer(cx, gift);
     }
     change_state(cx, &mut gift, State::Expired, "not used in time")?;
-    triggers::cancel_and_clear(cx, &mut gift.lifetime_timer)?;
+    triggers::cancel_and_clear(cx, &mut gift.lifetime_timer_id)?;
     end_review(cx, &mut gift)?;
     // `Delivered` is the ledger account that has the money of sent gifts.
     start_refund(cx, &gift, Account::Delivered, "the gift was not used in time")?;
@@ -59,7 +59,7 @@ pub(crate) fn expire(cx: &mut Context, command: &Expire) -> Result<CommandOutcom
 
 /// Handles a timer that fired before its time. It was the gift's only timer, so it must be scheduled again.
 fn reschedule_timer(cx: &mut Context, mut gift: Gift) -> Result<CommandOutcome<Gift>, DomainError> {
-    let next_index = gift.next_reminder;
+    let next_index = gift.next_reminder_index;
     schedule_lifetime_timer(cx, &mut gift, next_index)?;
     save(cx, &mut gift)?;
     Ok(CommandOutcome::replayed(gift))

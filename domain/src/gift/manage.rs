@@ -6,44 +6,45 @@ use scheduler::time::Timestamp;
 
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
-use crate::base::idempotency::{Request, RequestKind};
+use crate::base::idempotency::{IdempotentRequest, RequestKind};
 use crate::base::refusal::Refusal;
 use crate::ledger::Account;
 use crate::payment::Payment;
 
 use super::lists::time_index;
-use super::personal_data::scrub;
+use super::personal_data::redaction;
 use super::sending::{redirect, undelivered};
 use super::{
-    Cancel, EDIT_BEFORE, Edit, Gift, State, add_event, change_state, expect_version, find, save, start_refund, validate,
+    Cancel, EDIT_CUTOFF_BEFORE_SEND, Edit, Gift, State, add_event, change_state, check_expected_version, find, save,
+    start_refund, validate,
 };
 
-const SELLER_DURING_PAYMENT_EVENT: &str = "cancelled by the seller during the payment";
+const SELLER_CANCELLED_DURING_PAYMENT_EVENT: &str = "cancelled by the seller during the payment";
 
 pub(crate) fn edit(cx: &mut Context, command: Edit) -> Result<CommandOutcome<Gift>, DomainError> {
-    let mut gift = require_sender(find(cx, &command.gift)?, &command.sender)?;
-    let request = Request::new(RequestKind::Edit, &command.request, &command.checksum);
-    if let Some(original) = request.find_original(cx, &gift.id, &gift.requests)? {
-        return Ok(original.replay(gift));
+    let mut gift = require_sender(find(cx, &command.gift_id)?, &command.expected_sender_id)?;
+    let request = IdempotentRequest::new(RequestKind::Edit, &command.request_id, &command.request_checksum);
+    if let Some(original) = request.find_original(cx, &gift.id, &gift.recent_requests)? {
+        return Ok(original.replayed_outcome(gift));
     }
-    expect_version(&gift, command.expected_version)?;
+    check_expected_version(&gift, command.expected_version)?;
     // A gift whose link (the recipient's secret URL) could not be delivered can still get another recipient.
-    if cx.has_level_2() && gift.state().is_held() && undelivered::is_marked(&gift) {
-        redirect::edit(cx, &mut gift, command)?;
-        request.remember(cx, &gift.id, &mut gift.requests)?;
+    if cx.has_level_2() && gift.state().is_held_by_recipient() && undelivered::is_marked(&gift) {
+        redirect::edit_recipient(cx, &mut gift, command)?;
+        request.remember(cx, &gift.id, &mut gift.recent_requests)?;
         save(cx, &mut gift)?;
         return Ok(CommandOutcome::applied(gift));
     }
     if gift.state() != State::Reserved {
         return Err(Refusal::wrong_state(gift.state(), State::Reserved).into());
     }
-    if cx.now().after(EDIT_BEFORE) > Timestamp::from_millis(gift.send_at) {
+    if cx.now().after(EDIT_CUTOFF_BEFORE_SEND) > Timestamp::from_millis(gift.send_at) {
         return Err(Refusal::too_late(State::Reserved, State::Reserved, "until an hour before it is sent").into());
     }
-    request.remember(cx, &gift.id, &mut gift.requests)?;
+    request.remember(cx, &gift.id, &mut gift.recent_requests)?;
     if let Some(recipient) = command.recipient {
         validate::check_party("recipient", &recipient)?;
-        scrub::replace_recipient(cx, &mut gift, recipient)?;
+        redaction::replace_recipient(cx, &mut gift, recipient)?;
         validate::check_reachable(gift.recipient(), gift.sender())?;
     }
     if let Some(message) = command.message {
@@ -51,7 +52,7 @@ pub(crate) fn edit(cx: &mut Context, command: Edit) -> Result<CommandOutcome<Gif
         gift.message = message;
     }
     if command.send_at != 0 {
-        change_send_time(cx, &mut gift, command.send_at, command.local)?;
+        change_send_time(cx, &mut gift, command.send_at, command.send_at_local)?;
     }
     add_event(cx, &mut gift, "changed by the sender");
     save(cx, &mut gift)?;
@@ -63,51 +64,51 @@ fn change_send_time(
     cx: &mut Context,
     gift: &mut Gift,
     send_at: u64,
-    local: Option<LocalTime>,
+    send_at_local: Option<LocalTime>,
 ) -> Result<(), DomainError> {
     validate::check_send_time(send_at, cx.now())?;
-    validate::check_local_time(local.as_ref())?;
+    validate::check_local_time(send_at_local.as_ref())?;
     time_index::set_send_time(cx, gift, send_at)?;
-    gift.local = local;
-    let move_result = cx.reschedule(Reschedule {
+    gift.send_at_local = send_at_local;
+    let move_result = cx.reschedule_trigger(Reschedule {
         namespace: cx.namespace().to_owned(),
-        id: gift.send_trigger.clone(),
+        id: gift.send_trigger_id.clone(),
         when: Some(When::At(gift.send_at)),
-        local: gift.local.clone(),
+        local_time: gift.send_at_local.clone(),
         ..Reschedule::default()
     })?;
     if let Err(receipt) = move_result {
         let refusal = Refusal::too_late(State::Reserved, State::Reserved, "until it is sent");
-        return Err(refusal.decided_by(&receipt).into());
+        return Err(refusal.with_deciding_entry(&receipt).into());
     }
     Ok(())
 }
 
 pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<CommandOutcome<Gift>, DomainError> {
-    let mut gift = require_sender(find(cx, &command.gift)?, &command.sender)?;
-    let request = Request::new(RequestKind::Cancel, &command.request, &());
-    if let Some(original) = request.find_original(cx, &gift.id, &gift.requests)? {
-        return Ok(original.replay(gift));
+    let mut gift = require_sender(find(cx, &command.gift_id)?, &command.expected_sender_id)?;
+    let request = IdempotentRequest::new(RequestKind::Cancel, &command.request_id, &());
+    if let Some(original) = request.find_original(cx, &gift.id, &gift.recent_requests)? {
+        return Ok(original.replayed_outcome(gift));
     }
-    expect_version(&gift, command.expected_version)?;
+    check_expected_version(&gift, command.expected_version)?;
     let by_seller = command.by_seller && cx.has_level_4();
     if gift.state() == State::PendingPayment {
         // The result of the payment is not known yet, and may not be for a day, so no refund can start.
-        request.remember(cx, &gift.id, &mut gift.requests)?;
+        request.remember(cx, &gift.id, &mut gift.recent_requests)?;
         if !gift.is_cancel_requested {
             gift.is_cancel_requested = true;
-            crate::payment::stop_repeating(cx, &gift.id)?;
+            crate::payment::abort_repeated_confirmation(cx, &gift.id)?;
             let sender_event = "taken back by the sender, whatever becomes of the payment";
-            add_event(cx, &mut gift, if by_seller { SELLER_DURING_PAYMENT_EVENT } else { sender_event });
+            add_event(cx, &mut gift, if by_seller { SELLER_CANCELLED_DURING_PAYMENT_EVENT } else { sender_event });
         }
         save(cx, &mut gift)?;
         return Ok(CommandOutcome::applied(gift));
     }
     // After a restore from backup, the lost cluster may already have sent the gift. Only a caller who does not act for
     // a sender may cancel it then.
-    if command.sender.is_empty() && super::restored::is_in_doubt(cx, &gift) {
-        request.remember(cx, &gift.id, &mut gift.requests)?;
-        super::restored::cancel(cx, &mut gift)?;
+    if command.expected_sender_id.is_empty() && super::restored::may_have_been_sent(cx, &gift) {
+        request.remember(cx, &gift.id, &mut gift.recent_requests)?;
+        super::restored::cancel_possibly_sent(cx, &mut gift)?;
         save(cx, &mut gift)?;
         return Ok(CommandOutcome::applied(gift));
     }
@@ -116,11 +117,11 @@ pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<CommandOutcome
     }
     // The cancellation races with the send trigger, and their order in the log decides. If the trigger has not fired
     // yet, it never will.
-    if let Err(receipt) = cx.cancel(&gift.send_trigger)? {
+    if let Err(receipt) = cx.cancel_trigger(&gift.send_trigger_id)? {
         let refusal = Refusal::too_late(State::Reserved, State::Cancelled, "until the moment it is sent");
-        return Err(refusal.decided_by(&receipt).into());
+        return Err(refusal.with_deciding_entry(&receipt).into());
     }
-    request.remember(cx, &gift.id, &mut gift.requests)?;
+    request.remember(cx, &gift.id, &mut gift.recent_requests)?;
     cancel_paid(cx, &mut gift, by_seller)?;
     save(cx, &mut gift)?;
     Ok(CommandOutcome::applied(gift))
@@ -128,7 +129,7 @@ pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<CommandOutcome
 
 /// Completes a cancellation that was requested before the payment was captured.
 pub(super) fn finish_cancellation(cx: &mut Context, gift: &mut Gift) -> Result<Payment, DomainError> {
-    let by_seller = gift.events.iter().any(|event| event.what == SELLER_DURING_PAYMENT_EVENT);
+    let by_seller = gift.events.iter().any(|event| event.what == SELLER_CANCELLED_DURING_PAYMENT_EVENT);
     cancel_paid(cx, gift, by_seller)
 }
 

@@ -10,7 +10,7 @@
 //!   they are the gift's *secrets*.
 //! - The *holder* is the person who has the current link. Holders are numbered from 1.
 //! - A *turn* is an executor's permission to send the link on one channel. A *round* is the turns of one send trigger.
-//! - A gift that needs manual review has `attention` set in the API, and `trouble` is the reason.
+//! - A gift that needs manual review has `manual_review` set in the API, and `trouble` is the reason.
 //!
 //! # Layers
 //!
@@ -52,46 +52,51 @@ pub use crate::base::secret::Secret;
 pub use crate::notification::Party;
 pub use address::{is_email, is_phone, is_push_token, normalized_phone};
 pub use command::{
-    Accept, BeginSend, Cancel, Edit, Expire, Redeem, Remind, Reserve, ResolveSend, SendCheckResult, SendLater,
-    SendUnknown, SendWork, Sent, Transfer, Turn,
+    Accept, BeginSend, Cancel, Edit, Expire, Redeem, Remind, ReportSent, Reserve, ResolveSend, SendCheckResult,
+    SendLater, SendTurn, SendUnknown, SendWork, Transfer,
 };
-pub(crate) use dead_letters::dead_lettered;
+pub(crate) use dead_letters::handle_dead_letter;
 pub(crate) use lifetime::{expire, remind};
-pub use lists::backfill::{Backfill, Cleanup, has_gifts};
-pub use lists::phone_index::list_of_phone;
-pub use lists::progress::{is_cleaned, is_indexed};
-pub use lists::read::{by_code, by_link, get, get_with_preparation, list, list_attention, list_of_sender};
+pub use lists::backfill::{IndexBackfill, Level4Cleanup, has_gifts};
+pub use lists::backfill_progress::{is_index_backfill_complete, is_level_4_cleanup_complete};
+pub use lists::phone_index::list_by_phone;
+pub use lists::read::{
+    get, get_by_code_hash, get_by_link_hash, get_with_prepared_secrets, list, list_by_sender, list_needing_review,
+};
 pub use lists::time_index::list_in_period;
 pub(crate) use manage::{cancel, edit};
 pub(crate) use payments::owner::GiftPaymentOwner;
-pub(crate) use personal_data::erase::erase_of_sender;
+pub(crate) use personal_data::erase::erase_sender_from_gifts;
 pub use personal_data::erase::{ERASE_GIFTS_MAX, Erase, GiftVersion};
-pub use personal_data::person::Person;
-pub use personal_data::privacy::{Privacy, PrivacyCommand, PrivacyKind};
+pub use personal_data::person::PersonToErase;
+pub use personal_data::privacy::{Privacy, PrivacyAction, PrivacyCommand};
+pub use personal_data::redaction::{ERASED_NAME_EN, ERASED_NAME_KO};
 pub use personal_data::retention::{
-    DELETE_GIFTS_MAX, Delete, FirstLinks, KEEP_DAYS, OldGift, first_links, retention, retentions,
+    DELETE_GIFTS_MAX, DeleteGifts, GiftToDelete, PreTransferLinksPage, RETENTION_DAYS_RANGE, retention_days,
+    retention_days_by_namespace, scan_pre_transfer_links,
 };
-pub use personal_data::scrub::{ERASED_NAME_EN, ERASED_NAME_KO};
 pub(crate) use receive::{accept, transfer};
 pub use record::{Event, Gift, GiftSecrets, Redemption, RestoreMarks, SendAttempt, SendProgress};
 pub(crate) use redeem::redeem;
-pub use redeem::{Return, ReturnAnswer, Returns};
+pub use redeem::{GiftReturns, UndoRedemption, UndoRedemptionAnswer};
 pub(crate) use reserve::reserve;
-pub(crate) use restored::{mark_key_lost, mark_restored, record_lost_use};
+pub(crate) use restored::{mark_gift_key_lost, mark_possibly_sent, record_lost_redemption};
 pub use sending::channels::NextChannel;
 pub(crate) use sending::delivery_reports::apply_notification_result;
-pub use sending::outcomes::send_outcomes;
-pub use sending::redirect::Correction;
+pub use sending::outcomes::send_outcome_counts;
+pub use sending::redirect::PhoneCorrection;
 pub(crate) use sending::resolve::resolve_send;
-pub use sending::send::rounds_within;
-pub(crate) use sending::send::{begin_send, record_sent, send_later, send_unknown};
+pub use sending::send::max_send_rounds_within;
+pub(crate) use sending::send::{begin_send, record_send_unknown, record_sent, send_later};
 pub use store::save::watch_id;
-pub use support::{Support, SupportCommand, SupportKind};
-pub use validate::{EDIT_BEFORE, MESSAGE_CHARS_MAX, NAME_CHARS_MAX, SEND_AHEAD_MAX, SEND_AHEAD_MIN, check_party};
-pub use zone_moves::{LocalGift, ZoneMove, ZoneMoves, local_gifts};
+pub use support::{Support, SupportAction, SupportCommand};
+pub use validate::{
+    EDIT_CUTOFF_BEFORE_SEND, MESSAGE_CHARS_MAX, NAME_CHARS_MAX, SEND_AHEAD_MAX, SEND_AHEAD_MIN, check_party,
+};
+pub use zone_moves::{LocalTimeGift, TimeZoneMove, TimeZoneMoves, scan_local_time_gifts};
 
-use lists::attention::end_review;
+use lists::manual_review::end_review;
 use payments::refund::start_refund;
 use store::load::{find, find_by_secret, load};
 use store::review::request_review;
-use store::save::{add_event, change_state, expect_version, save};
+use store::save::{add_event, change_state, check_expected_version, save};

@@ -10,25 +10,25 @@ use super::record::Gift;
 /// Schedules a notification for now. Returns false if none will be sent, for example because no channel reaches the
 /// addressee.
 pub(super) fn send(cx: &mut Context, gift: &Gift, kind: NotificationKind) -> Result<bool, DomainError> {
-    send_except(cx, gift, kind, &[])
+    send_excluding_channels(cx, gift, kind, &[])
 }
 
 /// Works like [`send`], but skips the channels in `excluded`.
-pub(super) fn send_except(
+pub(super) fn send_excluding_channels(
     cx: &mut Context,
     gift: &Gift,
     kind: NotificationKind,
     excluded: &[Channel],
 ) -> Result<bool, DomainError> {
-    send_on(cx, gift, kind, |channels| channels.retain(|channel| !excluded.contains(channel)))
+    send_with_adjusted_channels(cx, gift, kind, |channels| channels.retain(|channel| !excluded.contains(channel)))
 }
 
 /// Works like [`send`], after `adjust_channels` has changed the addressee's channels or their order.
-pub(super) fn send_on(
+pub(super) fn send_with_adjusted_channels(
     cx: &mut Context,
     gift: &Gift,
     kind: NotificationKind,
-    arrange: impl FnOnce(&mut Vec<Channel>),
+    adjust_channels: impl FnOnce(&mut Vec<Channel>),
 ) -> Result<bool, DomainError> {
     // The notification would keep personal data that `save` is about to erase.
     if gift.sender_erased && gift.has_ended() && kind != NotificationKind::Attention {
@@ -48,8 +48,8 @@ pub(super) fn send_on(
         NotificationKind::Attention | NotificationKind::TerminalLocked | NotificationKind::Unspecified => None,
         _ => Some(gift.sender().clone()),
     };
-    let mut channels = addressee.as_ref().map_or(vec![Channel::Operator], Party::news_channels);
-    arrange(&mut channels);
+    let mut channels = addressee.as_ref().map_or(vec![Channel::Operator], Party::notification_channels);
+    adjust_channels(&mut channels);
     let product = gift.product();
     let notice = Notice {
         gift: gift.id.clone(),
@@ -66,7 +66,7 @@ pub(super) fn send_on(
         reason: gift.trouble.clone(),
         // A gift's successive recipients are numbered from 1. Only a notification about one recipient's secret URL has
         // that number.
-        holder: if kind.has_link() || kind == NotificationKind::Withdrawn { gift.holder } else { 0 },
+        holder: if kind.contains_gift_link() || kind == NotificationKind::Withdrawn { gift.holder_number } else { 0 },
         ..Notice::default()
     };
     notification::schedule(cx, &notice)

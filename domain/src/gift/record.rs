@@ -61,43 +61,47 @@ pub struct SendProgress {
     pub round: u32,
     /// The attempt in flight. Its message may have been sent.
     #[prost(message, optional, tag = "2")]
-    pub begun: Option<SendAttempt>,
+    pub attempt_in_flight: Option<SendAttempt>,
     /// The channels that have rejected this recipient.
     #[prost(message, repeated, tag = "3")]
-    pub rejected: Vec<SendAttempt>,
+    pub rejected_attempts: Vec<SendAttempt>,
     /// The attempt that a provider accepted.
     #[prost(message, optional, tag = "4")]
-    pub sent: Option<SendAttempt>,
+    pub accepted_attempt: Option<SendAttempt>,
     /// The number of failed rounds, not counting those during a provider outage.
     #[prost(uint32, tag = "5")]
-    pub failures: u32,
+    pub failed_rounds: u32,
     /// The start of the current provider outage; 0: there is none.
     #[prost(uint64, tag = "6")]
-    pub waiting_since: u64,
+    pub outage_since: u64,
     /// The number of turns in all rounds. Counted from feature level 2 on.
     #[prost(uint32, tag = "7")]
-    pub turns: u32,
+    pub turn_count: u32,
     /// The nonce of the request that got the newest turn; 0: none. Stored from feature level 4 on.
     #[prost(fixed64, tag = "8")]
-    pub nonce: u64,
+    pub newest_turn_nonce: u64,
     /// True if that request has a nonce, and its turn was resumed.
     #[prost(bool, tag = "9")]
     pub was_resumed: bool,
     /// If the newest turn was resumed, the nonce of the turn that began the attempt; 0: unknown. Stored from feature
     /// level 5 on.
     #[prost(fixed64, tag = "10")]
-    pub first_nonce: u64,
+    pub resumed_attempt_nonce: u64,
 }
 
 impl SendProgress {
     /// Returns the nonce of the turn that began the attempt in flight, or 0 if it is unknown.
     pub(super) fn nonce_of_attempt(&self) -> u64 {
-        if self.was_resumed || self.nonce == 0 { self.first_nonce } else { self.nonce }
+        if self.was_resumed || self.newest_turn_nonce == 0 {
+            self.resumed_attempt_nonce
+        } else {
+            self.newest_turn_nonce
+        }
     }
 
     /// Returns the channel of the attempt in flight, or `Unspecified` if there is none.
     pub(super) fn channel_of_attempt(&self) -> Channel {
-        self.begun.as_ref().map_or(Channel::Unspecified, SendAttempt::channel)
+        self.attempt_in_flight.as_ref().map_or(Channel::Unspecified, SendAttempt::channel)
     }
 }
 
@@ -125,10 +129,10 @@ pub struct RestoreMarks {
     /// The hash of the first link as feature level 3 derived it; empty: none. The lost cluster may have sent that link,
     /// so it works beside the one in [`Gift::secrets`].
     #[prost(bytes = "bytes", tag = "1")]
-    pub former_link: Bytes,
+    pub pre_restore_link_hash: Bytes,
     /// The same for the code.
     #[prost(bytes = "bytes", tag = "2")]
-    pub former_code: Bytes,
+    pub pre_restore_code_hash: Bytes,
     /// True while the stored link and code do not work, because the restore lacked the cluster's key for them.
     #[prost(bool, tag = "3")]
     pub is_link_lost: bool,
@@ -137,7 +141,7 @@ pub struct RestoreMarks {
     pub sent_anew_at: u64,
     /// The value of [`Gift::holder_number`] after a lost link was replaced; 0: none was.
     #[prost(uint32, tag = "5")]
-    pub renewed_holder: u32,
+    pub holder_number_after_renewal: u32,
 }
 
 /// The data that is needed to undo a gift's redemption, which is called a *return*.
@@ -145,10 +149,10 @@ pub struct RestoreMarks {
 pub struct Redemption {
     /// The request id of the redemption that is in effect, or empty.
     #[prost(bytes = "bytes", tag = "1")]
-    pub request: Bytes,
+    pub request_id: Bytes,
     /// The id of the shop's API key that made the newest redemption, or empty.
     #[prost(string, tag = "2")]
-    pub key_id: String,
+    pub shop_key_id: String,
     /// The time of the newest return; 0: there was none.
     #[prost(uint64, tag = "3")]
     pub returned_at: u64,
@@ -176,14 +180,14 @@ pub struct Gift {
     pub send_at: u64,
     /// `send_at` as the caller gave it, if that was a local time.
     #[prost(message, optional, tag = "7")]
-    pub local: Option<LocalTime>,
+    pub send_at_local: Option<LocalTime>,
     #[prost(enumeration = "State", tag = "8")]
     pub state: i32,
     /// The link and the code, once they are generated.
     #[prost(message, optional, tag = "9")]
     pub secrets: Option<GiftSecrets>,
     #[prost(message, optional, tag = "10")]
-    pub sending: Option<SendProgress>,
+    pub send_progress: Option<SendProgress>,
     /// The gift can be used before this time; 0: not sent yet.
     #[prost(uint64, tag = "11")]
     pub expires_at: u64,
@@ -199,7 +203,7 @@ pub struct Gift {
     /// The newest requests that changed the gift. Each holds the command kind (1 byte), the request id (16 bytes), and
     /// the index and time of the log entry that applied it (8 bytes each, big-endian).
     #[prost(bytes = "bytes", repeated, tag = "15")]
-    pub requests: Vec<Bytes>,
+    pub recent_requests: Vec<Bytes>,
     /// The generation of the last command that changed the gift.
     #[prost(uint64, tag = "16")]
     pub version: u64,
@@ -211,35 +215,35 @@ pub struct Gift {
     pub created: u64,
     /// The hash of the original reservation request; 0 after an erasure.
     #[prost(fixed64, tag = "19")]
-    pub fingerprint: u64,
+    pub reservation_fingerprint: u64,
     /// The id of the trigger that sends the gift.
     #[prost(string, tag = "20")]
-    pub send_trigger: String,
+    pub send_trigger_id: String,
     /// The id of the trigger for the next reminder or the expiry.
     #[prost(string, tag = "21")]
-    pub lifetime_timer: String,
+    pub lifetime_timer_id: String,
     /// The reason why the gift failed or needs manual review.
     #[prost(string, tag = "22")]
     pub trouble: String,
     /// The number of the current holder: 1 from the first turn on, and one more with every new link. The tokens that
     /// protect the forms of the gift's page are derived from it.
     #[prost(uint32, tag = "23")]
-    pub holder: u32,
+    pub holder_number: u32,
     /// The shop that redeemed the gift.
     #[prost(string, tag = "24")]
     pub shop: String,
     /// Whether the gift needs manual review.
     #[prost(bool, tag = "25")]
-    pub attention: bool,
+    pub needs_review: bool,
     /// The index of the next reminder.
     #[prost(uint32, tag = "26")]
-    pub next_reminder: u32,
+    pub next_reminder_index: u32,
     /// True if the sender cancelled while the payment was open. If the payment succeeds, it is refunded.
     #[prost(bool, tag = "27")]
     pub is_cancel_requested: bool,
     /// True if the gift failed and nothing was captured, so there is nothing to refund.
     #[prost(bool, tag = "28")]
-    pub unpaid: bool,
+    pub has_failed_unpaid: bool,
     /// True if the link was not delivered. This is a reason for manual review, independent of any other.
     #[prost(bool, tag = "29")]
     pub is_link_undelivered: bool,
@@ -263,10 +267,10 @@ pub struct Gift {
     /// True if the current holder has accepted the gift, or a provider has confirmed the delivery of the current link.
     /// Stored from feature level 4 on.
     #[prost(bool, tag = "50")]
-    pub arrived: bool,
+    pub has_link_arrived: bool,
     /// Present if a restore has marked the gift. Stored from feature level 4 on.
     #[prost(message, optional, boxed, tag = "60")]
-    pub restored: Option<Box<RestoreMarks>>,
+    pub restore_marks: Option<Box<RestoreMarks>>,
     /// Present if the gift was redeemed or returned at feature level 5 or later.
     #[prost(message, optional, boxed, tag = "70")]
     pub redemption: Option<Box<Redemption>>,
@@ -291,16 +295,16 @@ impl Gift {
     /// Returns whether the link with this hash belongs to the current holder.
     pub fn is_current_link(&self, hash: &[u8]) -> bool {
         let link = self.secrets.as_ref().and_then(|secrets| secrets.link.as_ref());
-        link.is_some_and(|link| link.hash == hash || self.holder == 1 && self.is_former_link(hash))
+        link.is_some_and(|link| link.hash == hash || self.holder_number == 1 && self.is_pre_restore_link(hash))
     }
 
-    pub(super) fn is_former_link(&self, hash: &[u8]) -> bool {
-        self.restored.as_ref().is_some_and(|restored| restored.former_link == hash)
+    pub(super) fn is_pre_restore_link(&self, hash: &[u8]) -> bool {
+        self.restore_marks.as_ref().is_some_and(|restored| restored.pre_restore_link_hash == hash)
     }
 
     /// Returns whether the stored link and code do not work, because a restore lacked the cluster's key for them.
-    pub fn has_lost_link(&self) -> bool {
-        self.restored.as_ref().is_some_and(|restored| restored.is_link_lost)
+    pub fn is_link_lost_in_restore(&self) -> bool {
+        self.restore_marks.as_ref().is_some_and(|restored| restored.is_link_lost)
     }
 
     /// Returns whether `now` is before the expiry. The state is not checked.
@@ -311,11 +315,11 @@ impl Gift {
     /// Returns whether the gift is final, unless a shop undoes its redemption. A FAILED gift that was paid must be
     /// refunded first.
     pub fn has_ended(&self) -> bool {
-        matches!(self.state(), State::Used | State::Refunded) || self.state() == State::Failed && self.unpaid
+        matches!(self.state(), State::Used | State::Refunded) || self.state() == State::Failed && self.has_failed_unpaid
     }
 
     /// Returns whether an erasure has marked the gift.
-    pub(super) fn has_erasure(&self) -> bool {
+    pub(super) fn has_erased_party(&self) -> bool {
         self.sender_erased || self.recipient_erased || self.former_recipient_erased
     }
 
@@ -329,7 +333,10 @@ impl Gift {
 
     /// Returns the gift's own message, as opposed to later notifications, if it was sent and has the current link.
     pub(super) fn original_message(&self) -> Option<&SendAttempt> {
-        self.sending.as_ref().and_then(|sending| sending.sent.as_ref()).filter(|_| self.holder == 1)
+        self.send_progress
+            .as_ref()
+            .and_then(|sending| sending.accepted_attempt.as_ref())
+            .filter(|_| self.holder_number == 1)
     }
 
     pub(crate) fn price(&self) -> u64 {
@@ -338,7 +345,7 @@ impl Gift {
 }
 
 /// The event of the first turn. Its text means that the link and the code were generated.
-pub(crate) const BEGUN_EVENT: &str = "a gifticon was drawn, it is being sent";
+pub(crate) const SENDING_STARTED_EVENT: &str = "a gifticon was drawn, it is being sent";
 
 /// Returns the event of a message that a provider has accepted.
 pub(crate) fn sent_event(channel: Channel) -> String {

@@ -12,25 +12,25 @@ use super::sending::{arrival, undelivered};
 use super::{Gift, Redeem, State, add_event, change_state, end_review, find_by_secret, save, timers};
 use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
-use crate::base::idempotency::{Request, RequestKind};
+use crate::base::idempotency::{IdempotentRequest, RequestKind};
 use crate::base::refusal::Refusal;
 use crate::base::{keys, triggers};
 use crate::product::{CodeForm, Product};
-use crate::redemption::{ShopAllowance, ShopKey, foreign_use_error, use_returned_error};
+use crate::redemption::{ShopCallAllowance, ShopKey, other_shops_use_error, use_returned_error};
 
 /// The [`Business`] that applies [`UndoRedemption`].
 #[derive(Clone, Copy, Debug)]
-pub struct Returns;
+pub struct GiftReturns;
 
 /// Undoes the redemption of a gift.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Return {
+pub struct UndoRedemption {
     /// The keyed hash of the code.
     #[prost(bytes = "bytes", tag = "1")]
-    pub code: Bytes,
+    pub code_hash: Bytes,
     /// The request id of the redemption; empty: the newest one.
     #[prost(bytes = "bytes", tag = "2")]
-    pub request: Bytes,
+    pub redemption_request_id: Bytes,
     /// Present if the caller authenticated with a shop's API key.
     #[prost(message, optional, tag = "3")]
     pub shop_key: Option<ShopKey>,
@@ -38,7 +38,7 @@ pub struct Return {
 
 /// The answer to an [`UndoRedemption`]: the part of the gift that a shop may see.
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct ReturnAnswer {
+pub struct UndoRedemptionAnswer {
     /// True if the gift has no such redemption. This is not an error, because a failed command stores nothing, and an
     /// early return must be stored.
     #[prost(bool, tag = "1")]
@@ -52,74 +52,79 @@ pub struct ReturnAnswer {
 }
 
 pub(crate) fn redeem(cx: &mut Context, mut command: Redeem) -> Result<CommandOutcome<Gift>, DomainError> {
-    let mut gift = find_by_secret(cx, &keys::code(cx.namespace(), &command.code), "code")?;
+    let mut gift = find_by_secret(cx, &keys::gift_of_code(cx.namespace(), &command.code_hash), "code")?;
     // A code of digits is easier to guess, so only a shop's registered terminal may redeem it. The server has already
     // checked this; here is the second line of defence.
     if gift.product().code_form() == CodeForm::Digits && command.terminal.is_empty() {
-        return Err(Refusal::not_authenticated().into());
+        return Err(Refusal::terminal_not_authenticated().into());
     }
     // Leave the shop key out of the digest that identifies duplicates, because earlier releases lack that field.
     let shop_key = command.shop_key.take();
-    if let Some(at) = early_return_request(&command.request).applied_at(cx, &gift.id)? {
+    if let Some(at) = early_return_request(&command.request_id).applied_at(cx, &gift.id)? {
         return Err(use_returned_error(at).into());
     }
-    let request = Request::new(RequestKind::Redeem, &command.request, &command);
-    if let Some(original) = request.find_original(cx, &gift.id, &gift.requests)? {
+    let request = IdempotentRequest::new(RequestKind::Redeem, &command.request_id, &command);
+    if let Some(original) = request.find_original(cx, &gift.id, &gift.recent_requests)? {
         return match &gift.redemption {
-            Some(current) if current.request != command.request => Err(use_returned_error(current.returned_at).into()),
-            _ => Ok(original.replay(gift)),
+            Some(current) if current.request_id != command.request_id => {
+                Err(use_returned_error(current.returned_at).into())
+            }
+            _ => Ok(original.replayed_outcome(gift)),
         };
     }
     check_not_expired(cx, &gift, State::Used)?;
     change_state(cx, &mut gift, State::Used, "used")?;
-    request.remember(cx, &gift.id, &mut gift.requests)?;
+    request.remember(cx, &gift.id, &mut gift.recent_requests)?;
     if cx.has_level_5() {
-        shop_allowance(cx, &gift, &command.code, shop_key.as_ref())?.count_use(cx, "support can refund the gift")?;
+        load_shop_allowance(cx, &gift, &command.code_hash, shop_key.as_ref())?
+            .count_use(cx, "support can refund the gift")?;
         let redemption = gift.redemption.get_or_insert_default();
-        redemption.request = command.request;
-        redemption.key_id = shop_key.unwrap_or_default().id;
+        redemption.request_id = command.request_id;
+        redemption.shop_key_id = shop_key.unwrap_or_default().id;
     }
-    gift.shop = cx.truncate(command.shop, 64);
+    gift.shop = cx.truncate_text(command.shop, 64);
     // A used gift has no reminders and does not expire.
-    triggers::cancel_and_clear(cx, &mut gift.lifetime_timer)?;
+    triggers::cancel_and_clear(cx, &mut gift.lifetime_timer_id)?;
     end_review(cx, &mut gift)?;
     save(cx, &mut gift)?;
     Ok(CommandOutcome::applied(gift))
 }
 
-impl Business for Returns {
+impl Business for GiftReturns {
     const NUMBER: u32 = 21;
-    const LEVEL: u32 = LEVEL_0_5;
-    type Command = Return;
-    type Answer = ReturnAnswer;
+    const FEATURE_LEVEL: u32 = LEVEL_0_5;
+    type Command = UndoRedemption;
+    type Answer = UndoRedemptionAnswer;
 
-    fn apply(cx: &mut Context, command: Return) -> Result<CommandOutcome<ReturnAnswer>, DomainError> {
-        let mut gift = find_by_secret(cx, &keys::code(cx.namespace(), &command.code), "code")?;
-        let allowance = shop_allowance(cx, &gift, &command.code, command.shop_key.as_ref())?;
-        let unknown_use = ReturnAnswer { is_use_unknown: true, ..ReturnAnswer::default() };
-        let early_return = early_return_request(&command.request);
+    fn apply(cx: &mut Context, command: UndoRedemption) -> Result<CommandOutcome<UndoRedemptionAnswer>, DomainError> {
+        let mut gift = find_by_secret(cx, &keys::gift_of_code(cx.namespace(), &command.code_hash), "code")?;
+        let allowance = load_shop_allowance(cx, &gift, &command.code_hash, command.shop_key.as_ref())?;
+        let unknown_use = UndoRedemptionAnswer { is_use_unknown: true, ..UndoRedemptionAnswer::default() };
+        let early_return = early_return_request(&command.redemption_request_id);
         if early_return.applied_at(cx, &gift.id)?.is_some() {
             return Ok(CommandOutcome::replayed(unknown_use));
         }
-        let has_request_id = !command.request.is_empty();
-        if has_request_id && !early_return.is_id_known(cx, &gift.id, &gift.requests)? {
+        let has_request_id = !command.redemption_request_id.is_empty();
+        if has_request_id && !early_return.is_id_known(cx, &gift.id, &gift.recent_requests)? {
             // This is an early return. Remember it, unless the shop has reached its limit for this code.
-            if !allowance.is_spent() {
+            if !allowance.is_exhausted() {
                 allowance.count_return(cx)?;
-                early_return.remember(cx, &gift.id, &mut gift.requests)?;
+                early_return.remember(cx, &gift.id, &mut gift.recent_requests)?;
             }
             return Ok(CommandOutcome::applied(unknown_use));
         }
         let redemption = gift.redemption.clone().unwrap_or_default();
-        let is_callers_use = command.shop_key.is_none_or(|key| key.owns(&redemption.key_id, &gift.shop));
+        let is_callers_use =
+            command.shop_key.is_none_or(|key| key.is_same_key_or_shop(&redemption.shop_key_id, &gift.shop));
         // A gift without a `Redemption` record had its only redemption before feature level 5.
-        let is_newest = !has_request_id || gift.redemption.is_none() || redemption.request == command.request;
+        let is_newest =
+            !has_request_id || gift.redemption.is_none() || redemption.request_id == command.redemption_request_id;
         if gift.state() != State::Used || !is_newest {
-            let is_repeat = redemption.returned_at != 0 && (has_request_id || is_callers_use);
-            return Ok(CommandOutcome::replayed(if is_repeat { return_answer(gift) } else { unknown_use }));
+            let is_duplicate = redemption.returned_at != 0 && (has_request_id || is_callers_use);
+            return Ok(CommandOutcome::replayed(if is_duplicate { return_answer(gift) } else { unknown_use }));
         }
         if !is_callers_use {
-            return Err(foreign_use_error().into());
+            return Err(other_shops_use_error().into());
         }
         allowance.count_return(cx)?;
         undo_redemption(cx, &mut gift)?;
@@ -135,30 +140,35 @@ fn undo_redemption(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError>
     add_event(cx, gift, "its use was returned");
     gift.shop.clear();
     let redemption = gift.redemption.get_or_insert_default();
-    redemption.request.clear();
+    redemption.request_id.clear();
     redemption.returned_at = cx.now().as_millis();
     // The holder has shown the code, so the sender can no longer redirect the gift.
-    arrival::record(cx, gift);
+    arrival::mark_arrived(cx, gift);
     undelivered::clear_mark(cx, gift)?;
-    let next_reminder = gift.next_reminder;
+    let next_reminder = gift.next_reminder_index;
     timers::schedule_lifetime_timer(cx, gift, next_reminder)?;
     save(cx, gift)
 }
 
 /// Returns the idempotency request that records an early return of the redemption with this request id.
-fn early_return_request(id: &Bytes) -> Request {
-    Request::new(RequestKind::ReturnGift, id, &())
+fn early_return_request(id: &Bytes) -> IdempotentRequest {
+    IdempotentRequest::new(RequestKind::ReturnGift, id, &())
 }
 
-fn shop_allowance(
+fn load_shop_allowance(
     cx: &Context,
     gift: &Gift,
-    code: &[u8],
+    code_hash: &[u8],
     caller: Option<&ShopKey>,
-) -> Result<ShopAllowance, DomainError> {
-    ShopAllowance::load(cx, code, caller, |name| keys::request(cx.namespace(), &gift.id, name))
+) -> Result<ShopCallAllowance, DomainError> {
+    ShopCallAllowance::load(cx, code_hash, caller, |name| keys::idempotency_record(cx.namespace(), &gift.id, name))
 }
 
-fn return_answer(gift: Gift) -> ReturnAnswer {
-    ReturnAnswer { is_use_unknown: false, state: gift.state, expires_at: gift.expires_at, product: gift.product }
+fn return_answer(gift: Gift) -> UndoRedemptionAnswer {
+    UndoRedemptionAnswer {
+        is_use_unknown: false,
+        state: gift.state,
+        expires_at: gift.expires_at,
+        product: gift.product,
+    }
 }

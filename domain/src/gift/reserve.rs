@@ -4,14 +4,14 @@
 //! asks its leader only if it is missing there.
 
 use scheduler::domain::DomainError;
+use scheduler::injected_bugs::{self, Bug};
 use scheduler::lane::Generation;
-use scheduler::planted::{self, Bug};
 use scheduler::time::{Delay, Timestamp};
 
 use super::timers::schedule_send;
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
-use crate::base::idempotency::OriginalReceipt;
+use crate::base::idempotency::OriginalLogEntry;
 use crate::base::keys;
 use crate::base::refusal::Refusal;
 use crate::ledger::Account;
@@ -21,7 +21,7 @@ use crate::product;
 
 use super::lists::{phone_index, time_index};
 use super::manage::finish_cancellation;
-use super::personal_data::scrub;
+use super::personal_data::redaction;
 use super::{
     Gift, Reserve, State, add_event, change_state, end_review, find, get, notify, save, start_refund, validate,
 };
@@ -30,44 +30,44 @@ use super::{
 /// the result.
 const DECLINE_NOTICE_AFTER: Delay = Delay::from_secs(10);
 /// A gift is still sent if its payment succeeds at most this long after `send_at`. Later it is refunded.
-const PAID_LATE_MAX: Delay = Delay::from_secs(3_600);
+const PAYMENT_LATENESS_MAX: Delay = Delay::from_secs(3_600);
 
 pub(crate) fn reserve(cx: &mut Context, command: Reserve) -> Result<CommandOutcome<Gift>, DomainError> {
-    if let Some(existing) = get(cx, cx.namespace(), &command.gift)? {
-        if existing.fingerprint != command.fingerprint {
+    if let Some(existing) = get(cx, cx.namespace(), &command.gift_id)? {
+        if existing.reservation_fingerprint != command.reservation_fingerprint {
             return Err(Refusal::already_exists("gift").into());
         }
         // This is a duplicate. The first event, which is never dropped, has the log index and time of the original.
         let original = existing
             .events
             .first()
-            .map_or(OriginalReceipt::default(), |event| OriginalReceipt::new(event.log_index, event.at));
-        return Ok(original.replay(existing));
+            .map_or(OriginalLogEntry::default(), |event| OriginalLogEntry::new(event.log_index, event.at));
+        return Ok(original.replayed_outcome(existing));
     }
     // The id of a deleted gift cannot be reused: the provider would confirm the old payment again, and the new gift
     // would cost nothing.
-    if cx.has_level_3() && payment::archived(cx, cx.namespace(), &command.gift)?.is_some() {
+    if cx.has_level_3() && payment::get_archived(cx, cx.namespace(), &command.gift_id)?.is_some() {
         return Err(Refusal::already_exists("gift").into());
     }
     validate::check_reservation(&command, cx.now())?;
-    let product = product::from_command(cx, command.product)?;
+    let product = product::normalize_and_check(cx, command.product)?;
     if !product.on_sale {
         return Err(Refusal::invalid("product_id", "a product that is on sale").into());
     }
     let payment = command.payment.ok_or_else(|| Refusal::invalid("payment", "present"))?;
     let created_generation = cx.generation();
     let mut gift = Gift {
-        id: command.gift,
+        id: command.gift_id,
         sender: command.sender,
         recipient: command.recipient,
         message: command.message,
         product: Some(product),
         send_at: command.send_at,
-        local: command.local,
+        send_at_local: command.send_at_local,
         state: State::Unspecified.into(),
         created_generation: created_generation.number(),
         created: cx.now().as_millis(),
-        fingerprint: command.fingerprint,
+        reservation_fingerprint: command.reservation_fingerprint,
         ..Gift::default()
     };
     change_state(cx, &mut gift, State::PendingPayment, "reserved, the payment begins")?;
@@ -91,7 +91,7 @@ pub(crate) fn handle_paid(cx: &mut Context, payment: &mut Payment, refundable_un
         return Ok(gift);
     }
     let send_at = Timestamp::from_millis(gift.send_at);
-    if cx.now() > send_at.after(PAID_LATE_MAX) {
+    if cx.now() > send_at.after(PAYMENT_LATENESS_MAX) {
         gift.trouble = "the payment was confirmed too late".to_owned();
         change_state(cx, &mut gift, State::Failed, "paid more than an hour after its moment")?;
         return refund_failed_gift(cx, gift, payment, "the gift could not be sent in time");
@@ -126,23 +126,23 @@ fn refund_failed_gift(
 }
 
 /// Fails a gift whose payment was declined, or was captured wrongly and is being refunded.
-pub(crate) fn handle_unpaid(cx: &mut Context, payment: &Payment, captured: bool) -> Result<Gift, DomainError> {
+pub(crate) fn handle_unpaid(cx: &mut Context, payment: &Payment, was_captured: bool) -> Result<Gift, DomainError> {
     let mut gift = find(cx, &payment.id)?;
     gift.trouble = format!("not paid: {}", payment.error);
-    gift.unpaid = !captured;
+    gift.has_failed_unpaid = !was_captured;
     if gift.state() == State::PendingPayment {
         change_state(
             cx,
             &mut gift,
             State::Failed,
-            if captured { "paid wrongly, the money goes back" } else { "not paid" },
+            if was_captured { "paid wrongly, the money goes back" } else { "not paid" },
         )?;
     } else {
         add_event(cx, &mut gift, "money arrived late, it goes back");
     }
     end_review(cx, &mut gift)?;
     let is_too_late_for_reply = cx.now() > Timestamp::from_millis(gift.created).after(DECLINE_NOTICE_AFTER);
-    if !captured && (payment.queries > 0 || is_too_late_for_reply) {
+    if !was_captured && (payment.status_query_count > 0 || is_too_late_for_reply) {
         notify::send(cx, &gift, NotificationKind::Declined)?;
     }
     save(cx, &mut gift)?;
@@ -152,32 +152,32 @@ pub(crate) fn handle_unpaid(cx: &mut Context, payment: &Payment, captured: bool)
 /// Returns the time of the reservation, unless the gift was cancelled or it is too late to send it.
 pub(crate) fn awaits_payment_since(cx: &Context, id: &str) -> Result<Option<Timestamp>, DomainError> {
     let is_wanted = |gift: &Gift| {
-        !gift.is_cancel_requested && cx.now() <= Timestamp::from_millis(gift.send_at).after(PAID_LATE_MAX)
+        !gift.is_cancel_requested && cx.now() <= Timestamp::from_millis(gift.send_at).after(PAYMENT_LATENESS_MAX)
     };
     Ok(get(cx, cx.namespace(), id)?.filter(is_wanted).map(|gift| Timestamp::from_millis(gift.created)))
 }
 
 /// Returns whether [`delete_reservation`] is allowed. A cancelled gift must stay: otherwise a retry of its reservation
 /// would charge for it and send it.
-pub(crate) fn may_withdraw(cx: &Context, id: &str) -> Result<bool, DomainError> {
-    if !cx.has_level_3() || planted::is(Bug::WithdrawsCancelledGift) {
+pub(crate) fn may_delete_reservation(cx: &Context, id: &str) -> Result<bool, DomainError> {
+    if !cx.has_level_3() || injected_bugs::is_enabled(Bug::WithdrawsCancelledGift) {
         return Ok(true);
     }
     Ok(get(cx, cx.namespace(), id)?.is_none_or(|gift| !gift.is_cancel_requested))
 }
 
 /// Deletes a gift and its payment, because the provider was never reached.
-pub(crate) fn withdraw(cx: &mut Context, id: &str) -> Result<(), DomainError> {
+pub(crate) fn delete_reservation(cx: &mut Context, id: &str) -> Result<(), DomainError> {
     let gift = find(cx, id)?;
     if gift.state() != State::PendingPayment {
         return Err(Refusal::wrong_state(gift.state(), State::Unspecified).into());
     }
-    scrub::before_withdrawal(cx, id)?;
+    redaction::before_deleting_reservation(cx, id)?;
     let sender_index_key =
         keys::gift_of_sender(cx.namespace(), &gift.sender().id, Generation::from_number(gift.created_generation));
     let gift_key = keys::gift(cx.namespace(), id);
     let payment_key = keys::payment(cx.namespace(), id);
-    let review_key = keys::attention(cx.namespace(), id);
+    let review_key = keys::gift_needing_review(cx.namespace(), id);
     let notifications_key = keys::notifications(cx.namespace(), id);
     for key in [gift_key, payment_key, sender_index_key, review_key, notifications_key] {
         cx.delete(&key)?;

@@ -10,7 +10,7 @@
 use bytes::Bytes;
 use scheduler::domain::DomainError;
 
-use super::lists::attention::{LINK_LOST_REASON, end_review};
+use super::lists::manual_review::{LINK_LOST_REASON, end_review};
 use super::store::secrets;
 use super::{Gift, GiftSecrets, State, add_event, change_state, find, request_review, save, start_refund};
 use crate::base::context::Context;
@@ -20,23 +20,24 @@ use crate::ledger::{self, Account};
 
 /// Marks a gift so that executors check with the providers before they send it. `pre_restore_secrets` are a second link
 /// and code that the lost cluster may have sent.
-pub(crate) fn mark_restored(
+pub(crate) fn mark_possibly_sent(
     cx: &mut Context,
     id: &str,
     restored_at: u64,
-    former: Option<GiftSecrets>,
+    pre_restore_secrets: Option<GiftSecrets>,
 ) -> Result<(), DomainError> {
     let mut gift = find(cx, id)?;
     gift.restored_at = restored_at;
     if cx.has_level_4() {
-        let restored = gift.restored.get_or_insert_default();
-        if let Some(former) = former.filter(|_| gift.secrets.is_none() && restored.former_link.is_empty())
-            && let Some((link, code)) = former.link_and_code()
-            && secrets::claim(cx, id, &former)?
+        let marks = gift.restore_marks.get_or_insert_default();
+        if let Some(candidate) =
+            pre_restore_secrets.filter(|_| gift.secrets.is_none() && marks.pre_restore_link_hash.is_empty())
+            && let Some((link, code)) = candidate.link_and_code()
+            && secrets::try_add_to_indexes(cx, id, &candidate)?
         {
             // Store only the hashes. When several nodes restore the same partition, their ciphertexts differ.
-            restored.former_link = link.hash.clone();
-            restored.former_code = code.hash.clone();
+            marks.pre_restore_link_hash = link.hash.clone();
+            marks.pre_restore_code_hash = code.hash.clone();
         }
     }
     add_event(cx, &mut gift, "the cluster was restored; it may have been sent already");
@@ -45,16 +46,16 @@ pub(crate) fn mark_restored(
 
 /// Records that no link of the gift works any more. A gift that is still to be sent is sent anew, without a search for
 /// earlier messages. Any other needs manual review once it is SENT.
-pub(crate) fn mark_key_lost(cx: &mut Context, id: &str, restored_at: u64) -> Result<(), DomainError> {
+pub(crate) fn mark_gift_key_lost(cx: &mut Context, id: &str, restored_at: u64) -> Result<(), DomainError> {
     let mut gift = find(cx, id)?;
     let is_unsent = matches!(gift.state(), State::PendingPayment | State::Reserved | State::Sending);
-    gift.restored.get_or_insert_default().is_link_lost = gift.secrets.is_some();
+    gift.restore_marks.get_or_insert_default().is_link_lost = gift.secrets.is_some();
     // The limit on resends must not delay the new link.
     gift.resent_at.clear();
     if is_unsent {
-        send_anew(cx, &mut gift, restored_at)?;
+        reset_for_new_link(cx, &mut gift, restored_at)?;
     }
-    if gift.state().is_held() {
+    if gift.state().is_held_by_recipient() {
         // For a gift whose link is lost, this starts a review instead of ending one.
         end_review(cx, &mut gift)?;
     }
@@ -64,14 +65,14 @@ pub(crate) fn mark_key_lost(cx: &mut Context, id: &str, restored_at: u64) -> Res
 
 /// Gives up on the messages that the lost cluster may have sent. The gift's link and its idempotency keys are derived
 /// from `restored_at` too, so it is sent with new ones.
-pub(super) fn send_anew(cx: &mut Context, gift: &mut Gift, restored_at: u64) -> Result<(), DomainError> {
-    gift.restored.get_or_insert_default().sent_anew_at = restored_at;
+pub(super) fn reset_for_new_link(cx: &mut Context, gift: &mut Gift, restored_at: u64) -> Result<(), DomainError> {
+    gift.restore_marks.get_or_insert_default().sent_anew_at = restored_at;
     gift.restored_at = 0;
-    if let Some(sending) = &mut gift.sending {
-        sending.begun = None;
-        sending.nonce = 0;
+    if let Some(sending) = &mut gift.send_progress {
+        sending.attempt_in_flight = None;
+        sending.newest_turn_nonce = 0;
     }
-    release_former_secrets(cx, gift)
+    unindex_pre_restore_secrets(cx, gift)
 }
 
 /// Replaces a link and a code that were lost with the gift key.
@@ -80,12 +81,12 @@ pub(super) fn replace_lost_secrets(
     gift: &mut Gift,
     secrets: Option<&GiftSecrets>,
 ) -> Result<(), DomainError> {
-    secrets::release(cx, gift.secrets.as_ref().unwrap_or(&GiftSecrets::default()))?;
-    release_former_secrets(cx, gift)?;
+    secrets::remove_from_indexes(cx, gift.secrets.as_ref().unwrap_or(&GiftSecrets::default()))?;
+    unindex_pre_restore_secrets(cx, gift)?;
     // If `secrets` is `None`, the server built the command from an older version of the gift. It retries after the
     // collision error.
-    if !secrets::claim(cx, &gift.id, secrets.unwrap_or(&GiftSecrets::default()))? {
-        return Err(Refusal::collision("the code or link").into());
+    if !secrets::try_add_to_indexes(cx, &gift.id, secrets.unwrap_or(&GiftSecrets::default()))? {
+        return Err(Refusal::secret_collision("the code or link").into());
     }
     gift.secrets = secrets.cloned();
     after_secrets_replaced(cx, gift)
@@ -99,18 +100,18 @@ pub(super) fn renew_lost_link(
 ) -> Result<(), DomainError> {
     replace_lost_secrets(cx, gift, secrets)?;
     // The earlier messages prove nothing about this link.
-    gift.holder += 1;
-    gift.arrived = false;
-    gift.restored.get_or_insert_default().renewed_holder = gift.holder;
+    gift.holder_number += 1;
+    gift.has_link_arrived = false;
+    gift.restore_marks.get_or_insert_default().holder_number_after_renewal = gift.holder_number;
     add_event(cx, gift, "it got a new link and code");
     super::sending::undelivered::clear_mark(cx, gift).map(drop)
 }
 
 /// Invalidates the pre-restore code of a gift that has got a new link and code, and ends its review for a lost link.
 pub(super) fn after_secrets_replaced(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
-    let Some(restored) = &mut gift.restored else { return Ok(()) };
-    release_hash(cx, &mut restored.former_code, keys::code)?;
-    if std::mem::take(&mut restored.is_link_lost) && gift.trouble == LINK_LOST_REASON {
+    let Some(marks) = &mut gift.restore_marks else { return Ok(()) };
+    unindex_and_clear_hash(cx, &mut marks.pre_restore_code_hash, keys::gift_of_code)?;
+    if std::mem::take(&mut marks.is_link_lost) && gift.trouble == LINK_LOST_REASON {
         gift.trouble.clear();
         end_review(cx, gift)?;
     }
@@ -118,74 +119,83 @@ pub(super) fn after_secrets_replaced(cx: &mut Context, gift: &mut Gift) -> Resul
 }
 
 /// Removes the pre-restore link and code from the indexes.
-pub(super) fn release_former_secrets(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
-    let Some(restored) = &mut gift.restored else { return Ok(()) };
-    release_hash(cx, &mut restored.former_link, keys::link)?;
-    release_hash(cx, &mut restored.former_code, keys::code)
+pub(super) fn unindex_pre_restore_secrets(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
+    let Some(marks) = &mut gift.restore_marks else { return Ok(()) };
+    unindex_and_clear_hash(cx, &mut marks.pre_restore_link_hash, keys::gift_of_link)?;
+    unindex_and_clear_hash(cx, &mut marks.pre_restore_code_hash, keys::gift_of_code)
 }
 
-fn release_hash(cx: &mut Context, hash: &mut Bytes, key: fn(&str, &[u8]) -> Vec<u8>) -> Result<(), DomainError> {
-    if hash.is_empty() { Ok(()) } else { cx.delete(&key(cx.namespace(), &std::mem::take(hash))) }
+fn unindex_and_clear_hash(
+    cx: &mut Context,
+    hash: &mut Bytes,
+    index_key: fn(&str, &[u8]) -> Vec<u8>,
+) -> Result<(), DomainError> {
+    if hash.is_empty() { Ok(()) } else { cx.delete(&index_key(cx.namespace(), &std::mem::take(hash))) }
 }
 
 /// Returns whether a restore found the gift due, and it is paid but still not known to be sent.
-pub(super) fn is_in_doubt(cx: &Context, gift: &Gift) -> bool {
+pub(super) fn may_have_been_sent(cx: &Context, gift: &Gift) -> bool {
     let is_unsent = matches!(gift.state(), State::Reserved | State::Sending | State::SendUnknown);
-    cx.has_level_4() && is_unsent && (gift.restored_at != 0 || gift.restored.is_some())
+    cx.has_level_4() && is_unsent && (gift.restored_at != 0 || gift.restore_marks.is_some())
 }
 
 /// Cancels a gift that is in doubt, although its send trigger may have fired. The lost cluster may have refunded it,
 /// and this one must not send it unpaid.
-pub(super) fn cancel(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
+pub(super) fn cancel_possibly_sent(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     let (new_state, account) = match gift.state() {
         State::Reserved => (State::Cancelled, Account::Held),
         _ => (State::Failed, Account::InTransit),
     };
     change_state(cx, gift, new_state, "cancelled after a restore")?;
     stop_sending(cx, gift)?;
-    secrets::release(cx, gift.secrets.as_ref().unwrap_or(&GiftSecrets::default()))?;
-    release_former_secrets(cx, gift)?;
+    secrets::remove_from_indexes(cx, gift.secrets.as_ref().unwrap_or(&GiftSecrets::default()))?;
+    unindex_pre_restore_secrets(cx, gift)?;
     end_review(cx, gift)?;
     start_refund(cx, gift, account, "the gift was cancelled").map(drop)
 }
 
 /// Records a redemption that the restore has lost. Its code may be unknown to this cluster, and the gift may have
 /// expired since, or look unsent.
-pub(crate) fn record_lost_use(cx: &mut Context, id: &str, shop: String, operator: String) -> Result<(), DomainError> {
+pub(crate) fn record_lost_redemption(
+    cx: &mut Context,
+    id: &str,
+    shop: String,
+    operator: String,
+) -> Result<(), DomainError> {
     let mut gift = find(cx, id)?;
     if gift.state() == State::Used {
         return Ok(());
     }
-    if is_in_doubt(cx, &gift) {
+    if may_have_been_sent(cx, &gift) {
         stop_sending(cx, &gift)?;
         if gift.state() == State::Reserved {
             change_state(cx, &mut gift, State::Sending, "the lost cluster began to send it")?;
-            ledger::post(cx, id, Account::Held, Account::InTransit, gift.price())?;
+            ledger::post_movement(cx, id, Account::Held, Account::InTransit, gift.price())?;
         }
         change_state(cx, &mut gift, State::Sent, "the lost cluster sent it")?;
-        ledger::post(cx, id, Account::InTransit, Account::Delivered, gift.price())?;
+        ledger::post_movement(cx, id, Account::InTransit, Account::Delivered, gift.price())?;
     }
     if gift.state() == State::Sent {
         change_state(cx, &mut gift, State::Accepted, "it was accepted before the restore")?;
     }
-    let description = format!("{} says that it was used before the restore", cx.truncate(operator, 64));
+    let description = format!("{} says that it was used before the restore", cx.truncate_text(operator, 64));
     change_state(cx, &mut gift, State::Used, &description)?;
-    gift.shop = cx.truncate(shop, 64);
-    triggers::cancel_and_clear(cx, &mut gift.lifetime_timer)?;
+    gift.shop = cx.truncate_text(shop, 64);
+    triggers::cancel_and_clear(cx, &mut gift.lifetime_timer_id)?;
     end_review(cx, &mut gift)?;
     save(cx, &mut gift)
 }
 
 fn stop_sending(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
-    cx.drop_dead_letter(&gift.send_trigger)?;
-    cx.abort_trigger(&gift.send_trigger)
+    cx.drop_dead_letter(&gift.send_trigger_id)?;
+    cx.abort_trigger(&gift.send_trigger_id)
 }
 
 /// Puts a gift whose send trigger has become a dead letter up for manual review, if the lost cluster may have sent it.
 /// Returns whether it did. A refund would kill a link that its recipient may have.
-pub(super) fn review_dead_letter(cx: &mut Context, gift: &Gift) -> Result<bool, DomainError> {
+pub(super) fn request_review_if_possibly_sent(cx: &mut Context, gift: &Gift) -> Result<bool, DomainError> {
     const REVIEW_REASON: &str = "it may have been sent before a restore: requeue its dead letter, or cancel it";
-    let needs_review = gift.restored_at != 0 && gift.state() != State::SendUnknown && is_in_doubt(cx, gift);
+    let needs_review = gift.restored_at != 0 && gift.state() != State::SendUnknown && may_have_been_sent(cx, gift);
     if needs_review {
         request_review(cx, &gift.id, REVIEW_REASON)?;
     }

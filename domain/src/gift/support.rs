@@ -8,12 +8,12 @@ use scheduler::upgrade::LEVEL_0_3;
 
 use super::sending::{arrival, redirect, undelivered};
 use super::{
-    Correction, Gift, State, add_event, change_state, end_review, expect_version, find, notify, receive, save,
-    start_refund,
+    Gift, PhoneCorrection, State, add_event, change_state, check_expected_version, end_review, find, notify, receive,
+    save, start_refund,
 };
 use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
-use crate::base::idempotency::{Request, RequestKind};
+use crate::base::idempotency::{IdempotentRequest, RequestKind};
 use crate::base::refusal::{Detail, Refusal};
 use crate::base::triggers;
 use crate::ledger::Account;
@@ -31,15 +31,15 @@ pub struct Support;
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct SupportCommand {
     #[prost(string, tag = "1")]
-    pub gift: String,
+    pub gift_id: String,
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "2")]
-    pub request: Bytes,
+    pub request_id: Bytes,
     /// 0 matches any version.
     #[prost(uint64, tag = "3")]
     pub expected_version: u64,
-    #[prost(oneof = "SupportKind", tags = "4, 5, 6")]
-    pub kind: Option<SupportKind>,
+    #[prost(oneof = "SupportAction", tags = "4, 5, 6")]
+    pub kind: Option<SupportAction>,
     /// The new link and code for a resend, if a restore from a backup has made the stored ones unusable.
     #[prost(message, optional, tag = "10")]
     pub secrets: Option<super::GiftSecrets>,
@@ -47,7 +47,7 @@ pub struct SupportCommand {
 
 /// The action of a [`SupportCommand`].
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
-pub enum SupportKind {
+pub enum SupportAction {
     /// Sends the current link to its holder again.
     #[prost(message, tag = "4")]
     Resend(()),
@@ -56,51 +56,51 @@ pub enum SupportKind {
     Refund(()),
     /// Gives the gift another phone number, and sends a new link there if it was sent. Needs feature level 4.
     #[prost(message, tag = "6")]
-    Correct(Correction),
+    CorrectPhone(PhoneCorrection),
 }
 
 impl Business for Support {
     const NUMBER: u32 = 13;
-    const LEVEL: u32 = LEVEL_0_3;
+    const FEATURE_LEVEL: u32 = LEVEL_0_3;
     type Command = SupportCommand;
     type Answer = Gift;
 
     fn apply(cx: &mut Context, command: SupportCommand) -> Result<CommandOutcome<Gift>, DomainError> {
-        let is_known = |kind: &SupportKind| cx.has_level_4() || !matches!(kind, SupportKind::Correct(_));
+        let is_known = |kind: &SupportAction| cx.has_level_4() || !matches!(kind, SupportAction::CorrectPhone(_));
         let Some(kind) = command.kind.filter(is_known) else {
             return Err(DomainError::Halt("a support command that this build does not know".to_owned()));
         };
         let request = match &kind {
-            SupportKind::Resend(()) => Request::new(RequestKind::ResendGift, &command.request, &()),
-            SupportKind::Refund(()) => Request::new(RequestKind::RefundGift, &command.request, &()),
-            SupportKind::Correct(correction) => {
-                Request::new(RequestKind::CorrectGift, &command.request, &correction.checksum)
+            SupportAction::Resend(()) => IdempotentRequest::new(RequestKind::ResendGift, &command.request_id, &()),
+            SupportAction::Refund(()) => IdempotentRequest::new(RequestKind::RefundGift, &command.request_id, &()),
+            SupportAction::CorrectPhone(correction) => {
+                IdempotentRequest::new(RequestKind::CorrectGift, &command.request_id, &correction.checksum)
             }
         };
-        let mut gift = find(cx, &command.gift)?;
-        if let Some(original) = request.find_original(cx, &gift.id, &gift.requests)? {
-            return Ok(original.replay(without_secrets(gift)));
+        let mut gift = find(cx, &command.gift_id)?;
+        if let Some(original) = request.find_original(cx, &gift.id, &gift.recent_requests)? {
+            return Ok(original.replayed_outcome(without_secrets(gift)));
         }
-        expect_version(&gift, command.expected_version)?;
+        check_expected_version(&gift, command.expected_version)?;
         match kind {
-            SupportKind::Resend(()) => {
-                if gift.has_lost_link() && gift.state().is_held() {
+            SupportAction::Resend(()) => {
+                if gift.is_link_lost_in_restore() && gift.state().is_held_by_recipient() {
                     super::restored::renew_lost_link(cx, &mut gift, command.secrets.as_ref())?;
                 }
                 resend(cx, &mut gift)?;
             }
-            SupportKind::Refund(()) => refund(cx, &mut gift)?,
-            SupportKind::Correct(correction) => correct(cx, &mut gift, correction)?,
+            SupportAction::Refund(()) => refund(cx, &mut gift)?,
+            SupportAction::CorrectPhone(correction) => correct_phone(cx, &mut gift, correction)?,
         }
-        request.remember(cx, &gift.id, &mut gift.requests)?;
+        request.remember(cx, &gift.id, &mut gift.recent_requests)?;
         save(cx, &mut gift)?;
         Ok(CommandOutcome::applied(without_secrets(gift)))
     }
 }
 
 fn resend(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
-    if !gift.state().is_held() {
-        return Err(wrong_state(gift, State::Sent, "only a SENT or ACCEPTED gift can be resent").into());
+    if !gift.state().is_held_by_recipient() {
+        return Err(wrong_state_error(gift, State::Sent, "only a SENT or ACCEPTED gift can be resent").into());
     }
     receive::check_not_expired(cx, gift, gift.state())?;
     let now = cx.now().as_millis();
@@ -108,39 +108,44 @@ fn resend(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     gift.resent_at.retain(|at| at + window > now);
     if gift.resent_at.len() >= RESENDS_MAX {
         let text = format!("the link was resent {RESENDS_MAX} times in the last 24 hours, which is the limit");
-        return Err(Refusal::named("LIMIT_REACHED", text, [Detail::at("retryAt", gift.resent_at[0] + window)]).into());
+        return Err(Refusal::with_reason(
+            "LIMIT_REACHED",
+            text,
+            [Detail::timestamp("retryAt", gift.resent_at[0] + window)],
+        )
+        .into());
     }
     // The link takes the same way as the first time: to the recipient without push (`Arrived`), or to the sender to
     // forward (`PassOn`).
     let is_scheduled = if gift.recipient().gift_channels().is_empty() {
         notify::send(cx, gift, NotificationKind::PassOn)?
     } else {
-        notify::send_except(cx, gift, NotificationKind::Arrived, &[Channel::Push])?
+        notify::send_excluding_channels(cx, gift, NotificationKind::Arrived, &[Channel::Push])?
     };
     if !is_scheduled {
-        return Err(wrong_state(gift, State::Sent, "neither its recipient nor its sender has an address").into());
+        return Err(wrong_state_error(gift, State::Sent, "neither its recipient nor its sender has an address").into());
     }
     gift.resent_at.push(now);
     add_event(cx, gift, "its link is sent again");
     Ok(())
 }
 
-fn correct(cx: &mut Context, gift: &mut Gift, correction: Correction) -> Result<(), DomainError> {
+fn correct_phone(cx: &mut Context, gift: &mut Gift, correction: PhoneCorrection) -> Result<(), DomainError> {
     let explanation = match gift.state() {
         // Before the restore, the old cluster may have sent the link to the old number. So the new number needs another
         // link.
         State::Reserved if gift.restored_at != 0 => {
-            super::restored::send_anew(cx, gift, cx.now().as_millis())?;
-            return redirect::correct(cx, gift, correction);
+            super::restored::reset_for_new_link(cx, gift, cx.now().as_millis())?;
+            return redirect::correct_phone(cx, gift, correction);
         }
-        State::Reserved | State::Sent => return redirect::correct(cx, gift, correction),
+        State::Reserved | State::Sent => return redirect::correct_phone(cx, gift, correction),
         // The holder has inherited the state with a transfer, and the link was not delivered.
         State::Accepted if undelivered::is_marked(gift) && !arrival::is_proven(cx, gift) => {
-            return redirect::correct(cx, gift, correction);
+            return redirect::correct_phone(cx, gift, correction);
         }
         _ => "only the number of a RESERVED or SENT gift can be corrected",
     };
-    Err(wrong_state(gift, State::Sent, explanation).into())
+    Err(wrong_state_error(gift, State::Sent, explanation).into())
 }
 
 /// Cancels a sent gift, and starts its refund.
@@ -148,24 +153,24 @@ fn correct(cx: &mut Context, gift: &mut Gift, correction: Correction) -> Result<
 /// The link and the code still lead to the gift, as after an expiry. So its page can show what happened, and a shop's
 /// attempt is rejected for the state instead of counting as a guessed code.
 fn refund(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
-    if !gift.state().is_held() {
-        return Err(wrong_state(gift, State::Cancelled, "only a SENT or ACCEPTED gift can be refunded").into());
+    if !gift.state().is_held_by_recipient() {
+        return Err(wrong_state_error(gift, State::Cancelled, "only a SENT or ACCEPTED gift can be refunded").into());
     }
-    redirect::notify_withdrawal(cx, gift)?;
+    redirect::notify_link_revoked(cx, gift)?;
     change_state(cx, gift, State::Cancelled, "cancelled by the seller after it was sent")?;
-    triggers::cancel_and_clear(cx, &mut gift.lifetime_timer)?;
+    triggers::cancel_and_clear(cx, &mut gift.lifetime_timer_id)?;
     undelivered::clear_mark(cx, gift)?;
     end_review(cx, gift)?;
     start_refund(cx, gift, Account::Delivered, "the seller cancelled the gift").map(drop)
 }
 
-/// Like [`Refusal::wrong_state`], whose text would be untrue here: a RESERVED gift can become SENT or CANCELLED.
-fn wrong_state(gift: &Gift, wanted: State, explanation: &str) -> Refusal {
+/// Like [`Refusal::wrong_state_error`], whose text would be untrue here: a RESERVED gift can become SENT or CANCELLED.
+fn wrong_state_error(gift: &Gift, wanted: State, explanation: &str) -> Refusal {
     let state = gift.state().name();
     let details = [Detail::text("state", state), Detail::text("wanted", wanted.name())];
-    Refusal::named("WRONG_STATE", format!("the gift is {state}; {explanation}"), details)
+    Refusal::with_reason("WRONG_STATE", format!("the gift is {state}; {explanation}"), details)
 }
 
 fn without_secrets(gift: Gift) -> Gift {
-    Gift { secrets: None, requests: Vec::new(), ..gift }
+    Gift { secrets: None, recent_requests: Vec::new(), ..gift }
 }

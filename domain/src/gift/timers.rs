@@ -23,21 +23,21 @@ const DELIVERY_CHECK_DELAY: Delay = Delay::from_secs(300);
 
 /// Schedules the trigger that sends the gift. `round` is 1 for the first one, and grows with every retry.
 pub(super) fn schedule_send(cx: &mut Context, gift: &mut Gift, due: Timestamp, round: u32) -> Result<(), DomainError> {
-    let local = gift.local.clone().filter(|_| round == 1);
+    let local = gift.send_at_local.clone().filter(|_| round == 1);
     // The previous round's trigger is being completed, or is obsolete.
-    triggers::cancel_and_clear(cx, &mut gift.send_trigger)?;
+    triggers::cancel_and_clear(cx, &mut gift.send_trigger_id)?;
     let plan = TriggerPlan {
         subject: &gift.id,
         purpose: Purpose::Send,
-        topic: triggers::GIFT_SEND,
+        topic: triggers::GIFT_SEND_TOPIC,
         due,
-        local,
+        local_time: local,
         payload: SendWork { gift: gift.id.clone(), round, ..SendWork::default() }.encode_to_vec(),
         class: Class::High,
         // A provider's error completes the trigger normally. These retries only cover executors that crashed.
         retry: triggers::retry_policy(10, 1_000, 60_000),
     };
-    gift.send_trigger = triggers::schedule(cx, plan)?;
+    gift.send_trigger_id = triggers::schedule(cx, plan)?;
     Ok(())
 }
 
@@ -51,14 +51,14 @@ pub(crate) fn schedule_delivery_check(
     if !cx.has_level_2() || !matches!(channel, Channel::Kakao | Channel::Sms) || provider_id.is_empty() {
         return Ok(());
     }
-    let round = gift.sending.as_ref().map_or(0, |sending| sending.round);
+    let round = gift.send_progress.as_ref().map_or(0, |sending| sending.round);
     let work = SendWork { gift: gift.id.clone(), round, channel: channel.into(), provider_id: provider_id.into() };
     let plan = TriggerPlan {
         subject: &gift.id,
-        purpose: Purpose::Find,
-        topic: triggers::GIFT_FIND,
+        purpose: Purpose::CheckSend,
+        topic: triggers::GIFT_SEND_CHECK_TOPIC,
         due: cx.now().after(DELIVERY_CHECK_DELAY),
-        local: None,
+        local_time: None,
         payload: work.encode_to_vec(),
         class: Class::Low,
         // Check for more than a day: that is how long providers retry a phone that is off.
@@ -74,18 +74,23 @@ pub(super) fn schedule_lifetime_timer(cx: &mut Context, gift: &mut Gift, first_i
     let now = cx.now().as_millis();
     let upcoming = (0..).zip(&gift.remind_at).find(|(number, at)| *number >= first_index && **at > now);
     let (purpose, due, command) = match upcoming {
-        Some((number, at)) => {
-            (Purpose::Remind, *at, stored::encode_command(Remind::NUMBER, &Remind { gift: gift.id.clone(), number }))
-        }
+        Some((number, at)) => (
+            Purpose::Remind,
+            *at,
+            stored::encode_command(
+                Remind::COMMAND_FIELD_NUMBER,
+                &Remind { gift_id: gift.id.clone(), reminder_index: number },
+            ),
+        ),
         None => (
             Purpose::Expire,
             gift.expires_at,
-            stored::encode_command(Expire::NUMBER, &Expire { gift: gift.id.clone() }),
+            stored::encode_command(Expire::COMMAND_FIELD_NUMBER, &Expire { gift_id: gift.id.clone() }),
         ),
     };
     // `u32::MAX` means that no reminder is left.
-    gift.next_reminder = upcoming.map_or(u32::MAX, |(number, _)| number);
-    triggers::cancel_and_clear(cx, &mut gift.lifetime_timer)?;
-    gift.lifetime_timer = triggers::schedule_internal(cx, &gift.id, purpose, Timestamp::from_millis(due), command)?;
+    gift.next_reminder_index = upcoming.map_or(u32::MAX, |(number, _)| number);
+    triggers::cancel_and_clear(cx, &mut gift.lifetime_timer_id)?;
+    gift.lifetime_timer_id = triggers::schedule_internal(cx, &gift.id, purpose, Timestamp::from_millis(due), command)?;
     Ok(())
 }

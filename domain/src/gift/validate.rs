@@ -16,7 +16,7 @@ pub const SEND_AHEAD_MIN: Delay = Delay::from_secs(600);
 /// The longest time between reserving and sending: a leap year.
 pub const SEND_AHEAD_MAX: Delay = Delay::from_days(366);
 /// A gift can be changed until this long before it is sent.
-pub const EDIT_BEFORE: Delay = Delay::from_secs(3_600);
+pub const EDIT_CUTOFF_BEFORE_SEND: Delay = Delay::from_secs(3_600);
 /// The maximum length of a message, in characters.
 pub const MESSAGE_CHARS_MAX: usize = 500;
 /// The maximum length of a person's name, in characters.
@@ -28,7 +28,7 @@ fn require(is_valid: bool, field: &str, expected: &str) -> Result<(), Refusal> {
 
 /// Validates a reservation.
 pub(super) fn check_reservation(command: &Reserve, now: Timestamp) -> Result<(), Refusal> {
-    check_id("gift_id", &command.gift)?;
+    check_id("gift_id", &command.gift_id)?;
     let sender = command.sender.as_ref().ok_or_else(|| Refusal::invalid("sender", "present"))?;
     require(
         (1..=64).contains(&sender.id.len()) && sender.id.bytes().all(|byte| byte.is_ascii_graphic()),
@@ -40,14 +40,14 @@ pub(super) fn check_reservation(command: &Reserve, now: Timestamp) -> Result<(),
     check_party("recipient", recipient)?;
     check_reachable(recipient, sender)?;
     check_message(&command.message)?;
-    check_local_time(command.local.as_ref())?;
+    check_local_time(command.send_at_local.as_ref())?;
     check_send_time(command.send_at, now)
 }
 
 /// Requires that the gift's secret URL can reach the recipient, or the sender who then forwards it.
 pub(super) fn check_reachable(recipient: &Party, sender: &Party) -> Result<(), Refusal> {
     require(
-        !recipient.gift_channels().is_empty() || !sender.news_channels().is_empty(),
+        !recipient.gift_channels().is_empty() || !sender.notification_channels().is_empty(),
         "recipient",
         "a phone number, Kakao id or e-mail address, or a sender with one who can pass the link on",
     )
@@ -71,7 +71,8 @@ pub(super) fn check_send_time(send_at: u64, now: Timestamp) -> Result<(), Refusa
 /// Requires that the local time fits in a trigger. The trigger is scheduled after the payment, when it is too late to
 /// reject.
 pub(super) fn check_local_time(local: Option<&LocalTime>) -> Result<(), Refusal> {
-    let fits = |local: &LocalTime| local.date_time.len() <= 64 && local.zone.len() <= 64 && local.tzdb.len() <= 64;
+    let fits =
+        |local: &LocalTime| local.date_time.len() <= 64 && local.zone.len() <= 64 && local.tzdb_version.len() <= 64;
     require(local.is_none_or(fits), "local", "at most 64 bytes in each field")
 }
 
@@ -84,7 +85,7 @@ pub fn check_party(field: &str, party: &Party) -> Result<(), Refusal> {
     require(party.kakao.len() <= 64, "kakao", "at most 64 bytes")?;
     require(party.email.len() <= 254, "email", "at most 254 bytes")?;
     require(party.push_token.len() <= 512, "push_token", "at most 512 bytes")?;
-    require(party.zone.len() <= 64, "zone", "an IANA name of at most 64 bytes")?;
+    require(party.time_zone.len() <= 64, "zone", "an IANA name of at most 64 bytes")?;
     require(party.language.len() <= 16, "language", "ko or en")
 }
 
@@ -97,7 +98,7 @@ fn is_e164(phone: &str) -> bool {
 const VALIDITY_MAX: Delay = Delay::from_days(product::VALID_DAYS_MAX as u64 + 2);
 
 /// Validates the expiry and the reminders of a gift that is sent now.
-pub(crate) fn check_validity(cx: &Context, expires_at: u64, remind_at: &[u64]) -> Result<(), Refusal> {
+pub(crate) fn check_expiry_and_reminders(cx: &Context, expires_at: u64, remind_at: &[u64]) -> Result<(), Refusal> {
     let at = Timestamp::from_millis(expires_at);
     let is_in_range = at > cx.now() && at <= cx.now().after(VALIDITY_MAX);
     let are_reminders_in_order = remind_at.is_sorted() && remind_at.iter().all(|at| *at < expires_at);

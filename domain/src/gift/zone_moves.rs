@@ -13,54 +13,54 @@ use crate::base::{keys, stored};
 
 /// The [`Business`] that applies [`TimeZoneMove`]. It answers whether the gift has moved.
 #[derive(Clone, Copy, Debug)]
-pub struct ZoneMoves;
+pub struct TimeZoneMoves;
 
 /// Moves an unsent gift to another timestamp. Does nothing if its time has changed or arrived in the meantime.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct ZoneMove {
+pub struct TimeZoneMove {
     #[prost(string, tag = "1")]
-    pub gift: String,
+    pub gift_id: String,
     /// The current timestamp, in milliseconds.
     #[prost(uint64, tag = "2")]
-    pub from: u64,
+    pub old_send_at: u64,
     /// The new timestamp. If it has passed, the gift is sent at once.
     #[prost(uint64, tag = "3")]
-    pub to: u64,
+    pub new_send_at: u64,
     /// The gift's local time, with the new version of the zone data.
     #[prost(message, optional, tag = "4")]
-    pub local: Option<LocalTime>,
+    pub send_at_local: Option<LocalTime>,
 }
 
-impl Business for ZoneMoves {
+impl Business for TimeZoneMoves {
     const NUMBER: u32 = 8;
-    const LEVEL: u32 = LEVEL_0_2;
-    type Command = ZoneMove;
+    const FEATURE_LEVEL: u32 = LEVEL_0_2;
+    type Command = TimeZoneMove;
     type Answer = bool;
 
-    fn apply(cx: &mut Context, command: ZoneMove) -> Result<CommandOutcome<bool>, DomainError> {
-        validate::check_local_time(command.local.as_ref())?;
-        let mut gift = find(cx, &command.gift)?;
-        let local_times = gift.local.as_ref().zip(command.local.as_ref());
-        let is_same_local_time =
-            local_times.is_some_and(|(old, new)| *old == LocalTime { tzdb: old.tzdb.clone(), ..new.clone() });
-        if !is_unsent(&gift) || gift.send_at != command.from || !is_same_local_time {
+    fn apply(cx: &mut Context, command: TimeZoneMove) -> Result<CommandOutcome<bool>, DomainError> {
+        validate::check_local_time(command.send_at_local.as_ref())?;
+        let mut gift = find(cx, &command.gift_id)?;
+        let local_times = gift.send_at_local.as_ref().zip(command.send_at_local.as_ref());
+        let is_same_local_time = local_times
+            .is_some_and(|(old, new)| *old == LocalTime { tzdb_version: old.tzdb_version.clone(), ..new.clone() });
+        if !is_unsent(&gift) || gift.send_at != command.old_send_at || !is_same_local_time {
             return Ok(CommandOutcome::applied(false));
         }
         // An unpaid gift has no send trigger yet.
         if gift.state() == State::Reserved {
             let reschedule = Reschedule {
                 namespace: cx.namespace().to_owned(),
-                id: gift.send_trigger.clone(),
-                when: Some(When::At(command.to)),
-                local: command.local.clone(),
+                id: gift.send_trigger_id.clone(),
+                when: Some(When::At(command.new_send_at)),
+                local_time: command.send_at_local.clone(),
                 ..Reschedule::default()
             };
-            if cx.reschedule(reschedule)?.is_err() {
+            if cx.reschedule_trigger(reschedule)?.is_err() {
                 return Ok(CommandOutcome::applied(false));
             }
         }
-        time_index::set_send_time(cx, &mut gift, command.to)?;
-        gift.local = command.local;
+        time_index::set_send_time(cx, &mut gift, command.new_send_at)?;
+        gift.send_at_local = command.send_at_local;
         add_event(cx, &mut gift, "moved, because the rules of its time zone have changed");
         save(cx, &mut gift)?;
         Ok(CommandOutcome::applied(true))
@@ -69,25 +69,25 @@ impl Business for ZoneMoves {
 
 /// An unsent gift that has a local time.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LocalGift {
+pub struct LocalTimeGift {
     pub namespace: String,
     pub id: String,
     /// The timestamp that the local time was resolved to, in milliseconds.
     pub send_at: u64,
-    pub local: LocalTime,
+    pub send_at_local: LocalTime,
 }
 
 /// Scans the next `rows_max` gifts of all namespaces. Returns the unsent ones that have a local time, and the key to
 /// continue at if there may be more.
-pub fn local_gifts(
+pub fn scan_local_time_gifts(
     rows: &dyn Read,
     from: Option<&[u8]>,
     rows_max: usize,
-) -> Result<(Vec<LocalGift>, Option<Vec<u8>>), StoreError> {
-    let (gifts, next) = stored::page::<Gift>(rows, "gift", keys::GIFT, from, rows_max)?;
+) -> Result<(Vec<LocalTimeGift>, Option<Vec<u8>>), StoreError> {
+    let (gifts, next) = stored::scan_table_page::<Gift>(rows, "gift", keys::GIFT, from, rows_max)?;
     let unsent = gifts.into_iter().filter(|(_, gift)| is_unsent(gift));
     let to_local_gift = |(namespace, gift): (String, Gift)| {
-        Some(LocalGift { namespace, id: gift.id, send_at: gift.send_at, local: gift.local? })
+        Some(LocalTimeGift { namespace, id: gift.id, send_at: gift.send_at, send_at_local: gift.send_at_local? })
     };
     Ok((unsent.filter_map(to_local_gift).collect(), next))
 }

@@ -3,7 +3,7 @@
 //!
 //! <https://www.crockford.com/base32.html> defines the check symbol as the number modulo 37.
 
-use super::code::{Code, CodeError, SLOTS, slot_mask};
+use super::code::{Code, CodeError, HASH_SLOT_COUNT, slot_mask};
 use crate::product::CodeForm;
 
 /// The length of a code.
@@ -17,7 +17,7 @@ const RANDOM_BITS: u32 = 63;
 
 pub(super) fn encode(slot: u16, bits: u64) -> String {
     let random = bits & ((1 << RANDOM_BITS) - 1);
-    let masked_slot = (slot % SLOTS) ^ slot_mask(random);
+    let masked_slot = (slot % HASH_SLOT_COUNT) ^ slot_mask(random);
     let number = u128::from(random) << 12 | u128::from(masked_slot);
     let symbol_at = |position: usize| ALPHABET[(number >> (5 * position) & 31) as usize] as char;
     let mut text: String = (0..LENGTH - 1).rev().map(symbol_at).collect();
@@ -26,18 +26,18 @@ pub(super) fn encode(slot: u16, bits: u64) -> String {
 }
 
 pub(super) fn parse(text: &[u8]) -> Result<Code, CodeError> {
-    let (&check, digits) = text.split_last().ok_or(CodeError::Shape)?;
+    let (&check, digits) = text.split_last().ok_or(CodeError::Malformed)?;
     let mut number: u128 = 0;
     for &byte in digits {
         number = number << 5 | symbol_value(byte, ALPHABET)? as u128;
     }
     if number % 37 != symbol_value(check, CHECK_SYMBOLS)? as u128 {
-        return Err(CodeError::Check);
+        return Err(CodeError::WrongCheckCharacter);
     }
     let random = (number >> 12) as u64;
     let masked_slot = (number & 0xfff) as u16;
     let slot = masked_slot ^ slot_mask(random);
-    Ok(Code { text: encode(slot, random), slot, form: CodeForm::Base32 })
+    Ok(Code { text: encode(slot, random), hash_slot: slot, form: CodeForm::Base32 })
 }
 
 fn symbol_value(byte: u8, alphabet: &[u8]) -> Result<usize, CodeError> {
@@ -46,5 +46,5 @@ fn symbol_value(byte: u8, alphabet: &[u8]) -> Result<usize, CodeError> {
         b'I' | b'L' => b'1',
         byte => byte,
     };
-    alphabet.iter().position(|symbol| *symbol == byte).ok_or(CodeError::Shape)
+    alphabet.iter().position(|symbol| *symbol == byte).ok_or(CodeError::Malformed)
 }

@@ -16,7 +16,7 @@ const TABLE: [[u8; 10]; 10] = [
 ];
 
 /// Returns the check digit. It is 0 for digits that already end with their check digit.
-pub(super) fn damm(digits: impl Iterator<Item = u8>) -> u8 {
+pub(super) fn damm_check_digit(digits: impl Iterator<Item = u8>) -> u8 {
     digits.fold(0, |interim, digit| TABLE[usize::from(interim)][usize::from(digit % 10)])
 }
 
@@ -27,7 +27,7 @@ mod tests {
     /// The usual published example.
     #[test]
     fn of_572_is_4() {
-        assert_eq!(damm([5, 7, 2].into_iter()), 4);
-        assert_eq!(damm([5, 7, 2, 4].into_iter()), 0);
+        assert_eq!(damm_check_digit([5, 7, 2].into_iter()), 4);
+        assert_eq!(damm_check_digit([5, 7, 2, 4].into_iter()), 0);
     }
 }

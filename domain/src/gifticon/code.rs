@@ -6,7 +6,7 @@
 use crate::product::CodeForm;
 
 /// The number of hash slots in a cluster. A code contains the slot of its gift.
-pub const SLOTS: u16 = 4_096;
+pub const HASH_SLOT_COUNT: u16 = 4_096;
 
 /// A parsed code.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub struct Code {
     /// The canonical spelling.
     pub text: String,
     /// The slot of its gift.
-    pub slot: u16,
+    pub hash_slot: u16,
     pub form: CodeForm,
 }
 
@@ -25,15 +25,15 @@ pub enum CodeError {
     #[error(
         "expected 16 letters and digits, or 20 digits, with or without spaces and hyphens; a last * ~ $ = is part of the code"
     )]
-    Shape,
+    Malformed,
     /// The check character does not match.
     #[error("expected another last character: a character is wrong, or two are swapped")]
-    Check,
+    WrongCheckCharacter,
 }
 
 /// Returns the mask for a slot: 12 bits that depend on the rest of the code.
 pub(super) fn slot_mask(random_bits: u64) -> u16 {
     use sha2::{Digest, Sha256};
     let digest = Sha256::digest(random_bits.to_be_bytes());
-    u16::from_be_bytes([digest[0], digest[1]]) & (SLOTS - 1)
+    u16::from_be_bytes([digest[0], digest[1]]) & (HASH_SLOT_COUNT - 1)
 }

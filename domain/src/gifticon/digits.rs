@@ -4,8 +4,8 @@
 //! They are easier to guess than codes with letters, so shops' terminals must authenticate to redeem them and are
 //! locked after repeated failures.
 
-use super::check_digit::damm;
-use super::code::{Code, CodeError, SLOTS, slot_mask};
+use super::check_digit::damm_check_digit;
+use super::code::{Code, CodeError, HASH_SLOT_COUNT, slot_mask};
 use crate::product::CodeForm;
 
 /// The length of a code.
@@ -15,28 +15,28 @@ const RANDOM_BITS: u32 = 51;
 
 pub(super) fn encode(slot: u16, bits: u64) -> String {
     let random = bits & ((1 << RANDOM_BITS) - 1);
-    let masked_slot = (slot % SLOTS) ^ slot_mask(random);
+    let masked_slot = (slot % HASH_SLOT_COUNT) ^ slot_mask(random);
     let number = random << 12 | u64::from(masked_slot);
     let digits = format!("{number:019}");
-    let check = damm(digits.bytes().map(|byte| byte - b'0'));
+    let check = damm_check_digit(digits.bytes().map(|byte| byte - b'0'));
     format!("{digits}{check}")
 }
 
 pub(super) fn parse(text: &[u8]) -> Result<Code, CodeError> {
     if !text.iter().all(u8::is_ascii_digit) {
-        return Err(CodeError::Shape);
+        return Err(CodeError::Malformed);
     }
     // A number followed by its check digit has the check digit 0.
-    if damm(text.iter().map(|byte| byte - b'0')) != 0 {
-        return Err(CodeError::Check);
+    if damm_check_digit(text.iter().map(|byte| byte - b'0')) != 0 {
+        return Err(CodeError::WrongCheckCharacter);
     }
     let number = text[..LENGTH - 1].iter().fold(0_u64, |number, byte| number * 10 + u64::from(byte - b'0'));
     if number >> 63 != 0 {
         // No valid code is this large.
-        return Err(CodeError::Check);
+        return Err(CodeError::WrongCheckCharacter);
     }
     let random = number >> 12;
     let masked_slot = (number & 0xfff) as u16;
     let slot = masked_slot ^ slot_mask(random);
-    Ok(Code { text: encode(slot, random), slot, form: CodeForm::Digits })
+    Ok(Code { text: encode(slot, random), hash_slot: slot, form: CodeForm::Digits })
 }

@@ -6,7 +6,7 @@ mod check_digit;
 mod code;
 mod digits;
 
-pub use code::{Code, CodeError, SLOTS};
+pub use code::{Code, CodeError, HASH_SLOT_COUNT};
 
 use crate::product::CodeForm;
 
@@ -18,10 +18,10 @@ pub struct RandomBits(pub u64);
 ///
 /// The code contains the gift's slot, masked by the rest of the code. Codes of different partitions therefore never
 /// collide, and a lookup goes to one partition only. The last character is a check character.
-pub fn code(form: CodeForm, slot: u16, bits: RandomBits) -> String {
+pub fn build_code(form: CodeForm, hash_slot: u16, bits: RandomBits) -> String {
     match form {
-        CodeForm::Base32 => base32::encode(slot, bits.0),
-        CodeForm::Digits => digits::encode(slot, bits.0),
+        CodeForm::Base32 => base32::encode(hash_slot, bits.0),
+        CodeForm::Digits => digits::encode(hash_slot, bits.0),
     }
 }
 
@@ -32,12 +32,12 @@ pub fn parse(text: &str) -> Result<Code, CodeError> {
     match normalized.len() {
         base32::LENGTH => base32::parse(&normalized),
         digits::LENGTH => digits::parse(&normalized),
-        _ => Err(CodeError::Shape),
+        _ => Err(CodeError::Malformed),
     }
 }
 
 /// Formats a code in groups of four for display.
-pub fn grouped(code: &str) -> String {
+pub fn format_in_groups(code: &str) -> String {
     let groups: Vec<String> =
         code.as_bytes().chunks(4).map(|group| String::from_utf8_lossy(group).into_owned()).collect();
     groups.join(" ")
@@ -55,31 +55,31 @@ mod tests {
 
     proptest! {
         #[test]
-        fn codes_are_read_back(form in forms(), slot in 0..SLOTS, bits: u64) {
-            let text = code(form, slot, RandomBits(bits));
-            prop_assert_eq!(parse(&text), Ok(Code { text: text.clone(), slot, form }));
-            let typed = grouped(&text).to_lowercase();
+        fn codes_are_read_back(form in forms(), slot in 0..HASH_SLOT_COUNT, bits: u64) {
+            let text = build_code(form, slot, RandomBits(bits));
+            prop_assert_eq!(parse(&text), Ok(Code { text: text.clone(), hash_slot: slot, form }));
+            let typed = format_in_groups(&text).to_lowercase();
             prop_assert_eq!(parse(&typed).map(|code| code.text), Ok(text));
         }
 
         #[test]
-        fn a_wrong_character_is_noticed(form in forms(), slot in 0..SLOTS, bits: u64, at in 0_usize..20, other in 0_usize..31) {
-            let text = code(form, slot, RandomBits(bits));
+        fn a_wrong_character_is_noticed(form in forms(), slot in 0..HASH_SLOT_COUNT, bits: u64, at in 0_usize..20, other in 0_usize..31) {
+            let text = build_code(form, slot, RandomBits(bits));
             let at = at % (text.len() - 1);
             let alphabet: &[u8] = if form == CodeForm::Digits { b"0123456789" } else { base32::ALPHABET };
             let mut wrong = text.clone().into_bytes();
             let found = alphabet.iter().position(|byte| *byte == wrong[at]).expect("of the alphabet");
             wrong[at] = alphabet[(found + 1 + other % (alphabet.len() - 1)) % alphabet.len()];
-            prop_assert_eq!(parse(std::str::from_utf8(&wrong).expect("ASCII")), Err(CodeError::Check));
+            prop_assert_eq!(parse(std::str::from_utf8(&wrong).expect("ASCII")), Err(CodeError::WrongCheckCharacter));
         }
 
         #[test]
-        fn swapped_neighbours_are_noticed(form in forms(), slot in 0..SLOTS, bits: u64, at in 0_usize..19) {
-            let mut text = code(form, slot, RandomBits(bits)).into_bytes();
+        fn swapped_neighbours_are_noticed(form in forms(), slot in 0..HASH_SLOT_COUNT, bits: u64, at in 0_usize..19) {
+            let mut text = build_code(form, slot, RandomBits(bits)).into_bytes();
             let at = at % (text.len() - 2);
             prop_assume!(text[at] != text[at + 1]);
             text.swap(at, at + 1);
-            prop_assert_eq!(parse(std::str::from_utf8(&text).expect("ASCII")), Err(CodeError::Check));
+            prop_assert_eq!(parse(std::str::from_utf8(&text).expect("ASCII")), Err(CodeError::WrongCheckCharacter));
         }
 
         #[test]
@@ -91,7 +91,7 @@ mod tests {
     #[test]
     fn letters_that_look_like_digits_are_taken_for_them() {
         let text = (0..200)
-            .map(|bits| code(CodeForm::Base32, 7, RandomBits(bits * 77_777_777_777)))
+            .map(|bits| build_code(CodeForm::Base32, 7, RandomBits(bits * 77_777_777_777)))
             .find(|text| text.contains('0') && text.contains('1'));
         let text = text.expect("one of them");
         let typed = text.replace('0', "o").replacen('1', "l", 1).replace('1', "I");
@@ -101,7 +101,7 @@ mod tests {
     #[test]
     fn the_slot_does_not_show() {
         // Codes of one slot differ in the part that holds it.
-        let low = |bits| code(CodeForm::Base32, 99, RandomBits(bits))[12..15].to_owned();
+        let low = |bits| build_code(CodeForm::Base32, 99, RandomBits(bits))[12..15].to_owned();
         let distinct: std::collections::BTreeSet<String> = (0..64).map(low).collect();
         assert!(distinct.len() > 50, "{distinct:?}");
     }
@@ -109,7 +109,7 @@ mod tests {
     #[test]
     fn shapes_that_are_none() {
         for text in ["", "1234", "12345678901234567", "가나다라마바사아자차카타파하거너"] {
-            assert_eq!(parse(text), Err(CodeError::Shape), "{text}");
+            assert_eq!(parse(text), Err(CodeError::Malformed), "{text}");
         }
     }
 }

@@ -37,7 +37,7 @@ pub struct Day(pub u32);
 
 impl Day {
     /// Returns the day of a timestamp.
-    pub fn of(time: Timestamp) -> Day {
+    pub fn containing(time: Timestamp) -> Day {
         // Timestamps end in the year 10000, which is within 32 bits of days.
         Day(u32::try_from(time.as_millis().saturating_add(KOREA_OFFSET_MS) / DAY_MS).unwrap_or(u32::MAX))
     }
@@ -56,8 +56,11 @@ mod tests {
     fn days_begin_at_midnight_in_korea() {
         // 2027-02-13T15:00:00Z is 2027-02-14T00:00:00+09:00.
         let midnight = Timestamp::from_millis(1_802_530_800_000);
-        assert_eq!(Day::of(midnight).start(), midnight);
-        assert_eq!(Day::of(Timestamp::from_millis(midnight.as_millis() - 1)).0 + 1, Day::of(midnight).0);
+        assert_eq!(Day::containing(midnight).start(), midnight);
+        assert_eq!(
+            Day::containing(Timestamp::from_millis(midnight.as_millis() - 1)).0 + 1,
+            Day::containing(midnight).0
+        );
         assert_eq!(Day(0).start(), Timestamp::MIN);
     }
 }

@@ -23,13 +23,13 @@ use crate::base::context::Context;
 use crate::base::keys;
 
 /// The largest amount of one payment, in won.
-pub const WON_MAX: u64 = 100_000_000;
+pub const PAYMENT_WON_MAX: u64 = 100_000_000;
 
 /// A movement of money, as stored.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Movement {
     #[prost(string, tag = "1")]
-    pub payment: String,
+    pub payment_id: String,
     #[prost(enumeration = "Account", tag = "2")]
     pub from: i32,
     #[prost(enumeration = "Account", tag = "3")]
@@ -40,13 +40,19 @@ pub struct Movement {
 
 /// Stores a movement, and updates the day's totals of both accounts. An amount is at most [`PAYMENT_WON_MAX`], so sums
 /// stay far from overflow.
-pub(crate) fn post(cx: &mut Context, payment: &str, from: Account, to: Account, won: u64) -> Result<(), DomainError> {
+pub(crate) fn post_movement(
+    cx: &mut Context,
+    payment_id: &str,
+    from: Account,
+    to: Account,
+    won: u64,
+) -> Result<(), DomainError> {
     let now = cx.now();
-    let day = Day::of(cx.now());
-    let key = keys::journal(cx.namespace(), now, cx.generation(), cx.ledger_movements);
-    cx.ledger_movements += 1;
-    cx.put(&key, &Movement { payment: payment.to_owned(), from: from.into(), to: to.into(), won })?;
+    let day = Day::containing(cx.now());
+    let key = keys::ledger_journal(cx.namespace(), now, cx.generation(), cx.ledger_movement_count);
+    cx.ledger_movement_count += 1;
+    cx.put(&key, &Movement { payment_id: payment_id.to_owned(), from: from.into(), to: to.into(), won })?;
     let won = i64::try_from(won).map_err(|_| DomainError::Halt("an amount beyond every bound".to_owned()))?;
-    cx.add(&keys::day(cx.namespace(), day.0, from as u8), -won)?;
-    cx.add(&keys::day(cx.namespace(), day.0, to as u8), won)
+    cx.add_to_counter(&keys::ledger_day(cx.namespace(), day.0, from as u8), -won)?;
+    cx.add_to_counter(&keys::ledger_day(cx.namespace(), day.0, to as u8), won)
 }

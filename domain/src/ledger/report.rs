@@ -42,7 +42,7 @@ pub struct DayReport {
 }
 
 impl DayReport {
-    fn account(&mut self, account: Account) -> Option<&mut i64> {
+    fn account_total_mut(&mut self, account: Account) -> Option<&mut i64> {
         match account {
             Account::Payer => Some(&mut self.captured),
             Account::Held => Some(&mut self.held),
@@ -57,7 +57,7 @@ impl DayReport {
     fn add(&mut self, account: Account, won: i64) {
         // A capture lowers the payer account, but the report shows it as the positive sum `captured`.
         let won = if account == Account::Payer { -won } else { won };
-        if let Some(sum) = self.account(account) {
+        if let Some(sum) = self.account_total_mut(account) {
             *sum = sum.saturating_add(won);
         }
     }
@@ -65,7 +65,7 @@ impl DayReport {
 
 impl Report {
     /// Returns the imbalance, which is zero unless money was created or lost.
-    pub fn difference(&self) -> i64 {
+    pub fn imbalance(&self) -> i64 {
         self.captured - self.held - self.in_transit - self.delivered - self.refunded - self.wallet
     }
 
@@ -103,12 +103,12 @@ impl Report {
 ///
 /// Earlier days are read from their totals, and the last day from its movements.
 pub fn report(rows: &dyn Read, namespace: &str, as_of: Timestamp) -> Result<Report, StoreError> {
-    let last_day = Day::of(as_of);
+    let last_day = Day::containing(as_of);
     let mut days: BTreeMap<Day, DayReport> = BTreeMap::new();
     let mut is_damaged = false;
-    let first_key = keys::day_from(namespace, 0);
-    rows.scan(&first_key, &keys::day_from(namespace, last_day.0), &mut |key, value| {
-        match keys::day_fields(key)
+    let first_key = keys::ledger_day_from(namespace, 0);
+    rows.scan(&first_key, &keys::ledger_day_from(namespace, last_day.0), &mut |key, value| {
+        match keys::ledger_day_fields(key)
             .and_then(|(day, account)| Some((Day(day), Account::try_from(i32::from(account)).ok()?)))
         {
             Some((day, account)) => {
@@ -121,11 +121,11 @@ pub fn report(rows: &dyn Read, namespace: &str, as_of: Timestamp) -> Result<Repo
     })?;
     let mut last_day_report = DayReport { day: last_day, ..DayReport::default() };
     let mut has_movements = false;
-    let to = keys::journal_from(namespace, as_of.after(scheduler::time::Delay::from_millis(1)));
-    rows.scan(&keys::journal_from(namespace, last_day.start()), &to, &mut |_, value| {
+    let to = keys::ledger_journal_from(namespace, as_of.after(scheduler::time::Delay::from_millis(1)));
+    rows.scan(&keys::ledger_journal_from(namespace, last_day.start()), &to, &mut |_, value| {
         match stored::decode::<Movement>("journal", value) {
             // An amount above the limit of a payment means that the row is damaged.
-            Ok(movement) if movement.won > super::WON_MAX => is_damaged = true,
+            Ok(movement) if movement.won > super::PAYMENT_WON_MAX => is_damaged = true,
             Ok(movement) => {
                 let won = movement.won as i64;
                 last_day_report.add(movement.from(), -won);

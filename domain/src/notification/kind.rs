@@ -38,7 +38,7 @@ pub enum NotificationKind {
 
 impl NotificationKind {
     /// Returns whether the notification contains the gift's link. Executors fetch the link when they send it.
-    pub fn has_link(self) -> bool {
+    pub fn contains_gift_link(self) -> bool {
         matches!(self, NotificationKind::PassOn | NotificationKind::Arrived | NotificationKind::ExpiresSoon)
     }
 
@@ -51,7 +51,7 @@ impl NotificationKind {
     /// Returns the retry policy, with pauses that grow from a second to 15 minutes. A notification that delivers a gift
     /// is retried for most of a day, about as long as the gift's own message. Others are retried for two hours, after
     /// which they are of little use.
-    pub(super) fn retry(self) -> RetryPolicy {
+    pub(super) fn retry_policy(self) -> RetryPolicy {
         triggers::retry_policy(if self.delivers_gift() { 100 } else { 18 }, 1_000, 900_000)
     }
 }

@@ -23,9 +23,11 @@ mod redact;
 pub use channel::Channel;
 pub use kind::NotificationKind;
 pub use party::Party;
-pub use record::{KEPT_MAX, MaskedAddress, Notification, NotificationReport, NotificationStatus, list};
+pub use record::{
+    MaskedAddress, NOTIFICATIONS_PER_GIFT_MAX, Notification, NotificationReport, NotificationStatus, list,
+};
 pub(crate) use record::{
-    apply_report, dead_lettered, delete_all, erase_addressees, mark_undelivered, may_have_brought_link,
+    apply_report, delete_all, erase_addressees, mark_undelivered, may_have_delivered_link, record_dead_letter,
 };
 pub(crate) use redact::{CurrentPersonalData, redact};
 
@@ -93,7 +95,7 @@ impl Notice {
     ///
     /// Executors of release 0.3.0 do not know the kind `Withdrawn`, and would fail it until it is a dead letter. So it
     /// is encoded as a reminder with a flag. They drop that reminder, because its link no longer works.
-    fn payload(&self) -> Vec<u8> {
+    fn encode_for_executors(&self) -> Vec<u8> {
         if self.news() == NotificationKind::Withdrawn {
             return Notice { news: NotificationKind::ExpiresSoon.into(), withdrawn: true, ..self.clone() }
                 .encode_to_vec();
@@ -113,7 +115,7 @@ pub(crate) fn schedule(cx: &mut Context, notice: &Notice) -> Result<bool, Domain
     let addresses = notice.channels().map(masked_address).collect();
     let number = cx.generation().number();
     let skipped_before = cx.skipped_trigger_count();
-    schedule_trigger(cx, notice, first_channel)?;
+    schedule_without_record(cx, notice, first_channel)?;
     if cx.skipped_trigger_count() > skipped_before {
         return Ok(false);
     }
@@ -124,22 +126,30 @@ pub(crate) fn schedule(cx: &mut Context, notice: &Notice) -> Result<bool, Domain
     record::append(
         cx,
         &notice.gift,
-        Notification { number, news, at, to: masked_name, addresses, holder, ..Notification::default() },
+        Notification {
+            trigger_number: number,
+            news,
+            created_at: at,
+            to: masked_name,
+            addresses,
+            holder_number: holder,
+            ..Notification::default()
+        },
     )?;
     Ok(true)
 }
 
 /// Schedules the trigger of a notification in the topic of `channel`, without storing a record of it.
-pub(crate) fn schedule_trigger(cx: &mut Context, notice: &Notice, channel: Channel) -> Result<(), DomainError> {
+pub(crate) fn schedule_without_record(cx: &mut Context, notice: &Notice, channel: Channel) -> Result<(), DomainError> {
     let plan = TriggerPlan {
         subject: &notice.gift,
         purpose: Purpose::Notify,
         topic: channel.topic(),
         due: cx.now(),
-        local: None,
-        payload: notice.payload(),
+        local_time: None,
+        payload: notice.encode_for_executors(),
         class: Class::Low,
-        retry: notice.news().retry(),
+        retry: notice.news().retry_policy(),
     };
     triggers::schedule(cx, plan).map(drop)
 }

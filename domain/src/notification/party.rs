@@ -3,7 +3,7 @@
 use super::Channel;
 
 /// Korea's country code in E.164.
-const KOREA: &str = "+82";
+const KOREA_PHONE_PREFIX: &str = "+82";
 
 /// A sender or recipient.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
@@ -28,7 +28,7 @@ pub struct Party {
     pub push_token: String,
     /// The IANA name of the person's time zone.
     #[prost(string, tag = "7")]
-    pub zone: String,
+    pub time_zone: String,
     /// `ko` or `en`.
     #[prost(string, tag = "8")]
     pub language: String,
@@ -37,23 +37,28 @@ pub struct Party {
 impl Party {
     /// Returns the channels that can deliver a gift to this person, in the order in which they are tried.
     pub fn gift_channels(&self) -> Vec<Channel> {
-        self.channels(&[Channel::Kakao, Channel::Sms, Channel::Email])
+        self.reachable_channels(&[Channel::Kakao, Channel::Sms, Channel::Email])
     }
 
     /// Returns the channels that can deliver a notification to this person, in the order in which they are tried.
-    pub fn news_channels(&self) -> Vec<Channel> {
-        self.channels(&[Channel::Push, Channel::Kakao, Channel::Sms, Channel::Email])
+    pub fn notification_channels(&self) -> Vec<Channel> {
+        self.reachable_channels(&[Channel::Push, Channel::Kakao, Channel::Sms, Channel::Email])
     }
 
     /// Returns a copy without the name and the addresses.
-    pub(crate) fn erased(&self) -> Party {
-        Party { id: self.id.clone(), zone: self.zone.clone(), language: self.language.clone(), ..Party::default() }
+    pub(crate) fn without_personal_data(&self) -> Party {
+        Party {
+            id: self.id.clone(),
+            time_zone: self.time_zone.clone(),
+            language: self.language.clone(),
+            ..Party::default()
+        }
     }
 
-    fn channels(&self, order: &[Channel]) -> Vec<Channel> {
+    fn reachable_channels(&self, order: &[Channel]) -> Vec<Channel> {
         let reaches = |channel: &Channel| match channel {
             // A message to a Korean phone number reaches the Kakao account with that number.
-            Channel::Kakao => !self.kakao.is_empty() || self.phone.starts_with(KOREA),
+            Channel::Kakao => !self.kakao.is_empty() || self.phone.starts_with(KOREA_PHONE_PREFIX),
             Channel::Sms => !self.phone.is_empty(),
             Channel::Email => !self.email.is_empty(),
             Channel::Push => !self.push_token.is_empty(),

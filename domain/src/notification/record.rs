@@ -15,14 +15,14 @@ use crate::base::{keys, stored};
 use super::{Channel, NotificationKind};
 
 /// The most notifications kept for one gift. When the list is full, the oldest is dropped. Normal gifts have far fewer.
-pub const KEPT_MAX: usize = 32;
+pub const NOTIFICATIONS_PER_GIFT_MAX: usize = 32;
 
 /// The result of a notification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum NotificationStatus {
     /// No result yet. The trigger has more detail for as long as it is retained.
-    Open = 0,
+    Pending = 0,
     /// A provider accepted it.
     Sent = 1,
     /// It became obsolete, because the gift or its link had ended, or its addressee was erased.
@@ -46,13 +46,13 @@ pub struct MaskedAddress {
 pub struct Notification {
     /// The number in its trigger's id ([`crate::triggers::id`]).
     #[prost(uint64, tag = "1")]
-    pub number: u64,
+    pub trigger_number: u64,
     /// The kind of notification, named as in the public API.
     #[prost(enumeration = "NotificationKind", tag = "2")]
     pub news: i32,
     /// The time at which it was scheduled, in replicated time.
     #[prost(uint64, tag = "3")]
-    pub at: u64,
+    pub created_at: u64,
     /// The masked name of the addressee; empty for operators.
     #[prost(string, tag = "4")]
     pub to: String,
@@ -63,7 +63,7 @@ pub struct Notification {
     pub status: i32,
     /// The time of the result, in replicated time; 0 while there is none.
     #[prost(uint64, tag = "7")]
-    pub since: u64,
+    pub ended_at: u64,
     /// The channel that accepted it; unspecified if the executor did not report one.
     #[prost(enumeration = "Channel", tag = "8")]
     pub channel: i32,
@@ -73,7 +73,7 @@ pub struct Notification {
     /// For a notification with a link: the [`Gift::holder_number`](crate::gift::Gift) that it is for; 0: unknown, or no
     /// link.
     #[prost(uint32, tag = "10")]
-    pub holder: u32,
+    pub holder_number: u32,
     /// True if the provider accepted it and later reported that it was not delivered.
     #[prost(bool, tag = "11")]
     pub undelivered: bool,
@@ -90,7 +90,7 @@ impl NotificationsRow {
     /// Appends a notification, and returns the one that was dropped for it.
     fn push(&mut self, notification: Notification) -> Option<Notification> {
         self.notifications.push(notification);
-        (self.notifications.len() > KEPT_MAX).then(|| self.notifications.remove(0))
+        (self.notifications.len() > NOTIFICATIONS_PER_GIFT_MAX).then(|| self.notifications.remove(0))
     }
 }
 
@@ -101,7 +101,7 @@ pub struct NotificationReport {
     pub gift: String,
     /// The number in the trigger's id.
     #[prost(uint64, tag = "2")]
-    pub number: u64,
+    pub trigger_number: u64,
     /// The channel that accepted the notification.
     #[prost(enumeration = "Channel", tag = "3")]
     pub channel: i32,
@@ -120,7 +120,7 @@ pub(super) fn append(cx: &mut Context, gift_id: &str, notification: Notification
     // A trigger's payload holds personal data, and an erasure finds triggers only through this row. So a notification
     // that is dropped from the row loses its trigger.
     if let Some(dropped) = row.push(notification).filter(|_| cx.has_level_4()) {
-        end_trigger(cx, &triggers::id(gift_id, Purpose::Notify, dropped.number))?;
+        end_and_redact_trigger(cx, &triggers::id(gift_id, Purpose::Notify, dropped.trigger_number))?;
     }
     cx.put(&key, &row)
 }
@@ -137,7 +137,8 @@ fn set_status(
     let key = keys::notifications(cx.namespace(), gift_id);
     let Some(mut row) = cx.get::<NotificationsRow>("notifications", &key)? else { return Ok(None) };
     let now = cx.now().as_millis();
-    let Some(notification) = row.notifications.iter_mut().find(|notification| notification.number == number) else {
+    let Some(notification) = row.notifications.iter_mut().find(|notification| notification.trigger_number == number)
+    else {
         return Ok(None);
     };
     // These results are final.
@@ -145,7 +146,7 @@ fn set_status(
         return Ok(None);
     }
     notification.status = status.into();
-    notification.since = now;
+    notification.ended_at = now;
     update(notification);
     let updated = notification.clone();
     cx.put(&key, &row)?;
@@ -157,7 +158,7 @@ pub(crate) fn apply_report(cx: &mut Context, command: NotificationReport) -> Res
     let status = if command.is_obsolete { NotificationStatus::Obsolete } else { NotificationStatus::Sent };
     let channel = command.channel();
     let provider_id = truncate(command.provider_id, 128);
-    let updated = set_status(cx, &command.gift, command.number, status, |notification| {
+    let updated = set_status(cx, &command.gift, command.trigger_number, status, |notification| {
         notification.channel = channel.into();
         notification.provider_id = provider_id;
     })?;
@@ -176,7 +177,11 @@ pub(crate) fn apply_report(cx: &mut Context, command: NotificationReport) -> Res
 }
 
 /// Records a dead letter. Returns the notification, unless it was sent in the meantime.
-pub(crate) fn dead_lettered(cx: &mut Context, gift_id: &str, number: u64) -> Result<Option<Notification>, DomainError> {
+pub(crate) fn record_dead_letter(
+    cx: &mut Context,
+    gift_id: &str,
+    number: u64,
+) -> Result<Option<Notification>, DomainError> {
     set_status(cx, gift_id, number, NotificationStatus::Dead, |_| {})
 }
 
@@ -186,13 +191,13 @@ pub(crate) fn dead_lettered(cx: &mut Context, gift_id: &str, number: u64) -> Res
 pub(crate) fn mark_undelivered(
     cx: &mut Context,
     gift_id: &str,
-    holder: u32,
+    holder_number: u32,
     provider_id: &str,
 ) -> Result<(Option<NotificationKind>, Vec<Channel>), DomainError> {
     let key = keys::notifications(cx.namespace(), gift_id);
     let mut row: NotificationsRow = cx.get("notifications", &key)?.unwrap_or_default();
     let carried_link = |notification: &&mut Notification| {
-        notification.holder == holder
+        notification.holder_number == holder_number
             && notification.news().delivers_gift()
             && notification.status() == NotificationStatus::Sent
     };
@@ -214,19 +219,19 @@ pub(crate) fn mark_undelivered(
 }
 
 /// Returns whether this message carried the link to this holder, and is not known to have failed.
-pub(crate) fn may_have_brought_link(
+pub(crate) fn may_have_delivered_link(
     cx: &Context,
     gift_id: &str,
-    holder: u32,
+    holder_number: u32,
     provider_id: &str,
 ) -> Result<bool, DomainError> {
     let row: NotificationsRow =
         cx.get("notifications", &keys::notifications(cx.namespace(), gift_id))?.unwrap_or_default();
-    let mut links = row
+    let mut link_notifications = row
         .notifications
         .iter()
-        .filter(|notification| notification.holder == holder && notification.news().delivers_gift());
-    Ok(links.any(|notification| notification.provider_id == provider_id && !notification.undelivered))
+        .filter(|notification| notification.holder_number == holder_number && notification.news().delivers_gift());
+    Ok(link_notifications.any(|notification| notification.provider_id == provider_id && !notification.undelivered))
 }
 
 /// Removes the masked names and addresses from a gift's notifications, below feature level 4.
@@ -243,20 +248,20 @@ pub(crate) fn erase_addressees(cx: &mut Context, gift_id: &str) -> Result<(), Do
 /// Deletes the notifications of a gift, and ends their triggers, whose payloads hold names and addresses.
 pub(crate) fn delete_all(cx: &mut Context, gift_id: &str) -> Result<(), DomainError> {
     for notification in list(cx, cx.namespace(), gift_id)? {
-        if matches!(notification.status(), NotificationStatus::Open | NotificationStatus::Dead) {
-            end_trigger(cx, &triggers::id(gift_id, Purpose::Notify, notification.number))?;
+        if matches!(notification.status(), NotificationStatus::Pending | NotificationStatus::Dead) {
+            end_and_redact_trigger(cx, &triggers::id(gift_id, Purpose::Notify, notification.trigger_number))?;
         }
     }
     cx.delete(&keys::notifications(cx.namespace(), gift_id))
 }
 
 /// Ends the trigger of a notification in any state, and removes its payload.
-pub(super) fn end_trigger(cx: &mut Context, trigger: &str) -> Result<(), DomainError> {
-    cx.drop_dead_letter(trigger)?;
-    cx.abort_trigger(trigger)?;
+pub(super) fn end_and_redact_trigger(cx: &mut Context, trigger_id: &str) -> Result<(), DomainError> {
+    cx.drop_dead_letter(trigger_id)?;
+    cx.abort_trigger(trigger_id)?;
     if cx.has_level_4() {
         // A trigger that was completed without a result may still have its row, and so its payload.
-        cx.redact(trigger, Bytes::new())?;
+        cx.redact_trigger(trigger_id, Bytes::new())?;
     }
     Ok(())
 }
@@ -276,8 +281,11 @@ mod tests {
     fn the_newest_are_kept() {
         let mut found = NotificationsRow::default();
         for number in 1..=40 {
-            found.push(Notification { number, ..Notification::default() });
+            found.push(Notification { trigger_number: number, ..Notification::default() });
         }
-        assert_eq!(found.notifications.iter().map(|one| one.number).collect::<Vec<_>>(), (9..=40).collect::<Vec<_>>());
+        assert_eq!(
+            found.notifications.iter().map(|one| one.trigger_number).collect::<Vec<_>>(),
+            (9..=40).collect::<Vec<_>>()
+        );
     }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use prost::Message;
 use scheduler::domain::DomainError;
 
-use super::record::{NotificationsRow, end_trigger};
+use super::record::{NotificationsRow, end_and_redact_trigger};
 use super::{Notice, Notification, NotificationKind, NotificationStatus, Party, mask};
 use crate::base::context::Context;
 use crate::base::keys;
@@ -15,11 +15,11 @@ use crate::base::triggers::{self, Purpose};
 
 /// The personal data that a gift has now.
 pub(crate) struct CurrentPersonalData<'a> {
-    pub gift: &'a str,
+    pub gift_id: &'a str,
     pub sender: &'a Party,
     pub recipient: &'a Party,
     /// The gift's reason for a failure or review. It may be a provider's error, which can contain personal data.
-    pub trouble: &'a str,
+    pub failure_reason: &'a str,
 }
 
 impl CurrentPersonalData<'_> {
@@ -48,7 +48,7 @@ pub(crate) fn redact(
     current: &CurrentPersonalData<'_>,
     must_still_be_sent: impl Fn(&Notification) -> bool,
 ) -> Result<bool, DomainError> {
-    let key = keys::notifications(cx.namespace(), current.gift);
+    let key = keys::notifications(cx.namespace(), current.gift_id);
     let Some(before) = cx.get::<NotificationsRow>("notifications", &key)? else { return Ok(false) };
     let mut after = before.clone();
     let mut has_changed = false;
@@ -57,20 +57,22 @@ pub(crate) fn redact(
         if let Some(addressee) = addressee {
             redact_masked_fields(notification, addressee);
         }
-        let trigger = triggers::id(current.gift, Purpose::Notify, notification.number);
-        let Some(payload) = cx.payload(&trigger)?.filter(|payload| !payload.is_empty()) else { continue };
-        let unreadable = |_| DomainError::Halt(format!("the payload of {trigger} cannot be read"));
+        let trigger_id = triggers::id(current.gift_id, Purpose::Notify, notification.trigger_number);
+        let Some(payload) = cx.trigger_payload(&trigger_id)?.filter(|payload| !payload.is_empty()) else { continue };
+        let unreadable = |_| DomainError::Halt(format!("the payload of {trigger_id} cannot be read"));
         let notice = Notice::decode(payload).map_err(unreadable)?;
-        if notice.to.as_ref() == addressee || must_still_be_sent(notification) && cx.has_ended(&trigger)? == Some(false)
+        if notice.to.as_ref() == addressee
+            || must_still_be_sent(notification) && cx.has_trigger_ended(&trigger_id)? == Some(false)
         {
             let redacted = redact_notice(notice.clone(), current);
-            has_changed |= redacted != notice && cx.redact(&trigger, Bytes::from(redacted.encode_to_vec()))?;
+            has_changed |=
+                redacted != notice && cx.redact_trigger(&trigger_id, Bytes::from(redacted.encode_to_vec()))?;
         } else {
-            if cx.has_ended(&trigger)? == Some(false) || cx.is_dead_letter(&trigger)? {
+            if cx.has_trigger_ended(&trigger_id)? == Some(false) || cx.is_dead_letter(&trigger_id)? {
                 notification.status = NotificationStatus::Obsolete.into();
-                notification.since = cx.now().as_millis();
+                notification.ended_at = cx.now().as_millis();
             }
-            end_trigger(cx, &trigger)?;
+            end_and_redact_trigger(cx, &trigger_id)?;
             has_changed = true;
         }
     }
@@ -84,14 +86,16 @@ fn redact_masked_fields(notification: &mut Notification, addressee: &Party) {
     // Naming every field makes a new one a compile error, so that it cannot be overlooked.
     #[rustfmt::skip]
     let Notification {
-        to, addresses: ways,
+        to, addresses: masked_addresses,
         // No personal data.
-        number: _, news: _, at: _, status: _, since: _, channel: _, provider_id: _, holder: _, undelivered: _,
+        trigger_number: _, news: _, created_at: _, status: _, ended_at: _, channel: _, provider_id: _, holder_number: _, undelivered: _,
     } = notification;
     if *to != mask::name(&addressee.name) {
         to.clear();
     }
-    for masked in ways.iter_mut().filter(|masked| masked.address != mask::address(addressee, masked.channel())) {
+    for masked in
+        masked_addresses.iter_mut().filter(|masked| masked.address != mask::address(addressee, masked.channel()))
+    {
         masked.address.clear();
     }
 }
@@ -114,7 +118,7 @@ fn redact_notice(mut notice: Notice, current: &CurrentPersonalData<'_>) -> Notic
     }
     // A provider's error can contain personal data. Operators get only reasons for manual review, which never are such
     // errors.
-    if !is_for_operators && reason != current.trouble {
+    if !is_for_operators && reason != current.failure_reason {
         reason.clear();
     }
     notice

@@ -6,22 +6,23 @@
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
-use super::resolve::REFUNDED_MANUALLY;
+use super::resolve::MANUAL_REFUND_EVENT_TEXT;
 use super::{Payment, get};
 use crate::base::context::Context;
 use crate::base::{keys, stored};
 
 /// Returns whether no money is owed, and the provider is no longer asked about the payment.
-pub(crate) fn is_settled(cx: &Context, id: &str) -> Result<bool, DomainError> {
+pub(crate) fn has_no_pending_work(cx: &Context, id: &str) -> Result<bool, DomainError> {
     let Some(payment) = get(cx, cx.namespace(), id)? else { return Ok(true) };
-    let is_queried =
-        payment.may_still_be_captured && !payment.trigger.is_empty() && cx.has_ended(&payment.trigger)? == Some(false);
-    Ok(!payment.is_open() && !payment.is_refunding() && !is_queried)
+    let is_queried = payment.may_still_be_captured
+        && !payment.trigger_id.is_empty()
+        && cx.has_trigger_ended(&payment.trigger_id)? == Some(false);
+    Ok(!payment.awaits_result() && !payment.owes_refund() && !is_queried)
 }
 
 /// Deletes a payment. From feature level 3 on, a captured one leaves its summary. `events` are the texts in the history
 /// of its gift or order, which are the only record of a manual refund before level 4.
-pub(crate) fn archive<'a>(
+pub(crate) fn archive_and_delete<'a>(
     cx: &mut Context,
     id: &str,
     mut events: impl Iterator<Item = &'a str>,
@@ -31,9 +32,10 @@ pub(crate) fn archive<'a>(
         && let Some(payment) = get(cx, namespace, id)?.filter(|payment| payment.captured_won > 0)
     {
         let Payment { provider, amount_won, state, captured_won, captured_at, .. } = payment;
-        let Payment { refund, refunded_at, part, parts_won, .. } = payment;
-        let refunded_manually =
-            payment.refunded_manually || cx.has_level_4() && events.any(|event| event.contains(REFUNDED_MANUALLY));
+        let Payment { refund, refunded_at, partial_refund_number: part, partially_refunded_won: parts_won, .. } =
+            payment;
+        let refunded_manually = payment.refunded_manually
+            || cx.has_level_4() && events.any(|event| event.contains(MANUAL_REFUND_EVENT_TEXT));
         let summary = Payment {
             provider,
             amount_won,
@@ -42,8 +44,8 @@ pub(crate) fn archive<'a>(
             captured_at,
             refund,
             refunded_at,
-            part,
-            parts_won,
+            partial_refund_number: part,
+            partially_refunded_won: parts_won,
             refunded_manually,
             ..Payment::default()
         };
@@ -53,7 +55,7 @@ pub(crate) fn archive<'a>(
 }
 
 /// Returns the summary of a deleted payment.
-pub fn archived(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Payment>, StoreError> {
+pub fn get_archived(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Payment>, StoreError> {
     let summary: Option<Payment> = stored::read(rows, "archived payment", &keys::archived_payment(namespace, id))?;
     Ok(summary.map(|summary| Payment { id: id.to_owned(), order_id: id.to_owned(), ..summary }))
 }

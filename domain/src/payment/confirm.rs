@@ -8,8 +8,8 @@ use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::time::Delay;
 
-use super::settle::schedule_query;
-use super::{Owner, PayWork, Payment, find, pay_work, save};
+use super::settle::schedule_status_query;
+use super::{PayWork, Payment, PaymentHooks, build_pay_work, find, save};
 use crate::base::context::Context;
 use crate::base::triggers::{self, Purpose, TriggerPlan};
 
@@ -21,37 +21,41 @@ const AUTHORIZATION_LIFETIME: Delay = Delay::from_secs(600);
 pub(super) fn schedule(cx: &mut Context, payment: &mut Payment, work: &PayWork) -> Result<(), DomainError> {
     let plan = TriggerPlan {
         subject: &payment.id,
-        purpose: Purpose::Pay,
-        topic: payment.topic(triggers::PAYMENT_CONFIRM),
+        purpose: Purpose::ConfirmPayment,
+        topic: payment.trigger_topic(triggers::PAYMENT_CONFIRM_TOPIC),
         due: cx.now(),
-        local: None,
+        local_time: None,
         payload: work.encode_to_vec(),
         class: Class::High,
         // A timeout is reported as an outcome. These retries cover crashed executors and a busy provider, for the
         // ten minutes in which a payment can be confirmed. The provider declines after that.
         retry: triggers::retry_policy(66, 500, 10_000),
     };
-    payment.trigger = triggers::schedule(cx, plan)?;
+    payment.trigger_id = triggers::schedule(cx, plan)?;
     save(cx, payment)
 }
 
 /// Returns whether a payment that the provider still waits to capture is to be confirmed again.
-pub(super) fn may_repeat(cx: &Context, owner: &impl Owner, payment: &Payment) -> Result<bool, DomainError> {
-    if !cx.has_level_4() || !payment.waits_for(Purpose::Query) {
+pub(super) fn may_confirm_again(
+    cx: &Context,
+    hooks: &impl PaymentHooks,
+    payment: &Payment,
+) -> Result<bool, DomainError> {
+    if !cx.has_level_4() || !payment.has_trigger_for(Purpose::QueryPayment) {
         return Ok(false);
     }
-    Ok(owner.awaits_payment_since(cx, &payment.id)?.is_some_and(|since| cx.now() < since.after(AUTHORIZATION_LIFETIME)))
+    Ok(hooks.awaits_payment_since(cx, &payment.id)?.is_some_and(|since| cx.now() < since.after(AUTHORIZATION_LIFETIME)))
 }
 
 /// Replaces the query with a confirmation. The payment stays UNKNOWN, because an earlier confirmation may still be in
 /// flight.
-pub(super) fn repeat(cx: &mut Context, payment: &mut Payment) -> Result<(), DomainError> {
-    triggers::cancel_if_possible(cx, &payment.trigger)?;
-    payment.is_confirmed_again = true;
+pub(super) fn confirm_again(cx: &mut Context, payment: &mut Payment) -> Result<(), DomainError> {
+    triggers::cancel_if_possible(cx, &payment.trigger_id)?;
+    payment.is_confirmation_repeated = true;
     // Reset the count, because the pause before a query doubles with it. After six failures, the pause would outlast
     // the authorization.
-    payment.queries = 1;
-    let mut work = pay_work(cx.namespace(), payment);
+    payment.status_query_count = 1;
+    let mut work = build_pay_work(cx.namespace(), payment);
     // The provider would replay its error for the earlier key. It captures a payment only once, whatever the key.
     work.idempotency_key = format!("{}/{}", work.idempotency_key, cx.generation().number());
     schedule(cx, payment, &work)
@@ -59,11 +63,11 @@ pub(super) fn repeat(cx: &mut Context, payment: &mut Payment) -> Result<(), Doma
 
 /// Replaces a repeated confirmation with a query, because the payment is no longer wanted. If an executor is already
 /// calling the provider, the query finds the capture.
-pub(crate) fn stop_repeating(cx: &mut Context, id: &str) -> Result<(), DomainError> {
+pub(crate) fn abort_repeated_confirmation(cx: &mut Context, id: &str) -> Result<(), DomainError> {
     let mut payment = find(cx, id)?;
-    if payment.is_confirmed_again && payment.waits_for(Purpose::Pay) {
-        cx.abort_trigger(&payment.trigger)?;
-        schedule_query(cx, &mut payment)?;
+    if payment.is_confirmation_repeated && payment.has_trigger_for(Purpose::ConfirmPayment) {
+        cx.abort_trigger(&payment.trigger_id)?;
+        schedule_status_query(cx, &mut payment)?;
     }
     Ok(())
 }

@@ -1,35 +1,35 @@
-//! Handles the dead letters of a payment's triggers, which capture the money (`Pay`), ask the provider for the status
-//! (`Query`), or refund.
+//! Handles the dead letters of a payment's triggers, which capture the money (`ConfirmPayment`), ask the provider for
+//! the status (`QueryPayment`), or refund.
 
 use scheduler::domain::DomainError;
 
-use super::refund::refund_dead_lettered;
-use super::settle::{mark_unknown, schedule_query};
-use super::{Owner, Payment, RefundState};
+use super::refund::handle_refund_dead_letter;
+use super::settle::{mark_unknown, schedule_status_query};
+use super::{Payment, PaymentHooks, RefundState};
 use crate::base::context::Context;
 use crate::base::triggers::Purpose;
 
 /// Updates a payment after one of its triggers has become a dead letter. A trigger that the payment no longer waits for
 /// changes nothing.
-pub(crate) fn dead_lettered(
+pub(crate) fn handle_dead_letter(
     cx: &mut Context,
-    owner: &impl Owner,
-    trigger: &str,
+    hooks: &impl PaymentHooks,
+    trigger_id: &str,
     purpose: Purpose,
     mut payment: Payment,
 ) -> Result<(), DomainError> {
-    let payment_waits_for_trigger = payment.is_open() && payment.trigger == trigger;
+    let payment_waits_for_trigger = payment.awaits_result() && payment.trigger_id == trigger_id;
     match purpose {
-        Purpose::Pay if payment_waits_for_trigger => {
-            mark_unknown(cx, owner, payment, "every attempt to confirm it was given up")
+        Purpose::ConfirmPayment if payment_waits_for_trigger => {
+            mark_unknown(cx, hooks, payment, "every attempt to confirm it was given up")
         }
-        Purpose::Query if payment_waits_for_trigger => {
-            owner.request_review(cx, &payment.id, "the trigger that was to query was given up").map(drop)
+        Purpose::QueryPayment if payment_waits_for_trigger => {
+            hooks.request_review(cx, &payment.id, "the trigger that was to query was given up").map(drop)
         }
-        Purpose::Query if payment.may_still_be_captured && payment.trigger == trigger => {
-            schedule_query(cx, &mut payment).map(drop)
+        Purpose::QueryPayment if payment.may_still_be_captured && payment.trigger_id == trigger_id => {
+            schedule_status_query(cx, &mut payment).map(drop)
         }
-        Purpose::Refund if payment.refund() == RefundState::Requested => refund_dead_lettered(cx, owner, payment),
+        Purpose::Refund if payment.refund() == RefundState::Requested => handle_refund_dead_letter(cx, hooks, payment),
         _ => Ok(()),
     }
 }

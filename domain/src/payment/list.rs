@@ -36,8 +36,8 @@ pub fn list_possibly_unknown(
     max: usize,
 ) -> Result<Vec<Payment>, StoreError> {
     let ranges = match sale {
-        Some(sale) => vec![keys::first_field_range(keys::ORDER_UNKNOWN, namespace, sale)],
-        None => [keys::ORDER_UNKNOWN, keys::GIFT_UNKNOWN, keys::ATTENTION]
+        Some(sale) => vec![keys::first_field_range(keys::ORDER_WITH_UNKNOWN_PAYMENT, namespace, sale)],
+        None => [keys::ORDER_WITH_UNKNOWN_PAYMENT, keys::GIFT_WITH_UNKNOWN_PAYMENT, keys::GIFT_NEEDING_REVIEW]
             .map(|table| keys::namespace_range(table, namespace))
             .to_vec(),
     };

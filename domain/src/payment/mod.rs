@@ -17,29 +17,29 @@
 mod archive;
 mod confirm;
 mod dead_letters;
+mod hooks;
 mod list;
-mod owner;
 mod record;
 mod refund;
 mod resolve;
 mod settle;
 
-pub use crate::ledger::WON_MAX;
-pub use archive::archived;
-pub(crate) use archive::{archive, is_settled};
-pub(crate) use confirm::stop_repeating;
-pub(crate) use dead_letters::dead_lettered;
+pub use crate::ledger::PAYMENT_WON_MAX;
+pub use archive::get_archived;
+pub(crate) use archive::{archive_and_delete, has_no_pending_work};
+pub(crate) use confirm::abort_repeated_confirmation;
+pub(crate) use dead_letters::handle_dead_letter;
+pub(crate) use hooks::{PaymentAnswer, PaymentHooks};
 pub use list::{list, list_possibly_unknown};
-pub(crate) use owner::{Owner, PaymentAnswer};
 pub use record::{
-    PayWork, Payment, PaymentAuthorization, PaymentState, RefundObstacle, RefundState, RefundWork, WALLET,
+    PayWork, Payment, PaymentAuthorization, PaymentState, RefundObstacle, RefundState, RefundWork, WALLET_PROVIDER,
 };
-pub(crate) use refund::{REFUND_REVIEW_REASONS, refund, refund_part, settle_refund};
+pub(crate) use refund::{REFUND_REVIEW_REASONS, request_full_refund, request_partial_refund, settle_refund};
 pub use refund::{RefundOutcome, SettleRefund};
-pub use resolve::{NAME_CHARS_MAX, NOTE_CHARS_MAX, Resolve, ResolveRefund, RetryRefund};
-pub(crate) use resolve::{resolve, resolve_refund, retry_refund};
+pub use resolve::{NOTE_CHARS_MAX, OPERATOR_NAME_CHARS_MAX, ResolvePayment, ResolveRefund, RetryRefund};
+pub(crate) use resolve::{resolve_payment, resolve_refund, retry_refund};
 pub use settle::{Outcome, SettlePayment};
-pub(crate) use settle::{mark_overdue, settle};
+pub(crate) use settle::{mark_overdue, settle_payment};
 
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
@@ -51,7 +51,7 @@ use crate::base::{keys, stored, subject};
 /// Creates the payment of a gift or an order, and schedules its confirmation.
 pub(crate) fn begin(
     cx: &mut Context,
-    subject: &str,
+    payment_id: &str,
     authorization: PaymentAuthorization,
     price_won: u64,
 ) -> Result<(), DomainError> {
@@ -62,7 +62,7 @@ pub(crate) fn begin(
     }
     // A provider accepts each order id once. So one payment cannot pay for two gifts or orders, even in different
     // partitions.
-    if authorization.order_id != subject {
+    if authorization.order_id != payment_id {
         return Err(Refusal::invalid("payment.order_id", "the id of the gift").into());
     }
     if !is_printable(&authorization.provider, 32) {
@@ -72,7 +72,7 @@ pub(crate) fn begin(
         return Err(Refusal::invalid("payment.amount_won", format!("the price of the product, {price_won}")).into());
     }
     let mut payment = Payment {
-        id: subject.to_owned(),
+        id: payment_id.to_owned(),
         provider: authorization.provider,
         payment_key: authorization.payment_key,
         order_id: authorization.order_id,
@@ -81,11 +81,11 @@ pub(crate) fn begin(
         created_generation: cx.generation().number(),
         ..Payment::default()
     };
-    let work = pay_work(cx.namespace(), &payment);
+    let work = build_pay_work(cx.namespace(), &payment);
     confirm::schedule(cx, &mut payment, &work)
 }
 
-fn pay_work(namespace: &str, payment: &Payment) -> PayWork {
+fn build_pay_work(namespace: &str, payment: &Payment) -> PayWork {
     PayWork {
         payment: payment.id.clone(),
         provider: payment.provider.clone(),
@@ -102,8 +102,8 @@ pub(crate) fn idempotency_prefix(idempotency_key: &str) -> &str {
 }
 
 /// Returns the id under which a wallet stores the debit of this payment.
-pub fn debit_id(namespace: &str, payment: &Payment) -> String {
-    idempotency_prefix(&pay_work(namespace, payment).idempotency_key).to_owned()
+pub fn wallet_debit_id(namespace: &str, payment: &Payment) -> String {
+    idempotency_prefix(&build_pay_work(namespace, payment).idempotency_key).to_owned()
 }
 
 pub(crate) fn find(cx: &Context, id: &str) -> Result<Payment, DomainError> {
@@ -114,8 +114,8 @@ pub(crate) fn find(cx: &Context, id: &str) -> Result<Payment, DomainError> {
 pub(crate) fn save(cx: &mut Context, payment: &Payment) -> Result<(), DomainError> {
     // Update the index of gifts' UNKNOWN payments; orders keep their own. Only a payment with queries has ever been
     // UNKNOWN.
-    if payment.queries > 0 && cx.has_level_3() && subject::parse_order(&payment.id).is_none() {
-        let key = keys::gift_unknown(cx.namespace(), &payment.id);
+    if payment.status_query_count > 0 && cx.has_level_3() && subject::parse_order(&payment.id).is_none() {
+        let key = keys::gift_with_unknown_payment(cx.namespace(), &payment.id);
         if payment.state() == PaymentState::Unknown { cx.put_raw(&key, &[]) } else { cx.delete(&key) }?;
     }
     let key = keys::payment(cx.namespace(), &payment.id);

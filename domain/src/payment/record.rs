@@ -7,7 +7,7 @@ use crate::base::{subject, triggers};
 use crate::ledger::Account;
 
 /// The provider that takes money from a user's wallet. Its payment key is the user's id.
-pub const WALLET: &str = "wallet";
+pub const WALLET_PROVIDER: &str = "wallet";
 
 /// The start of the error with which Toss Payments rejects every partial refund of a payment.
 const PARTIAL_REFUND_REJECTED: &str = "NOT_ALLOWED_PARTIAL_REFUND:";
@@ -114,13 +114,13 @@ pub struct Payment {
     pub error: String,
     /// The number of queries for the result. At least 1 if the payment has ever been UNKNOWN.
     #[prost(uint32, tag = "13")]
-    pub queries: u32,
+    pub status_query_count: u32,
     /// The generation of the command that created the payment.
     #[prost(uint64, tag = "14")]
     pub created_generation: u64,
     /// The trigger that confirms or queries the payment while its result is unknown.
     #[prost(string, tag = "15")]
-    pub trigger: String,
+    pub trigger_id: String,
     /// The reason for the refund, which the payer sees.
     #[prost(string, tag = "16")]
     pub refund_reason: String,
@@ -130,16 +130,16 @@ pub struct Payment {
     pub may_still_be_captured: bool,
     /// The number of the newest partial refund, from 1; 0: there was none, or a full refund has replaced it.
     #[prost(uint32, tag = "18")]
-    pub part: u32,
+    pub partial_refund_number: u32,
     /// The amount of that partial refund.
     #[prost(uint64, tag = "19")]
-    pub part_won: u64,
+    pub partial_refund_won: u64,
     /// The sum of the completed partial refunds.
     #[prost(uint64, tag = "20")]
-    pub parts_won: u64,
+    pub partially_refunded_won: u64,
     /// The amount that became due while a partial refund was in flight.
     #[prost(uint64, tag = "21")]
-    pub next_part_won: u64,
+    pub queued_refund_won: u64,
     /// Only the whole amount is known to be refundable. Recorded from feature level 4 on.
     #[prost(bool, tag = "22")]
     pub whole_refund_only: bool,
@@ -148,7 +148,7 @@ pub struct Payment {
     pub refundable_until: u64,
     /// True if a further confirmation was scheduled after one with an unknown result. From feature level 4 on.
     #[prost(bool, tag = "24")]
-    pub is_confirmed_again: bool,
+    pub is_confirmation_repeated: bool,
     /// True if an operator has recorded a refund by other means. Recorded from feature level 4 on.
     #[prost(bool, tag = "25")]
     pub refunded_manually: bool,
@@ -157,27 +157,31 @@ pub struct Payment {
 impl Payment {
     /// Returns whether the payment is made from a wallet. Only those of orders can be.
     pub fn is_from_wallet(&self) -> bool {
-        self.provider == WALLET && subject::parse_order(&self.id).is_some()
+        self.provider == WALLET_PROVIDER && subject::parse_order(&self.id).is_some()
     }
 
     /// Returns whether the payer is owed a refund that is not complete.
-    pub fn is_refunding(&self) -> bool {
+    pub fn owes_refund(&self) -> bool {
         matches!(self.refund(), RefundState::Requested | RefundState::Failed)
     }
 
     /// Returns the sum of the completed refunds.
     pub fn refunded_won(&self) -> u64 {
-        if self.part == 0 && self.refund() == RefundState::Done { self.captured_won } else { self.parts_won }
+        if self.partial_refund_number == 0 && self.refund() == RefundState::Done {
+            self.captured_won
+        } else {
+            self.partially_refunded_won
+        }
     }
 
     /// Returns the sum of the refunds that are owed and not complete.
-    pub fn refunding_won(&self) -> u64 {
-        if self.is_refunding() { self.refund_won() + self.next_part_won } else { 0 }
+    pub fn owed_refund_won(&self) -> u64 {
+        if self.owes_refund() { self.newest_refund_won() + self.queued_refund_won } else { 0 }
     }
 
     /// Returns whether the provider is known to reject partial refunds. If the capture did not report that, the first
     /// rejection shows it.
-    pub fn rejects_parts(&self) -> bool {
+    pub fn rejects_partial_refunds(&self) -> bool {
         self.whole_refund_only || self.error.starts_with(PARTIAL_REFUND_REJECTED)
     }
 
@@ -188,8 +192,8 @@ impl Payment {
         } else if (1..=now.as_millis()).contains(&self.refundable_until) {
             Some(RefundObstacle::DeadlinePassed)
         } else {
-            let is_part = self.refunding_won() + won < self.captured_won;
-            (is_part && self.rejects_parts()).then_some(RefundObstacle::WholeOnly)
+            let is_part = self.owed_refund_won() + won < self.captured_won;
+            (is_part && self.rejects_partial_refunds()).then_some(RefundObstacle::WholeOnly)
         }
     }
 
@@ -198,39 +202,39 @@ impl Payment {
     /// At a provider, a full refund returns only the remaining balance, so it is safe even if the failed one did move
     /// money. A wallet would pay out both refunds.
     pub fn can_merge_refunds(&self) -> bool {
-        let has_failed_part = self.refund() == RefundState::Failed && self.part != 0;
-        has_failed_part && self.refunding_won() == self.captured_won && !self.is_from_wallet()
+        let has_failed_part = self.refund() == RefundState::Failed && self.partial_refund_number != 0;
+        has_failed_part && self.owed_refund_won() == self.captured_won && !self.is_from_wallet()
     }
 
     /// Returns the amount of the newest refund.
-    pub(super) fn refund_won(&self) -> u64 {
-        if self.part == 0 { self.captured_won } else { self.part_won }
+    pub(super) fn newest_refund_won(&self) -> u64 {
+        if self.partial_refund_number == 0 { self.captured_won } else { self.partial_refund_won }
     }
 
     /// Returns the topic for the payment's triggers. Nodes handle wallet payments, and executors all others.
-    pub(super) fn topic(&self, executor_topic: &'static str) -> &'static str {
-        if self.is_from_wallet() { triggers::REMOTE } else { executor_topic }
+    pub(super) fn trigger_topic(&self, executor_topic: &'static str) -> &'static str {
+        if self.is_from_wallet() { triggers::REMOTE_STEP_TOPIC } else { executor_topic }
     }
 
     /// Returns the payer's account in the ledger.
-    pub(super) fn account(&self, provider_account: Account) -> Account {
+    pub(super) fn wallet_account_or(&self, provider_account: Account) -> Account {
         if self.is_from_wallet() { Account::Wallet } else { provider_account }
     }
 
     /// Returns whether its current trigger has this purpose.
-    pub(super) fn waits_for(&self, purpose: triggers::Purpose) -> bool {
-        triggers::parse(&self.trigger).is_some_and(|parsed_id| parsed_id.purpose == purpose)
+    pub(super) fn has_trigger_for(&self, purpose: triggers::Purpose) -> bool {
+        triggers::parse_id(&self.trigger_id).is_some_and(|parsed_id| parsed_id.purpose == purpose)
     }
 
     /// Returns whether it waits for the result of its first confirmation. That includes one that is UNKNOWN only
     /// because the result is overdue.
-    pub(crate) fn is_confirming(&self) -> bool {
-        let is_first = || !self.is_confirmed_again && self.waits_for(triggers::Purpose::Pay);
+    pub(crate) fn awaits_first_confirmation(&self) -> bool {
+        let is_first = || !self.is_confirmation_repeated && self.has_trigger_for(triggers::Purpose::ConfirmPayment);
         self.state() == PaymentState::InProgress || self.state() == PaymentState::Unknown && is_first()
     }
 
     /// Returns whether it is still unknown if the money was captured.
-    pub fn is_open(&self) -> bool {
+    pub fn awaits_result(&self) -> bool {
         matches!(self.state(), PaymentState::InProgress | PaymentState::Unknown)
     }
 }

@@ -6,7 +6,7 @@ use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 
-use super::{Owner, Payment, PaymentAnswer, RefundState, RefundWork, find, save};
+use super::{Payment, PaymentAnswer, PaymentHooks, RefundState, RefundWork, find, save};
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
@@ -47,7 +47,7 @@ pub struct SettleRefund {
 }
 
 /// Requests a refund of the whole captured amount. The ledger must already have the money in [`Account::InTransit`].
-pub(crate) fn refund(cx: &mut Context, payment: &mut Payment, reason: &str) -> Result<(), DomainError> {
+pub(crate) fn request_full_refund(cx: &mut Context, payment: &mut Payment, reason: &str) -> Result<(), DomainError> {
     payment.refund_reason = reason.to_owned();
     let key = idempotency_key(cx, payment);
     schedule_refund(cx, payment, key)
@@ -57,65 +57,74 @@ pub(crate) fn refund(cx: &mut Context, payment: &mut Payment, reason: &str) -> R
 ///
 /// Only one refund is in flight at a time, because each states the balance that it expects. Amounts that become due in
 /// the meantime are added up for the next one.
-pub(crate) fn refund_part(cx: &mut Context, payment: &mut Payment, won: u64, reason: &str) -> Result<(), DomainError> {
+pub(crate) fn request_partial_refund(
+    cx: &mut Context,
+    payment: &mut Payment,
+    won: u64,
+    reason: &str,
+) -> Result<(), DomainError> {
     if won == payment.captured_won {
-        return refund(cx, payment, reason);
+        return request_full_refund(cx, payment, reason);
     }
     payment.refund_reason = reason.to_owned();
-    payment.next_part_won += won;
-    if merge_parts(cx, payment) {
-        return refund(cx, payment, reason);
+    payment.queued_refund_won += won;
+    if try_merge_into_full_refund(cx, payment) {
+        return request_full_refund(cx, payment, reason);
     }
-    if payment.is_refunding() { save(cx, payment) } else { schedule_next_part(cx, payment) }
+    if payment.owes_refund() { save(cx, payment) } else { schedule_next_part(cx, payment) }
 }
 
 /// Turns the partial refunds that are owed into one full refund, if [that is possible](Payment::can_merge_refunds).
 /// Some payments can only be refunded in full. If it returns true, the caller must request that refund.
-fn merge_parts(cx: &Context, payment: &mut Payment) -> bool {
+fn try_merge_into_full_refund(cx: &Context, payment: &mut Payment) -> bool {
     let can_merge = cx.has_level_4() && payment.can_merge_refunds();
     if can_merge {
-        payment.part = 0;
-        payment.part_won = 0;
-        payment.next_part_won = 0;
-        payment.whole_refund_only = payment.rejects_parts();
+        payment.partial_refund_number = 0;
+        payment.partial_refund_won = 0;
+        payment.queued_refund_won = 0;
+        payment.whole_refund_only = payment.rejects_partial_refunds();
         payment.error.clear();
     }
     can_merge
 }
 
 fn schedule_next_part(cx: &mut Context, payment: &mut Payment) -> Result<(), DomainError> {
-    payment.part += 1;
-    payment.part_won = std::mem::take(&mut payment.next_part_won);
+    payment.partial_refund_number += 1;
+    payment.partial_refund_won = std::mem::take(&mut payment.queued_refund_won);
     let key = idempotency_key(cx, payment);
     schedule_refund(cx, payment, key)
 }
 
 /// Retries a failed refund. It needs a new idempotency key, because the provider would repeat its first answer for the
 /// old one.
-pub(super) fn refund_again(cx: &mut Context, payment: &mut Payment) -> Result<(), DomainError> {
-    merge_parts(cx, payment);
+pub(super) fn schedule_refund_retry(cx: &mut Context, payment: &mut Payment) -> Result<(), DomainError> {
+    try_merge_into_full_refund(cx, payment);
     let key = format!("{}/{}", idempotency_key(cx, payment), cx.generation().number());
     schedule_refund(cx, payment, key)
 }
 
 fn idempotency_key(cx: &Context, payment: &Payment) -> String {
     let full_refund_key = format!("{}/{}/{}/refund", cx.namespace(), payment.id, payment.created_generation);
-    if payment.part == 0 { full_refund_key } else { format!("{full_refund_key}-{}", payment.part) }
+    if payment.partial_refund_number == 0 {
+        full_refund_key
+    } else {
+        format!("{full_refund_key}-{}", payment.partial_refund_number)
+    }
 }
 
 fn schedule_refund(cx: &mut Context, payment: &mut Payment, idempotency_key: String) -> Result<(), DomainError> {
     payment.refund = RefundState::Requested.into();
     // Executors that know only whole refunds must never get a partial one.
-    let (topic, balance_won) = match payment.part {
-        0 => (triggers::PAYMENT_REFUND, 0),
-        _ => (triggers::PAYMENT_REFUND_PART, payment.captured_won - payment.parts_won),
+    let (topic, balance_won) = match payment.partial_refund_number {
+        0 => (triggers::PAYMENT_REFUND_TOPIC, 0),
+        _ => (triggers::PARTIAL_REFUND_TOPIC, payment.captured_won - payment.partially_refunded_won),
     };
     let work = RefundWork {
         payment: payment.id.clone(),
         provider: payment.provider.clone(),
         payment_key: payment.payment_key.clone(),
-        amount_won: payment.refund_won(),
-        part: payment.part,
+        amount_won: payment.newest_refund_won(),
+        part: payment.partial_refund_number,
         balance_won,
         reason: payment.refund_reason.clone(),
         idempotency_key,
@@ -124,9 +133,9 @@ fn schedule_refund(cx: &mut Context, payment: &mut Payment, idempotency_key: Str
     let plan = TriggerPlan {
         subject: &payment.id,
         purpose: Purpose::Refund,
-        topic: payment.topic(topic),
+        topic: payment.trigger_topic(topic),
         due: cx.now(),
-        local: None,
+        local_time: None,
         payload: work.encode_to_vec(),
         class: Class::Normal,
         // With pauses that grow to an hour, this covers a provider outage of three days.
@@ -137,61 +146,62 @@ fn schedule_refund(cx: &mut Context, payment: &mut Payment, idempotency_key: Str
 }
 
 /// Applies the provider's result for a refund. A report on a refund that is no longer open changes nothing.
-pub(crate) fn settle_refund<O: Owner>(
+pub(crate) fn settle_refund<O: PaymentHooks>(
     cx: &mut Context,
-    owner: &O,
+    hooks: &O,
     command: SettleRefund,
 ) -> Result<CommandOutcome<PaymentAnswer<O::Record>>, DomainError> {
     let mut payment = find(cx, &command.payment)?;
-    if payment.part != 0 && !(1..=payment.part).contains(&command.part) {
+    if payment.partial_refund_number != 0 && !(1..=payment.partial_refund_number).contains(&command.part) {
         return Err(Refusal::invalid("part", "the number in the work that was done").into());
     }
     // A late report on a part says nothing about the full refund that has replaced it.
-    let is_current = command.part == payment.part || payment.part == 0 && !cx.has_level_4();
-    let awaits_result = payment.is_refunding() && is_current;
+    let is_current =
+        command.part == payment.partial_refund_number || payment.partial_refund_number == 0 && !cx.has_level_4();
+    let awaits_result = payment.owes_refund() && is_current;
     let record = match (awaits_result, command.outcome()) {
         (_, RefundOutcome::Unspecified) => return Err(Refusal::invalid("outcome", "one of the outcomes").into()),
         (false, _) => return Ok(CommandOutcome::replayed(PaymentAnswer::new(payment, None))),
         (true, RefundOutcome::Done) => {
             payment.refund = RefundState::Done.into();
             payment.refunded_at = cx.now().as_millis();
-            ledger::post(
+            ledger::post_movement(
                 cx,
                 &payment.id,
                 Account::InTransit,
-                payment.account(Account::Refunded),
-                payment.refund_won(),
+                payment.wallet_account_or(Account::Refunded),
+                payment.newest_refund_won(),
             )?;
-            payment.parts_won += payment.part_won;
-            match payment.next_part_won {
+            payment.partially_refunded_won += payment.partial_refund_won;
+            match payment.queued_refund_won {
                 0 => save(cx, &payment)?,
                 _ => schedule_next_part(cx, &mut payment)?,
             }
-            owner.handle_refunded(cx, &payment)?
+            hooks.handle_refunded(cx, &payment)?
         }
         (true, RefundOutcome::Refused) => {
             payment.refund = RefundState::Failed.into();
             payment.error = truncate(command.error, 256);
-            if merge_parts(cx, &mut payment) {
+            if try_merge_into_full_refund(cx, &mut payment) {
                 let key = idempotency_key(cx, &payment);
                 schedule_refund(cx, &mut payment, key)?;
                 return Ok(CommandOutcome::applied(PaymentAnswer::new(payment, None)));
             }
             save(cx, &payment)?;
-            owner.request_review(cx, &payment.id, REJECTED_REASON)?
+            hooks.request_review(cx, &payment.id, REJECTED_REASON)?
         }
     };
     Ok(CommandOutcome::applied(PaymentAnswer::new(payment, Some(record))))
 }
 
 /// Fails a refund whose trigger became a dead letter. It needs manual review, as after a rejection.
-pub(super) fn refund_dead_lettered(
+pub(super) fn handle_refund_dead_letter(
     cx: &mut Context,
-    owner: &impl Owner,
+    hooks: &impl PaymentHooks,
     mut payment: Payment,
 ) -> Result<(), DomainError> {
     payment.refund = RefundState::Failed.into();
     DEAD_LETTER_REASON.clone_into(&mut payment.error);
     save(cx, &payment)?;
-    owner.request_review(cx, &payment.id, &payment.error).map(drop)
+    hooks.request_review(cx, &payment.id, &payment.error).map(drop)
 }

@@ -4,32 +4,32 @@
 use bytes::Bytes;
 use scheduler::domain::DomainError;
 
-use super::refund::refund_again;
-use super::settle::{QUERIES_MAX, schedule_query};
+use super::refund::schedule_refund_retry;
+use super::settle::{STATUS_QUERIES_MAX, schedule_status_query};
 use super::{
-    Outcome, Owner, Payment, PaymentAnswer, PaymentState, RefundOutcome, RefundState, SettlePayment, SettleRefund,
-    find, save, settle, settle_refund,
+    Outcome, Payment, PaymentAnswer, PaymentHooks, PaymentState, RefundOutcome, RefundState, SettlePayment,
+    SettleRefund, find, save, settle_payment, settle_refund,
 };
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
-use crate::base::idempotency::{Request, RequestKind};
+use crate::base::idempotency::{IdempotentRequest, RequestKind};
 use crate::base::refusal::Refusal;
 
 /// The stored length of an operator's name, in characters.
-pub const NAME_CHARS_MAX: usize = 64;
+pub const OPERATOR_NAME_CHARS_MAX: usize = 64;
 /// The stored length of a note, in characters.
 pub const NOTE_CHARS_MAX: usize = 200;
 /// The text that follows the operator's name in the event of a refund by other means.
-pub(super) const REFUNDED_MANUALLY: &str = " gave the money back: ";
+pub(super) const MANUAL_REFUND_EVENT_TEXT: &str = " gave the money back: ";
 
 /// Records what an operator found out about a payment for which the status queries to the provider gave no result.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Resolve {
+pub struct ResolvePayment {
     #[prost(string, tag = "1")]
     pub payment: String,
     /// Whether the money was captured.
     #[prost(bool, tag = "2")]
-    pub captured: bool,
+    pub was_captured: bool,
     /// If it was captured, the provider's id of the payment. It must match the stored one.
     #[prost(string, tag = "3")]
     pub payment_key: String,
@@ -38,10 +38,10 @@ pub struct Resolve {
     pub captured_won: u64,
     /// The operator's name, at most 64 characters.
     #[prost(string, tag = "5")]
-    pub by: String,
+    pub operator: String,
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "6")]
-    pub request: Bytes,
+    pub request_id: Bytes,
 }
 
 /// Records that an operator refunded a payment manually, after the provider did not.
@@ -54,10 +54,10 @@ pub struct ResolveRefund {
     pub note: String,
     /// The operator's name, at most 64 characters.
     #[prost(string, tag = "3")]
-    pub by: String,
+    pub operator: String,
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "4")]
-    pub request: Bytes,
+    pub request_id: Bytes,
 }
 
 /// Retries a failed refund.
@@ -67,26 +67,26 @@ pub struct RetryRefund {
     pub payment: String,
     /// The operator's name, at most 64 characters.
     #[prost(string, tag = "2")]
-    pub by: String,
+    pub operator: String,
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "3")]
-    pub request: Bytes,
+    pub request_id: Bytes,
 }
 
-pub(crate) fn resolve<O: Owner>(
+pub(crate) fn resolve_payment<O: PaymentHooks>(
     cx: &mut Context,
-    owner: &O,
-    command: Resolve,
+    hooks: &O,
+    command: ResolvePayment,
 ) -> Result<CommandOutcome<PaymentAnswer<O::Record>>, DomainError> {
-    let request = Request::new(RequestKind::ResolvePayment, &command.request, &command);
-    let Resolve { payment: id, captured, payment_key, captured_won, by: operator, .. } = command;
+    let request = IdempotentRequest::new(RequestKind::ResolvePayment, &command.request_id, &command);
+    let ResolvePayment { payment: id, was_captured: captured, payment_key, captured_won, operator, .. } = command;
     let payment = find(cx, &id)?;
-    if let Some(original) = owner.duplicate_answer(cx, &id, &request)? {
+    if let Some(original) = hooks.answer_if_duplicate(cx, &id, &request)? {
         return Ok(original.map(|record| PaymentAnswer::new(payment, Some(record))));
     }
     // While queries still run, what the operator saw a moment ago may be out of date.
-    let needs_review = payment.state() == PaymentState::Unknown && owner.needs_review(cx, &payment)?;
-    let is_stalled = cx.has_level_3() && payment.is_open() && owner.is_stalled(cx, &payment)?;
+    let needs_review = payment.state() == PaymentState::Unknown && hooks.needs_review(cx, &payment)?;
+    let is_stalled = cx.has_level_3() && payment.awaits_result() && hooks.is_stalled(cx, &payment)?;
     if !needs_review && !is_stalled {
         let wanted = if captured { PaymentState::Done } else { PaymentState::Fail };
         return Err(Refusal::no_review_needed("payment", payment.state().name(), wanted.name()).into());
@@ -99,77 +99,83 @@ pub(crate) fn resolve<O: Owner>(
     if captured {
         check_not_wallet(&payment)?;
     }
-    let was = if captured { "was captured" } else { "was not captured" };
-    let description = format!("{} says that the payment {was}", cx.truncate(operator, NAME_CHARS_MAX));
-    owner.record_decision(cx, &id, &request, &description)?;
+    let finding = if captured { "was captured" } else { "was not captured" };
+    let description =
+        format!("{} says that the payment {finding}", cx.truncate_text(operator, OPERATOR_NAME_CHARS_MAX));
+    hooks.record_operator_decision(cx, &id, &request, &description)?;
     let result = match (captured, captured_won) {
-        (true, 0) => SettlePayment { captured_won: payment.amount_won, ..provider_result(&id, Outcome::Captured) },
-        (true, captured_won) => SettlePayment { captured_won, ..provider_result(&id, Outcome::Captured) },
-        (false, _) => SettlePayment {
-            error: "an operator found no capture".to_owned(),
-            ..provider_result(&id, Outcome::Declined)
-        },
+        (true, 0) => SettlePayment { captured_won: payment.amount_won, ..settle_command(&id, Outcome::Captured) },
+        (true, captured_won) => SettlePayment { captured_won, ..settle_command(&id, Outcome::Captured) },
+        (false, _) => {
+            SettlePayment { error: "an operator found no capture".to_owned(), ..settle_command(&id, Outcome::Declined) }
+        }
     };
-    let mut reply = settle(cx, owner, result)?;
+    let mut reply = settle_payment(cx, hooks, result)?;
     // The provider may still report a capture, so keep querying.
     if let Some(payment) = &mut reply.answer.payment
         && !captured
         && !payment.may_still_be_captured
         && cx.has_level_2()
-        && payment.queries < QUERIES_MAX
+        && payment.status_query_count < STATUS_QUERIES_MAX
     {
         payment.may_still_be_captured = true;
-        schedule_query(cx, payment)?;
+        schedule_status_query(cx, payment)?;
     }
     Ok(reply)
 }
 
-fn provider_result(payment: &str, outcome: Outcome) -> SettlePayment {
+fn settle_command(payment: &str, outcome: Outcome) -> SettlePayment {
     SettlePayment { payment: payment.to_owned(), outcome: outcome.into(), ..SettlePayment::default() }
 }
 
-pub(crate) fn resolve_refund<O: Owner>(
+pub(crate) fn resolve_refund<O: PaymentHooks>(
     cx: &mut Context,
-    owner: &O,
+    hooks: &O,
     command: ResolveRefund,
 ) -> Result<CommandOutcome<PaymentAnswer<O::Record>>, DomainError> {
-    let request = Request::new(RequestKind::ResolveRefund, &command.request, &command);
-    let ResolveRefund { payment: id, note, by: operator, .. } = command;
+    let request = IdempotentRequest::new(RequestKind::ResolveRefund, &command.request_id, &command);
+    let ResolveRefund { payment: id, note, operator, .. } = command;
     let mut payment = find(cx, &id)?;
-    if let Some(original) = owner.duplicate_answer(cx, &id, &request)? {
+    if let Some(original) = hooks.answer_if_duplicate(cx, &id, &request)? {
         return Ok(original.map(|record| PaymentAnswer::new(payment, Some(record))));
     }
     check_refund_failed(&payment, RefundState::Done)?;
     check_not_wallet(&payment)?;
-    let operator = cx.truncate(operator, NAME_CHARS_MAX);
-    let note = cx.truncate(note, NOTE_CHARS_MAX);
-    owner.record_decision(cx, &id, &request, &format!("{operator}{REFUNDED_MANUALLY}{note}"))?;
+    let operator = cx.truncate_text(operator, OPERATOR_NAME_CHARS_MAX);
+    let note = cx.truncate_text(note, NOTE_CHARS_MAX);
+    hooks.record_operator_decision(cx, &id, &request, &format!("{operator}{MANUAL_REFUND_EVENT_TEXT}{note}"))?;
     if cx.has_level_4() {
         payment.refunded_manually = true;
         save(cx, &payment)?;
     }
     settle_refund(
         cx,
-        owner,
-        SettleRefund { payment: id, outcome: RefundOutcome::Done.into(), error: String::new(), part: payment.part },
+        hooks,
+        SettleRefund {
+            payment: id,
+            outcome: RefundOutcome::Done.into(),
+            error: String::new(),
+            part: payment.partial_refund_number,
+        },
     )
 }
 
-pub(crate) fn retry_refund<O: Owner>(
+pub(crate) fn retry_refund<O: PaymentHooks>(
     cx: &mut Context,
-    owner: &O,
+    hooks: &O,
     command: RetryRefund,
 ) -> Result<CommandOutcome<PaymentAnswer<O::Record>>, DomainError> {
-    let request = Request::new(RequestKind::RetryRefund, &command.request, &command);
-    let RetryRefund { payment: id, by: operator, .. } = command;
+    let request = IdempotentRequest::new(RequestKind::RetryRefund, &command.request_id, &command);
+    let RetryRefund { payment: id, operator, .. } = command;
     let mut payment = find(cx, &id)?;
-    if let Some(original) = owner.duplicate_answer(cx, &id, &request)? {
+    if let Some(original) = hooks.answer_if_duplicate(cx, &id, &request)? {
         return Ok(original.map(|record| PaymentAnswer::new(payment, Some(record))));
     }
     check_refund_failed(&payment, RefundState::Requested)?;
-    let description = format!("{} has the provider asked for the money again", cx.truncate(operator, NAME_CHARS_MAX));
-    let record = owner.record_decision(cx, &id, &request, &description)?;
-    refund_again(cx, &mut payment)?;
+    let description =
+        format!("{} has the provider asked for the money again", cx.truncate_text(operator, OPERATOR_NAME_CHARS_MAX));
+    let record = hooks.record_operator_decision(cx, &id, &request, &description)?;
+    schedule_refund_retry(cx, &mut payment)?;
     Ok(CommandOutcome::applied(PaymentAnswer::new(payment, Some(record))))
 }
 
@@ -187,7 +193,7 @@ fn check_not_wallet(payment: &Payment) -> Result<(), Refusal> {
     if payment.is_from_wallet() {
         let text =
             "only the wallet can say that its money moved: retry the refund, or declare the payment not captured";
-        return Err(Refusal::named("WRONG_STATE", text, []));
+        return Err(Refusal::with_reason("WRONG_STATE", text, []));
     }
     Ok(())
 }

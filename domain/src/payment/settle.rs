@@ -6,7 +6,9 @@ use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::time::Delay;
 
-use super::{Owner, Payment, PaymentAnswer, PaymentState, confirm, find, pay_work, refund, save};
+use super::{
+    Payment, PaymentAnswer, PaymentHooks, PaymentState, build_pay_work, confirm, find, request_full_refund, save,
+};
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
@@ -15,7 +17,7 @@ use crate::base::triggers::{self, Purpose, TriggerPlan};
 use crate::ledger::{self, Account};
 
 /// The number of queries before a payment needs manual review. With pauses that grow to an hour, they take about a day.
-pub(super) const QUERIES_MAX: u32 = 32;
+pub(super) const STATUS_QUERIES_MAX: u32 = 32;
 
 /// The provider's result for a payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
@@ -67,25 +69,29 @@ impl SettlePayment {
 }
 
 /// Applies a provider's result, and passes it on to the gift or order. A payment is *open* until it is DONE or FAIL.
-pub(crate) fn settle<O: Owner>(
+pub(crate) fn settle_payment<O: PaymentHooks>(
     cx: &mut Context,
-    owner: &O,
+    hooks: &O,
     command: SettlePayment,
 ) -> Result<CommandOutcome<PaymentAnswer<O::Record>>, DomainError> {
     let mut payment = match find(cx, &command.payment) {
         // The payment never reached the provider and was deleted, so this report is a duplicate. A capture is still an
         // error, because money has moved.
         Err(DomainError::Refused(_)) if command.outcome() != Outcome::Captured => {
-            return Ok(CommandOutcome::replayed(PaymentAnswer { payment: None, record: None }));
+            return Ok(CommandOutcome::replayed(PaymentAnswer { payment: None, gift_or_order: None }));
         }
         result => result?,
     };
     let outcome = match command.outcome() {
-        Outcome::NotReached if payment.is_confirming() && !owner.may_withdraw(cx, &payment.id)? => Outcome::Declined,
+        Outcome::NotReached
+            if payment.awaits_first_confirmation() && !hooks.may_undo_unsent_payment(cx, &payment.id)? =>
+        {
+            Outcome::Declined
+        }
         outcome => outcome,
     };
-    let is_open = payment.is_open();
-    if outcome == Outcome::Captured && !(1..=super::WON_MAX).contains(&command.captured_won) {
+    let is_open = payment.awaits_result();
+    if outcome == Outcome::Captured && !(1..=super::PAYMENT_WON_MAX).contains(&command.captured_won) {
         return Err(Refusal::invalid("captured_won", "1..100,000,000").into());
     }
     if is_open {
@@ -93,7 +99,7 @@ pub(crate) fn settle<O: Owner>(
     }
     if is_open && matches!(outcome, Outcome::Captured | Outcome::Declined) {
         // The result is final, so no query is needed.
-        triggers::cancel_and_clear(cx, &mut payment.trigger)?;
+        triggers::cancel_and_clear(cx, &mut payment.trigger_id)?;
     }
     let record = match (is_open, outcome) {
         (true, Outcome::Captured) if command.captured_won == payment.amount_won => {
@@ -105,7 +111,7 @@ pub(crate) fn settle<O: Owner>(
             }
             save(cx, &payment)?;
             let refundable_until = if cx.has_level_2() { command.refundable_until } else { 0 };
-            Some(owner.handle_paid(cx, &mut payment, refundable_until)?)
+            Some(hooks.handle_paid(cx, &mut payment, refundable_until)?)
         }
         // Refund a capture of the wrong amount.
         (true, Outcome::Captured) => {
@@ -114,40 +120,40 @@ pub(crate) fn settle<O: Owner>(
             let requested = payment.amount_won;
             payment.error = format!("{captured} won were captured, {requested} were asked for");
             payment.state = PaymentState::Fail.into();
-            refund(cx, &mut payment, "the amount was not the price")?;
-            Some(owner.handle_unpaid(cx, &payment, true)?)
+            request_full_refund(cx, &mut payment, "the amount was not the price")?;
+            Some(hooks.handle_unpaid(cx, &payment, true)?)
         }
         // Refund a capture that comes after the payment has failed.
         (false, Outcome::Captured) if payment.state() == PaymentState::Fail && payment.captured_won == 0 => {
             record_capture(cx, &mut payment, command.captured_won, command.method, Account::InTransit)?;
             payment.may_still_be_captured = false;
-            refund(cx, &mut payment, "captured after it had failed")?;
-            Some(owner.handle_unpaid(cx, &payment, true)?)
+            request_full_refund(cx, &mut payment, "captured after it had failed")?;
+            Some(hooks.handle_unpaid(cx, &payment, true)?)
         }
         (true, Outcome::Declined) => {
             payment.state = PaymentState::Fail.into();
             save(cx, &payment)?;
-            let record = owner.handle_unpaid(cx, &payment, false)?;
+            let record = hooks.handle_unpaid(cx, &payment, false)?;
             // An earlier confirmation may still be in flight. If it captures the money, that is refunded.
-            if payment.is_confirmed_again {
+            if payment.is_confirmation_repeated {
                 payment.may_still_be_captured = true;
-                schedule_query(cx, &mut payment)?;
+                schedule_status_query(cx, &mut payment)?;
             }
             Some(record)
         }
         // No request ever reached the provider, so the payment can be undone.
-        (true, Outcome::NotReached) if payment.is_confirming() => {
-            owner.withdraw(cx, &payment.id)?;
+        (true, Outcome::NotReached) if payment.awaits_first_confirmation() => {
+            hooks.undo_unsent_payment(cx, &payment.id)?;
             None
         }
-        (true, Outcome::Unknown) if command.awaits_capture && confirm::may_repeat(cx, owner, &payment)? => {
-            confirm::repeat(cx, &mut payment)?;
+        (true, Outcome::Unknown) if command.awaits_capture && confirm::may_confirm_again(cx, hooks, &payment)? => {
+            confirm::confirm_again(cx, &mut payment)?;
             None
         }
-        (true, Outcome::NotReached | Outcome::Unknown) => query_or_escalate(cx, owner, &mut payment)?,
+        (true, Outcome::NotReached | Outcome::Unknown) => query_or_escalate(cx, hooks, &mut payment)?,
         (_, Outcome::Unspecified) => return Err(Refusal::invalid("outcome", "one of the outcomes").into()),
         (false, Outcome::NotReached | Outcome::Unknown) if payment.may_still_be_captured => {
-            schedule_query(cx, &mut payment)?;
+            schedule_status_query(cx, &mut payment)?;
             None
         }
         (false, _) => return Ok(CommandOutcome::replayed(PaymentAnswer::new(payment, None))),
@@ -158,20 +164,24 @@ pub(crate) fn settle<O: Owner>(
 /// Makes a payment UNKNOWN after its executor disappeared, possibly after calling the provider.
 pub(super) fn mark_unknown(
     cx: &mut Context,
-    owner: &impl Owner,
+    hooks: &impl PaymentHooks,
     mut payment: Payment,
     error: &str,
 ) -> Result<(), DomainError> {
     payment.error = error.to_owned();
-    query_or_escalate(cx, owner, &mut payment).map(drop)
+    query_or_escalate(cx, hooks, &mut payment).map(drop)
 }
 
 /// Makes a payment UNKNOWN whose confirmation is overdue. It keeps its trigger, and no query starts: a query that
 /// overtook the confirmation could fail a payment that is about to succeed.
-pub(crate) fn mark_overdue(cx: &mut Context, owner: &impl Owner, mut payment: Payment) -> Result<(), DomainError> {
-    owner.handle_unknown(cx, &payment)?;
+pub(crate) fn mark_overdue(
+    cx: &mut Context,
+    hooks: &impl PaymentHooks,
+    mut payment: Payment,
+) -> Result<(), DomainError> {
+    hooks.handle_result_unknown(cx, &payment)?;
     payment.state = PaymentState::Unknown.into();
-    payment.queries = 1;
+    payment.status_query_count = 1;
     payment.error = "no executor reported a result in time".to_owned();
     save(cx, &payment)
 }
@@ -186,49 +196,49 @@ fn record_capture(
     payment.captured_won = won;
     payment.captured_at = cx.now().as_millis();
     payment.method = truncate(method, 64);
-    ledger::post(cx, &payment.id, payment.account(Account::Payer), to, won)
+    ledger::post_movement(cx, &payment.id, payment.wallet_account_or(Account::Payer), to, won)
 }
 
 /// Makes a payment UNKNOWN and schedules a query. After the last query it asks for manual review, and returns the gift
 /// or order.
-fn query_or_escalate<O: Owner>(
+fn query_or_escalate<O: PaymentHooks>(
     cx: &mut Context,
-    owner: &O,
+    hooks: &O,
     payment: &mut Payment,
 ) -> Result<Option<O::Record>, DomainError> {
     if payment.state() != PaymentState::Unknown {
-        owner.handle_unknown(cx, payment)?;
+        hooks.handle_result_unknown(cx, payment)?;
     }
     payment.state = PaymentState::Unknown.into();
-    match schedule_query(cx, payment)? {
+    match schedule_status_query(cx, payment)? {
         true => Ok(None),
-        false => owner.request_review(cx, &payment.id, "the payment's fate is unknown").map(Some),
+        false => hooks.request_review(cx, &payment.id, "the payment's fate is unknown").map(Some),
     }
 }
 
 /// Schedules the next query after a growing pause. Returns false if all queries are used up.
-pub(super) fn schedule_query(cx: &mut Context, payment: &mut Payment) -> Result<bool, DomainError> {
-    let pause = Delay::from_secs(5_u64.saturating_mul(1 << payment.queries.min(10)).min(3_600));
-    payment.queries = payment.queries.saturating_add(1);
+pub(super) fn schedule_status_query(cx: &mut Context, payment: &mut Payment) -> Result<bool, DomainError> {
+    let pause = Delay::from_secs(5_u64.saturating_mul(1 << payment.status_query_count.min(10)).min(3_600));
+    payment.status_query_count = payment.status_query_count.saturating_add(1);
     // Cancel the previous query, so that a duplicate report does not start a second chain of queries.
-    triggers::cancel_and_clear(cx, &mut payment.trigger)?;
+    triggers::cancel_and_clear(cx, &mut payment.trigger_id)?;
     save(cx, payment)?;
-    if payment.queries > QUERIES_MAX {
+    if payment.status_query_count > STATUS_QUERIES_MAX {
         return Ok(false);
     }
-    let payload = pay_work(cx.namespace(), payment).encode_to_vec();
+    let payload = build_pay_work(cx.namespace(), payment).encode_to_vec();
     let due = cx.now().after(pause);
     let plan = TriggerPlan {
         subject: &payment.id,
-        purpose: Purpose::Query,
-        topic: payment.topic(triggers::PAYMENT_QUERY),
+        purpose: Purpose::QueryPayment,
+        topic: payment.trigger_topic(triggers::PAYMENT_QUERY_TOPIC),
         due,
-        local: None,
+        local_time: None,
         payload,
         class: Class::Normal,
         retry: triggers::retry_policy(20, 1_000, 600_000),
     };
-    payment.trigger = triggers::schedule(cx, plan)?;
+    payment.trigger_id = triggers::schedule(cx, plan)?;
     save(cx, payment)?;
     Ok(true)
 }

@@ -78,7 +78,7 @@ pub struct PutProduct {
 }
 
 pub(crate) fn put(cx: &mut Context, command: PutProduct) -> Result<Product, DomainError> {
-    let mut product = from_command(cx, command.product)?;
+    let mut product = normalize_and_check(cx, command.product)?;
     let key = keys::product(cx.namespace(), &product.id);
     let before: Option<Product> = cx.get("product", &key)?;
     let stored_version = before.as_ref().map_or(0, |before| before.version);
@@ -88,7 +88,7 @@ pub(crate) fn put(cx: &mut Context, command: PutProduct) -> Result<Product, Doma
         return Ok(product);
     }
     if command.expected_version != 0 && command.expected_version != stored_version {
-        return Err(Refusal::version(stored_version).into());
+        return Err(Refusal::version_mismatch(stored_version).into());
     }
     product.version = stored_version + 1;
     cx.put(&key, &product)?;
@@ -96,7 +96,7 @@ pub(crate) fn put(cx: &mut Context, command: PutProduct) -> Result<Product, Doma
 }
 
 /// Validates the product in a command, and returns it as the feature level in force stores it.
-pub(crate) fn from_command(cx: &Context, product: Option<Product>) -> Result<Product, Refusal> {
+pub(crate) fn normalize_and_check(cx: &Context, product: Option<Product>) -> Result<Product, Refusal> {
     let mut product = product.ok_or_else(|| Refusal::invalid("product", "present"))?;
     if !cx.has_level_3() {
         // Older replicas do not know the field. The server never proposes it at this level.
@@ -124,7 +124,7 @@ pub fn check(product: &Product) -> Result<(), Refusal> {
         "brand",
         "1..60 characters",
     )?;
-    require((1..=payment::WON_MAX).contains(&product.price_won), "price_won", "1..100,000,000")?;
+    require((1..=payment::PAYMENT_WON_MAX).contains(&product.price_won), "price_won", "1..100,000,000")?;
     require((1..=VALID_DAYS_MAX).contains(&product.valid_days), "valid_days", "1..3,650")?;
     let is_https_or_empty = product.image_url.is_empty() || product.image_url.starts_with("https://");
     require(

@@ -48,7 +48,7 @@ pub enum Kind {
     BeginSend(gift::BeginSend),
     /// Reports that a gift was sent.
     #[prost(message, tag = "8")]
-    Sent(gift::Sent),
+    Sent(gift::ReportSent),
     /// Reports that a gift was not sent, and schedules a retry.
     #[prost(message, tag = "9")]
     SendLater(gift::SendLater),
@@ -75,7 +75,7 @@ pub enum Kind {
     Expire(gift::Expire),
     /// Reports the result of a notification.
     #[prost(message, tag = "18")]
-    Told(notification::NotificationReport),
+    ReportNotification(notification::NotificationReport),
     /// Creates a shop or changes its name.
     #[prost(message, tag = "19")]
     PutShop(shop::PutShop),
@@ -87,16 +87,16 @@ pub enum Kind {
     RevokeTerminal(shop::RevokeTerminal),
     /// Counts a wrong secret or a code lookup against a terminal. Too many lock it.
     #[prost(message, tag = "22")]
-    Count(shop::CountAttempt),
+    CountTerminalAttempt(shop::CountAttempt),
     /// Removes a counted attempt that was not a failure.
     #[prost(message, tag = "23")]
-    Forget(shop::ForgetAttempt),
+    ForgetTerminalAttempt(shop::ForgetAttempt),
     /// Removes all counted attempts of a terminal.
     #[prost(message, tag = "24")]
-    Unlock(shop::UnlockTerminal),
+    UnlockTerminal(shop::UnlockTerminal),
     /// Records an operator's decision about a payment.
     #[prost(message, tag = "25")]
-    ResolvePayment(payment::Resolve),
+    ResolvePayment(payment::ResolvePayment),
     /// Records that an operator refunded a payment manually.
     #[prost(message, tag = "26")]
     ResolveRefund(payment::ResolveRefund),
@@ -105,15 +105,15 @@ pub enum Kind {
     RetryRefund(payment::RetryRefund),
     /// A command of a [`Business`](crate::Business).
     #[prost(message, tag = "28")]
-    Own(business::BusinessCommand),
+    Business(business::BusinessCommand),
 }
 
 /// Applies a payment command with the hooks of orders or of gifts. The form of the payment's id shows which it pays
 /// for.
-macro_rules! with_owner {
+macro_rules! with_payment_hooks {
     ($apply:path, $cx:ident, $command:ident) => {
         match subject::parse_order(&$command.payment) {
-            Some(_) => $apply($cx, &sale::OrderPaymentOwner, $command)?.into(),
+            Some(_) => $apply($cx, &sale::OrderPaymentHooks, $command)?.into(),
             None => $apply($cx, &gift::GiftPaymentOwner, $command)?.into(),
         }
     };
@@ -157,37 +157,39 @@ pub(crate) fn apply(cx: &mut Context, kind: Kind) -> Result<Reply, DomainError> 
     }
     // Only the executor that sends the gift and its current recipient may see its secret URL and code.
     let shows_secrets = matches!(kind, Kind::BeginSend(_) | Kind::Accept(_) | Kind::Transfer(_));
-    let log_index = cx.index();
+    let log_index = cx.log_index();
     let time = cx.now().as_millis();
     let mut reply = match kind {
         Kind::PutProduct(command) => Reply { product: Some(product::put(cx, command)?), ..Reply::default() },
         Kind::Reserve(command) => gift::reserve(cx, command)?.into(),
-        Kind::SettlePayment(command) => with_owner!(payment::settle, cx, command),
-        Kind::SettleRefund(command) => with_owner!(payment::settle_refund, cx, command),
+        Kind::SettlePayment(command) => with_payment_hooks!(payment::settle_payment, cx, command),
+        Kind::SettleRefund(command) => with_payment_hooks!(payment::settle_refund, cx, command),
         Kind::Edit(command) => gift::edit(cx, command)?.into(),
         Kind::Cancel(command) => gift::cancel(cx, command)?.into(),
         Kind::BeginSend(command) => gift::begin_send(cx, command)?.into(),
         Kind::Sent(command) if gift::prepared::record_sent(cx, &command)? => Reply::default(),
         Kind::Sent(command) => gift::record_sent(cx, command)?.into(),
         Kind::SendLater(command) => gift::send_later(cx, command)?.into(),
-        Kind::SendUnknown(command) => gift::send_unknown(cx, command)?.into(),
+        Kind::SendUnknown(command) => gift::record_send_unknown(cx, command)?.into(),
         Kind::ResolveSend(command) => gift::resolve_send(cx, command)?.into(),
         Kind::Accept(command) => gift::accept(cx, command)?.into(),
         Kind::Transfer(command) => gift::transfer(cx, command)?.into(),
         Kind::Redeem(command) => gift::redeem(cx, command)?.into(),
         Kind::Remind(command) => gift::remind(cx, &command)?.into(),
         Kind::Expire(command) => gift::expire(cx, &command)?.into(),
-        Kind::Told(command) => gift::apply_notification_result(cx, command)?.into(),
+        Kind::ReportNotification(command) => gift::apply_notification_result(cx, command)?.into(),
         Kind::PutShop(command) => Reply { shop: Some(shop::put(cx, command)?), ..Reply::default() },
         Kind::AddTerminal(command) => shop::add_terminal(cx, command)?.into(),
         Kind::RevokeTerminal(command) => shop::revoke_terminal(cx, command)?.into(),
-        Kind::Count(command) => shop::count_attempt(cx, command)?.into(),
-        Kind::Forget(command) => shop::forget_attempt(cx, command)?.into(),
-        Kind::Unlock(command) => shop::unlock(cx, command)?.into(),
-        Kind::ResolvePayment(command) => with_owner!(payment::resolve, cx, command),
-        Kind::ResolveRefund(command) => with_owner!(payment::resolve_refund, cx, command),
-        Kind::RetryRefund(command) => with_owner!(payment::retry_refund, cx, command),
-        Kind::Own(command) => registry::apply(cx, command)?.map(|own| Reply { own, ..Reply::default() }).into(),
+        Kind::CountTerminalAttempt(command) => shop::count_attempt(cx, command)?.into(),
+        Kind::ForgetTerminalAttempt(command) => shop::forget_attempt(cx, command)?.into(),
+        Kind::UnlockTerminal(command) => shop::unlock(cx, command)?.into(),
+        Kind::ResolvePayment(command) => with_payment_hooks!(payment::resolve_payment, cx, command),
+        Kind::ResolveRefund(command) => with_payment_hooks!(payment::resolve_refund, cx, command),
+        Kind::RetryRefund(command) => with_payment_hooks!(payment::retry_refund, cx, command),
+        Kind::Business(command) => {
+            registry::apply(cx, command)?.map(|business_answer| Reply { business_answer, ..Reply::default() }).into()
+        }
     };
     // The reply to a duplicate request may already name the log entry of the original.
     if reply.log_index == 0 {
@@ -196,7 +198,7 @@ pub(crate) fn apply(cx: &mut Context, kind: Kind) -> Result<Reply, DomainError> 
     }
     if let Some(gift) = reply.gift.as_mut().filter(|_| !shows_secrets) {
         gift.secrets = None;
-        gift.requests.clear();
+        gift.recent_requests.clear();
     }
     Ok(reply)
 }
@@ -211,17 +213,17 @@ mod tests {
     /// Fails if a command that is encoded by field number gets other bytes than `Command` gives it.
     #[test]
     fn commands_that_run_later_are_those_of_the_log() {
-        let remind = gift::Remind { gift: "g".into(), number: 3 };
-        let expire = gift::Expire { gift: "g".into() };
+        let remind = gift::Remind { gift_id: "g".into(), reminder_index: 3 };
+        let expire = gift::Expire { gift_id: "g".into() };
         let logged = |kind| Command { kind: Some(kind) }.encode_to_vec();
-        assert_eq!(stored::encode_command(gift::Remind::NUMBER, &remind), logged(Kind::Remind(remind)));
-        assert_eq!(stored::encode_command(gift::Expire::NUMBER, &expire), logged(Kind::Expire(expire)));
+        assert_eq!(stored::encode_command(gift::Remind::COMMAND_FIELD_NUMBER, &remind), logged(Kind::Remind(remind)));
+        assert_eq!(stored::encode_command(gift::Expire::COMMAND_FIELD_NUMBER, &expire), logged(Kind::Expire(expire)));
         let settle = payment::SettlePayment::default();
         let own = business::BusinessCommand { business: 1, command: "c".into() };
         assert_eq!(
             stored::encode_command(payment::SettlePayment::NUMBER, &settle),
             logged(Kind::SettlePayment(settle))
         );
-        assert_eq!(own.to_log_command(), logged(Kind::Own(own)));
+        assert_eq!(own.to_log_command(), logged(Kind::Business(own)));
     }
 }

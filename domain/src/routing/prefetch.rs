@@ -8,11 +8,11 @@ use crate::routing::command::Kind;
 use crate::routing::registry;
 
 /// Passes each key to `prefetch_key`.
-pub(crate) fn list_keys(kind: &Kind, namespace: &str, mut prefetch_key: impl FnMut(Vec<u8>)) {
+pub(crate) fn for_each_key_to_read(kind: &Kind, namespace: &str, mut prefetch_key: impl FnMut(Vec<u8>)) {
     match kind {
         Kind::Reserve(command) => {
-            prefetch_key(keys::gift(namespace, &command.gift));
-            prefetch_key(keys::archived_payment(namespace, &command.gift));
+            prefetch_key(keys::gift(namespace, &command.gift_id));
+            prefetch_key(keys::archived_payment(namespace, &command.gift_id));
         }
         Kind::SettlePayment(command) => {
             prefetch_key(keys::payment(namespace, &command.payment));
@@ -23,17 +23,17 @@ pub(crate) fn list_keys(kind: &Kind, namespace: &str, mut prefetch_key: impl FnM
             prefetch_key(keys::notifications(namespace, &command.payment));
         }
         Kind::BeginSend(command) => {
-            prefetch_key(keys::gift(namespace, &command.gift));
-            prefetch_key(keys::prepared(namespace, &command.gift));
+            prefetch_key(keys::gift(namespace, &command.gift_id));
+            prefetch_key(keys::prepared_gift(namespace, &command.gift_id));
             if let Some((link, code)) = command.secrets.as_ref().and_then(|secrets| secrets.link_and_code()) {
-                prefetch_key(keys::link(namespace, &link.hash));
-                prefetch_key(keys::code(namespace, &code.hash));
+                prefetch_key(keys::gift_of_link(namespace, &link.hash));
+                prefetch_key(keys::gift_of_code(namespace, &code.hash));
             }
         }
         // Gifts that are sent in a burst were prepared in advance, so the report reads only their small second row.
-        Kind::Sent(command) => prefetch_key(keys::prepared(namespace, &command.gift)),
-        Kind::Told(command) => prefetch_key(keys::notifications(namespace, &command.gift)),
-        Kind::Own(command) => registry::reads(command, namespace, &mut prefetch_key),
+        Kind::Sent(command) => prefetch_key(keys::prepared_gift(namespace, &command.gift)),
+        Kind::ReportNotification(command) => prefetch_key(keys::notifications(namespace, &command.gift)),
+        Kind::Business(command) => registry::reads(command, namespace, &mut prefetch_key),
         _ => {}
     }
 }

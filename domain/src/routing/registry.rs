@@ -14,7 +14,7 @@ macro_rules! businesses {
     ($($business:ty),+ $(,)?) => {
         pub(crate) fn apply(cx: &mut Context, envelope: BusinessCommand) -> Result<CommandOutcome<Bytes>, DomainError> {
             match envelope.business {
-                $(<$business>::NUMBER => apply_to::<$business>(cx, envelope.command),)+
+                $(<$business>::NUMBER => decode_and_apply::<$business>(cx, envelope.command),)+
                 number => Err(DomainError::Halt(format!("a command of business {number}, which this build does not know"))),
             }
         }
@@ -38,20 +38,20 @@ businesses!(
     audit::Audit,
     recovery::Recovery,
     debounce::Debounces,
-    series::Recurring,
+    series::SeriesBusiness,
     calendar::Calendars,
     gift::Privacy,
-    gift::ZoneMoves,
-    gift::Backfill,
-    gift::Cleanup,
+    gift::TimeZoneMoves,
+    gift::IndexBackfill,
+    gift::Level4Cleanup,
     gift::prepared::Preparation,
     gift::Support,
-    gift::Returns,
+    gift::GiftReturns,
     shifts::Shifts
 );
 
-fn apply_to<B: Business>(cx: &mut Context, command: Bytes) -> Result<CommandOutcome<Bytes>, DomainError> {
-    if cx.level() < B::LEVEL {
+fn decode_and_apply<B: Business>(cx: &mut Context, command: Bytes) -> Result<CommandOutcome<Bytes>, DomainError> {
+    if cx.feature_level() < B::FEATURE_LEVEL {
         return Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()));
     }
     let command = B::Command::decode(command).map_err(|error| {
@@ -60,7 +60,7 @@ fn apply_to<B: Business>(cx: &mut Context, command: Bytes) -> Result<CommandOutc
     let mut outcome = B::apply(cx, command)?.map(|answer| answer.encode_to_vec().into());
     // The answer to a duplicate request may already name the log entry of the original.
     if outcome.log_index == 0 {
-        outcome.log_index = cx.index();
+        outcome.log_index = cx.log_index();
         outcome.time = cx.now().as_millis();
     }
     Ok(outcome)
@@ -69,7 +69,7 @@ fn apply_to<B: Business>(cx: &mut Context, command: Bytes) -> Result<CommandOutc
 fn reads_of<B: Business>(envelope: &BusinessCommand, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
     // A command that cannot be decoded is ignored here, because `apply` returns the error.
     if let Ok(command) = B::Command::decode(envelope.command.clone()) {
-        B::reads(&command, namespace, prefetch_key);
+        B::prefetch_keys(&command, namespace, prefetch_key);
     }
 }
 

@@ -1,9 +1,9 @@
 //! Cross-partition requests ("steps").
 //!
-//! A trigger in the topic [`REMOTE`](triggers::REMOTE) stands for a command that another partition must apply. The
-//! leader sends the command there until it gets an answer, and then completes the trigger with a command that applies
-//! the answer here. The other partition stores its first answer, and a trigger is completed only once. So the step
-//! takes effect exactly once, whichever node fails.
+//! A trigger in the topic [`REMOTE_STEP_TOPIC`](triggers::REMOTE_STEP_TOPIC) stands for a command that another
+//! partition must apply. The leader sends the command there until it gets an answer, and then completes the trigger
+//! with a command that applies the answer here. The other partition stores its first answer, and a trigger is completed
+//! only once. So the step takes effect exactly once, whichever node fails.
 
 use prost::Message;
 
@@ -20,17 +20,17 @@ pub struct Step(wallet::Command);
 
 impl Step {
     /// Returns the step that a trigger stands for, if any.
-    pub fn of(trigger: &str, payload: &[u8]) -> Option<Step> {
-        let command = match triggers::parse(trigger)?.purpose {
+    pub fn from_trigger(trigger_id: &str, payload: &[u8]) -> Option<Step> {
+        let command = match triggers::parse_id(trigger_id)?.purpose {
             // A query of the payment's status repeats the debit, which is idempotent.
-            Purpose::Pay | Purpose::Query => {
+            Purpose::ConfirmPayment | Purpose::QueryPayment => {
                 let work = PayWork::decode(payload).ok()?;
                 wallet::Command {
                     kind: wallet::Kind::Debit.into(),
                     // The payment key of a wallet payment is the user's id.
                     user: work.payment_key,
                     id: payment::idempotency_prefix(&work.idempotency_key).to_owned(),
-                    part: 0,
+                    refund_number: 0,
                     reference: work.payment,
                     won: work.amount_won,
                 }
@@ -41,7 +41,7 @@ impl Step {
                     kind: wallet::Kind::Refund.into(),
                     user: work.payment_key,
                     id: payment::idempotency_prefix(&work.idempotency_key).to_owned(),
-                    part: work.part,
+                    refund_number: work.part,
                     reference: work.payment,
                     won: work.amount_won,
                 }
@@ -52,23 +52,23 @@ impl Step {
     }
 
     /// Returns the id of the record that selects the target partition.
-    pub fn record(&self) -> &str {
+    pub fn target_record_id(&self) -> &str {
         &self.0.user
     }
 
     /// Returns the command for the target partition.
-    pub fn command(&self) -> Kind {
-        Kind::Own(BusinessCommand::of::<Wallets>(&self.0))
+    pub fn target_command(&self) -> Kind {
+        Kind::Business(BusinessCommand::wrap::<Wallets>(&self.0))
     }
 
     /// Converts the target's reply into the command that completes the trigger here. Fails if the reply is not one to
     /// this step.
-    pub fn result(&self, reply: Reply) -> Result<Kind, prost::DecodeError> {
-        let movement = reply.own::<Wallets>()?.answer.movement;
+    pub fn completion_command(&self, reply: Reply) -> Result<Kind, prost::DecodeError> {
+        let movement = reply.decode_business_answer::<Wallets>()?.answer.movement;
         let payment = self.0.reference.clone();
         Ok(if self.0.kind() == wallet::Kind::Refund {
             let outcome = RefundOutcome::Done.into();
-            Kind::SettleRefund(SettleRefund { payment, outcome, part: self.0.part, error: String::new() })
+            Kind::SettleRefund(SettleRefund { payment, outcome, part: self.0.refund_number, error: String::new() })
         } else if movement.refused {
             let error =
                 format!("INSUFFICIENT_BALANCE: the wallet has {} of {} won", movement.balance_won, movement.won);
@@ -83,7 +83,7 @@ impl Step {
                 payment,
                 outcome: Outcome::Captured.into(),
                 captured_won: movement.won,
-                method: payment::WALLET.to_owned(),
+                method: payment::WALLET_PROVIDER.to_owned(),
                 ..SettlePayment::default()
             })
         })

@@ -6,10 +6,10 @@ use bytes::Bytes;
 use prost::Message;
 
 use crate::base::business::{Business, CommandOutcome};
-use crate::gift::{Gift, Turn};
+use crate::gift::{Gift, SendTurn};
 use crate::payment::{Payment, PaymentAnswer};
 use crate::product::Product;
-use crate::shop::{Shop, Terminal, Verdict};
+use crate::shop::{AttemptDecision, Shop, Terminal};
 
 /// The answer to a command, with a field for each kind of record. Records are shown as the command left them.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -28,7 +28,7 @@ pub struct Reply {
     pub replayed: bool,
     /// The instructions for an executor that begins to send.
     #[prost(message, optional, tag = "5")]
-    pub turn: Option<Turn>,
+    pub turn: Option<SendTurn>,
     /// The log entry that decided the request.
     #[prost(uint64, tag = "6")]
     pub log_index: u64,
@@ -42,16 +42,16 @@ pub struct Reply {
     pub terminal: Option<Terminal>,
     /// The decision whether a shop's terminal may go on with its attempt.
     #[prost(message, optional, tag = "10")]
-    pub verdict: Option<Verdict>,
+    pub terminal_verdict: Option<AttemptDecision>,
     /// The answer of a [`Business`], in its own schema.
     #[prost(bytes = "bytes", tag = "11")]
-    pub own: Bytes,
+    pub business_answer: Bytes,
 }
 
 impl Reply {
     /// Decodes the answer of the business `B`. This can fail if another business or an incompatible build answered.
-    pub fn own<B: Business>(self) -> Result<CommandOutcome<B::Answer>, prost::DecodeError> {
-        let answer = B::Answer::decode(self.own)?;
+    pub fn decode_business_answer<B: Business>(self) -> Result<CommandOutcome<B::Answer>, prost::DecodeError> {
+        let answer = B::Answer::decode(self.business_answer)?;
         Ok(CommandOutcome { answer, replayed: self.replayed, log_index: self.log_index, time: self.time })
     }
 }
@@ -66,14 +66,14 @@ struct BusinessReply {
     #[prost(uint64, tag = "7")]
     time: u64,
     #[prost(bytes = "bytes", tag = "11")]
-    own: Bytes,
+    business_answer: Bytes,
 }
 
 /// Encodes the answer of a [`Business`] as a [`Reply`].
 pub(crate) fn encode_business_reply(
     CommandOutcome { answer, replayed, log_index, time }: CommandOutcome<Bytes>,
 ) -> Vec<u8> {
-    BusinessReply { replayed, log_index, time, own: answer }.encode_to_vec()
+    BusinessReply { replayed, log_index, time, business_answer: answer }.encode_to_vec()
 }
 
 impl<A: Into<Reply>> From<CommandOutcome<A>> for Reply {
@@ -83,7 +83,7 @@ impl<A: Into<Reply>> From<CommandOutcome<A>> for Reply {
 }
 
 impl<R: Into<Reply>> From<PaymentAnswer<R>> for Reply {
-    fn from(PaymentAnswer { payment, record }: PaymentAnswer<R>) -> Reply {
+    fn from(PaymentAnswer { payment, gift_or_order: record }: PaymentAnswer<R>) -> Reply {
         Reply { payment, ..record.map(Into::into).unwrap_or_default() }
     }
 }
@@ -102,7 +102,7 @@ macro_rules! answers {
 answers! {
     (): |()| {},
     Gift: |gift| { gift: Some(gift) },
-    (Gift, Turn): |(gift, turn)| { gift: Some(gift), turn: Some(turn) },
+    (Gift, SendTurn): |(gift, turn)| { gift: Some(gift), turn: Some(turn) },
     Terminal: |terminal| { terminal: Some(terminal) },
-    (Verdict, Option<Terminal>): |(verdict, known_terminal)| { verdict: Some(verdict), terminal: known_terminal },
+    (AttemptDecision, Option<Terminal>): |(verdict, known_terminal)| { terminal_verdict: Some(verdict), terminal: known_terminal },
 }

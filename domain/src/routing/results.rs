@@ -14,14 +14,14 @@ use crate::{BusinessCommand, sale};
 
 /// Returns the command for a trigger's result. The result must be about the same gift or order as the trigger. The
 /// error describes what was expected.
-pub fn of_trigger(trigger: &str, result: Kind) -> Result<Kind, String> {
-    let Some(parsed_id) = triggers::parse(trigger) else {
+pub fn validate_for_trigger(trigger_id: &str, result: Kind) -> Result<Kind, String> {
+    let Some(parsed_id) = triggers::parse_id(trigger_id) else {
         return Err("expected no result: the trigger does not belong to a gift or an order".to_owned());
     };
-    if parsed_id.purpose == Purpose::Event {
+    if parsed_id.purpose == Purpose::GiftEvent {
         return Err("expected no result: an event cannot change its gift".to_owned());
     }
-    let Some(subject) = subject_of(&result) else {
+    let Some(subject) = gift_or_order_id(&result) else {
         return Err("expected the trigger's result, got another command".to_owned());
     };
     if parsed_id.subject != subject {
@@ -29,10 +29,10 @@ pub fn of_trigger(trigger: &str, result: Kind) -> Result<Kind, String> {
     }
     match result {
         // The trigger's id identifies the notification.
-        Kind::Told(report) if parsed_id.purpose == Purpose::Notify => {
-            Ok(Kind::Told(NotificationReport { number: parsed_id.number, ..report }))
+        Kind::ReportNotification(report) if parsed_id.purpose == Purpose::Notify => {
+            Ok(Kind::ReportNotification(NotificationReport { trigger_number: parsed_id.number, ..report }))
         }
-        Kind::Told(_) => {
+        Kind::ReportNotification(_) => {
             Err("expected a result other than bosingak.notification.v1.Told, which is only for notifications"
                 .to_owned())
         }
@@ -44,39 +44,41 @@ pub fn of_trigger(trigger: &str, result: Kind) -> Result<Kind, String> {
 ///
 /// A payment whose provider was not reached is deleted, and is never queried again. So that result counts only if no
 /// other executor has received the trigger, since that one may have reached the provider.
-pub fn done(trigger: &str, result: Kind) -> Result<WorkResult, String> {
-    let kind = of_trigger(trigger, result)?;
+pub fn to_work_result(trigger_id: &str, result: Kind) -> Result<WorkResult, String> {
+    let kind = validate_for_trigger(trigger_id, result)?;
     let was_not_reached = matches!(&kind, Kind::SettlePayment(settle) if settle.outcome() == Outcome::NotReached);
     let business = Command { kind: Some(kind) }.encode_to_vec().into();
-    Ok(if was_not_reached { WorkResult::Nothing { business } } else { WorkResult::success(business) })
+    Ok(if was_not_reached { WorkResult::EndedWithoutEffect { business } } else { WorkResult::success(business) })
 }
 
 /// Turns the outcome of an order's approval trigger into the decision: success approves the order, and a permanent
 /// failure rejects it. A rejection is an ordinary result, so it leaves no dead letter. Other outcomes stay as they are.
-pub fn to_approval_decision(trigger: &str, done: WorkResult) -> WorkResult {
-    let Some(parsed_id) = triggers::parse(trigger).filter(|parsed_id| parsed_id.purpose == Purpose::Approve) else {
-        return done;
+pub fn to_approval_decision(trigger_id: &str, work_result: WorkResult) -> WorkResult {
+    let Some(parsed_id) = triggers::parse_id(trigger_id).filter(|parsed_id| parsed_id.purpose == Purpose::ApproveOrder)
+    else {
+        return work_result;
     };
-    let Some((sale, order)) = subject::parse_order(&parsed_id.subject) else { return done };
-    let (approved, reason) = match done {
+    let Some((sale, order)) = subject::parse_order(&parsed_id.subject) else { return work_result };
+    let (approved, reason) = match work_result {
         WorkResult::Success { .. } => (true, String::new()),
         WorkResult::Fail { error } => (false, error),
         other => return other,
     };
     let decision = sale::DecideOrder { sale: sale.to_owned(), order: order.to_owned(), approved, reason };
-    let envelope = BusinessCommand::of::<sale::Sales>(&sale::Command { kind: Some(sale::Kind::DecideOrder(decision)) });
-    WorkResult::success(Command { kind: Some(Kind::Own(envelope)) }.encode_to_vec().into())
+    let envelope =
+        BusinessCommand::wrap::<sale::Sales>(&sale::Command { kind: Some(sale::Kind::DecideOrder(decision)) });
+    WorkResult::success(Command { kind: Some(Kind::Business(envelope)) }.encode_to_vec().into())
 }
 
 /// Returns whether a trigger must be completed with a result, because its gift or order would otherwise wait forever. A
 /// send trigger needs none: its executor may find that nothing is left to send.
-pub fn is_needed(trigger: &str) -> bool {
-    let needs_result = [Purpose::Pay, Purpose::Query, Purpose::Refund, Purpose::Find];
-    triggers::parse(trigger).is_some_and(|parsed_id| needs_result.contains(&parsed_id.purpose))
+pub fn is_result_required(trigger_id: &str) -> bool {
+    let needs_result = [Purpose::ConfirmPayment, Purpose::QueryPayment, Purpose::Refund, Purpose::CheckSend];
+    triggers::parse_id(trigger_id).is_some_and(|parsed_id| needs_result.contains(&parsed_id.purpose))
 }
 
 /// Returns the gift or order that a result is about, or `None` for a command that executors may not report.
-fn subject_of(result: &Kind) -> Option<&str> {
+fn gift_or_order_id(result: &Kind) -> Option<&str> {
     Some(match result {
         Kind::SettlePayment(command) => &command.payment,
         Kind::SettleRefund(command) => &command.payment,
@@ -84,7 +86,7 @@ fn subject_of(result: &Kind) -> Option<&str> {
         Kind::SendLater(command) => &command.gift,
         Kind::SendUnknown(command) => &command.gift,
         Kind::ResolveSend(command) => &command.gift,
-        Kind::Told(command) => &command.gift,
+        Kind::ReportNotification(command) => &command.gift,
         _ => return None,
     })
 }
@@ -92,29 +94,37 @@ fn subject_of(result: &Kind) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::gift::{Cancel, Sent};
+    use crate::gift::{Cancel, ReportSent};
 
     /// Fails if a result is applied to the wrong notification or the wrong gift.
     #[test]
     fn a_result_is_about_its_trigger() {
         let news = triggers::id("g", Purpose::Notify, 7);
         let send = triggers::id("g", Purpose::Send, 8);
-        let told =
-            |number| Kind::Told(NotificationReport { gift: "g".into(), number, ..NotificationReport::default() });
-        let sent = |gift: &str| Kind::Sent(Sent { gift: gift.into(), ..Sent::default() });
-        assert_eq!(of_trigger(&news, told(0)), Ok(told(7)));
-        assert_eq!(of_trigger(&send, sent("g")), Ok(sent("g")));
+        let told = |number| {
+            Kind::ReportNotification(NotificationReport {
+                gift: "g".into(),
+                trigger_number: number,
+                ..NotificationReport::default()
+            })
+        };
+        let sent = |gift: &str| Kind::Sent(ReportSent { gift: gift.into(), ..ReportSent::default() });
+        assert_eq!(validate_for_trigger(&news, told(0)), Ok(told(7)));
+        assert_eq!(validate_for_trigger(&send, sent("g")), Ok(sent("g")));
         for (trigger, result, expected) in [
             (&send, told(8), "only for notifications"),
             (&send, sent("h"), "about \"g\", got one about \"h\""),
-            (&send, Kind::Cancel(Cancel { gift: "g".into(), ..Cancel::default() }), "another command"),
-            (&triggers::id("g", Purpose::Event, 9), sent("g"), "an event cannot change its gift"),
+            (&send, Kind::Cancel(Cancel { gift_id: "g".into(), ..Cancel::default() }), "another command"),
+            (&triggers::id("g", Purpose::GiftEvent, 9), sent("g"), "an event cannot change its gift"),
             (&"mine".to_owned(), sent("g"), "expected no result"),
         ] {
-            let error = of_trigger(trigger, result).expect_err(expected);
+            let error = validate_for_trigger(trigger, result).expect_err(expected);
             assert!(error.contains(expected), "{error}");
         }
-        assert!(!is_needed(&news) && !is_needed(&send) && !is_needed("mine"));
-        assert!(is_needed(&triggers::id("g", Purpose::Pay, 1)) && is_needed(&triggers::id("g", Purpose::Refund, 1)));
+        assert!(!is_result_required(&news) && !is_result_required(&send) && !is_result_required("mine"));
+        assert!(
+            is_result_required(&triggers::id("g", Purpose::ConfirmPayment, 1))
+                && is_result_required(&triggers::id("g", Purpose::Refund, 1))
+        );
     }
 }

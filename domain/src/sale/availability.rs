@@ -24,10 +24,10 @@ impl ItemStock {
     pub fn availability(&self, sale: &Sale, now: Timestamp) -> Availability {
         match (sale.state(now), &self.item) {
             (State::Closed, _) | (_, None) => Availability::Closed,
-            (_, Some(item)) if item.has_begun(now) => Availability::Begun,
+            (_, Some(item)) if item.has_show_begun(now) => Availability::Begun,
             (_, Some(item)) if !item.on_sale => Availability::OffSale,
             (State::Scheduled, _) => Availability::NotOpen,
-            _ if self.free() == 0 => Availability::SoldOut,
+            _ if self.free_units() == 0 => Availability::SoldOut,
             _ => Availability::OnSale,
         }
     }

@@ -9,8 +9,8 @@ use scheduler::command::LocalTime;
 
 use super::ordering::order_record::Order;
 use super::ordering::tally::Tally;
-use super::record::{Counts, Item, Sale};
-use super::waiting_line::line_record::{Line, Place};
+use super::record::{Item, ItemCounts, Sale};
+use super::waiting_line::line_record::{LineCounters, Place};
 use crate::base::secret::Secret;
 use crate::payment::PaymentAuthorization;
 use crate::redemption::ShopKey;
@@ -55,13 +55,13 @@ pub enum Kind {
     CancelOrder(CancelOrder),
     /// Ends the hold of an order that was not paid in time.
     #[prost(message, tag = "10")]
-    EndOrder(EndOrder),
+    ExpireOrder(ExpireOrder),
     /// Changes a user's place in the line.
     #[prost(message, tag = "11")]
     MoveInLine(MoveInLine),
     /// Expires unused offers to enter.
     #[prost(message, tag = "12")]
-    EndOffers(EndOffers),
+    ExpireOffers(ExpireOffers),
     /// Runs the housekeeping of a sale.
     #[prost(message, tag = "13")]
     Housekeeping(Housekeeping),
@@ -106,7 +106,7 @@ pub struct OpenSale {
     pub closes_at: u64,
     /// `closes_at` as the caller gave it, if that was a local time.
     #[prost(message, optional, tag = "3")]
-    pub closes_local: Option<LocalTime>,
+    pub closes_at_local: Option<LocalTime>,
 }
 
 /// Closes a sale now.
@@ -180,15 +180,15 @@ pub struct CancelOrder {
     pub in_full: bool,
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "7")]
-    pub request: Bytes,
+    pub request_id: Bytes,
     /// Rejects the command if it would refund another sum.
     #[prost(uint64, optional, tag = "8")]
-    pub expected_won: Option<u64>,
+    pub expected_refund_won: Option<u64>,
 }
 
 /// Ends the hold of an order that was not paid in time.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct EndOrder {
+pub struct ExpireOrder {
     #[prost(string, tag = "1")]
     pub sale: String,
     #[prost(string, tag = "2")]
@@ -198,7 +198,7 @@ pub struct EndOrder {
 /// An action on a user's place in the waiting line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
-pub enum Move {
+pub enum LineAction {
     /// Never sent.
     Unspecified = 0,
     /// The user joins the line.
@@ -208,7 +208,7 @@ pub enum Move {
     /// The user leaves the line.
     Leave = 3,
     /// The time of an ACTIVE place is up.
-    End = 4,
+    Expire = 4,
 }
 
 /// Changes a user's place in the line.
@@ -218,7 +218,7 @@ pub struct MoveInLine {
     pub sale: String,
     #[prost(string, tag = "2")]
     pub user: String,
-    #[prost(enumeration = "Move", tag = "3")]
+    #[prost(enumeration = "LineAction", tag = "3")]
     pub what: i32,
     /// The generation of the command that created the place; 0: the user's newest place.
     #[prost(uint64, tag = "4")]
@@ -230,7 +230,7 @@ pub struct MoveInLine {
 
 /// Expires unused offers to enter.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct EndOffers {
+pub struct ExpireOffers {
     #[prost(string, tag = "1")]
     pub sale: String,
 }
@@ -256,10 +256,10 @@ pub struct Housekeeping {
 pub struct UseVoucher {
     /// The keyed hash of the voucher's code.
     #[prost(bytes = "bytes", tag = "1")]
-    pub code: Bytes,
+    pub code_hash: Bytes,
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "2")]
-    pub request: Bytes,
+    pub request_id: Bytes,
     /// The place of use, at most 64 characters.
     #[prost(string, tag = "3")]
     pub shop: String,
@@ -274,13 +274,13 @@ pub struct UseVoucher {
     pub shop_key: Option<ShopKey>,
     /// The expected sale; empty: any.
     #[prost(string, tag = "7")]
-    pub sale: String,
+    pub expected_sale_id: String,
     /// The expected item; empty: any.
     #[prost(string, tag = "8")]
-    pub item: String,
+    pub expected_item_id: String,
     /// The expected show; empty: any.
     #[prost(string, tag = "9")]
-    pub show: String,
+    pub expected_show: String,
 }
 
 /// Undoes the use of a voucher.
@@ -288,16 +288,16 @@ pub struct UseVoucher {
 pub struct ReturnVoucher {
     /// The keyed hash of the voucher's code.
     #[prost(bytes = "bytes", tag = "1")]
-    pub code: Bytes,
+    pub code_hash: Bytes,
     /// The request id of the use; empty: the newest use.
     #[prost(bytes = "bytes", tag = "2")]
-    pub request: Bytes,
+    pub use_request_id: Bytes,
     /// Present if the caller has a shop key.
     #[prost(message, optional, tag = "3")]
     pub shop_key: Option<ShopKey>,
     /// The number of the use, instead of `use_request_id`; 0: none.
     #[prost(uint32, tag = "4")]
-    pub number: u32,
+    pub use_number: u32,
 }
 
 /// Approves or rejects an order.
@@ -328,7 +328,7 @@ pub struct RefundOrder {
     pub voucher: u32,
     /// The request id, of 16 bytes.
     #[prost(bytes = "bytes", tag = "5")]
-    pub request: Bytes,
+    pub request_id: Bytes,
 }
 
 /// Moves the expiry of vouchers to a later time.
@@ -343,7 +343,7 @@ pub struct ExtendVoucher {
     pub vouchers: Vec<u32>,
     /// The new expiry.
     #[prost(uint64, tag = "4")]
-    pub until: u64,
+    pub valid_until: u64,
 }
 
 /// Replaces the code of a voucher, and may pass it to another user.
@@ -364,7 +364,7 @@ pub struct ReissueVoucher {
     pub code: Option<Secret>,
     /// The request id, of 16 bytes.
     #[prost(bytes = "bytes", tag = "6")]
-    pub request: Bytes,
+    pub request_id: Bytes,
 }
 
 /// The answer to a command: the records that it was about, as it left them.
@@ -379,13 +379,13 @@ pub struct Answer {
     pub order: Option<Order>,
     /// The index of the voucher in the order.
     #[prost(uint32, tag = "4")]
-    pub voucher: u32,
+    pub voucher_index: u32,
     /// The voucher's item.
     #[prost(message, optional, tag = "5")]
     pub item: Option<Item>,
     /// The counters of the sale's line.
     #[prost(message, optional, tag = "6")]
-    pub line: Option<Line>,
+    pub line: Option<LineCounters>,
     /// The user's place in the line.
     #[prost(message, optional, tag = "7")]
     pub place: Option<Place>,
@@ -406,16 +406,19 @@ pub struct ItemStock {
     #[prost(message, optional, tag = "1")]
     pub item: Option<Item>,
     #[prost(message, optional, tag = "2")]
-    pub counts: Option<Counts>,
+    pub counts: Option<ItemCounts>,
     /// Its seats that are held or sold through other price classes of its show.
     #[prost(uint32, tag = "3")]
-    pub taken_elsewhere: u32,
+    pub taken_by_other_classes: u32,
 }
 
 impl ItemStock {
     /// Returns the units that are neither held nor sold.
-    pub fn free(&self) -> u32 {
+    pub fn free_units(&self) -> u32 {
         let stock = self.item.as_ref().map_or(0, |item| item.stock);
-        self.counts.as_ref().map_or(stock, |counts| counts.free(stock)).saturating_sub(self.taken_elsewhere)
+        self.counts
+            .as_ref()
+            .map_or(stock, |counts| counts.free_units(stock))
+            .saturating_sub(self.taken_by_other_classes)
     }
 }

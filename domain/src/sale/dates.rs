@@ -36,16 +36,16 @@ const PROVISIONAL_FOR: Delay = Delay::from_secs(3_600);
 pub struct FormerDates {
     /// The version of the sale that replaced them.
     #[prost(uint64, tag = "1")]
-    pub version: u64,
+    pub replaced_by_version: u64,
     /// The number of the item's newest order at that time.
     #[prost(uint64, tag = "2")]
-    pub last_order: u64,
+    pub last_order_number: u64,
     /// The start of the show; 0: there was none.
     #[prost(uint64, tag = "3")]
     pub starts_at: u64,
     /// The expiry of a voucher that was issued early enough for `valid_days` not to matter.
     #[prost(uint64, tag = "4")]
-    pub ends_at: u64,
+    pub fixed_expiry: u64,
     /// The days for which a voucher was valid after its day of issue; 0: only `fixed_expiry` applies.
     #[prost(uint32, tag = "5")]
     pub valid_days: u32,
@@ -62,8 +62,8 @@ impl FormerDates {
     /// Returns the expiry that they gave a voucher.
     fn voucher_expiry(&self, issued_at: Timestamp) -> u64 {
         match self.valid_days {
-            0 => self.ends_at,
-            days => self.ends_at.max(Day(Day::of(issued_at).0 + days + 1).start().as_millis()),
+            0 => self.fixed_expiry,
+            days => self.fixed_expiry.max(Day(Day::containing(issued_at).0 + days + 1).start().as_millis()),
         }
     }
 }
@@ -71,19 +71,19 @@ impl FormerDates {
 impl Item {
     /// Returns its former dates, if this version of the sale has replaced them for tickets that were sold or held.
     pub fn dates_replaced_by(&self, version: u64) -> Option<&FormerDates> {
-        self.former_dates.last().filter(|former| self.dates_changed && former.version == version)
+        self.former_dates.last().filter(|former| self.dates_changed && former.replaced_by_version == version)
     }
 
     /// Returns the expiry of a voucher that is issued at this time: the latest under all dates that the item has had
     /// since the order was placed.
-    pub(super) fn best_expiry(&self, order: &Order, issued_at: Timestamp) -> u64 {
+    pub(super) fn latest_voucher_expiry(&self, order: &Order, issued_at: Timestamp) -> u64 {
         let former = self.former_dates_of(order).map(|former| former.voucher_expiry(issued_at));
         former.fold(self.voucher_expiry(issued_at), u64::max)
     }
 
     fn former_dates_of(&self, order: &Order) -> impl Iterator<Item = &FormerDates> {
         let covers =
-            |former: &&FormerDates| (former.last_excluded_order + 1..=former.last_order).contains(&order.number);
+            |former: &&FormerDates| (former.last_excluded_order + 1..=former.last_order_number).contains(&order.number);
         self.former_dates.iter().filter(covers)
     }
 
@@ -92,7 +92,7 @@ impl Item {
         let is_recent = |former: &&FormerDates| {
             former.replaced_at != 0 && now < Timestamp::from_millis(former.replaced_at).after(PROVISIONAL_FOR)
         };
-        self.former_dates.last().filter(is_recent).map_or(0, |former| former.last_order)
+        self.former_dates.last().filter(is_recent).map_or(0, |former| former.last_order_number)
     }
 }
 
@@ -109,22 +109,22 @@ pub(super) fn record_change(cx: &Context, old: Option<&ItemStock>, new: &mut Ite
     new.former_dates.clone_from(&old.former_dates);
     // Coupons and gift cards take their expiry from the item only once, when their order completes. So a change affects
     // only the units that pending orders hold.
-    let affected_units = if new.dates_changed { counts.taken() } else { counts.held };
+    let affected_units = if new.dates_changed { counts.sold_or_held_units() } else { counts.held };
     if !cx.has_level_4() || !have_dates_changed || affected_units == 0 {
         return;
     }
     let last_excluded_order = old.last_provisional_order(cx.now());
     let former = &mut new.former_dates;
     // A mistake under which nothing was ordered must not be merged into other dates.
-    former.retain(|dates| dates.last_excluded_order < dates.last_order);
+    former.retain(|dates| dates.last_excluded_order < dates.last_order_number);
     if former.len() >= FORMER_DATES_MAX {
         merge_oldest_two(former);
     }
     former.push(FormerDates {
-        version,
-        last_order: counts.orders,
+        replaced_by_version: version,
+        last_order_number: counts.orders,
         starts_at: old.starts_at,
-        ends_at: old.voucher_expiry(Timestamp::MIN),
+        fixed_expiry: old.voucher_expiry(Timestamp::MIN),
         valid_days: old.valid_days,
         replaced_at: if cx.has_level_5() { cx.now().as_millis() } else { 0 },
         last_excluded_order,
@@ -136,7 +136,7 @@ fn merge_oldest_two(former: &mut Vec<FormerDates>) {
     let oldest = former.remove(0);
     let next = &mut former[0];
     next.starts_at = next.starts_at.max(oldest.starts_at);
-    next.ends_at = next.ends_at.max(oldest.ends_at);
+    next.fixed_expiry = next.fixed_expiry.max(oldest.fixed_expiry);
     next.valid_days = next.valid_days.max(oldest.valid_days);
     next.last_excluded_order = next.last_excluded_order.min(oldest.last_excluded_order);
 }
@@ -157,7 +157,7 @@ pub(super) fn apply_item_dates(item: &Item, order: &mut Order) {
         terms.starts_at = item.starts_at;
         terms.latest_start = terms.latest_start.max(latest_start);
     }
-    let expires_at = item.best_expiry(order, issued_at);
+    let expires_at = item.latest_voucher_expiry(order, issued_at);
     // Only changes at feature level 3 could shorten the validity, unless they left the tickets without any date.
     let has_date = item.starts_at != 0 || item.valid_until != 0;
     let may_shrink = item.dates_changed && item.former_dates.is_empty() && has_date;
@@ -170,7 +170,7 @@ pub(super) fn apply_item_dates(item: &Item, order: &mut Order) {
 /// is 0 if the order has never had a start.
 fn latest_start(item: &Item, order: &Order, issued_at: Timestamp) -> u64 {
     let (stored_start, has_refund_steps) =
-        order.terms.as_ref().map_or((0, false), |terms| (terms.starts_at, !terms.steps.is_empty()));
+        order.terms.as_ref().map_or((0, false), |terms| (terms.starts_at, !terms.refund_steps.is_empty()));
     let latest = item.former_dates_of(order).map(|former| former.starts_at).fold(stored_start, u64::max);
     if stored_start != 0 || has_refund_steps || latest == 0 && item.starts_at == 0 {
         return latest;
@@ -182,7 +182,7 @@ fn latest_start(item: &Item, order: &Order, issued_at: Timestamp) -> u64 {
 }
 
 /// Removes from an order the part of [`apply_item_dates`] that nodes below feature level 4 would not store.
-pub(super) fn prepare_to_store(cx: &Context, order: &mut Order) {
+pub(super) fn clear_latest_start_below_level_4(cx: &Context, order: &mut Order) {
     if let Some(terms) = order.terms.as_mut().filter(|_| !cx.has_level_4()) {
         terms.latest_start = 0;
     }
@@ -227,7 +227,12 @@ struct DatesJson<'a> {
 }
 
 /// Schedules an event in the item's topic, if this version of the sale has changed the dates of its tickets.
-pub(super) fn announce(cx: &mut Context, sale: &str, item: &Item, version: u64) -> Result<(), DomainError> {
+pub(super) fn schedule_dates_changed_event(
+    cx: &mut Context,
+    sale: &str,
+    item: &Item,
+    version: u64,
+) -> Result<(), DomainError> {
     let Some(former) = item.dates_replaced_by(version).filter(|_| !item.topic.is_empty()) else { return Ok(()) };
     let name = "item.dates_changed";
     let format_time = |ms: u64| (ms != 0).then(|| event::rfc3339(ms));

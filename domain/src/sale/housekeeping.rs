@@ -9,7 +9,7 @@ use scheduler::lane::Generation;
 use super::command::{Housekeeping, Kind};
 use super::ordering::order_record::{Order, OrderState};
 use super::record::Sale;
-use super::terms::Terms;
+use super::terms::RefundTerms;
 use super::vouchers::voucher;
 use super::waiting_line::line_record::{Place, PlaceState};
 use super::waiting_line::{departures, line};
@@ -20,22 +20,22 @@ use crate::base::{keys, stored, subject};
 use crate::payment;
 
 /// The default retention of orders: five years.
-pub const KEEP_DAYS: u32 = 1_827;
+pub const DEFAULT_ORDER_RETENTION_DAYS: u32 = 1_827;
 const DAY_MS: u64 = 86_400_000;
 /// The longest pause between batches. A sale may close later than a trigger can be scheduled.
 const YEAR_MS: u64 = 365 * DAY_MS;
-const PLACES_PER_STEP: usize = 100;
+const PLACES_PER_BATCH: usize = 100;
 /// Each order has up to 14 rows.
-const ORDERS_PER_STEP: usize = 10;
+const ORDERS_PER_BATCH: usize = 10;
 /// The most rows that one batch deletes from each table of an order's history.
-const HISTORY_PER_STEP: usize = 50;
+const HISTORY_ROWS_PER_BATCH: usize = 50;
 
 /// Writes a changed sale, admits users if there is room, and reschedules its housekeeping.
-pub(super) fn save_sale(cx: &mut Context, mut sale: Sale) -> Result<(), DomainError> {
-    triggers::cancel_if_possible(cx, &sale.timer)?;
+pub(super) fn save_and_reschedule(cx: &mut Context, mut sale: Sale) -> Result<(), DomainError> {
+    triggers::cancel_if_possible(cx, &sale.housekeeping_trigger_id)?;
     line::admit_waiting(cx, &sale)?;
     // Users may still wait in a line that was removed.
-    let has_line = sale.line.is_some() || line::counters(cx, cx.namespace(), &sale.id)?.waiting() > 0;
+    let has_line = sale.line.is_some() || line::read_counters(cx, cx.namespace(), &sale.id)?.waiting_count() > 0;
     let opens_later = has_line && cx.now().as_millis() < sale.opens_at;
     let due = if opens_later { sale.opens_at } else { cleanup_starts_at(&sale) };
     schedule_next(cx, &mut sale, due, Housekeeping::default())
@@ -48,30 +48,31 @@ fn cleanup_starts_at(sale: &Sale) -> u64 {
 fn schedule_next(cx: &mut Context, sale: &mut Sale, due: u64, progress: Housekeeping) -> Result<(), DomainError> {
     let command = Kind::Housekeeping(Housekeeping { sale: sale.id.clone(), version: sale.version, ..progress });
     let due = due.min(cx.now().as_millis() + YEAR_MS);
-    sale.timer = timer::schedule(cx, &subject::of_sale(&sale.id), Purpose::Housekeeping, due, command)?;
+    sale.housekeeping_trigger_id =
+        timer::schedule(cx, &subject::of_sale(&sale.id), Purpose::Housekeeping, due, command)?;
     cx.put(&keys::sale(cx.namespace(), &sale.id), sale)
 }
 
 /// Runs one batch, and schedules the next.
-pub(super) fn run(cx: &mut Context, mut sale: Sale, mut progress: Housekeeping) -> Result<(), DomainError> {
+pub(super) fn run_batch(cx: &mut Context, mut sale: Sale, mut progress: Housekeeping) -> Result<(), DomainError> {
     let now = cx.now().as_millis();
     if progress.version != sale.version {
         // The sale was changed after this trigger had fired, and has a newer trigger.
         return Ok(());
     }
     if now < cleanup_starts_at(&sale) {
-        return save_sale(cx, sale);
+        return save_and_reschedule(cx, sale);
     }
     if delete_some_places(cx, &sale, &mut progress)? || departures::delete_some_blocks(cx, &sale.id)? {
         return schedule_next(cx, &mut sale, now, progress);
     }
-    let keep_ms = u64::from(if sale.keep_days == 0 { KEEP_DAYS } else { sale.keep_days }) * DAY_MS;
+    let keep_ms = u64::from(if sale.keep_days == 0 { DEFAULT_ORDER_RETENTION_DAYS } else { sale.keep_days }) * DAY_MS;
     let retention_ends_at = sale.closes_at + keep_ms;
     if now < retention_ends_at {
         return schedule_next(cx, &mut sale, retention_ends_at, Housekeeping::default());
     }
-    let orders = read::orders(cx, cx.namespace(), &sale.id, &progress.after_order, ORDERS_PER_STEP)?;
-    let has_more = orders.len() == ORDERS_PER_STEP;
+    let orders = read::orders(cx, cx.namespace(), &sale.id, &progress.after_order, ORDERS_PER_BATCH)?;
+    let has_more = orders.len() == ORDERS_PER_BATCH;
     for order in orders {
         let id = order.id.clone();
         if !delete_order_if_old(cx, order, keep_ms)? {
@@ -89,20 +90,20 @@ pub(super) fn run(cx: &mut Context, mut sale: Sale, mut progress: Housekeeping) 
 /// Deletes some places, and returns whether there were any.
 fn delete_some_places(cx: &mut Context, sale: &Sale, progress: &mut Housekeeping) -> Result<bool, DomainError> {
     let namespace = cx.namespace();
-    let from = [keys::place(namespace, &sale.id, &progress.after_user), vec![0]].concat();
-    let (_, to) = keys::first_field_range(keys::PLACE, namespace, &sale.id);
-    let places: Vec<Place> = stored::scan(cx, "place", &from, &to, PLACES_PER_STEP)?;
+    let from = [keys::place_in_line(namespace, &sale.id, &progress.after_user), vec![0]].concat();
+    let (_, to) = keys::first_field_range(keys::PLACE_IN_LINE, namespace, &sale.id);
+    let places: Vec<Place> = stored::scan(cx, "place", &from, &to, PLACES_PER_BATCH)?;
     let Some(last) = places.last() else { return Ok(false) };
     progress.after_user.clone_from(&last.user);
-    let mut line = line::counters(cx, namespace, &sale.id)?;
+    let mut line = line::read_counters(cx, namespace, &sale.id)?;
     line.clear();
     for place in &places {
         if place.state() == PlaceState::Active {
-            line.count_end(cx.now());
+            line.record_active_user_left(cx.now());
         }
-        cx.delete(&keys::place(namespace, &sale.id, &place.user))?;
+        cx.delete(&keys::place_in_line(namespace, &sale.id, &place.user))?;
     }
-    cx.put(&keys::line(namespace, &sale.id), &line)?;
+    cx.put(&keys::line_counters(namespace, &sale.id), &line)?;
     Ok(true)
 }
 
@@ -112,13 +113,18 @@ fn delete_order_if_old(cx: &mut Context, mut order: Order, keep_ms: u64) -> Resu
     let namespace = cx.namespace();
     let last_valid_at = order.vouchers.iter().map(|voucher| voucher.expires_at).fold(order.placed, u64::max);
     // The balance of an expired gift card can still be claimed.
-    let has_balance = order.vouchers.iter().any(|voucher| voucher.revoked == 0 && voucher.balance_won() > 0);
+    let has_balance = order.vouchers.iter().any(|voucher| voucher.revoked_at == 0 && voucher.balance_won() > 0);
     // So can the price of a ticket whose show waits for a new date.
     let is_postponed = cx.has_level_4()
-        && order.terms.as_ref().is_some_and(Terms::is_postponed)
-        && order.vouchers.iter().any(|voucher| voucher.revoked == 0 && !voucher.is_used());
-    let keep_ms = if has_balance || is_postponed { keep_ms.max(u64::from(KEEP_DAYS) * DAY_MS) } else { keep_ms };
-    let is_refund_owed = payment::get(cx, namespace, &order.subject())?.is_some_and(|payment| payment.is_refunding());
+        && order.terms.as_ref().is_some_and(RefundTerms::is_postponed)
+        && order.vouchers.iter().any(|voucher| voucher.revoked_at == 0 && !voucher.is_used());
+    let keep_ms = if has_balance || is_postponed {
+        keep_ms.max(u64::from(DEFAULT_ORDER_RETENTION_DAYS) * DAY_MS)
+    } else {
+        keep_ms
+    };
+    let is_refund_owed =
+        payment::get(cx, namespace, &order.qualified_id())?.is_some_and(|payment| payment.owes_refund());
     if cx.now().as_millis() < last_valid_at.saturating_add(keep_ms)
         || is_refund_owed
         || order.attention
@@ -130,8 +136,8 @@ fn delete_order_if_old(cx: &mut Context, mut order: Order, keep_ms: u64) -> Resu
         return Ok(false);
     }
     voucher::delete_all(cx, &mut order)?;
-    payment::archive(cx, &order.subject(), order.events.iter().map(|event| event.what.as_str()))?;
-    cx.delete(&keys::buyer(namespace, &order.sale, &order.pool(), &order.user))?;
+    payment::archive_and_delete(cx, &order.qualified_id(), order.events.iter().map(|event| event.what.as_str()))?;
+    cx.delete(&keys::buyer_units(namespace, &order.sale, &order.storage_name(), &order.user))?;
     cx.delete(&keys::order_of_user(namespace, &order.user, Generation::from_number(order.created_generation)))?;
     cx.delete(&keys::order(namespace, &order.sale, &order.id))?;
     Ok(true)
@@ -139,11 +145,13 @@ fn delete_order_if_old(cx: &mut Context, mut order: Order, keep_ms: u64) -> Resu
 
 /// Deletes some of an order's idempotency records and archived voucher uses. Returns whether none is left.
 fn delete_some_history(cx: &mut Context, order: &Order) -> Result<bool, DomainError> {
-    for table in [keys::REQUEST, keys::VOUCHER_REQUEST, keys::VOUCHER_USE] {
-        let row_keys =
-            cx.first_keys(keys::first_field_range(table, cx.namespace(), &order.subject()), HISTORY_PER_STEP)?;
+    for table in [keys::IDEMPOTENCY_RECORD, keys::VOUCHER_REQUEST, keys::VOUCHER_USE] {
+        let row_keys = cx.first_keys(
+            keys::first_field_range(table, cx.namespace(), &order.qualified_id()),
+            HISTORY_ROWS_PER_BATCH,
+        )?;
         row_keys.iter().try_for_each(|key| cx.delete(key))?;
-        if row_keys.len() == HISTORY_PER_STEP {
+        if row_keys.len() == HISTORY_ROWS_PER_BATCH {
             return Ok(false);
         }
     }
@@ -153,12 +161,16 @@ fn delete_some_history(cx: &mut Context, order: &Order) -> Result<bool, DomainEr
 /// Handles the dead letter of a sale's trigger. Work that the whole line depends on is done at once: the expiry of
 /// offers to enter, and housekeeping. The expiry of a single place is left for an operator to requeue, because only its
 /// payload names the user.
-pub(crate) fn timer_dead_lettered(cx: &mut Context, id: &str, trigger: &ParsedTriggerId) -> Result<(), DomainError> {
+pub(crate) fn handle_timer_dead_letter(
+    cx: &mut Context,
+    id: &str,
+    trigger: &ParsedTriggerId,
+) -> Result<(), DomainError> {
     let Some((sale, _)) = subject::parse_order(&trigger.subject) else { return Ok(()) };
     let Some(sale) = cx.get::<Sale>("sale", &keys::sale(cx.namespace(), sale))? else { return Ok(()) };
     match trigger.purpose {
-        Purpose::Offer => line::end_offers(cx, &sale),
-        Purpose::Housekeeping if sale.timer == id => save_sale(cx, sale),
+        Purpose::ExpireOffers => line::expire_offers(cx, &sale),
+        Purpose::Housekeeping if sale.housekeeping_trigger_id == id => save_and_reschedule(cx, sale),
         _ => Ok(()),
     }
 }

@@ -3,8 +3,8 @@
 use scheduler::domain::DomainError;
 
 use super::command::{Answer, CloseSale, ItemStock, OpenSale, PutSale};
-use super::record::{Counts, Item, Sale, State};
-use super::seating::pools;
+use super::record::{Item, ItemCounts, Sale, State};
+use super::seating::storage_names;
 use super::validate::{check_sale, check_valid_until_close, needs_level_4};
 use super::{dates, housekeeping, read, sold_out};
 use crate::base::business::CommandOutcome;
@@ -29,7 +29,7 @@ pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<CommandOutcome<A
     let stored_items = before.as_ref().map(|before| before.items.as_slice()).unwrap_or_default();
     sale.version = stored_version;
     let old_sale = before.as_ref().and_then(|before| before.sale.clone()).unwrap_or_default();
-    sale.timer.clone_from(&old_sale.timer);
+    sale.housekeeping_trigger_id.clone_from(&old_sale.housekeeping_trigger_id);
     let stays_sold_out = sale.close_when_sold_out && sale.opens_at == old_sale.opens_at;
     sale.sold_out_at = if stays_sold_out { old_sale.sold_out_at } else { 0 };
     // If the stored sale is open although it is sold out, an operator has reopened it. This command must not close it.
@@ -39,7 +39,7 @@ pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<CommandOutcome<A
         dates::record_change(cx, old, new, stored_version + 1);
     }
     if cx.has_level_4() {
-        pools::assign(&mut items, stored_items);
+        storage_names::assign(&mut items, stored_items);
     }
     let is_unchanged = before.as_ref().is_some_and(|before| before.sale.as_ref() == Some(&sale))
         && stored_items.iter().filter_map(|stock| stock.item.as_ref()).eq(items.iter());
@@ -51,19 +51,19 @@ pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<CommandOutcome<A
         return Err(Refusal::already_exists("sale").into());
     }
     if expected_version != 0 && expected_version != stored_version {
-        return Err(Refusal::version(stored_version).into());
+        return Err(Refusal::version_mismatch(stored_version).into());
     }
     reconcile_stored_items(cx, &sale, stored_items, &items)?;
-    pools::check(&items)?;
+    storage_names::check_shared_seats(&items)?;
     sale.version = stored_version + 1;
     for item in &items {
         cx.put(&keys::item_of_sale(namespace, &sale.id, &item.id), item)?;
-        dates::announce(cx, &sale.id, item, sale.version)?;
+        dates::schedule_dates_changed_event(cx, &sale.id, item, sale.version)?;
     }
     if !is_kept_open && sold_out::should_close(cx, &sale)? {
         sale.sold_out_at = cx.now().as_millis();
     }
-    housekeeping::save_sale(cx, sale.clone())?;
+    housekeeping::save_and_reschedule(cx, sale.clone())?;
     sale_answer(cx, &sale.id)
 }
 
@@ -82,8 +82,10 @@ fn reconcile_stored_items(
         // get a show, from feature level 4 on, but cannot change it.
         let is_show_fixed = counts.orders > 0 && !(cx.has_level_4() && item.show.is_empty());
         match items.iter().find(|new| new.id == item.id) {
-            Some(new) if new.stock < counts.taken() => return Err(stock_too_small_error(&item.id, &counts).into()),
-            Some(new) if counts.orders > 0 && !keeps_seats(&item, new) => {
+            Some(new) if new.stock < counts.sold_or_held_units() => {
+                return Err(stock_too_small_error(&item.id, &counts).into());
+            }
+            Some(new) if counts.orders > 0 && !keeps_all_seats(&item, new) => {
                 return Err(seats_removed_error(&item.id).into());
             }
             Some(new) if is_show_fixed && new.show != item.show => return Err(show_changed_error(&item).into()),
@@ -91,7 +93,7 @@ fn reconcile_stored_items(
             None if counts.orders > 0 => return Err(item_has_orders_error(&item.id, &counts).into()),
             None => {
                 cx.delete(&keys::item_of_sale(namespace, &sale.id, &item.id))?;
-                cx.delete(&keys::counts_of_sale(namespace, &sale.id, &item.id))?;
+                cx.delete(&keys::item_counts(namespace, &sale.id, &item.id))?;
             }
         }
     }
@@ -100,19 +102,19 @@ fn reconcile_stored_items(
 
 fn show_changed_error(item: &Item) -> Refusal {
     let text = format!("{:?} has orders: its show cannot change from {:?}", item.id, item.show);
-    Refusal::named("WRONG_STATE", text, [Detail::text("item", &item.id)])
+    Refusal::with_reason("WRONG_STATE", text, [Detail::text("item", &item.id)])
 }
 
-fn keeps_seats(old: &Item, new: &Item) -> bool {
+fn keeps_all_seats(old: &Item, new: &Item) -> bool {
     old.seats.is_empty() == new.seats.is_empty() && old.seats.iter().all(|block| block.is_within(&new.seats))
 }
 
 fn seats_removed_error(item: &str) -> Refusal {
     let text = format!("{item:?} has orders: seats can be added to those it has, but none removed or renamed");
-    Refusal::named("WRONG_STATE", text, [Detail::text("item", item)])
+    Refusal::with_reason("WRONG_STATE", text, [Detail::text("item", item)])
 }
 
-fn stock_too_small_error(item: &str, counts: &Counts) -> Refusal {
+fn stock_too_small_error(item: &str, counts: &ItemCounts) -> Refusal {
     let text = match counts.held {
         0 => format!("{} units of {item:?} were given out: its stock cannot be smaller", counts.sold),
         held => {
@@ -120,26 +122,26 @@ fn stock_too_small_error(item: &str, counts: &Counts) -> Refusal {
         }
     };
     let held = Detail::text("held", counts.held);
-    Refusal::named("WRONG_STATE", text, [Detail::text("item", item), Detail::text("sold", counts.sold), held])
+    Refusal::with_reason("WRONG_STATE", text, [Detail::text("item", item), Detail::text("sold", counts.sold), held])
 }
 
-fn item_has_orders_error(item: &str, counts: &Counts) -> Refusal {
+fn item_has_orders_error(item: &str, counts: &ItemCounts) -> Refusal {
     let text = format!("{item:?} has orders: it cannot be left out, but taken off sale");
-    Refusal::named("WRONG_STATE", text, [Detail::text("item", item), Detail::text("sold", counts.sold)])
+    Refusal::with_reason("WRONG_STATE", text, [Detail::text("item", item), Detail::text("sold", counts.sold)])
 }
 
 pub(super) fn open(cx: &mut Context, command: OpenSale) -> Result<CommandOutcome<Answer>, DomainError> {
-    let before = find(cx, &command.sale)?;
+    let before = find_sale(cx, &command.sale)?;
     let now = cx.now().as_millis();
     let state = before.state(cx.now());
     let mut sale = Sale { sold_out_at: 0, ..before.clone() };
     if state != State::Open {
         sale.opens_at = now;
-        sale.opens_local = None;
+        sale.opens_at_local = None;
     }
     if command.closes_at != 0 {
         sale.closes_at = command.closes_at;
-        sale.closes_local = command.closes_local;
+        sale.closes_at_local = command.closes_at_local;
     }
     if sale.closes_at <= now {
         return Err(Refusal::invalid("closes_at", "a moment in the future: the one it had has passed").into());
@@ -153,16 +155,16 @@ pub(super) fn open(cx: &mut Context, command: OpenSale) -> Result<CommandOutcome
 }
 
 pub(super) fn close(cx: &mut Context, command: &CloseSale) -> Result<CommandOutcome<Answer>, DomainError> {
-    let before = find(cx, &command.sale)?;
+    let before = find_sale(cx, &command.sale)?;
     let mut sale = before.clone();
     if cx.now().as_millis() < before.closes_at {
         sale.closes_at = cx.now().as_millis();
-        sale.closes_local = None;
+        sale.closes_at_local = None;
         sale.sold_out_at = 0;
         if sale.opens_at >= sale.closes_at {
             // Keep the sale valid, so that a caller can read it and put it again.
             sale.opens_at = sale.closes_at.saturating_sub(1);
-            sale.opens_local = None;
+            sale.opens_at_local = None;
         }
     }
     save_if_changed(cx, &before, sale)
@@ -172,12 +174,12 @@ fn save_if_changed(cx: &mut Context, before: &Sale, mut sale: Sale) -> Result<Co
     let is_unchanged = *before == sale;
     if !is_unchanged {
         sale.version += 1;
-        housekeeping::save_sale(cx, sale.clone())?;
+        housekeeping::save_and_reschedule(cx, sale.clone())?;
     }
     Ok(CommandOutcome { replayed: is_unchanged, ..sale_answer(cx, &sale.id)? })
 }
 
-pub(super) fn find(cx: &Context, id: &str) -> Result<Sale, DomainError> {
+pub(super) fn find_sale(cx: &Context, id: &str) -> Result<Sale, DomainError> {
     let sale: Option<Sale> = stored::read(cx, "sale", &keys::sale(cx.namespace(), id))?;
     Ok(sale.ok_or_else(|| Refusal::not_found("sale"))?)
 }

@@ -28,37 +28,37 @@ mod waiting_line;
 pub use crate::redemption::ShopKey;
 pub use availability::Availability;
 pub use command::{
-    Answer, CancelOrder, CloseSale, Command, DecideOrder, EndOffers, EndOrder, ExtendVoucher, Housekeeping, ItemStock,
-    Kind, Move, MoveInLine, OpenSale, PayOrder, PlaceOrder, PutSale, RefundOrder, ReissueVoucher, ReturnVoucher,
-    UseVoucher,
+    Answer, CancelOrder, CloseSale, Command, DecideOrder, ExpireOffers, ExpireOrder, ExtendVoucher, Housekeeping,
+    ItemStock, Kind, LineAction, MoveInLine, OpenSale, PayOrder, PlaceOrder, PutSale, RefundOrder, ReissueVoucher,
+    ReturnVoucher, UseVoucher,
 };
 pub use dates::FormerDates;
-pub use housekeeping::KEEP_DAYS;
-pub(crate) use housekeeping::timer_dead_lettered;
+pub use housekeeping::DEFAULT_ORDER_RETENTION_DAYS;
+pub(crate) use housekeeping::handle_timer_dead_letter;
 pub use ordering::holds::earliest_hold_end;
-pub use ordering::order::{Evaluation, evaluate};
+pub use ordering::order::{OrderEvaluation, evaluate_order};
 pub use ordering::order_record::{Event, Order, OrderState, Voucher, VoucherState, VoucherUse};
-pub(crate) use ordering::owner::{OrderPaymentOwner, dead_lettered};
-pub use ordering::payment_metrics::{UnknownPayments, payment_outcomes, unknown_payments};
-pub use ordering::quote::{Quote, quote};
-pub use ordering::rejections::{REJECTIONS_MAX, Rejection, is_announced};
+pub(crate) use ordering::payment_hooks::{OrderPaymentHooks, handle_order_dead_letter};
+pub use ordering::payment_metrics::{UnknownPayments, payment_outcome_counts, unknown_payments};
+pub use ordering::quote::{CancelQuote, quote_cancellation};
+pub use ordering::rejections::{REJECTIONS_PER_EVENT_MAX, RejectedOrder, is_reported_to_seller};
 pub use ordering::tally::{Tally, TallyOfItem};
-pub use ordering::transition::watch_id;
-pub use ordering::withdrawal::withdrawal;
+pub use ordering::transition::order_watch_id;
+pub use ordering::withdrawal::find_payment_withdrawal;
 pub use read::{
     FoundVoucher, find_in_all_namespaces, get, item, item_stocks, list, order, orders, orders_in_review,
-    orders_of_user, voucher,
+    orders_of_user, voucher_by_code_hash,
 };
-pub use record::{Counts, Item, RejectionCount, Sale, State};
-pub use seating::seat_map::Block;
+pub use record::{Item, ItemCounts, RejectionCount, Sale, State};
+pub use seating::seat_map::SeatBlock;
 pub use seating::seats::{Seat, SeatOccupancy, seat_occupancy};
-pub use seating::show::free_units;
-pub use terms::{CancelTerms, CardTerms, RefundStep, Terms};
+pub use seating::show::distinct_free_units;
+pub use terms::{CancelTerms, GiftCardTerms, RefundStep, RefundTerms};
 pub use validate::{check_id, check_order, check_sale};
-pub use vouchers::uses::uses;
+pub use vouchers::uses::list_voucher_uses;
 pub use waiting_line::departures::LeaverBitmap;
-pub use waiting_line::line::{LineStatus, line_status, not_admitted, place_watch_id};
-pub use waiting_line::line_record::{Line, LineTerms, Place, PlaceState, Queue};
+pub use waiting_line::line::{LineStatus, line_status, not_admitted_error, place_watch_id};
+pub use waiting_line::line_record::{LineCounters, LineSettings, Place, PlaceState, Queue};
 
 use scheduler::domain::DomainError;
 use scheduler::upgrade::LEVEL_0_2;
@@ -73,7 +73,7 @@ pub struct Sales;
 
 impl Business for Sales {
     const NUMBER: u32 = 1;
-    const LEVEL: u32 = LEVEL_0_2;
+    const FEATURE_LEVEL: u32 = LEVEL_0_2;
     type Command = Command;
     type Answer = Answer;
 
@@ -82,35 +82,40 @@ impl Business for Sales {
             Some(Kind::Put(command)) => manage::put(cx, command),
             Some(Kind::Open(command)) => manage::open(cx, command),
             Some(Kind::Close(command)) => manage::close(cx, &command),
-            Some(Kind::PlaceOrder(command)) => ordering::order::place(cx, command),
-            Some(Kind::Tally(command)) => ordering::tally::add(cx, command),
+            Some(Kind::PlaceOrder(command)) => ordering::order::place_order(cx, command),
+            Some(Kind::Tally(command)) => ordering::tally::add_to_counts(cx, command),
             Some(Kind::UseVoucher(command)) => vouchers::voucher::redeem(cx, command),
             Some(Kind::ReturnVoucher(command)) => vouchers::voucher::return_use(cx, &command),
             Some(Kind::PayOrder(command)) => ordering::pay::pay(cx, command),
             Some(Kind::CancelOrder(command)) => ordering::cancel::cancel(cx, &command),
-            Some(Kind::EndOrder(command)) => ordering::owner::end_hold(cx, &command),
+            Some(Kind::ExpireOrder(command)) => ordering::payment_hooks::end_hold(cx, &command),
             Some(Kind::MoveInLine(command)) => waiting_line::line::apply(cx, &command),
-            Some(Kind::EndOffers(command)) => waiting_line::line::end_offers(cx, &manage::find(cx, &command.sale)?)
-                .map(|()| CommandOutcome::default()),
+            Some(Kind::ExpireOffers(command)) => {
+                waiting_line::line::expire_offers(cx, &manage::find_sale(cx, &command.sale)?)
+                    .map(|()| CommandOutcome::default())
+            }
             Some(Kind::Housekeeping(command)) => {
-                housekeeping::run(cx, manage::find(cx, &command.sale)?, command).map(|()| CommandOutcome::default())
+                housekeeping::run_batch(cx, manage::find_sale(cx, &command.sale)?, command)
+                    .map(|()| CommandOutcome::default())
             }
             Some(Kind::DecideOrder(_) | Kind::RefundOrder(_) | Kind::ExtendVoucher(_)) if !cx.has_level_3() => {
                 Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()))
             }
-            Some(Kind::DecideOrder(command)) => ordering::approval::decide(cx, command),
-            Some(Kind::RefundOrder(command)) => ordering::adjust::refund(cx, &command),
-            Some(Kind::ExtendVoucher(command)) => ordering::adjust::extend(cx, &command),
+            Some(Kind::DecideOrder(command)) => ordering::approval::apply_decision(cx, command),
+            Some(Kind::RefundOrder(command)) => ordering::adjust::refund_amount(cx, &command),
+            Some(Kind::ExtendVoucher(command)) => ordering::adjust::extend_vouchers(cx, &command),
             Some(Kind::ReissueVoucher(command)) => vouchers::reissue::reissue(cx, command),
             None => Err(DomainError::Halt("a command about sales that this build does not know".to_owned())),
         }
     }
 
-    fn reads(command: &Command, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
+    fn prefetch_keys(command: &Command, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
         // Only these commands are frequent enough to make prefetching worthwhile.
         match &command.kind {
-            Some(Kind::PlaceOrder(command)) => ordering::order::reads(command, namespace, prefetch_key),
-            Some(Kind::MoveInLine(command)) => prefetch_key(keys::place(namespace, &command.sale, &command.user)),
+            Some(Kind::PlaceOrder(command)) => ordering::order::prefetch_keys(command, namespace, prefetch_key),
+            Some(Kind::MoveInLine(command)) => {
+                prefetch_key(keys::place_in_line(namespace, &command.sale, &command.user))
+            }
             _ => {}
         }
     }

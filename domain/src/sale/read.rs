@@ -5,27 +5,31 @@ use scheduler::store::{Read, StoreError};
 use super::command::{Answer, ItemStock};
 use super::dates;
 use super::ordering::order_record::{Order, OrderLocation, VoucherLocation};
-use super::record::{Counts, Item, Sale};
-use super::seating::{pools, show};
+use super::record::{Item, ItemCounts, Sale};
+use super::seating::{show, storage_names};
 use crate::base::{keys, stored, subject};
 
 /// Returns a sale with its items.
 pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Answer>, StoreError> {
     let Some(sale) = stored::read(rows, "sale", &keys::sale(namespace, id))? else { return Ok(None) };
     let items = item_stocks(rows, namespace, id)?;
-    let line = stored::read(rows, "line", &keys::line(namespace, id))?;
+    let line = stored::read(rows, "line", &keys::line_counters(namespace, id))?;
     Ok(Some(Answer { sale: Some(sale), items, line, ..Answer::default() }))
 }
 
 /// Returns the items of a sale with their counters, in the order of their ids.
 pub fn item_stocks(rows: &dyn Read, namespace: &str, id: &str) -> Result<Vec<ItemStock>, StoreError> {
-    let mut stocked = Vec::new();
+    let mut stocks = Vec::new();
     for item in items(rows, namespace, id)? {
-        let counts: Option<Counts> = stored::read(rows, "counts", &keys::counts_of_sale(namespace, id, &item.id))?;
-        stocked.push(ItemStock { item: Some(item), counts: Some(counts.unwrap_or_default()), taken_elsewhere: 0 });
+        let counts: Option<ItemCounts> = stored::read(rows, "counts", &keys::item_counts(namespace, id, &item.id))?;
+        stocks.push(ItemStock {
+            item: Some(item),
+            counts: Some(counts.unwrap_or_default()),
+            taken_by_other_classes: 0,
+        });
     }
-    show::count_shared_seats(&mut stocked);
-    Ok(stocked)
+    show::set_taken_by_other_classes(&mut stocks);
+    Ok(stocks)
 }
 
 /// Returns an item of a sale.
@@ -81,7 +85,7 @@ pub fn order(rows: &dyn Read, namespace: &str, sale: &str, id: &str) -> Result<O
 fn update_from_item(rows: &dyn Read, namespace: &str, mut order: Order) -> Result<Order, StoreError> {
     if let Some(item) = item(rows, namespace, &order.sale, &order.item)? {
         dates::apply_item_dates(&item, &mut order);
-        pools::apply_item_show(&item, &mut order);
+        storage_names::apply_item_show(&item, &mut order);
     }
     Ok(order)
 }
@@ -102,9 +106,9 @@ pub fn orders(rows: &dyn Read, namespace: &str, sale: &str, after: &str, max: us
 /// Returns at most `max` orders that need manual review, by sale and id. They follow the order whose payment id is
 /// `after`.
 pub fn orders_in_review(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result<Vec<Order>, StoreError> {
-    let (mut from, to) = keys::namespace_range(keys::ORDER_ATTENTION, namespace);
+    let (mut from, to) = keys::namespace_range(keys::ORDER_NEEDING_REVIEW, namespace);
     if let Some((sale, id)) = subject::parse_order(after) {
-        from = keys::order_attention(namespace, sale, id);
+        from = keys::order_needing_review(namespace, sale, id);
         from.push(0);
     }
     let mut orders = Vec::new();
@@ -130,7 +134,7 @@ pub fn orders_of_user(
     before: u64,
     max: usize,
 ) -> Result<Vec<Order>, StoreError> {
-    let (from, to) = keys::orders_of_user(namespace, user, before);
+    let (from, to) = keys::orders_of_user_range(namespace, user, before);
     let locations: Vec<OrderLocation> = stored::scan(rows, "order of a user", &from, &to, max)?;
     let orders = locations.iter().map(|location| order(rows, namespace, &location.sale, &location.order));
     Ok(orders.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect())
@@ -156,19 +160,23 @@ impl FoundVoucher {
     }
 
     /// Converts it into the answer to a command.
-    pub fn answer(self) -> Answer {
+    pub fn into_answer(self) -> Answer {
         let voucher = u32::try_from(self.voucher_index).unwrap_or(u32::MAX);
-        Answer { order: Some(self.order), voucher, item: Some(self.item), ..Answer::default() }
+        Answer { order: Some(self.order), voucher_index: voucher, item: Some(self.item), ..Answer::default() }
     }
 }
 
 /// Returns the voucher whose code has this hash. Fails if the index points to a missing order, item or voucher.
-pub fn voucher(rows: &dyn Read, namespace: &str, code: &[u8]) -> Result<Option<FoundVoucher>, StoreError> {
-    let location: Option<VoucherLocation> = stored::read(rows, "voucher", &keys::voucher(namespace, code))?;
+pub fn voucher_by_code_hash(
+    rows: &dyn Read,
+    namespace: &str,
+    code_hash: &[u8],
+) -> Result<Option<FoundVoucher>, StoreError> {
+    let location: Option<VoucherLocation> = stored::read(rows, "voucher", &keys::voucher(namespace, code_hash))?;
     let Some(VoucherLocation { sale, order: id, voucher_index }) = location else { return Ok(None) };
     let dangling_index = || StoreError(format!("a voucher of order {id:?} of sale {sale:?} is not there"));
     let order = order(rows, namespace, &sale, &id)?.ok_or_else(dangling_index)?;
-    if !order.has_vouchers() {
+    if !order.may_show_vouchers() {
         return Ok(None);
     }
     let item =

@@ -7,9 +7,9 @@ use scheduler::command::LocalTime;
 use scheduler::time::Timestamp;
 
 use super::dates::FormerDates;
-use super::seating::seat_map::Block;
-use super::terms::{CancelTerms, CardTerms, RefundStep, Terms};
-use super::waiting_line::line_record::LineTerms;
+use super::seating::seat_map::SeatBlock;
+use super::terms::{CancelTerms, GiftCardTerms, RefundStep, RefundTerms};
+use super::waiting_line::line_record::LineSettings;
 use crate::base::refusal::{Detail, Refusal};
 use crate::ledger::Day;
 
@@ -24,25 +24,25 @@ pub struct Sale {
     pub opens_at: u64,
     /// `opens_at` as the caller gave it, if that was a local time.
     #[prost(message, optional, tag = "3")]
-    pub opens_local: Option<LocalTime>,
+    pub opens_at_local: Option<LocalTime>,
     /// The time from which orders are rejected.
     #[prost(uint64, tag = "4")]
     pub closes_at: u64,
     /// `closes_at` as the caller gave it, if that was a local time.
     #[prost(message, optional, tag = "5")]
-    pub closes_local: Option<LocalTime>,
+    pub closes_at_local: Option<LocalTime>,
     /// Grows with every change.
     #[prost(uint64, tag = "6")]
     pub version: u64,
     /// Its waiting line, if it has one.
     #[prost(message, optional, tag = "7")]
-    pub line: Option<LineTerms>,
+    pub line: Option<LineSettings>,
     /// Days that orders are kept after the sale has closed and their vouchers have expired; 0: five years.
     #[prost(uint32, tag = "8")]
     pub keep_days: u32,
     /// The id of its next housekeeping trigger.
     #[prost(string, tag = "9")]
-    pub timer: String,
+    pub housekeeping_trigger_id: String,
     /// The name that users see.
     #[prost(string, tag = "10")]
     pub title: String,
@@ -70,26 +70,32 @@ impl Sale {
     pub(super) fn check_open(&self, now: Timestamp) -> Result<(), Refusal> {
         match self.state(now) {
             State::Open => Ok(()),
-            State::Scheduled => {
-                Err(Refusal::named("NOT_OPEN", "the sale is not open yet", [Detail::at("opensAt", self.opens_at)]))
-            }
-            State::Closed => Err(self.closed()),
+            State::Scheduled => Err(Refusal::with_reason(
+                "NOT_OPEN",
+                "the sale is not open yet",
+                [Detail::timestamp("opensAt", self.opens_at)],
+            )),
+            State::Closed => Err(self.closed_error()),
         }
     }
 
-    pub(super) fn closed(&self) -> Refusal {
-        Refusal::named("CLOSED", "the sale is closed", [Detail::at("closedAt", self.ends_at())])
+    pub(super) fn closed_error(&self) -> Refusal {
+        Refusal::with_reason(
+            "CLOSED",
+            "the sale is closed",
+            [Detail::timestamp("closedAt", self.effective_closes_at())],
+        )
     }
 
     /// Returns the time from which orders are rejected: the planned one, unless it has sold out before.
-    pub fn ends_at(&self) -> u64 {
+    pub fn effective_closes_at(&self) -> u64 {
         if self.sold_out_at == 0 { self.closes_at } else { self.closes_at.min(self.sold_out_at) }
     }
 
     /// Returns the state at `now`.
     pub fn state(&self, now: Timestamp) -> State {
         match now.as_millis() {
-            now if now >= self.ends_at() => State::Closed,
+            now if now >= self.effective_closes_at() => State::Closed,
             now if now >= self.opens_at => State::Open,
             _ => State::Scheduled,
         }
@@ -122,7 +128,7 @@ pub struct Item {
     pub valid_until: u64,
     /// `valid_until` as the caller gave it, if that was a local time.
     #[prost(message, optional, tag = "8")]
-    pub valid_local: Option<LocalTime>,
+    pub valid_until_local: Option<LocalTime>,
     /// The price of a unit; 0: free.
     #[prost(uint64, tag = "9")]
     pub price_won: u64,
@@ -134,19 +140,19 @@ pub struct Item {
     pub topic: String,
     /// Its named seats. If there are none, units are only counted.
     #[prost(message, repeated, tag = "12")]
-    pub seats: Vec<Block>,
+    pub seats: Vec<SeatBlock>,
     /// The start of the show; 0: there is none.
     #[prost(uint64, tag = "13")]
     pub starts_at: u64,
     /// `starts_at` as the caller gave it, if that was a local time.
     #[prost(message, optional, tag = "14")]
-    pub starts_local: Option<LocalTime>,
+    pub starts_at_local: Option<LocalTime>,
     /// The refund for a cancellation, earliest step first; empty: always in full.
     #[prost(message, repeated, tag = "15")]
     pub refund_steps: Vec<RefundStep>,
     /// Present if its vouchers are gift cards.
     #[prost(message, optional, tag = "16")]
-    pub card: Option<CardTerms>,
+    pub gift_card: Option<GiftCardTerms>,
     /// The show of which the item is a price class; empty: none.
     #[prost(string, tag = "17")]
     pub show: String,
@@ -161,7 +167,7 @@ pub struct Item {
     pub approve_within: u64,
     /// Further terms of cancellation.
     #[prost(message, optional, tag = "21")]
-    pub cancel: Option<CancelTerms>,
+    pub cancel_terms: Option<CancelTerms>,
     /// Its dates have changed, so its tickets take theirs from it. Set by apply.
     #[prost(bool, tag = "22")]
     pub dates_changed: bool,
@@ -174,10 +180,10 @@ pub struct Item {
     /// The name under which its seats and its users' units are stored, if that dates from before it joined its show;
     /// otherwise empty. Set by apply.
     #[prost(string, tag = "25")]
-    pub kept_pool: String,
+    pub original_storage_name: String,
     /// The other storage names in its show, whose units count toward the user limit too. Set by apply.
     #[prost(string, repeated, tag = "26")]
-    pub other_pools: Vec<String>,
+    pub other_storage_names: Vec<String>,
     /// The dates that its tickets had before, oldest first. Set by apply, from feature level 4 on.
     #[prost(message, repeated, tag = "31")]
     pub former_dates: Vec<FormerDates>,
@@ -185,7 +191,7 @@ pub struct Item {
 
 impl Item {
     /// Returns whether the item is a show that has begun.
-    pub fn has_begun(&self, now: Timestamp) -> bool {
+    pub fn has_show_begun(&self, now: Timestamp) -> bool {
         (1..=now.as_millis()).contains(&self.starts_at)
     }
 
@@ -195,29 +201,29 @@ impl Item {
     }
 
     /// Returns the name under which its seats and the units of its users are stored.
-    pub(super) fn pool(&self) -> Cow<'_, str> {
-        pool(&self.id, &self.show, &self.kept_pool)
+    pub(super) fn storage_name(&self) -> Cow<'_, str> {
+        storage_name(&self.id, &self.show, &self.original_storage_name)
     }
 
     /// Returns the cancellation terms that an order copies from the item.
-    pub(super) fn terms(&self) -> Option<Terms> {
-        let card_won = if self.card.is_some() { self.price_won } else { 0 };
-        let terms = Terms {
+    pub(super) fn refund_terms(&self) -> Option<RefundTerms> {
+        let card_won = if self.gift_card.is_some() { self.price_won } else { 0 };
+        let terms = RefundTerms {
             starts_at: self.starts_at,
-            steps: self.refund_steps.clone(),
-            card: self.card.clone(),
-            card_won,
-            cancel: self.cancel.clone(),
+            refund_steps: self.refund_steps.clone(),
+            gift_card: self.gift_card.clone(),
+            gift_card_value_won: card_won,
+            cancel_terms: self.cancel_terms.clone(),
             latest_start: 0,
         };
-        (terms != Terms::default()).then_some(terms)
+        (terms != RefundTerms::default()).then_some(terms)
     }
 
     /// Returns the expiry of a voucher that is issued now: `valid_until`, or else midnight in Korea after its last day.
     pub(super) fn voucher_expiry(&self, now: Timestamp) -> u64 {
         match self.valid_until {
             // A ticket that is bought early must last until its show.
-            0 => Day(Day::of(now.max(Timestamp::from_millis(self.starts_at))).0 + self.valid_days + 1)
+            0 => Day(Day::containing(now.max(Timestamp::from_millis(self.starts_at))).0 + self.valid_days + 1)
                 .start()
                 .as_millis(),
             until => until,
@@ -227,17 +233,17 @@ impl Item {
 
 /// Returns the name under which an item's seats and its users' units are stored. The items of a show share `@SHOW`,
 /// which cannot be an item id, unless they have kept an older name.
-pub(super) fn pool<'a>(item: &'a str, show: &str, kept_pool: &'a str) -> Cow<'a, str> {
-    match (show, kept_pool) {
+pub(super) fn storage_name<'a>(item: &'a str, show: &str, original_storage_name: &'a str) -> Cow<'a, str> {
+    match (show, original_storage_name) {
         ("", _) => item.into(),
         (_, "") => format!("@{show}").into(),
-        _ => kept_pool.into(),
+        _ => original_storage_name.into(),
     }
 }
 
 /// The counters of an item.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Counts {
+pub struct ItemCounts {
     /// The units of complete orders.
     #[prost(uint32, tag = "1")]
     pub sold: u32,
@@ -279,19 +285,19 @@ pub struct Counts {
     pub spent_won: u64,
 }
 
-impl Counts {
+impl ItemCounts {
     /// Returns the units that can be ordered.
-    pub fn free(&self, stock: u32) -> u32 {
-        stock.saturating_sub(self.taken())
+    pub fn free_units(&self, stock: u32) -> u32 {
+        stock.saturating_sub(self.sold_or_held_units())
     }
 
     /// Returns the units that are sold or held.
-    pub fn taken(&self) -> u32 {
+    pub fn sold_or_held_units(&self) -> u32 {
         self.sold + self.held
     }
 
     /// Returns the number of complete orders.
-    pub fn completed(&self) -> u64 {
+    pub fn completed_orders(&self) -> u64 {
         self.orders.saturating_sub(self.pending + self.failed + self.cancelled)
     }
 }

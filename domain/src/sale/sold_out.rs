@@ -6,7 +6,7 @@ use scheduler::domain::DomainError;
 use super::command::ItemStock;
 use super::ordering::order_record::Order;
 use super::ordering::transition;
-use super::record::{Counts, Sale, State};
+use super::record::{ItemCounts, Sale, State};
 use super::{manage, read};
 use crate::base::context::Context;
 use crate::base::keys;
@@ -21,8 +21,9 @@ pub(super) fn should_close(cx: &Context, sale: &Sale) -> Result<bool, DomainErro
     }
     let items = read::item_stocks(cx, cx.namespace(), &sale.id)?;
     let counts = || items.iter().filter_map(|stock| stock.counts.as_ref());
-    let is_unavailable =
-        |stock: &ItemStock| stock.free() == 0 || stock.item.as_ref().is_some_and(|item| item.has_begun(cx.now()));
+    let is_unavailable = |stock: &ItemStock| {
+        stock.free_units() == 0 || stock.item.as_ref().is_some_and(|item| item.has_show_begun(cx.now()))
+    };
     Ok(items.iter().all(is_unavailable)
         && counts().all(|counts| counts.held == 0)
         && counts().any(|counts| counts.sold > 0))
@@ -30,16 +31,16 @@ pub(super) fn should_close(cx: &Context, sale: &Sale) -> Result<bool, DomainErro
 
 /// Closes the sale if this complete order was its last.
 pub(super) fn close_if_last_order(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
-    let sale = manage::find(cx, &order.sale)?;
+    let sale = manage::find_sale(cx, &order.sale)?;
     if !sale.close_when_sold_out {
         return Ok(());
     }
     // If this item still has units, the other items need not be read. For an item of a show, its own counters cannot
     // prove that: its seats may have been sold through another price class.
-    let key = keys::counts_of_sale(cx.namespace(), &order.sale, &order.item);
+    let key = keys::item_counts(cx.namespace(), &order.sale, &order.item);
     let item = transition::item_of(cx, order)?;
-    let counts = cx.get::<Counts>("counts", &key)?.unwrap_or_default();
-    let has_more = counts.held > 0 || (item.show.is_empty() && counts.free(item.stock) > 0);
+    let counts = cx.get::<ItemCounts>("counts", &key)?.unwrap_or_default();
+    let has_more = counts.held > 0 || (item.show.is_empty() && counts.free_units(item.stock) > 0);
     if has_more || !should_close(cx, &sale)? {
         return Ok(());
     }

@@ -7,22 +7,22 @@ use crate::ledger::Day;
 
 /// The terms of an item, as an order stores them.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Terms {
+pub struct RefundTerms {
     /// The start of the show; 0: there is none.
     #[prost(uint64, tag = "1")]
     pub starts_at: u64,
     /// The refund steps, earliest first; empty: always in full.
     #[prost(message, repeated, tag = "2")]
-    pub steps: Vec<RefundStep>,
+    pub refund_steps: Vec<RefundStep>,
     /// Present for a gift card.
     #[prost(message, optional, tag = "3")]
-    pub card: Option<CardTerms>,
+    pub gift_card: Option<GiftCardTerms>,
     /// The value of each gift card.
     #[prost(uint64, tag = "4")]
-    pub card_won: u64,
+    pub gift_card_value_won: u64,
     /// The free period, the fixed fee, and whether users can cancel.
     #[prost(message, optional, tag = "5")]
-    pub cancel: Option<CancelTerms>,
+    pub cancel_terms: Option<CancelTerms>,
     /// The latest start that the show had between the order and a change of its dates; 0: none. Stored and used from
     /// feature level 4 on.
     #[prost(uint64, tag = "6")]
@@ -56,7 +56,7 @@ pub struct CancelTerms {
 
 /// The conditions for refunding the balance of a gift card.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct CardTerms {
+pub struct GiftCardTerms {
     /// An unused card is refunded within this many days after the day of its order.
     #[prost(uint32, tag = "1")]
     pub full_within_days: u32,
@@ -68,55 +68,56 @@ pub struct CardTerms {
     pub expired_percent: u32,
 }
 
-impl Terms {
+impl RefundTerms {
     /// Returns the terms with the start that is best for the buyer, so that moving a show earlier cuts no refund.
-    pub(super) fn with_latest_start(self) -> Terms {
+    pub(super) fn with_latest_start(self) -> RefundTerms {
         if self.is_postponed() {
             // The next start may be at any time, so not even the expiry of a ticket ends its refund.
-            return Terms { latest_start: u64::MAX, ..self };
+            return RefundTerms { latest_start: u64::MAX, ..self };
         }
-        Terms { starts_at: self.starts_at.max(self.latest_start), ..self }
+        RefundTerms { starts_at: self.starts_at.max(self.latest_start), ..self }
     }
 
     /// Returns whether the show had a start, and has none now. Meaningful from feature level 4 on.
     pub(super) fn is_postponed(&self) -> bool {
-        self.starts_at == 0 && (self.latest_start != 0 || !self.steps.is_empty())
+        self.starts_at == 0 && (self.latest_start != 0 || !self.refund_steps.is_empty())
     }
 
     /// Returns the refund for an unused ticket or coupon of this price.
-    pub(super) fn refund(&self, price_won: u64, days_since_order: u32, now: Timestamp) -> Result<u64, Refusal> {
+    pub(super) fn refund_won(&self, price_won: u64, days_since_order: u32, now: Timestamp) -> Result<u64, Refusal> {
         let refund_by_steps = self.refund_by_steps(price_won, now)?;
-        let Some(cancel) = &self.cancel else { return Ok(refund_by_steps) };
+        let Some(cancel) = &self.cancel_terms else { return Ok(refund_by_steps) };
         if cancel.free_days.is_some_and(|free_days| days_since_order <= free_days) {
             return Ok(price_won);
         }
         if cancel.not_cancellable {
-            return Err(Refusal::named("NOT_CANCELLABLE", "only the seller can cancel this order", []));
+            return Err(Refusal::with_reason("NOT_CANCELLABLE", "only the seller can cancel this order", []));
         }
         Ok(refund_by_steps.min(price_won.saturating_sub(cancel.fee_won)))
     }
 
     fn refund_by_steps(&self, price_won: u64, now: Timestamp) -> Result<u64, Refusal> {
-        let too_late = |text: String| Refusal::named("TOO_LATE", text, [Detail::at("startsAt", self.starts_at)]);
+        let too_late =
+            |text: String| Refusal::with_reason("TOO_LATE", text, [Detail::timestamp("startsAt", self.starts_at)]);
         if self.starts_at != 0 && now.as_millis() >= self.starts_at {
             return Err(too_late("the show has begun".to_owned()));
         }
-        let Some(last) = self.steps.last() else { return Ok(price_won) };
+        let Some(last) = self.refund_steps.last() else { return Ok(price_won) };
         let days_until_show = match self.starts_at {
             // The show was postponed without a new date.
             0 => u32::MAX,
-            starts_at => Day::of(Timestamp::from_millis(starts_at)).0.saturating_sub(Day::of(now).0),
+            starts_at => Day::containing(Timestamp::from_millis(starts_at)).0.saturating_sub(Day::containing(now).0),
         };
-        match self.steps.iter().find(|step| days_until_show >= step.days_before) {
+        match self.refund_steps.iter().find(|step| days_until_show >= step.days_before) {
             Some(step) => Ok(percent_of(price_won, step.percent)),
             None => Err(too_late(format!("tickets can be cancelled until {} days before the show", last.days_before))),
         }
     }
 }
 
-impl CardTerms {
+impl GiftCardTerms {
     /// Returns the refund for a card of this value, spent sum and balance.
-    pub(super) fn refund(
+    pub(super) fn refund_won(
         &self,
         value_won: u64,
         spent_won: u64,
@@ -135,7 +136,7 @@ impl CardTerms {
                 "a gift card is refunded unused within {full_within_days} days, or once {needed_won} won are spent; \
                  {spent_won} are"
             );
-            Err(Refusal::named(
+            Err(Refusal::with_reason(
                 "WRONG_STATE",
                 text,
                 [Detail::text("spentWon", spent_won), Detail::text("neededWon", needed_won)],

@@ -18,6 +18,6 @@ pub(super) fn schedule(
     due: u64,
     kind: Kind,
 ) -> Result<String, DomainError> {
-    let payload = BusinessCommand::of::<Sales>(&Command { kind: Some(kind) }).to_log_command();
+    let payload = BusinessCommand::wrap::<Sales>(&Command { kind: Some(kind) }).to_log_command();
     triggers::schedule_internal(cx, subject, purpose, Timestamp::from_millis(due), payload)
 }

@@ -5,11 +5,11 @@ use std::ops::RangeInclusive;
 use super::command::PlaceOrder;
 use super::record::{Item, Sale};
 use super::seating::show;
-use super::waiting_line::line_record::LineTerms;
+use super::waiting_line::line_record::LineSettings;
 use crate::base::event::check_topic;
 use crate::base::refusal::Refusal;
 use crate::base::text;
-use crate::base::user_id::check_user;
+use crate::base::user_id::check_user_id;
 
 /// The most items in a sale.
 const ITEMS_MAX: usize = 64;
@@ -18,11 +18,11 @@ const STOCK_MAX: u32 = 10_000_000;
 /// The highest limit of units per user.
 const USER_LIMIT_MAX: u32 = 100;
 /// The most units in an order.
-const UNITS_MAX: u32 = 10;
+const UNITS_PER_ORDER_MAX: u32 = 10;
 /// The highest price of a unit, in won.
 const PRICE_MAX: u64 = 10_000_000;
 /// The bounds of a user's time to pay or to order, and of the wait for approval, in milliseconds.
-const HOLD_RANGE_MS: RangeInclusive<u64> = 10_000..=86_400_000;
+const TIME_LIMIT_RANGE_MS: RangeInclusive<u64> = 10_000..=86_400_000;
 /// The most blocks of seats in an item.
 const BLOCKS_MAX: usize = 500;
 /// The most seats in an item.
@@ -56,7 +56,7 @@ pub fn check_sale(sale: &Sale, items: &[Item]) -> Result<(), Refusal> {
         format!("30 to 36,500, got {keep_days}")
     })?;
     require(text::fits_code_point_limit(&sale.title, 100), "sale.title", || "at most 100 characters".into())?;
-    sale.line.iter().try_for_each(check_line)?;
+    sale.line.iter().try_for_each(check_waiting_line)?;
     let topic = &sale.rejection_topic;
     check_topic("sale.rejection_topic", topic)?;
     let is_distinct = topic.is_empty() || items.iter().all(|item| item.approval_topic != *topic);
@@ -66,7 +66,7 @@ pub fn check_sale(sale: &Sale, items: &[Item]) -> Result<(), Refusal> {
     for (index, item) in items.iter().enumerate() {
         check_item(sale, item, &items[..index])?;
     }
-    show::check(items, SEATS_MAX)
+    show::check_price_classes(items, SEATS_MAX)
 }
 
 /// Validates one item. `earlier` are the items before it in the request.
@@ -93,7 +93,7 @@ fn check_item(sale: &Sale, item: &Item, earlier: &[Item]) -> Result<(), Refusal>
     let won = item.price_won;
     let hold_ms = item.pay_within;
     require(won <= PRICE_MAX, &field("price_won"), || format!("0 to 10,000,000, got {won}"))?;
-    let is_valid = if won == 0 { hold_ms == 0 } else { HOLD_RANGE_MS.contains(&hold_ms) };
+    let is_valid = if won == 0 { hold_ms == 0 } else { TIME_LIMIT_RANGE_MS.contains(&hold_ms) };
     require(is_valid, &field("pay_within"), || "10 seconds to a day, and nothing without a price".into())?;
     check_topic(&field("topic"), &item.topic)?;
     check_approval(item, &field(""))?;
@@ -112,8 +112,12 @@ fn check_approval(item: &Item, prefix: &str) -> Result<(), Refusal> {
         "another one than topic: accepting a notification would approve the order".into()
     })?;
     // With a price, `pay_within` covers the approval too.
-    let has_own_hold = !topic.is_empty() && item.price_won == 0;
-    let is_valid = if has_own_hold { HOLD_RANGE_MS.contains(&item.approve_within) } else { item.approve_within == 0 };
+    let needs_approval_deadline = !topic.is_empty() && item.price_won == 0;
+    let is_valid = if needs_approval_deadline {
+        TIME_LIMIT_RANGE_MS.contains(&item.approve_within)
+    } else {
+        item.approve_within == 0
+    };
     require(is_valid, &field("approve_within"), || {
         "10 seconds to a day, and only with approval_topic and without a price".into()
     })
@@ -136,11 +140,11 @@ fn check_description(item: &Item, earlier: &[Item], prefix: &str) -> Result<(), 
     Ok(())
 }
 
-fn check_line(line: &LineTerms) -> Result<(), Refusal> {
+fn check_waiting_line(line: &LineSettings) -> Result<(), Refusal> {
     check_range("sale.line.active_max", line.active_max, 1..=1_000_000)?;
     check_range("sale.line.rejoin_max", line.rejoin_max, 0..=REJOINS_MAX)?;
     check_range("sale.line.waiting_max", line.waiting_max, 1..=10_000_000)?;
-    require(HOLD_RANGE_MS.contains(&line.active_for), "sale.line.active_for", || "10 seconds to a day".into())
+    require(TIME_LIMIT_RANGE_MS.contains(&line.active_for), "sale.line.active_for", || "10 seconds to a day".into())
 }
 
 fn check_seats(item: &Item, field: &str) -> Result<(), Refusal> {
@@ -161,12 +165,12 @@ fn check_seats(item: &Item, field: &str) -> Result<(), Refusal> {
             "nothing in a block without rows".into()
         })?;
         check_range(&field("first_row"), block.first_row, u32::from(block.rows > 0)..=SEATS_MAX)?;
-        let is_new = blocks[..index].iter().all(|other| other.shared_rows(block) == 0);
+        let is_new = blocks[..index].iter().all(|other| other.shared_row_count(block) == 0);
         require(is_new, &field("first_row"), || {
             format!("rows that no other block of section {:?} has", block.section)
         })?;
     }
-    let count: u64 = blocks.iter().map(|block| block.count()).sum();
+    let count: u64 = blocks.iter().map(|block| block.seat_count()).sum();
     require(count <= SEATS_MAX.into(), field, || format!("at most 100,000 seats, got {count}"))?;
     require(count == 0 || count == u64::from(item.stock), field, || format!("as many as the stock, got {count}"))
 }
@@ -185,14 +189,14 @@ fn check_terms(item: &Item, prefix: &str) -> Result<(), Refusal> {
     for step in steps {
         require(step.percent <= 100, &field("refund_steps"), || format!("0 to 100 percent, got {}", step.percent))?;
     }
-    if let Some(cancel) = &item.cancel {
-        require(item.card.is_none(), &field("cancel_terms"), || "none for a gift card, which has its own".into())?;
+    if let Some(cancel) = &item.cancel_terms {
+        require(item.gift_card.is_none(), &field("cancel_terms"), || "none for a gift card, which has its own".into())?;
         check_range(&field("cancel_terms.free_days"), cancel.free_days.unwrap_or_default(), 0..=365)?;
         require(cancel.fee_won <= item.price_won, &field("cancel_terms.fee_won"), || {
             format!("at most the price, {}, got {}", item.price_won, cancel.fee_won)
         })?;
     }
-    let Some(card) = &item.card else { return Ok(()) };
+    let Some(card) = &item.gift_card else { return Ok(()) };
     require(item.show.is_empty(), &field("show"), || "none for a gift card".into())?;
     require(item.price_won > 0, &field("price_won"), || "a price: it is the balance of the gift card".into())?;
     require(item.seats.is_empty() && item.starts_at == 0, &field("gift_card"), || {
@@ -213,18 +217,20 @@ pub fn check_order(order: &PlaceOrder) -> Result<(), Refusal> {
     check_id("sale_id", &order.sale)?;
     check_name("id", &order.id, 6, 36, b"_-", "6 to 36 characters of [A-Za-z0-9_-]")?;
     check_name("item_id", &order.item, 1, 32, b"_.-", "1 to 32 characters of [A-Za-z0-9_.-]")?;
-    check_user("user_id", &order.user)?;
+    check_user_id("user_id", &order.user)?;
     let units = order.units;
     let seats = &order.seats;
     require(text::fits_code_point_limit(&order.given_by, 64), "given_by", || "at most 64 characters".into())?;
-    require(seats.len() <= UNITS_MAX as usize, "seats", || format!("at most {UNITS_MAX}, got {}", seats.len()))?;
+    require(seats.len() <= UNITS_PER_ORDER_MAX as usize, "seats", || {
+        format!("at most {UNITS_PER_ORDER_MAX}, got {}", seats.len())
+    })?;
     for (index, seat) in seats.iter().enumerate() {
         require(seat.len() <= 64, "seats", || "names such as A-3-12".into())?;
         require(!seats[..index].contains(seat), "seats", || format!("every seat once, got {seat:?} again"))?;
     }
     let is_valid = seats.is_empty() || seats.len() == units as usize;
     require(is_valid, "units", || format!("{}, the number of seats, got {units}", seats.len()))?;
-    require((1..=UNITS_MAX).contains(&units), "units", || format!("1 to {UNITS_MAX}, got {units}"))
+    require((1..=UNITS_PER_ORDER_MAX).contains(&units), "units", || format!("1 to {UNITS_PER_ORDER_MAX}, got {units}"))
 }
 
 fn check_name(

@@ -25,7 +25,7 @@ pub enum Kind {
     Put(Box<Put>),
     /// Applies the dates that the leader calculated when the timer fired.
     #[prost(message, tag = "3")]
-    Occur(Box<Occur>),
+    Advance(Box<Advance>),
     /// Pauses the series, which removes its timer.
     #[prost(message, tag = "4")]
     Pause(()),
@@ -40,7 +40,7 @@ pub enum Kind {
     Delete(()),
     /// Moves the next date to another timestamp.
     #[prost(message, tag = "8")]
-    Move(Move),
+    MoveNextDate(MoveNextDate),
     /// Runs its work once, outside its schedule. Since feature level 3.
     #[prost(message, tag = "9")]
     RunNow(RunNow),
@@ -51,7 +51,7 @@ pub enum Kind {
 pub struct RunNow {
     /// The request id in 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "1")]
-    pub request: Bytes,
+    pub request_id: Bytes,
 }
 
 /// Creates or changes a series.
@@ -64,7 +64,7 @@ pub struct Put {
     pub expected_version: u64,
     /// The leader's time. Dates of a new rule count from then on.
     #[prost(uint64, tag = "3")]
-    pub since: u64,
+    pub effective_since: u64,
     /// The first date after `effective_since`; absent if there is none within ten years.
     #[prost(message, optional, tag = "4")]
     pub next: Option<Date>,
@@ -73,38 +73,38 @@ pub struct Put {
     pub traceparent: String,
     /// The [changes](crate::calendar::changes) of calendars that the leader had read; 0 if the rule uses none.
     #[prost(uint64, tag = "6")]
-    pub calendar_changes: u64,
+    pub calendar_change_count: u64,
 }
 
 /// The dates that the leader calculated when a timer fired. In time order: those in `not_run`, then `date_to_run`, then
 /// `next`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Occur {
+pub struct Advance {
     /// The id of the timer.
     #[prost(string, tag = "1")]
-    pub timer: String,
+    pub timer_id: String,
     /// The revision of the series that the dates were calculated from.
     #[prost(uint64, tag = "2")]
     pub revision: u64,
     /// The number of dates that do not run, by reason.
     #[prost(message, required, tag = "3")]
-    pub passed: Counts,
+    pub not_run_counts: Counts,
     /// The newest of those dates.
     #[prost(message, repeated, tag = "4")]
     pub not_run: Vec<NotRunDate>,
     /// The date to run, subject to the overlap policy.
     #[prost(message, optional, tag = "5")]
-    pub run: Option<Date>,
+    pub date_to_run: Option<Date>,
     /// True if `date_to_run` is a missed date that must run. It waits for the previous work, and later dates wait for
     /// it.
     #[prost(bool, tag = "6")]
-    pub catches_up: bool,
+    pub is_catch_up: bool,
     /// The next date; absent if there is none within ten years.
     #[prost(message, optional, tag = "7")]
     pub next: Option<Date>,
     /// The [changes](crate::calendar::changes) of calendars that the leader had read; 0 if the rule uses none.
     #[prost(uint64, tag = "8")]
-    pub calendar_changes: u64,
+    pub calendar_change_count: u64,
 }
 
 /// Ends a pause.
@@ -128,10 +128,10 @@ pub struct Exclude {
 /// Moves the next date after new time zone data or a calendar changed it. Does nothing if the series or a calendar has
 /// changed, or if the series has advanced, since it was read.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Move {
+pub struct MoveNextDate {
     /// The id of the timer that was read.
     #[prost(string, tag = "1")]
-    pub timer: String,
+    pub timer_id: String,
     /// The revision that was read.
     #[prost(uint64, tag = "2")]
     pub revision: u64,
@@ -140,7 +140,7 @@ pub struct Move {
     pub next: Date,
     /// The [changes](crate::calendar::changes) of calendars that the leader had read; 0 if the rule uses none.
     #[prost(uint64, tag = "4")]
-    pub calendar_changes: u64,
+    pub calendar_change_count: u64,
 }
 
 /// The answer to a command.
@@ -151,5 +151,5 @@ pub struct Answer {
     pub series: Option<Series>,
     /// The result of [`RunNow`].
     #[prost(message, optional, tag = "2")]
-    pub run: Option<ManualRun>,
+    pub manual_run: Option<ManualRun>,
 }

@@ -5,13 +5,13 @@
 
 use scheduler::domain::DomainError;
 
-use super::command::{Answer, Exclude, Move, Put, Resume};
+use super::command::{Answer, Exclude, MoveNextDate, Put, Resume};
 use super::record::{Date, NotRunReason, Rule, Series, State};
-use super::{get, have_calendars_changed, occurrence, save, skipping, timer};
+use super::{consecutive_skips, get, have_calendars_changed, occurrence, save, timer};
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::refusal::{Detail, Refusal};
-use crate::base::{keys, tag};
+use crate::base::{keys, tag_id};
 
 /// The most future dates that can be excluded.
 const EXCLUDED_MAX: usize = 64;
@@ -20,11 +20,11 @@ type CommandResult = Result<CommandOutcome<Answer>, DomainError>;
 
 /// Validates the id of a series.
 pub fn check_id(field: &str, id: &str) -> Result<(), Refusal> {
-    if tag::is_valid(id) { Ok(()) } else { Err(Refusal::invalid(field, tag::EXPECTED)) }
+    if tag_id::is_valid(id) { Ok(()) } else { Err(Refusal::invalid(field, tag_id::EXPECTED_FORMAT)) }
 }
 
 pub(super) fn put(cx: &mut Context, id: &str, put: Put) -> CommandResult {
-    if !cx.has_level_3() && !tag::is_plain(id) {
+    if !cx.has_level_3() && !tag_id::is_valid_before_level_3(id) {
         return Err(Refusal::invalid("series.id", "1 to 64 characters of [A-Za-z0-9._-]").into());
     }
     check_id("series.id", id)?;
@@ -35,16 +35,17 @@ pub(super) fn put(cx: &mut Context, id: &str, put: Put) -> CommandResult {
         return answer_unchanged(series);
     }
     if put.expected_version != 0 && put.expected_version != series.version {
-        return Err(Refusal::version(series.version).into());
+        return Err(Refusal::version_mismatch(series.version).into());
     }
     if is_new || series.settings.rule != put.settings.rule {
-        let field = format!("series.{}", put.settings.rule.field());
+        let field = format!("series.{}", put.settings.rule.schedule_field_name());
         let next = put.next.ok_or_else(|| Refusal::invalid(field, "a rule with a date in the next ten years"))?;
-        let keeps_dates = cx.has_level_3() && has_same_dates(&series.settings.rule, &put.settings.rule);
+        let keeps_dates = cx.has_level_3() && differ_only_in_days_off(&series.settings.rule, &put.settings.rule);
         // If only the days off have changed, `next` may be a date that was already handled: the leader calculated it
         // without knowing the progress of the series.
-        let is_next_usable = !keeps_dates && !have_calendars_changed(cx, &put.settings.rule, put.calendar_changes)?;
-        begin_rule(cx, &mut series, put.since, is_next_usable.then_some(next), keeps_dates)?;
+        let is_next_usable =
+            !keeps_dates && !have_calendars_changed(cx, &put.settings.rule, put.calendar_change_count)?;
+        switch_to_new_rule(cx, &mut series, put.effective_since, is_next_usable.then_some(next), keeps_dates)?;
     }
     series.settings = put.settings;
     series.traceparent = put.traceparent;
@@ -53,13 +54,13 @@ pub(super) fn put(cx: &mut Context, id: &str, put: Put) -> CommandResult {
 }
 
 /// Returns whether two rules differ at most in their days off.
-fn has_same_dates(old: &Rule, new: &Rule) -> bool {
+fn differ_only_in_days_off(old: &Rule, new: &Rule) -> bool {
     *new == Rule { days_off: new.days_off.clone(), ..old.clone() }
 }
 
 /// Switches to a new rule. `next` is its first date after `since`; without it, the leader calculates that at once.
 /// With `keeps_dates`, a handled date stays handled, even if the new days off move it into the future.
-fn begin_rule(
+fn switch_to_new_rule(
     cx: &mut Context,
     series: &mut Series,
     since: u64,
@@ -67,19 +68,20 @@ fn begin_rule(
     keeps_dates: bool,
 ) -> Result<(), DomainError> {
     let now = cx.now().as_millis();
-    if series.state() == State::Active && series.carried.is_none() {
+    if series.state() == State::Active && series.date_from_previous_rule.is_none() {
         // A date of the old rule that is already due is carried over, so that the change does not lose it.
-        series.carried = series.next.take().filter(|date| date.at <= now);
+        series.date_from_previous_rule = series.next_date.take().filter(|date| date.at <= now);
     }
     // The old rule may have advanced since the leader calculated the dates. What it has run must not run again.
-    series.done_until = series.done_until.max(since).max(series.carried.as_ref().map_or(0, |date| date.at));
-    series.next = next.filter(|next| next.at > series.done_until);
+    series.handled_until =
+        series.handled_until.max(since).max(series.date_from_previous_rule.as_ref().map_or(0, |date| date.at));
+    series.next_date = next.filter(|next| next.at > series.handled_until);
     if !keeps_dates {
-        series.last_date.clear();
-    } else if let Some(carried) = &series.carried {
-        series.last_date.clone_from(&carried.name);
+        series.last_handled_date_name.clear();
+    } else if let Some(carried) = &series.date_from_previous_rule {
+        series.last_handled_date_name.clone_from(&carried.name);
     }
-    series.caught_up = 0;
+    series.catch_up_runs_in_a_row = 0;
     if series.state() == State::Paused {
         return Ok(());
     }
@@ -93,8 +95,8 @@ pub(super) fn pause(cx: &mut Context, id: &str) -> CommandResult {
     if series.state() == State::Paused {
         return answer_unchanged(series);
     }
-    timer::remove(cx, &mut series)?;
-    skipping::reset(cx, &mut series)?;
+    timer::cancel(cx, &mut series)?;
+    consecutive_skips::reset_count(cx, &mut series)?;
     series.set_state(State::Paused);
     save_and_answer(cx, series)
 }
@@ -105,18 +107,19 @@ pub(super) fn resume(cx: &mut Context, id: &str, resume: Resume) -> CommandResul
         return answer_unchanged(series);
     }
     if !resume.catch_up {
-        for (date, reason) in
-            [(series.waiting.take(), NotRunReason::Overlap), (series.carried.take(), NotRunReason::Missed)]
-        {
+        for (date, reason) in [
+            (series.buffered_date.take(), NotRunReason::Overlap),
+            (series.date_from_previous_rule.take(), NotRunReason::Missed),
+        ] {
             date.map_or(Ok(()), |date| occurrence::record_not_run(cx, &mut series, date, reason))?;
         }
-        series.done_until = series.done_until.max(cx.now().as_millis());
+        series.handled_until = series.handled_until.max(cx.now().as_millis());
     }
     series.set_state(State::Active);
     // The timer is due at once, and the leader calculates the next date.
-    series.next = None;
+    series.next_date = None;
     series.waiting_since = 0;
-    series.caught_up = 0;
+    series.catch_up_runs_in_a_row = 0;
     timer::replace(cx, &mut series)?;
     save_and_answer(cx, series)
 }
@@ -148,23 +151,23 @@ pub(super) fn exclude(cx: &mut Context, id: &str, Exclude { date, undo }: Exclud
 
 pub(super) fn delete(cx: &mut Context, id: &str) -> CommandResult {
     let Some(mut series) = get(cx, cx.namespace(), id)? else { return Ok(CommandOutcome::replayed(Answer::default())) };
-    timer::remove(cx, &mut series)?;
-    skipping::reset(cx, &mut series)?;
+    timer::cancel(cx, &mut series)?;
+    consecutive_skips::reset_count(cx, &mut series)?;
     cx.delete(&keys::series(cx.namespace(), id))?;
     Ok(CommandOutcome::applied(Answer::default()))
 }
 
-pub(super) fn move_next(cx: &mut Context, id: &str, command: Move) -> CommandResult {
+pub(super) fn move_next_date(cx: &mut Context, id: &str, command: MoveNextDate) -> CommandResult {
     let is_as_leader_read_it = |series: &Series| {
-        series.state() == State::Active && series.timer == command.timer && series.revision == command.revision
+        series.state() == State::Active && series.timer_id == command.timer_id && series.revision == command.revision
     };
     let Some(mut series) = get(cx, cx.namespace(), id)?.filter(is_as_leader_read_it) else {
         return Ok(CommandOutcome::replayed(Answer::default()));
     };
-    if have_calendars_changed(cx, &series.settings.rule, command.calendar_changes)? {
+    if have_calendars_changed(cx, &series.settings.rule, command.calendar_change_count)? {
         return Ok(CommandOutcome::replayed(Answer::default()));
     }
-    series.next = Some(command.next);
+    series.next_date = Some(command.next);
     timer::replace(cx, &mut series)?;
     save_and_answer(cx, series).map(|_| CommandOutcome::applied(Answer::default()))
 }
@@ -173,11 +176,11 @@ pub(super) fn find(cx: &Context, id: &str) -> Result<Series, DomainError> {
     get(cx, cx.namespace(), id)?.ok_or_else(|| Refusal::not_found("series").into())
 }
 
-fn find_unless_ended(cx: &Context, id: &str, wanted: &str) -> Result<Series, DomainError> {
+fn find_unless_ended(cx: &Context, id: &str, target_state: &str) -> Result<Series, DomainError> {
     let series = find(cx, id)?;
     if series.state() == State::Ended {
-        let details = [Detail::text("state", "ENDED"), Detail::text("wanted", wanted)];
-        return Err(Refusal::named("WRONG_STATE", "the series has ended: put it with a new rule", details).into());
+        let details = [Detail::text("state", "ENDED"), Detail::text("wanted", target_state)];
+        return Err(Refusal::with_reason("WRONG_STATE", "the series has ended: put it with a new rule", details).into());
     }
     Ok(series)
 }
@@ -185,9 +188,9 @@ fn find_unless_ended(cx: &Context, id: &str, wanted: &str) -> Result<Series, Dom
 fn save_and_answer(cx: &mut Context, mut series: Series) -> CommandResult {
     series.revision += 1;
     save(cx, &series)?;
-    Ok(CommandOutcome::applied(Answer { series: Some(series), run: None }))
+    Ok(CommandOutcome::applied(Answer { series: Some(series), manual_run: None }))
 }
 
 fn answer_unchanged(series: Series) -> CommandResult {
-    Ok(CommandOutcome::replayed(Answer { series: Some(series), run: None }))
+    Ok(CommandOutcome::replayed(Answer { series: Some(series), manual_run: None }))
 }

@@ -21,17 +21,18 @@
 //! the local time of the newest handled date, so that this date does not run again at a later timestamp.
 
 mod command;
+mod consecutive_skips;
 mod manage;
 mod occurrence;
 mod read;
 mod record;
 mod run_now;
-mod skipping;
 mod timer;
 mod verify;
 mod work;
 
-pub use command::{Answer, Command, Exclude, Kind, Move, Occur, Put, Resume, RunNow};
+pub use command::{Advance, Answer, Command, Exclude, Kind, MoveNextDate, Put, Resume, RunNow};
+pub use consecutive_skips::{SKIPS_BEFORE_WARNING, for_each_skipping};
 pub use manage::check_id;
 pub use read::{for_each, get, list, not_run_count};
 pub use record::{
@@ -39,11 +40,10 @@ pub use record::{
     State, Template,
 };
 pub use scheduler::record::SERIES_TOPIC as TIMER_TOPIC;
-pub use skipping::{SKIPS_BEFORE_WARNING, for_each_skipping};
-pub(crate) use timer::dead_lettered;
+pub(crate) use timer::replace_dead_lettered_timer;
 pub use timer::series_of_timer;
 pub use verify::verify;
-pub use work::{LABEL, WORK_PREFIX, work};
+pub use work::{SERIES_LABEL_KEY, WORK_ID_PREFIX, work_schedule_command};
 
 use scheduler::domain::DomainError;
 use scheduler::upgrade::LEVEL_0_2;
@@ -54,15 +54,15 @@ use crate::base::keys;
 use crate::calendar;
 
 /// The most skipped occurrences that a series lists.
-pub const NOT_RUN_MAX: usize = 32;
+pub const NOT_RUN_LIST_MAX: usize = 32;
 
 /// The business of series.
 #[derive(Clone, Copy, Debug)]
-pub struct Recurring;
+pub struct SeriesBusiness;
 
-impl Business for Recurring {
+impl Business for SeriesBusiness {
     const NUMBER: u32 = 6;
-    const LEVEL: u32 = LEVEL_0_2;
+    const FEATURE_LEVEL: u32 = LEVEL_0_2;
     type Command = Command;
     type Answer = Answer;
 
@@ -70,14 +70,14 @@ impl Business for Recurring {
         let id = command.series.as_str();
         match command.kind {
             Some(Kind::Put(put)) => manage::put(cx, id, *put),
-            Some(Kind::Occur(dates)) => {
-                occurrence::occur(cx, id, *dates).map(|()| CommandOutcome::applied(Answer::default()))
+            Some(Kind::Advance(dates)) => {
+                occurrence::apply_advance(cx, id, *dates).map(|()| CommandOutcome::applied(Answer::default()))
             }
             Some(Kind::Pause(())) => manage::pause(cx, id),
             Some(Kind::Resume(resume)) => manage::resume(cx, id, resume),
             Some(Kind::Exclude(exclude)) => manage::exclude(cx, id, exclude),
             Some(Kind::Delete(())) => manage::delete(cx, id),
-            Some(Kind::Move(command)) => manage::move_next(cx, id, command),
+            Some(Kind::MoveNextDate(command)) => manage::move_next_date(cx, id, command),
             Some(Kind::RunNow(command)) if cx.has_level_3() => run_now::run_now(cx, id, command),
             Some(Kind::RunNow(_)) | None => {
                 Err(DomainError::Halt("a command about series that this build does not know".into()))
@@ -85,14 +85,14 @@ impl Business for Recurring {
         }
     }
 
-    fn reads(command: &Command, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
+    fn prefetch_keys(command: &Command, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
         prefetch_key(keys::series(namespace, &command.series));
     }
 }
 
 /// Returns whether a calendar has changed since the leader calculated the dates of this rule.
-fn have_calendars_changed(cx: &Context, rule: &Rule, calendar_changes: u64) -> Result<bool, DomainError> {
-    Ok(!rule.calendars().is_empty() && calendar::changes(cx, cx.namespace())? != calendar_changes)
+fn have_calendars_changed(cx: &Context, rule: &Rule, calendar_change_count: u64) -> Result<bool, DomainError> {
+    Ok(!rule.calendars().is_empty() && calendar::change_count(cx, cx.namespace())? != calendar_change_count)
 }
 
 fn save(cx: &mut Context, series: &Series) -> Result<(), DomainError> {

@@ -6,9 +6,9 @@
 
 use scheduler::domain::DomainError;
 
-use super::command::Occur;
+use super::command::Advance;
 use super::record::{Date, NotRunDate, NotRunReason, Overlap, Series, State};
-use super::{NOT_RUN_MAX, get, have_calendars_changed, save, skipping, timer, work};
+use super::{NOT_RUN_LIST_MAX, consecutive_skips, get, have_calendars_changed, save, timer, work_schedule_command};
 use crate::base::context::Context;
 use crate::base::keys;
 
@@ -22,8 +22,8 @@ const DAY_CHARS: usize = 10;
 
 /// Applies the dates that the leader calculated. This is never rejected, because the series would be left without a
 /// timer.
-pub(super) fn occur(cx: &mut Context, id: &str, occur: Occur) -> Result<(), DomainError> {
-    let Some(mut series) = get(cx, cx.namespace(), id)?.filter(|series| series.timer == occur.timer) else {
+pub(super) fn apply_advance(cx: &mut Context, id: &str, occur: Advance) -> Result<(), DomainError> {
+    let Some(mut series) = get(cx, cx.namespace(), id)?.filter(|series| series.timer_id == occur.timer_id) else {
         return Ok(());
     };
     let now = cx.now().as_millis();
@@ -31,68 +31,68 @@ pub(super) fn occur(cx: &mut Context, id: &str, occur: Occur) -> Result<(), Doma
     let due = match series.state() {
         State::Paused => return Ok(()),
         State::Ended if now >= remove_at => {
-            skipping::reset(cx, &mut series)?;
+            consecutive_skips::reset_count(cx, &mut series)?;
             return cx.delete(&keys::series(cx.namespace(), id));
         }
         State::Ended => remove_at,
         // The dates were calculated from outdated data. A timer that is due at once makes the leader calculate again.
         State::Active if series.revision != occur.revision => now,
-        State::Active if have_calendars_changed(cx, &series.settings.rule, occur.calendar_changes)? => now,
-        State::Active => advance(cx, &mut series, occur)?,
+        State::Active if have_calendars_changed(cx, &series.settings.rule, occur.calendar_change_count)? => now,
+        State::Active => handle_dates(cx, &mut series, occur)?,
     };
     timer::schedule(cx, &mut series, due)?;
     save(cx, &series)
 }
 
 /// Handles the dates, and returns when the next timer is due.
-fn advance(cx: &mut Context, series: &mut Series, mut occur: Occur) -> Result<u64, DomainError> {
+fn handle_dates(cx: &mut Context, series: &mut Series, mut dates: Advance) -> Result<u64, DomainError> {
     let now = cx.now().as_millis();
-    if series.waiting.is_some()
+    if series.buffered_date.is_some()
         && can_start_work(cx, series)?
-        && let Some(date) = series.waiting.take()
+        && let Some(date) = series.buffered_date.take()
     {
         start_work(cx, series, date)?;
     }
     for reason in NotRunReason::ALL {
-        count_not_run(cx, series, reason, *occur.passed.of(reason))?;
+        count_not_run(cx, series, reason, *dates.not_run_counts.counter_mut(reason))?;
     }
-    for not_run in occur.not_run {
+    for not_run in dates.not_run {
         mark_handled(series, &not_run.date);
         add_to_not_run_list(series, not_run);
     }
-    if let Some(date) = occur.run {
+    if let Some(date) = dates.date_to_run {
         let can_start = can_start_work(cx, series)?;
-        if occur.catches_up && !can_start {
-            series.next = Some(date);
-            return Ok(next_check_at(series, now));
+        if dates.is_catch_up && !can_start {
+            series.next_date = Some(date);
+            return Ok(next_overlap_check_at(series, now));
         }
         mark_handled(series, &date);
-        series.caught_up = series.caught_up.saturating_add(occur.catches_up.into());
+        series.catch_up_runs_in_a_row = series.catch_up_runs_in_a_row.saturating_add(dates.is_catch_up.into());
         match series.settings.overlap() {
             _ if can_start => start_work(cx, series, date)?,
-            Overlap::BufferOne => buffer(cx, series, date)?,
-            Overlap::Skip | Overlap::Allow => skip(cx, series, date)?,
+            Overlap::BufferOne => buffer_overlapping_date(cx, series, date)?,
+            Overlap::Skip | Overlap::Allow => skip_overlapping_date(cx, series, date)?,
         }
     }
-    series.next = occur.next;
-    Ok(finish(series, now))
+    series.next_date = dates.next;
+    Ok(clean_up_after_dates(series, now))
 }
 
 /// Cleans up after the dates are handled, and returns when the next timer is due.
-fn finish(series: &mut Series, now: u64) -> u64 {
-    let next = series.next.as_ref().map(|next| next.at);
-    let done_until = series.done_until;
+fn clean_up_after_dates(series: &mut Series, now: u64) -> u64 {
+    let next = series.next_date.as_ref().map(|next| next.at);
+    let done_until = series.handled_until;
     // Keep an exclusion until its date can no longer come. Days off, which exist from feature level 3 on, can postpone
     // a date far beyond its timestamp.
     let has_days_off = series.settings.rule.days_off.is_some();
-    let last_day = series.last_date.get(..DAY_CHARS);
+    let last_day = series.last_handled_date_name.get(..DAY_CHARS);
     let may_move = |date: &Date| has_days_off && date.name.get(..DAY_CHARS) >= last_day;
     series.excluded.retain(|date| date.at.saturating_add(EXCLUSION_RETENTION_MS) > done_until || may_move(date));
     if next.is_none_or(|next| next > now) {
-        series.caught_up = 0;
+        series.catch_up_runs_in_a_row = 0;
     }
-    if series.waiting.is_some() {
-        return next_check_at(series, now).min(next.unwrap_or(u64::MAX));
+    if series.buffered_date.is_some() {
+        return next_overlap_check_at(series, now).min(next.unwrap_or(u64::MAX));
     }
     series.waiting_since = 0;
     next.unwrap_or_else(|| {
@@ -104,14 +104,14 @@ fn finish(series: &mut Series, now: u64) -> u64 {
 
 /// Returns whether the overlap policy allows new work to start.
 pub(super) fn can_start_work(cx: &Context, series: &Series) -> Result<bool, DomainError> {
-    if series.settings.overlap() == Overlap::Allow || series.work.is_empty() {
+    if series.settings.overlap() == Overlap::Allow || series.latest_work_id.is_empty() {
         return Ok(true);
     }
-    Ok(cx.has_ended(&series.work)? != Some(false))
+    Ok(cx.has_trigger_ended(&series.latest_work_id)? != Some(false))
 }
 
 /// Returns when to check next whether the work has ended: the longer it has taken, the less often.
-fn next_check_at(series: &mut Series, now: u64) -> u64 {
+fn next_overlap_check_at(series: &mut Series, now: u64) -> u64 {
     if series.waiting_since == 0 {
         series.waiting_since = now;
     }
@@ -120,37 +120,37 @@ fn next_check_at(series: &mut Series, now: u64) -> u64 {
 
 /// Records that a date is handled and must not be considered again.
 fn mark_handled(series: &mut Series, date: &Date) {
-    series.done_until = series.done_until.max(date.at);
+    series.handled_until = series.handled_until.max(date.at);
     // A date that was carried over from the previous rule is no progress under the current one.
-    if series.carried.take().as_ref() != Some(date) {
-        series.last_date.clone_from(&date.name);
+    if series.date_from_previous_rule.take().as_ref() != Some(date) {
+        series.last_handled_date_name.clone_from(&date.name);
     }
 }
 
 fn start_work(cx: &mut Context, series: &mut Series, date: Date) -> Result<(), DomainError> {
     series.waiting_since = 0;
-    let mut work = work(cx.namespace(), series, &date);
+    let mut work = work_schedule_command(cx.namespace(), series, &date);
     // The work's id contains the local time, which can come a second time after a change of the zone. Make the id
     // unique then.
-    if cx.has_ended(&work.id)?.is_some() {
+    if cx.has_trigger_ended(&work.id)?.is_some() {
         work.id = format!("{}~{}", work.id, cx.generation().number());
     }
     let id = work.id.clone();
-    if !cx.try_schedule(work)? {
+    if !cx.try_schedule_for_caller(work)? {
         return record_not_run(cx, series, date, NotRunReason::Refused);
     }
-    series.work = id;
+    series.latest_work_id = id;
     series.counts.ran += 1;
-    skipping::reset(cx, series)
+    consecutive_skips::reset_count(cx, series)
 }
 
-fn buffer(cx: &mut Context, series: &mut Series, date: Date) -> Result<(), DomainError> {
+fn buffer_overlapping_date(cx: &mut Context, series: &mut Series, date: Date) -> Result<(), DomainError> {
     series.waiting_since = 0;
-    series.waiting.replace(date).map_or(Ok(()), |older| skip(cx, series, older))
+    series.buffered_date.replace(date).map_or(Ok(()), |older| skip_overlapping_date(cx, series, older))
 }
 
-fn skip(cx: &mut Context, series: &mut Series, date: Date) -> Result<(), DomainError> {
-    skipping::count(cx, series)?;
+fn skip_overlapping_date(cx: &mut Context, series: &mut Series, date: Date) -> Result<(), DomainError> {
+    consecutive_skips::count_skip(cx, series)?;
     record_not_run(cx, series, date, NotRunReason::Overlap)
 }
 
@@ -168,7 +168,7 @@ pub(super) fn record_not_run(
 fn add_to_not_run_list(series: &mut Series, not_run: NotRunDate) {
     let index = series.not_run.partition_point(|listed| listed.date.at <= not_run.date.at);
     series.not_run.insert(index, not_run);
-    if series.not_run.len() > NOT_RUN_MAX {
+    if series.not_run.len() > NOT_RUN_LIST_MAX {
         series.not_run.remove(0);
     }
 }
@@ -182,7 +182,7 @@ fn count_not_run(
     if date_count == 0 {
         return Ok(());
     }
-    let count = series.counts.of(reason);
+    let count = series.counts.counter_mut(reason);
     *count = count.saturating_add(date_count);
-    cx.add(&keys::series_not_run(cx.namespace(), reason.name()), date_count.cast_signed())
+    cx.add_to_counter(&keys::series_not_run(cx.namespace(), reason.name()), date_count.cast_signed())
 }

@@ -23,32 +23,32 @@ pub struct Series {
     pub state: i32,
     /// Dates up to this timestamp are handled, or do not count.
     #[prost(uint64, tag = "6")]
-    pub done_until: u64,
+    pub handled_until: u64,
     /// The name of the newest handled date of this rule. It does not run again if new zone data gives it a later
     /// timestamp.
     #[prost(string, tag = "7")]
-    pub last_date: String,
+    pub last_handled_date_name: String,
     /// The first date after `handled_until`. Absent if there is none, or until a pending timer calculates it.
     #[prost(message, optional, tag = "8")]
-    pub next: Option<Date>,
+    pub next_date: Option<Date>,
     /// A date of the previous rule that was due when the rule changed. It comes before all others.
     #[prost(message, optional, tag = "9")]
-    pub carried: Option<Date>,
+    pub date_from_previous_rule: Option<Date>,
     /// The id of its timer; empty during a pause.
     #[prost(string, tag = "10")]
-    pub timer: String,
+    pub timer_id: String,
     /// The id of its newest work.
     #[prost(string, tag = "11")]
-    pub work: String,
+    pub latest_work_id: String,
     /// The date that waits for the latest work to end, under [`Overlap::BufferOne`].
     #[prost(message, optional, tag = "12")]
-    pub waiting: Option<Date>,
+    pub buffered_date: Option<Date>,
     /// The time since which a buffered or missed date waits for the latest work to end; 0: no date waits.
     #[prost(uint64, tag = "13")]
     pub waiting_since: u64,
     /// Missed dates that have run in a row under [`Missed::All`].
     #[prost(uint32, tag = "14")]
-    pub caught_up: u32,
+    pub catch_up_runs_in_a_row: u32,
     /// The excluded dates, in order. They match by name; their timestamps only decide when they are forgotten. Since
     /// feature level 3, a name without a time excludes a whole day. Its timestamp is the end of the day on which it
     /// would run.
@@ -78,12 +78,12 @@ pub struct Series {
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct ManualRun {
     #[prost(bytes = "bytes", tag = "1")]
-    pub request: Bytes,
+    pub request_id: Bytes,
     #[prost(enumeration = "RunResult", tag = "2")]
     pub result: i32,
     /// The id of the work that was started, or that prevented the run.
     #[prost(string, tag = "3")]
-    pub work: String,
+    pub work_id: String,
 }
 
 /// The result of a manual run.
@@ -177,7 +177,7 @@ impl Rule {
     }
 
     /// Returns the API's name of the one field among `cron`, `every_s` and `rrule` that is set.
-    pub fn field(&self) -> &'static str {
+    pub fn schedule_field_name(&self) -> &'static str {
         match self {
             _ if self.every_s > 0 => "every",
             _ if self.rrule.is_empty() => "cron",
@@ -242,13 +242,13 @@ pub struct Date {
     pub at: u64,
     /// True if a clock change skips or repeats its local time, and the rule rejects such dates.
     #[prost(bool, tag = "3")]
-    pub is_rejected: bool,
+    pub is_rejected_for_clock_change: bool,
     /// It does not run because of a day off. Since feature level 3.
     #[prost(bool, tag = "4")]
     pub is_day_off: bool,
     /// Why a day off moves or skips it. Since feature level 3.
     #[prost(string, tag = "5")]
-    pub note: String,
+    pub day_off_note: String,
 }
 
 /// An occurrence that did not run.
@@ -329,7 +329,7 @@ pub struct Counts {
 
 impl Counts {
     /// Returns the counter of one reason.
-    pub fn of(&mut self, reason: NotRunReason) -> &mut u64 {
+    pub fn counter_mut(&mut self, reason: NotRunReason) -> &mut u64 {
         match reason {
             NotRunReason::Missed => &mut self.missed,
             NotRunReason::Overlap => &mut self.overlap,

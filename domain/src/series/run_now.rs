@@ -7,7 +7,7 @@ use scheduler::domain::DomainError;
 
 use super::command::{Answer, RunNow};
 use super::record::{Date, ManualRun, Overlap, RunResult, Series, State};
-use super::{manage, occurrence, save, skipping, timer, work};
+use super::{consecutive_skips, manage, occurrence, save, timer, work_schedule_command};
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 
@@ -16,30 +16,30 @@ const REQUEST_IDS_MAX: usize = 8;
 
 pub(super) fn run_now(cx: &mut Context, id: &str, command: RunNow) -> Result<CommandOutcome<Answer>, DomainError> {
     let mut series = manage::find(cx, id)?;
-    if let Some(original) = series.manual_runs.iter().find(|run| run.request == command.request) {
-        return Ok(CommandOutcome::replayed(Answer { series: None, run: Some(original.clone()) }));
+    if let Some(original) = series.manual_runs.iter().find(|run| run.request_id == command.request_id) {
+        return Ok(CommandOutcome::replayed(Answer { series: None, manual_run: Some(original.clone()) }));
     }
     let result = start_or_buffer(cx, &mut series)?;
-    let request = Bytes::copy_from_slice(&command.request);
-    let run = ManualRun { request, result: result.into(), work: series.work.clone() };
-    if !run.request.is_empty() {
+    let request = Bytes::copy_from_slice(&command.request_id);
+    let run = ManualRun { request_id: request, result: result.into(), work_id: series.latest_work_id.clone() };
+    if !run.request_id.is_empty() {
         if series.manual_runs.len() >= REQUEST_IDS_MAX {
             series.manual_runs.remove(0);
         }
         series.manual_runs.push(run.clone());
     }
     save(cx, &series)?;
-    Ok(CommandOutcome::applied(Answer { series: None, run: Some(run) }))
+    Ok(CommandOutcome::applied(Answer { series: None, manual_run: Some(run) }))
 }
 
 fn start_or_buffer(cx: &mut Context, series: &mut Series) -> Result<RunResult, DomainError> {
     let name = format!("manual-{}", cx.generation().number());
     let date = Date { name, at: cx.now().as_millis(), ..Date::default() };
     if occurrence::can_start_work(cx, series)? {
-        let work = work(cx.namespace(), series, &date);
-        series.work.clone_from(&work.id);
+        let work = work_schedule_command(cx.namespace(), series, &date);
+        series.latest_work_id.clone_from(&work.id);
         cx.schedule_for_caller(work)?;
-        skipping::reset(cx, series)?;
+        consecutive_skips::reset_count(cx, series)?;
         return Ok(RunResult::Started);
     }
     // Only the timer of an active series starts buffered work.
@@ -47,8 +47,8 @@ fn start_or_buffer(cx: &mut Context, series: &mut Series) -> Result<RunResult, D
         return Ok(RunResult::Skipped);
     }
     // An occurrence that is buffered already serves this request too.
-    if series.waiting.is_none() {
-        series.waiting = Some(date);
+    if series.buffered_date.is_none() {
+        series.buffered_date = Some(date);
         series.revision += 1;
         timer::replace(cx, series)?;
     }

@@ -20,10 +20,10 @@ pub fn series_of_timer(id: &str) -> Option<&str> {
 
 /// Schedules a new timer. The previous one must have ended.
 pub(super) fn schedule(cx: &mut Context, series: &mut Series, due: u64) -> Result<(), DomainError> {
-    series.timer = format!("{PREFIX}{}}}.{}", series.id, cx.generation().number());
+    series.timer_id = format!("{PREFIX}{}}}.{}", series.id, cx.generation().number());
     cx.schedule(Schedule {
         namespace: cx.namespace().to_owned(),
-        id: series.timer.clone(),
+        id: series.timer_id.clone(),
         topic: TIMER_TOPIC.to_owned(),
         when: Some(When::At(due.max(cx.now().as_millis()))),
         priority: Class::Normal as u32,
@@ -35,21 +35,23 @@ pub(super) fn schedule(cx: &mut Context, series: &mut Series, due: u64) -> Resul
 /// Replaces the timer with one for the next occurrence. The new timer is due at once if that occurrence is not
 /// calculated yet, or if another one is buffered or left from the previous rule.
 pub(super) fn replace(cx: &mut Context, series: &mut Series) -> Result<(), DomainError> {
-    remove(cx, series)?;
-    let has_no_pending_date = series.carried.is_none() && series.waiting.is_none();
-    let due = series.next.as_ref().filter(|_| has_no_pending_date).map_or(0, |next| next.at);
+    cancel(cx, series)?;
+    let has_no_pending_date = series.date_from_previous_rule.is_none() && series.buffered_date.is_none();
+    let due = series.next_date.as_ref().filter(|_| has_no_pending_date).map_or(0, |next| next.at);
     schedule(cx, series, due)
 }
 
 /// Cancels the timer. One that has fired cannot be cancelled, but its completion then does nothing.
-pub(super) fn remove(cx: &mut Context, series: &mut Series) -> Result<(), DomainError> {
-    triggers::cancel_and_clear(cx, &mut series.timer)
+pub(super) fn cancel(cx: &mut Context, series: &mut Series) -> Result<(), DomainError> {
+    triggers::cancel_and_clear(cx, &mut series.timer_id)
 }
 
 /// Schedules a new timer if the dead letter is the current timer of a series.
-pub(crate) fn dead_lettered(cx: &mut Context, timer: &str) -> Result<(), DomainError> {
+pub(crate) fn replace_dead_lettered_timer(cx: &mut Context, timer: &str) -> Result<(), DomainError> {
     let Some(id) = series_of_timer(timer) else { return Ok(()) };
-    let Some(mut series) = get(cx, cx.namespace(), id)?.filter(|series| series.timer == timer) else { return Ok(()) };
+    let Some(mut series) = get(cx, cx.namespace(), id)?.filter(|series| series.timer_id == timer) else {
+        return Ok(());
+    };
     schedule(cx, &mut series, cx.now().as_millis() + REPLACEMENT_DELAY_MS)?;
     save(cx, &series)
 }

@@ -15,9 +15,9 @@ pub fn verify(rows: &dyn Read, report: &mut dyn FnMut(Problem)) -> Result<(), St
         if series.state() == State::Paused {
             return Ok(());
         }
-        let state = read::get(rows, namespace, &series.timer)?.map(|timer| timer.state);
+        let state = read::get(rows, namespace, &series.timer_id)?.map(|timer| timer.state);
         if !matches!(state, Some(Outcome::Scheduled | Outcome::Fired | Outcome::Retrying)) {
-            let defect = format!("has no timer: {:?} has ended or is not there", series.timer);
+            let defect = format!("has no timer: {:?} has ended or is not there", series.timer_id);
             report(problem(namespace, &series.id, defect, "it does not run again until it is paused and resumed"));
         }
         Ok(())
@@ -41,7 +41,7 @@ fn report_stray_timers(rows: &dyn Read, namespace: &str, report: &mut dyn FnMut(
         let page = read::list(rows, &query, cursor)?;
         for timer in page.items {
             let id = series_of_timer(&timer.id).unwrap_or_default();
-            if get(rows, namespace, id)?.is_none_or(|series| series.timer != timer.id) {
+            if get(rows, namespace, id)?.is_none_or(|series| series.timer_id != timer.id) {
                 let defect = format!("does not know its timer {:?}", timer.id);
                 report(problem(namespace, id, defect, "that timer fires and starts nothing"));
             }
@@ -54,10 +54,5 @@ fn report_stray_timers(rows: &dyn Read, namespace: &str, report: &mut dyn FnMut(
 }
 
 fn problem(namespace: &str, id: &str, defect: String, consequence: &'static str) -> Problem {
-    Problem {
-        key: keys::series(namespace, id),
-        row: format!("series {namespace}/{id}"),
-        wrong: defect,
-        means: consequence,
-    }
+    Problem { key: keys::series(namespace, id), row: format!("series {namespace}/{id}"), message: defect, consequence }
 }

@@ -5,19 +5,19 @@ use scheduler::command::{Label, Schedule, When};
 use super::record::{Date, Series};
 
 /// The prefix of work ids. The id of the series follows in braces, which keeps the work in its partition.
-pub const WORK_PREFIX: &str = "bosingak.series.";
+pub const WORK_ID_PREFIX: &str = "bosingak.series.";
 /// The key of the label that names the series.
-pub const LABEL: &str = "series";
+pub const SERIES_LABEL_KEY: &str = "series";
 
 /// Returns the command that schedules the work of the occurrence `date`.
-pub fn work(namespace: &str, series: &Series, date: &Date) -> Schedule {
+pub fn work_schedule_command(namespace: &str, series: &Series, date: &Date) -> Schedule {
     let template = series.settings.template.clone();
     let mut labels = template.labels;
-    labels.push(Label { key: LABEL.to_owned(), value: series.id.clone() });
+    labels.push(Label { key: SERIES_LABEL_KEY.to_owned(), value: series.id.clone() });
     labels.sort();
     Schedule {
         namespace: namespace.to_owned(),
-        id: format!("{WORK_PREFIX}{{{}}}.{}", series.id, date.name),
+        id: format!("{WORK_ID_PREFIX}{{{}}}.{}", series.id, date.name),
         topic: template.topic,
         when: Some(When::At(date.at)),
         shard_key: template.shard_key,

@@ -17,7 +17,7 @@ use crate::base::refusal::Refusal;
 use crate::base::triggers;
 use crate::notification::{Channel, Notice, NotificationKind};
 
-use super::record::{CountedAttempt, Terminal, Verdict, VerdictKind};
+use super::record::{AttemptDecision, AttemptDecisionKind, CountedAttempt, Terminal};
 use super::terminal::{find, save};
 
 /// The delay of the alert. A code that is still being looked up may turn out to be valid.
@@ -32,13 +32,13 @@ pub struct CountAttempt {
     pub terminal: String,
     /// The keyed hash of the secret that the terminal presented.
     #[prost(bytes = "bytes", tag = "3")]
-    pub secret: Bytes,
+    pub secret_hash: Bytes,
     /// The keyed hash of the code.
     #[prost(bytes = "bytes", tag = "4")]
-    pub code: Bytes,
+    pub code_hash: Bytes,
     /// The request id: 16 bytes, or empty. A duplicate with the same code is not counted twice.
     #[prost(bytes = "bytes", tag = "5")]
-    pub request: Bytes,
+    pub request_id: Bytes,
 }
 
 /// Removes a counted attempt that was not a failure: the code matched a gift, or the caller never learned the result.
@@ -50,7 +50,7 @@ pub struct ForgetAttempt {
     pub terminal: String,
     /// See [`AttemptDecision::attempt_number`].
     #[prost(uint64, tag = "3")]
-    pub number: u64,
+    pub attempt_number: u64,
 }
 
 /// Removes all counted attempts of a terminal.
@@ -66,46 +66,56 @@ pub struct UnlockTerminal {
 pub(crate) fn count_attempt(
     cx: &mut Context,
     command: CountAttempt,
-) -> Result<CommandOutcome<(Verdict, Option<Terminal>)>, DomainError> {
-    if command.code.is_empty() || command.code.len() > 64 {
+) -> Result<CommandOutcome<(AttemptDecision, Option<Terminal>)>, DomainError> {
+    if command.code_hash.is_empty() || command.code_hash.len() > 64 {
         return Err(Refusal::invalid("code", "a hash of 1..64 bytes").into());
     }
-    if !matches!(command.request.len(), 0 | 16) {
+    if !matches!(command.request_id.len(), 0 | 16) {
         return Err(Refusal::invalid("request_id", "16 bytes").into());
     }
     let mut terminal = match find(cx, &command.shop, &command.terminal) {
-        Ok(terminal) if terminal.revoked == 0 => terminal,
+        Ok(terminal) if terminal.revoked_at == 0 => terminal,
         // Do not reveal whether the shop or the terminal is unknown.
-        Ok(_) | Err(DomainError::Refused(_)) => return Err(Refusal::not_authenticated().into()),
+        Ok(_) | Err(DomainError::Refused(_)) => return Err(Refusal::terminal_not_authenticated().into()),
         Err(halt) => return Err(halt),
     };
     let now = cx.now();
-    terminal.prune(now);
-    let is_authenticated = terminal.is_proven_by(&command.secret);
-    let original = terminal.counted.iter().find(|attempt| {
+    terminal.drop_expired_attempts(now);
+    let is_authenticated = terminal.is_authenticated_by(&command.secret_hash);
+    let original = terminal.counted_attempts.iter().find(|attempt| {
         is_authenticated
-            && !command.request.is_empty()
-            && attempt.request == command.request
-            && attempt.code == command.code
+            && !command.request_id.is_empty()
+            && attempt.request_id == command.request_id
+            && attempt.code_hash == command.code_hash
     });
     if let Some(original) = original {
-        let verdict = Verdict { kind: VerdictKind::Admitted.into(), number: original.number, locks: false };
-        return Ok(CommandOutcome::replayed((verdict, None)));
+        let decision = AttemptDecision {
+            kind: AttemptDecisionKind::Admitted.into(),
+            attempt_number: original.number,
+            locks_terminal: false,
+        };
+        return Ok(CommandOutcome::replayed((decision, None)));
     }
     if let Some(locked_until) = terminal.locked_until(now) {
-        return Err(Refusal::locked(locked_until, now).into());
+        return Err(Refusal::terminal_locked(locked_until, now).into());
     }
     let number = cx.generation().number();
-    let code = if is_authenticated { command.code } else { Bytes::new() };
-    terminal.counted.push(CountedAttempt { number, at: now.as_millis(), request: command.request, code });
+    let code_hash = if is_authenticated { command.code_hash } else { Bytes::new() };
+    terminal.counted_attempts.push(CountedAttempt {
+        number,
+        at: now.as_millis(),
+        request_id: command.request_id,
+        code_hash,
+    });
     let locked_until = terminal.locked_until(now);
     if let Some(locked_until) = locked_until {
-        terminal.alert = alert_operators(cx, &terminal, locked_until)?;
+        terminal.alert_trigger_id = schedule_lock_alert(cx, &terminal, locked_until)?;
     }
     save(cx, &terminal)?;
-    let kind = if is_authenticated { VerdictKind::Admitted } else { VerdictKind::Wrong };
-    let verdict = Verdict { kind: kind.into(), number, locks: locked_until.is_some() };
-    Ok(CommandOutcome::applied((verdict, Some(terminal.without_secrets()))))
+    let kind = if is_authenticated { AttemptDecisionKind::Admitted } else { AttemptDecisionKind::WrongSecret };
+    let decision =
+        AttemptDecision { kind: kind.into(), attempt_number: number, locks_terminal: locked_until.is_some() };
+    Ok(CommandOutcome::applied((decision, Some(terminal.without_secrets()))))
 }
 
 pub(crate) fn forget_attempt(
@@ -113,9 +123,9 @@ pub(crate) fn forget_attempt(
     command: ForgetAttempt,
 ) -> Result<CommandOutcome<Terminal>, DomainError> {
     let mut terminal = find(cx, &command.shop, &command.terminal)?;
-    let count_before = terminal.counted.len();
-    terminal.counted.retain(|attempt| attempt.number != command.number);
-    let replayed = terminal.counted.len() == count_before;
+    let count_before = terminal.counted_attempts.len();
+    terminal.counted_attempts.retain(|attempt| attempt.number != command.attempt_number);
+    let replayed = terminal.counted_attempts.len() == count_before;
     if !replayed {
         cancel_alert(cx, &mut terminal)?;
         save(cx, &terminal)?;
@@ -125,9 +135,9 @@ pub(crate) fn forget_attempt(
 
 pub(crate) fn unlock(cx: &mut Context, command: UnlockTerminal) -> Result<CommandOutcome<Terminal>, DomainError> {
     let mut terminal = find(cx, &command.shop, &command.terminal)?;
-    let replayed = terminal.counted.is_empty();
+    let replayed = terminal.counted_attempts.is_empty();
     if !replayed {
-        terminal.counted.clear();
+        terminal.counted_attempts.clear();
         cancel_alert(cx, &mut terminal)?;
         save(cx, &terminal)?;
     }
@@ -136,11 +146,11 @@ pub(crate) fn unlock(cx: &mut Context, command: UnlockTerminal) -> Result<Comman
 
 /// Cancels the alert of a terminal that is no longer locked, unless it has fired.
 fn cancel_alert(cx: &mut Context, terminal: &mut Terminal) -> Result<(), DomainError> {
-    triggers::cancel_and_clear(cx, &mut terminal.alert)
+    triggers::cancel_and_clear(cx, &mut terminal.alert_trigger_id)
 }
 
 /// Schedules the alert about a locked terminal, and returns the id of its trigger.
-fn alert_operators(cx: &mut Context, terminal: &Terminal, locked_until: Timestamp) -> Result<String, DomainError> {
+fn schedule_lock_alert(cx: &mut Context, terminal: &Terminal, locked_until: Timestamp) -> Result<String, DomainError> {
     let notice = Notice {
         news: NotificationKind::TerminalLocked.into(),
         channels: vec![Channel::Operator.into()],
@@ -149,7 +159,7 @@ fn alert_operators(cx: &mut Context, terminal: &Terminal, locked_until: Timestam
         until: locked_until.as_millis(),
         ..Notice::default()
     };
-    let id = triggers::id_of_shop(&terminal.shop, cx.generation().number());
+    let id = triggers::shop_alert_id(&terminal.shop, cx.generation().number());
     cx.schedule(Schedule {
         namespace: cx.namespace().to_owned(),
         id: id.clone(),

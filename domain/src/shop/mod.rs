@@ -18,8 +18,8 @@ mod terminal;
 
 pub use lockout::{CountAttempt, ForgetAttempt, UnlockTerminal};
 pub(crate) use lockout::{count_attempt, forget_attempt, unlock};
-pub use record::{CountedAttempt, FAILURES_MAX, Terminal, Verdict, VerdictKind, WINDOW};
-pub use terminal::{AddTerminal, RevokeTerminal, TERMINALS_MAX, terminal, terminals};
+pub use record::{AttemptDecision, AttemptDecisionKind, CountedAttempt, FAILURES_MAX, LOCKOUT_WINDOW, Terminal};
+pub use terminal::{AddTerminal, RevokeTerminal, TERMINALS_MAX, get_terminal, list_terminals};
 pub(crate) use terminal::{add_terminal, revoke_terminal};
 
 use scheduler::domain::DomainError;
@@ -46,7 +46,7 @@ pub struct Shop {
     pub version: u64,
     /// The number of terminals, including revoked ones.
     #[prost(uint32, tag = "4")]
-    pub terminals: u32,
+    pub terminal_count: u32,
 }
 
 /// Creates a shop or changes its name.
@@ -62,7 +62,7 @@ pub struct PutShop {
 }
 
 pub(crate) fn put(cx: &mut Context, command: PutShop) -> Result<Shop, DomainError> {
-    check(&command.id, &command.name)?;
+    check_id_and_name(&command.id, &command.name)?;
     let key = keys::shop(cx.namespace(), &command.id);
     let mut shop: Shop = cx.get("shop", &key)?.unwrap_or_default();
     if shop.version != 0 && shop.name == command.name {
@@ -70,15 +70,15 @@ pub(crate) fn put(cx: &mut Context, command: PutShop) -> Result<Shop, DomainErro
         return Ok(shop);
     }
     if command.expected_version != 0 && command.expected_version != shop.version {
-        return Err(Refusal::version(shop.version).into());
+        return Err(Refusal::version_mismatch(shop.version).into());
     }
-    shop = Shop { id: command.id, name: command.name, version: shop.version + 1, terminals: shop.terminals };
+    shop = Shop { id: command.id, name: command.name, version: shop.version + 1, terminal_count: shop.terminal_count };
     cx.put(&key, &shop)?;
     Ok(shop)
 }
 
 /// Validates the id and the name of a shop.
-pub fn check(id: &str, name: &str) -> Result<(), Refusal> {
+pub fn check_id_and_name(id: &str, name: &str) -> Result<(), Refusal> {
     check_id("shop.id", id)?;
     match !name.is_empty() && text::fits_code_point_limit(name, NAME_CHARS_MAX) {
         true => Ok(()),

@@ -25,10 +25,10 @@ pub struct AddTerminal {
     pub terminal: String,
     /// The keyed hash of its generated secret: 8..64 bytes.
     #[prost(bytes = "bytes", tag = "3")]
-    pub secret: Bytes,
+    pub secret_hash: Bytes,
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "4")]
-    pub request: Bytes,
+    pub request_id: Bytes,
 }
 
 /// Revokes a terminal, so that it can no longer authenticate.
@@ -42,27 +42,28 @@ pub struct RevokeTerminal {
 
 pub(crate) fn add_terminal(cx: &mut Context, command: AddTerminal) -> Result<CommandOutcome<Terminal>, DomainError> {
     check_id("terminal_id", &command.terminal)?;
-    if !(8..=64).contains(&command.secret.len()) {
+    if !(8..=64).contains(&command.secret_hash.len()) {
         return Err(Refusal::invalid("secret", "a hash of 8..64 bytes").into());
     }
-    if !matches!(command.request.len(), 0 | 16) {
+    if !matches!(command.request_id.len(), 0 | 16) {
         return Err(Refusal::invalid("request_id", "16 bytes").into());
     }
     let shop_key = keys::shop(cx.namespace(), &command.shop);
     let mut shop: Shop = cx.get("shop", &shop_key)?.ok_or_else(|| Refusal::not_found("shop"))?;
     let key = keys::terminal(cx.namespace(), &command.shop, &command.terminal);
-    let before: Option<Terminal> = cx.get("terminal", &key)?;
-    let is_duplicate =
-        |stored: &Terminal| stored.revoked == 0 && !command.request.is_empty() && stored.request == command.request;
-    let replayed = before.as_ref().is_some_and(is_duplicate);
-    if before.as_ref().is_some_and(|stored| stored.revoked == 0) && !replayed {
+    let existing: Option<Terminal> = cx.get("terminal", &key)?;
+    let is_duplicate = |stored: &Terminal| {
+        stored.revoked_at == 0 && !command.request_id.is_empty() && stored.request_id == command.request_id
+    };
+    let replayed = existing.as_ref().is_some_and(is_duplicate);
+    if existing.as_ref().is_some_and(|stored| stored.revoked_at == 0) && !replayed {
         return Err(Refusal::already_exists("terminal").into());
     }
-    if before.is_none() {
-        if shop.terminals >= TERMINALS_MAX {
+    if existing.is_none() {
+        if shop.terminal_count >= TERMINALS_MAX {
             return Err(Refusal::invalid("terminal_id", "at most 1,000 terminals of a shop").into());
         }
-        shop.terminals += 1;
+        shop.terminal_count += 1;
         cx.put(&shop_key, &shop)?;
     }
     // Too many wrong secrets or codes lock a terminal. The remaining fields keep those failed attempts, so that
@@ -71,11 +72,11 @@ pub(crate) fn add_terminal(cx: &mut Context, command: AddTerminal) -> Result<Com
         shop: command.shop,
         id: command.terminal,
         // Replace the secret even for a duplicate request: the answer with the old one was lost.
-        secret: command.secret,
-        added: cx.now().as_millis(),
-        revoked: 0,
-        request: command.request,
-        ..before.unwrap_or_default()
+        secret_hash: command.secret_hash,
+        added_at: cx.now().as_millis(),
+        revoked_at: 0,
+        request_id: command.request_id,
+        ..existing.unwrap_or_default()
     };
     cx.put(&key, &terminal)?;
     Ok(CommandOutcome { replayed, ..CommandOutcome::applied(terminal.without_secrets()) })
@@ -86,10 +87,10 @@ pub(crate) fn revoke_terminal(
     command: RevokeTerminal,
 ) -> Result<CommandOutcome<Terminal>, DomainError> {
     let mut terminal = find(cx, &command.shop, &command.terminal)?;
-    let replayed = terminal.revoked != 0;
+    let replayed = terminal.revoked_at != 0;
     if !replayed {
-        terminal.revoked = cx.now().as_millis();
-        terminal.secret = Bytes::new();
+        terminal.revoked_at = cx.now().as_millis();
+        terminal.secret_hash = Bytes::new();
         save(cx, &terminal)?;
     }
     Ok(CommandOutcome { replayed, ..CommandOutcome::applied(terminal.without_secrets()) })
@@ -107,12 +108,12 @@ pub(super) fn save(cx: &mut Context, terminal: &Terminal) -> Result<(), DomainEr
 }
 
 /// Returns a terminal of a shop.
-pub fn terminal(rows: &dyn Read, namespace: &str, shop: &str, id: &str) -> Result<Option<Terminal>, StoreError> {
+pub fn get_terminal(rows: &dyn Read, namespace: &str, shop: &str, id: &str) -> Result<Option<Terminal>, StoreError> {
     stored::read(rows, "terminal", &keys::terminal(namespace, shop, id))
 }
 
 /// Returns the terminals of a shop in the order of their ids: at most [`TERMINALS_MAX`].
-pub fn terminals(rows: &dyn Read, namespace: &str, shop: &str) -> Result<Vec<Terminal>, StoreError> {
-    let (from, to) = keys::terminals(namespace, shop);
+pub fn list_terminals(rows: &dyn Read, namespace: &str, shop: &str) -> Result<Vec<Terminal>, StoreError> {
+    let (from, to) = keys::terminals_range(namespace, shop);
     stored::scan(rows, "terminal", &from, &to, TERMINALS_MAX as usize)
 }

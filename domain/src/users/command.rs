@@ -48,7 +48,7 @@ pub enum Kind {
 pub struct SignUp {
     /// The keyed hash of the login.
     #[prost(bytes = "bytes", tag = "1")]
-    pub login: Bytes,
+    pub login_hash: Bytes,
     /// Absent if the user has no password.
     #[prost(message, optional, tag = "2")]
     pub password: Option<Password>,
@@ -65,7 +65,7 @@ pub struct LogIn {
     pub session: Session,
     /// The stored hash that the password was compared with. Absent if a service opens the session without a password.
     #[prost(message, optional, tag = "2")]
-    pub verified: Option<Password>,
+    pub verified_password: Option<Password>,
 }
 
 /// Blocks or unblocks a user.
@@ -85,5 +85,5 @@ pub struct Answer {
     pub user: User,
     /// The generation for the next `EraseGifts`; 0: no gifts are left.
     #[prost(uint64, tag = "2")]
-    pub next: u64,
+    pub erase_gifts_cursor: u64,
 }

@@ -35,7 +35,7 @@ pub struct Users;
 
 impl Business for Users {
     const NUMBER: u32 = 3;
-    const LEVEL: u32 = LEVEL_0_2;
+    const FEATURE_LEVEL: u32 = LEVEL_0_2;
     type Command = Command;
     type Answer = Answer;
 
@@ -47,20 +47,20 @@ impl Business for Users {
             Kind::SignUp(command) => answer.user = sign_up(cx, id, command)?,
             Kind::LogIn(command) => answer.user = log_in(cx, &id, command)?,
             Kind::LogOut(hash) => {
-                answer.user = update(cx, &id, |user| user.sessions.retain(|session| session.hash != hash))?
+                answer.user = update(cx, &id, |user| user.sessions.retain(|session| session.token_hash != hash))?
             }
             Kind::SetPassword(password) => answer.user = update(cx, &id, |user| set_password(user, password))?,
-            Kind::Block(command) => answer.user = update(cx, &id, |user| block(user, command))?,
+            Kind::Block(command) => answer.user = update(cx, &id, |user| set_blocked(user, command))?,
             Kind::Erase(()) => erase(cx, id)?,
-            Kind::EraseGifts(before) => answer.next = gift::erase_of_sender(cx, &id, before)?,
-            Kind::EndPass(due) => end_pass(cx, &id, due)?,
+            Kind::EraseGifts(before) => answer.erase_gifts_cursor = gift::erase_sender_from_gifts(cx, &id, before)?,
+            Kind::EndPass(due) => end_erasure_pass(cx, &id, due)?,
         }
         Ok(CommandOutcome::applied(answer))
     }
 
-    fn triggers(command: &Command) -> usize {
+    fn extra_trigger_count(command: &Command) -> usize {
         match command.kind {
-            Some(Kind::EraseGifts(_)) => gift::ERASE_GIFTS_MAX * gift::prepared::SETTLE_TRIGGERS,
+            Some(Kind::EraseGifts(_)) => gift::ERASE_GIFTS_MAX * gift::prepared::SETTLE_TRIGGERS_MAX,
             _ => 0,
         }
     }
@@ -72,14 +72,15 @@ pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<User>, S
 }
 
 /// Returns the user whose login has this keyed hash.
-pub fn by_login(rows: &dyn Read, namespace: &str, login: &[u8]) -> Result<Option<User>, StoreError> {
-    let id: Option<String> = stored::read(rows, "login", &keys::login(namespace, login))?;
+pub fn get_by_login_hash(rows: &dyn Read, namespace: &str, login_hash: &[u8]) -> Result<Option<User>, StoreError> {
+    let id: Option<String> = stored::read(rows, "login", &keys::login(namespace, login_hash))?;
     id.map_or(Ok(None), |id| get(rows, namespace, &id))
 }
 
 /// Returns the erasure that has been due for the longest time.
-pub fn due_erasure(rows: &dyn Read, now: Timestamp) -> Result<Option<Erasure>, StoreError> {
-    Ok(stored::scan(rows, "erasure", &[keys::ERASURE], &keys::erasure(now.as_millis() + 1, ""), 1)?.pop())
+pub fn oldest_due_erasure(rows: &dyn Read, now: Timestamp) -> Result<Option<Erasure>, StoreError> {
+    Ok(stored::scan(rows, "erasure", &[keys::PENDING_ERASURE], &keys::pending_erasure(now.as_millis() + 1, ""), 1)?
+        .pop())
 }
 
 /// Returns the id under which watchers learn of a user's changes. It cannot collide with a trigger id.
@@ -87,34 +88,42 @@ pub fn watch_id(user: &str) -> String {
     format!("user {user}")
 }
 
-fn sign_up(cx: &mut Context, id: String, SignUp { login, password, session }: SignUp) -> Result<User, DomainError> {
+fn sign_up(
+    cx: &mut Context,
+    id: String,
+    SignUp { login_hash: login, password, session }: SignUp,
+) -> Result<User, DomainError> {
     let key = keys::login(cx.namespace(), &login);
     if cx.get_raw(&key)?.is_some() {
-        return Err(login_taken().into());
+        return Err(login_taken_refusal().into());
     }
     cx.put(&key, &id)?;
-    let user = User { id, login, password, created: cx.now().as_millis(), ..User::default() };
+    let user = User { id, login_hash: login, password, created_at: cx.now().as_millis(), ..User::default() };
     open_session(cx, user, session)
 }
 
 /// Returns the rejection of a sign-up with a login that is in use.
-pub fn login_taken() -> Refusal {
-    Refusal::named("ALREADY_EXISTS", "a user has this login already", [])
+pub fn login_taken_refusal() -> Refusal {
+    Refusal::with_reason("ALREADY_EXISTS", "a user has this login already", [])
 }
 
-fn log_in(cx: &mut Context, id: &str, LogIn { session, verified }: LogIn) -> Result<User, DomainError> {
+fn log_in(
+    cx: &mut Context,
+    id: &str,
+    LogIn { session, verified_password: verified }: LogIn,
+) -> Result<User, DomainError> {
     let user = find(cx, id)?;
     if verified.is_some() && verified != user.password {
-        return Err(Refusal::named("UNAUTHENTICATED", "the password was changed a moment ago", []).into());
+        return Err(Refusal::with_reason("UNAUTHENTICATED", "the password was changed a moment ago", []).into());
     }
     if user.blocked {
-        return Err(Refusal::named("PERMISSION_DENIED", "the user is blocked", []).into());
+        return Err(Refusal::with_reason("PERMISSION_DENIED", "the user is blocked", []).into());
     }
     open_session(cx, user, session)
 }
 
 fn open_session(cx: &mut Context, mut user: User, session: Session) -> Result<User, DomainError> {
-    user.sessions = user.open_sessions(session.epoch, cx.now()).cloned().collect();
+    user.sessions = user.valid_sessions(session.epoch, cx.now()).cloned().collect();
     if user.sessions.len() >= SESSIONS_MAX {
         user.sessions.remove(0);
     }
@@ -128,7 +137,7 @@ fn set_password(user: &mut User, password: Password) {
     user.sessions.clear();
 }
 
-fn block(user: &mut User, Block { blocked, reason }: Block) {
+fn set_blocked(user: &mut User, Block { blocked, reason }: Block) {
     user.blocked = blocked;
     user.blocked_reason = if blocked { reason } else { String::new() };
     if blocked {
@@ -140,20 +149,23 @@ fn erase(cx: &mut Context, id: String) -> Result<(), DomainError> {
     let user = find(cx, &id)?;
     let namespace = cx.namespace();
     let due = cx.now().as_millis();
-    cx.delete(&keys::login(namespace, &user.login))?;
+    cx.delete(&keys::login(namespace, &user.login_hash))?;
     cx.delete(&keys::user(namespace, &id))?;
     cx.notify_watchers(&watch_id(&id));
     cx.request_scrub()?;
-    cx.put(&keys::erasure(due, &id), &Erasure { namespace: namespace.to_owned(), user: id, due, is_last: false })
+    cx.put(
+        &keys::pending_erasure(due, &id),
+        &Erasure { namespace: namespace.to_owned(), user: id, due, is_last_pass: false },
+    )
 }
 
-fn end_pass(cx: &mut Context, id: &str, due: u64) -> Result<(), DomainError> {
-    let key = keys::erasure(due, id);
+fn end_erasure_pass(cx: &mut Context, id: &str, due: u64) -> Result<(), DomainError> {
+    let key = keys::pending_erasure(due, id);
     let stored_erasure: Option<Erasure> = cx.get("erasure", &key)?;
     cx.delete(&key)?;
-    let Some(first_pass) = stored_erasure.filter(|erasure| !erasure.is_last) else { return Ok(()) };
+    let Some(first_pass) = stored_erasure.filter(|erasure| !erasure.is_last_pass) else { return Ok(()) };
     let due = due + SECOND_PASS_DELAY_MS;
-    cx.put(&keys::erasure(due, id), &Erasure { due, is_last: true, ..first_pass })
+    cx.put(&keys::pending_erasure(due, id), &Erasure { due, is_last_pass: true, ..first_pass })
 }
 
 fn find(cx: &Context, id: &str) -> Result<User, DomainError> {

@@ -11,13 +11,13 @@ pub struct User {
     pub id: String,
     /// The keyed hash of the login.
     #[prost(bytes = "bytes", tag = "2")]
-    pub login: Bytes,
+    pub login_hash: Bytes,
     /// Absent: only a service can open sessions.
     #[prost(message, optional, tag = "3")]
     pub password: Option<Password>,
     /// The time of the sign-up.
     #[prost(uint64, tag = "4")]
-    pub created: u64,
+    pub created_at: u64,
     /// Whether new sessions are rejected.
     #[prost(bool, tag = "5")]
     pub blocked: bool,
@@ -31,7 +31,7 @@ pub struct User {
 impl User {
     /// Returns the open sessions. A restore raises the epoch and so ends all of them, because users may have logged out
     /// after the backup.
-    pub fn open_sessions(&self, epoch: u64, now: Timestamp) -> impl Iterator<Item = &Session> {
+    pub fn valid_sessions(&self, epoch: u64, now: Timestamp) -> impl Iterator<Item = &Session> {
         self.sessions.iter().filter(move |session| session.epoch == epoch && now.as_millis() < session.expires_at)
     }
 }
@@ -57,7 +57,7 @@ pub struct Password {
 pub struct Session {
     /// The SHA-256 of its token.
     #[prost(bytes = "bytes", tag = "1")]
-    pub hash: Bytes,
+    pub token_hash: Bytes,
     /// The cluster's epoch when the session was opened.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
@@ -78,5 +78,5 @@ pub struct Erasure {
     pub due: u64,
     /// Whether this is the second pass.
     #[prost(bool, tag = "4")]
-    pub is_last: bool,
+    pub is_last_pass: bool,
 }

@@ -18,7 +18,7 @@ pub enum Cursor {
     /// The generation of the command that made the movement.
     Indexed(u64),
     /// The rank of a movement from before feature level 3, the oldest being 0.
-    Early(usize),
+    Unindexed(usize),
 }
 
 impl Cursor {
@@ -28,7 +28,7 @@ impl Cursor {
     /// Parses the text that `Display` writes.
     pub fn parse(text: &str) -> Option<Cursor> {
         match text.strip_prefix('e') {
-            Some(rank) => rank.parse().ok().map(Cursor::Early),
+            Some(rank) => rank.parse().ok().map(Cursor::Unindexed),
             None => text.parse().ok().map(Cursor::Indexed),
         }
     }
@@ -38,7 +38,7 @@ impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Cursor::Indexed(generation) => write!(f, "{generation}"),
-            Cursor::Early(rank) => write!(f, "e{rank}"),
+            Cursor::Unindexed(rank) => write!(f, "e{rank}"),
         }
     }
 }
@@ -56,17 +56,17 @@ pub fn history(
     match after {
         Cursor::Indexed(generation) => {
             let from = keys::wallet_history(namespace, user, generation.saturating_sub(1));
-            let (_, to) = keys::within_wallet(keys::WALLET_HISTORY, namespace, user);
+            let (_, to) = keys::wallet_range(keys::WALLET_HISTORY, namespace, user);
             scan(rows, (from, to), |key, movement| {
                 movements.push((Cursor::Indexed(generation_of(key)), movement));
                 movements.len() < max
             })?;
         }
-        Cursor::Early(rank) => rank_limit = rank,
+        Cursor::Unindexed(rank) => rank_limit = rank,
     }
     if movements.len() < max {
-        let early = unindexed_movements(rows, namespace, user)?.into_iter().enumerate().take(rank_limit).rev();
-        movements.extend(early.map(|(rank, movement)| (Cursor::Early(rank), movement)));
+        let unindexed = unindexed_movements(rows, namespace, user)?.into_iter().enumerate().take(rank_limit).rev();
+        movements.extend(unindexed.map(|(rank, movement)| (Cursor::Unindexed(rank), movement)));
     }
     movements.truncate(max);
     Ok(movements)
@@ -76,15 +76,15 @@ pub fn history(
 fn unindexed_movements(rows: &dyn Read, namespace: &str, user: &str) -> Result<Vec<Movement>, StoreError> {
     // All commands of a log entry have the same feature level. So the history table holds every movement from the log
     // entry of its oldest row on. That row is the last one of the scan.
-    let mut indexed_from = u64::MAX;
-    let (from, to) = keys::within_wallet(keys::WALLET_HISTORY, namespace, user);
+    let mut oldest_history_log_index = u64::MAX;
+    let (from, to) = keys::wallet_range(keys::WALLET_HISTORY, namespace, user);
     rows.scan(&from, &to, &mut |key, _| {
-        indexed_from = Generation::from_number(generation_of(key)).index();
+        oldest_history_log_index = Generation::from_number(generation_of(key)).log_index();
         ControlFlow::Continue(())
     })?;
     let mut movements = Vec::new();
-    scan(rows, keys::within_wallet(keys::WALLET_MOVEMENT, namespace, user), |_, movement| {
-        if !movement.refused && movement.log_index < indexed_from {
+    scan(rows, keys::wallet_range(keys::WALLET_MOVEMENT, namespace, user), |_, movement| {
+        if !movement.refused && movement.log_index < oldest_history_log_index {
             movements.push(movement);
         }
         true

@@ -12,20 +12,20 @@ pub use history::{Cursor, history};
 pub use record::{Answer, Command, Kind, Movement, Wallet};
 
 use scheduler::domain::DomainError;
-use scheduler::planted::{self, Bug};
+use scheduler::injected_bugs::{self, Bug};
 use scheduler::store::{Read, StoreError};
 use scheduler::upgrade::LEVEL_0_2;
 
 use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::refusal::{Detail, Refusal};
-use crate::base::user_id::check_user;
+use crate::base::user_id::check_user_id;
 use crate::base::{keys, stored};
 use crate::ledger::{self, Account};
-use crate::payment::WON_MAX;
+use crate::payment::PAYMENT_WON_MAX;
 
 /// The number of recent movements that a wallet's own row holds.
-const MOVEMENTS_MAX: usize = 32;
+const RECENT_MOVEMENTS_MAX: usize = 32;
 
 /// The business of wallets.
 #[derive(Clone, Copy, Debug)]
@@ -33,7 +33,7 @@ pub struct Wallets;
 
 impl Business for Wallets {
     const NUMBER: u32 = 2;
-    const LEVEL: u32 = LEVEL_0_2;
+    const FEATURE_LEVEL: u32 = LEVEL_0_2;
     type Command = Command;
     type Answer = Answer;
 
@@ -42,7 +42,7 @@ impl Business for Wallets {
         if is_operator_debit && !cx.has_level_3() {
             return Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()));
         }
-        check(&command)?;
+        check_command(&command)?;
         let namespace = cx.namespace();
         let mut wallet = get(cx, namespace, &command.user)?;
         // The same API call makes corrections and payouts, so a request id must have the same key for both kinds.
@@ -50,11 +50,12 @@ impl Business for Wallets {
             namespace,
             &command,
             if is_operator_debit { Kind::Correction } else { command.kind() },
-            command.part,
+            command.refund_number,
         );
         // Only tests inject this bug, to check that they detect a double debit.
-        let ignores_duplicate = planted::is(Bug::MovesMoneyEveryTime) && command.kind() == Kind::Debit;
-        if let Some(movement) = cx.get::<Movement>("movement", &key)?.filter(|_| !ignores_duplicate) {
+        let skips_duplicate_check =
+            injected_bugs::is_enabled(Bug::MovesMoneyEveryTime) && command.kind() == Kind::Debit;
+        if let Some(movement) = cx.get::<Movement>("movement", &key)?.filter(|_| !skips_duplicate_check) {
             if (movement.kind, movement.won) != (command.kind, command.won) {
                 return Err(Refusal::already_exists(if is_operator_debit { "debit" } else { "charge" }).into());
             }
@@ -66,11 +67,11 @@ impl Business for Wallets {
         }
         // `None`: the balance is too low for the debit.
         let balance_won = match command.kind() {
-            Kind::Charge => Some(charge(cx, &wallet, &command)?),
+            Kind::Charge => Some(post_charge(cx, &wallet, &command)?),
             Kind::Debit => wallet.balance_won.checked_sub(command.won),
-            Kind::Refund => Some(refund(cx, &wallet, &command)?),
-            Kind::Correction => Some(operator_debit(cx, &wallet, &command, Account::Payer)?),
-            Kind::Payout => Some(operator_debit(cx, &wallet, &command, Account::Refunded)?),
+            Kind::Refund => Some(record_refund(cx, &wallet, &command)?),
+            Kind::Correction => Some(post_operator_debit(cx, &wallet, &command, Account::Payer)?),
+            Kind::Payout => Some(post_operator_debit(cx, &wallet, &command, Account::Refunded)?),
             Kind::Unspecified => {
                 return Err(DomainError::Halt("a command about wallets that this build does not know".into()));
             }
@@ -82,7 +83,7 @@ impl Business for Wallets {
             refused: balance_won.is_none(),
             balance_won: balance_won.unwrap_or(wallet.balance_won),
             at: cx.now().as_millis(),
-            log_index: cx.index(),
+            log_index: cx.log_index(),
             refunded_won: 0,
         };
         cx.put(&key, &movement)?;
@@ -94,25 +95,25 @@ impl Business for Wallets {
 }
 
 /// Validates a command.
-pub fn check(command: &Command) -> Result<(), Refusal> {
-    check_user("user_id", &command.user)?;
+pub fn check_command(command: &Command) -> Result<(), Refusal> {
+    check_user_id("user_id", &command.user)?;
     if command.kind() == Kind::Charge {
         // A charge id has the same format as a user id.
-        check_user("charge_id", &command.id)?;
+        check_user_id("charge_id", &command.id)?;
     }
-    if !(1..=WON_MAX).contains(&command.won) {
+    if !(1..=PAYMENT_WON_MAX).contains(&command.won) {
         return Err(Refusal::invalid("amount_won", format!("1 to 100,000,000, got {}", command.won)));
     }
     Ok(())
 }
 
-fn movement_key(namespace: &str, command: &Command, kind: Kind, part: u32) -> Vec<u8> {
-    keys::wallet_movement(namespace, &command.user, &format!("{} {part} {}", kind as i32, command.id))
+fn movement_key(namespace: &str, command: &Command, kind: Kind, refund_number: u32) -> Vec<u8> {
+    keys::wallet_movement(namespace, &command.user, &format!("{} {refund_number} {}", kind as i32, command.id))
 }
 
 /// Posts a charge and returns the new balance. Debits and refunds of orders are posted in the payment's partition.
-fn charge(cx: &mut Context, wallet: &Wallet, command: &Command) -> Result<u64, DomainError> {
-    let room_won = WON_MAX.saturating_sub(wallet.balance_won);
+fn post_charge(cx: &mut Context, wallet: &Wallet, command: &Command) -> Result<u64, DomainError> {
+    let room_won = PAYMENT_WON_MAX.saturating_sub(wallet.balance_won);
     if command.won > room_won {
         return Err(Refusal::invalid(
             "amount_won",
@@ -120,25 +121,25 @@ fn charge(cx: &mut Context, wallet: &Wallet, command: &Command) -> Result<u64, D
         )
         .into());
     }
-    ledger::post(cx, &command.reference, Account::Payer, Account::Wallet, command.won)?;
+    ledger::post_movement(cx, &command.reference, Account::Payer, Account::Wallet, command.won)?;
     Ok(wallet.balance_won + command.won)
 }
 
 /// Posts an operator's debit and returns the new balance. In the ledger, a correction reverses a top-up, and a payout
 /// counts as a refund.
-fn operator_debit(cx: &mut Context, wallet: &Wallet, command: &Command, to: Account) -> Result<u64, DomainError> {
+fn post_operator_debit(cx: &mut Context, wallet: &Wallet, command: &Command, to: Account) -> Result<u64, DomainError> {
     let Some(balance_won) = wallet.balance_won.checked_sub(command.won) else {
         let text = format!("the wallet has {} of {} won", wallet.balance_won, command.won);
         let details = [Detail::text("balanceWon", wallet.balance_won)];
-        return Err(Refusal::named("INSUFFICIENT_BALANCE", text, details).into());
+        return Err(Refusal::with_reason("INSUFFICIENT_BALANCE", text, details).into());
     };
-    ledger::post(cx, &command.reference, Account::Wallet, to, command.won)?;
+    ledger::post_movement(cx, &command.reference, Account::Wallet, to, command.won)?;
     Ok(balance_won)
 }
 
 /// Records a refund on its debit and returns the new balance. That may exceed the limit of a wallet, because the money
 /// is owed.
-fn refund(cx: &mut Context, wallet: &Wallet, command: &Command) -> Result<u64, DomainError> {
+fn record_refund(cx: &mut Context, wallet: &Wallet, command: &Command) -> Result<u64, DomainError> {
     let key = movement_key(cx.namespace(), command, Kind::Debit, 0);
     let debit = cx.get::<Movement>("movement", &key)?;
     let debit = debit.filter(|debit| !debit.refused && debit.refunded_won + command.won <= debit.won);
@@ -149,12 +150,15 @@ fn refund(cx: &mut Context, wallet: &Wallet, command: &Command) -> Result<u64, D
 }
 
 fn update_balance(cx: &mut Context, wallet: &mut Wallet, movement: &Movement) -> Result<(), DomainError> {
-    cx.add(&keys::wallet_total(cx.namespace()), movement.balance_won.cast_signed() - wallet.balance_won.cast_signed())?;
+    cx.add_to_counter(
+        &keys::wallet_total(cx.namespace()),
+        movement.balance_won.cast_signed() - wallet.balance_won.cast_signed(),
+    )?;
     wallet.balance_won = movement.balance_won;
-    if wallet.movements.len() >= MOVEMENTS_MAX {
-        wallet.movements.remove(0);
+    if wallet.recent_movements.len() >= RECENT_MOVEMENTS_MAX {
+        wallet.recent_movements.remove(0);
     }
-    wallet.movements.push(movement.clone());
+    wallet.recent_movements.push(movement.clone());
     if cx.has_level_3() {
         cx.put(&keys::wallet_history(cx.namespace(), &wallet.user, cx.generation().number()), movement)?;
     }
@@ -168,7 +172,12 @@ pub fn get(rows: &dyn Read, namespace: &str, user: &str) -> Result<Wallet, Store
 }
 
 /// Returns the debit with this id, unless it was rejected.
-pub fn debit(rows: &dyn Read, namespace: &str, user: &str, id: &str) -> Result<Option<Movement>, StoreError> {
+pub fn get_accepted_debit(
+    rows: &dyn Read,
+    namespace: &str,
+    user: &str,
+    id: &str,
+) -> Result<Option<Movement>, StoreError> {
     let command = Command { user: user.to_owned(), id: id.to_owned(), ..Command::default() };
     let movement: Option<Movement> =
         stored::read(rows, "movement", &movement_key(namespace, &command, Kind::Debit, 0))?;
@@ -195,7 +204,7 @@ pub fn for_each_order_movement(
 }
 
 /// Returns the total balance of a partition's wallets, by namespace.
-pub fn totals(rows: &dyn Read) -> Result<Vec<(String, i64)>, StoreError> {
-    let counters = stored::counters(rows, keys::WALLET_TOTAL)?;
+pub fn total_balances(rows: &dyn Read) -> Result<Vec<(String, i64)>, StoreError> {
+    let counters = stored::scan_counters(rows, keys::WALLET_TOTAL)?;
     Ok(counters.into_iter().map(|(key, won)| (keys::namespace_of(&key), won)).collect())
 }

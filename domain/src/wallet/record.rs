@@ -9,7 +9,7 @@ pub struct Wallet {
     pub balance_won: u64,
     /// The newest changes of the balance, in order.
     #[prost(message, repeated, tag = "3")]
-    pub movements: Vec<Movement>,
+    pub recent_movements: Vec<Movement>,
 }
 
 /// The reason for a change of a balance.
@@ -69,7 +69,7 @@ pub struct Command {
     pub id: String,
     /// The number of a partial refund; 0 for a debit.
     #[prost(uint32, tag = "4")]
-    pub part: u32,
+    pub refund_number: u32,
     /// The id that people see: that of the charge, or of the payment.
     #[prost(string, tag = "5")]
     pub reference: String,

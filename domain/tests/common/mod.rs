@@ -42,7 +42,7 @@ impl Work {
 pub fn fired(store: &MemoryStore, until: Timestamp) -> Vec<Work> {
     let mut found = Vec::new();
     for topic in read::topics(store).expect("read") {
-        for class in Class::DELIVERED {
+        for class in Class::DELIVERABLE {
             let (lane, end) = (LaneId::new(topic.id, class), Position::end_of(until));
             let rows = read::due_rows(store, lane, Position::MIN, end, 10_000, 1 << 26).expect("read");
             found.extend(rows.rows.into_iter().map(|row| Work {
@@ -50,7 +50,7 @@ pub fn fired(store: &MemoryStore, until: Timestamp) -> Vec<Work> {
                 topic: topic.name.clone(),
                 payload: row.trigger.payload,
                 generation: row.position.generation.number(),
-                attempt: row.attempt + 1,
+                attempt: row.failed_attempts + 1,
             }));
         }
     }

@@ -1,13 +1,13 @@
 //! The audit log.
 
-use domain::audit::{self, Audit, Entry, Write};
+use domain::audit::{self, Audit, Entry, WriteEntry};
 use domain::{BusinessCommand, Kind};
 
 use crate::world::*;
 
 fn write(world: &mut World, entry: Entry) -> Entry {
-    let reply = world.ask(Kind::Own(BusinessCommand::of::<Audit>(&Write { entry, retention_ms: 1_000 })));
-    reply.expect("written").own::<Audit>().expect("an answer").answer
+    let reply = world.ask(Kind::Business(BusinessCommand::wrap::<Audit>(&WriteEntry { entry, retention_ms: 1_000 })));
+    reply.expect("written").decode_business_answer::<Audit>().expect("an answer").answer
 }
 
 #[test]

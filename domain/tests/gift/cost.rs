@@ -7,7 +7,7 @@ use domain::gift::{Party, Reserve};
 use domain::payment::Outcome;
 use domain::triggers::Purpose;
 use domain::{Domains, Kind, keys};
-use scheduler::keys::{FIRED, HISTORY, META};
+use scheduler::keys::{FIRE_RECORD, HISTORY, META};
 use scheduler::machine::Machine;
 use scheduler::memory::MemoryStore;
 use scheduler::overlay::Overlay;
@@ -25,7 +25,7 @@ fn live(world: &mut World, id: &str) {
     let command = Reserve { recipient, ..world.reserve(id) };
     let send_at = command.send_at;
     world.ask(Kind::Reserve(command)).expect("reserved");
-    world.provider(Purpose::Pay, Outcome::Captured, PRICE);
+    world.provider(Purpose::ConfirmPayment, Outcome::Captured, PRICE);
     tell(world);
     world.pass_to(send_at);
     let work = world.work(Purpose::Send);
@@ -53,7 +53,7 @@ fn written(world: &World, first: u64) -> BTreeMap<u8, (usize, usize)> {
         }
         store.write(writes);
     }
-    tables.retain(|table, _| ![META, FIRED].contains(table));
+    tables.retain(|table, _| ![META, FIRE_RECORD].contains(table));
     tables
 }
 
@@ -64,7 +64,7 @@ fn a_gift_keeps_to_its_budget_of_rows_and_bytes() {
     let mut world = World::default();
     // The first gift creates the topics.
     live(&mut world, "gift-1");
-    let first = world.machine.applied() + 1;
+    let first = world.machine.applied_index() + 1;
     live(&mut world, "gift-2");
     let tables = written(&world, first);
     let all = tables.values().fold((0, 0), |sum, table| (sum.0 + table.0, sum.1 + table.1));

@@ -22,7 +22,7 @@ fn taken_for(level: u32, recipient: Party) -> World {
     let command = domain::gift::Reserve { recipient: Some(recipient), ..world.reserve("g1") };
     let send_at = command.send_at;
     world.ask(Kind::Reserve(command)).expect("reserved");
-    world.provider(Purpose::Pay, Outcome::Captured, PRICE);
+    world.provider(Purpose::ConfirmPayment, Outcome::Captured, PRICE);
     world.pass_to(send_at);
     let (work, turn) = (world.work(Purpose::Send), world.begin("g1", 1));
     world.done(&work, Some(taken("g1", 1, turn.channel)));
@@ -32,7 +32,13 @@ fn taken_for(level: u32, recipient: Party) -> World {
 
 fn resolve_send(found: SendCheckResult) -> Kind {
     let (provider_id, by) = ("m-1".into(), "provider".into());
-    Kind::ResolveSend(ResolveSend { gift: "g1".into(), found: found.into(), provider_id, by, ..Default::default() })
+    Kind::ResolveSend(ResolveSend {
+        gift: "g1".into(),
+        check_result: found.into(),
+        provider_id,
+        reported_by: by,
+        ..Default::default()
+    })
 }
 
 /// Fails if no delivery check runs, its result is ignored, or an undelivered gift is not marked for review.
@@ -41,11 +47,11 @@ fn an_undelivered_message_uses_the_next_channel_and_then_needs_manual_review() {
     let mut world = taken_for(FEATURE_LEVEL, mistyped());
     for (failed, next) in [(Channel::Kakao, Some(Channel::Sms)), (Channel::Sms, None)] {
         let taken_at = world.now;
-        let find = world.wait_for(Purpose::Find);
+        let find = world.wait_for(Purpose::CheckSend);
         let work = SendWork::decode(find.payload.clone()).expect("work");
         assert_eq!((work.channel(), work.provider_id.as_str(), world.now - taken_at), (failed, "m-1", 5 * MINUTE));
         world.done(&find, Some(resolve_send(SendCheckResult::NotSent)));
-        assert_eq!(world.gift("g1").attention, next.is_none());
+        assert_eq!(world.gift("g1").needs_review, next.is_none());
         let Some(next) = next else { break };
         let news = world.notify();
         let notice = Notice::decode(news.payload.clone()).expect("a notice");
@@ -84,11 +90,11 @@ fn a_failure_of_the_account_costs_no_channel_for_a_day() {
 fn a_gift_that_arrived_or_ended_needs_no_further_step() {
     for level in LEVEL_0_2..=FEATURE_LEVEL {
         let mut world = taken_for(level, friend());
-        let find = world.wait_for(Purpose::Find);
+        let find = world.wait_for(Purpose::CheckSend);
         let mut expected = world.gift("g1");
         world.done(&find, Some(resolve_send(SendCheckResult::Sent)));
         if level >= LEVEL_0_4 {
-            expected.arrived = true;
+            expected.has_link_arrived = true;
             expected.version = world.gift("g1").version;
         }
         assert_eq!((world.gift("g1"), world.told()), (expected, vec![]), "level {level}");
@@ -96,11 +102,13 @@ fn a_gift_that_arrived_or_ended_needs_no_further_step() {
     // The recipient got the link another way and transferred the gift, so the report is about an old link.
     let mut world = taken_for(FEATURE_LEVEL, friend());
     let (link, to, draw) = (world.link("g1"), Some(mistyped()), Some(world.draw()));
-    world.ask(Kind::Transfer(Transfer { link, to, secrets: draw, ..Transfer::default() })).expect("passed on");
+    world
+        .ask(Kind::Transfer(Transfer { link_hash: link, to, secrets: draw, ..Transfer::default() }))
+        .expect("passed on");
     world.told();
-    let find = world.wait_for(Purpose::Find);
+    let find = world.wait_for(Purpose::CheckSend);
     world.done(&find, Some(resolve_send(SendCheckResult::NotSent)));
-    assert_eq!((world.gift("g1").attention, world.told()), (false, vec![]));
+    assert_eq!((world.gift("g1").needs_review, world.told()), (false, vec![]));
     // The first release makes no delivery checks.
     let world = taken_for(LEVEL_0_1, friend());
     assert!(world.live_ids().iter().all(|(id, _)| !id.contains(".find.")), "{:?}", world.live_ids());
@@ -112,19 +120,19 @@ fn a_message_that_is_unconfirmed_at_the_last_check_goes_to_manual_review() {
         [(FEATURE_LEVEL, false, true), (FEATURE_LEVEL, true, false), (LEVEL_0_2, false, false)]
     {
         let mut world = taken_for(level, friend());
-        let accept = Kind::Accept(Accept { link: world.link("g1"), ..Accept::default() });
+        let accept = Kind::Accept(Accept { link_hash: world.link("g1"), ..Accept::default() });
         if accepted {
             world.ask(accept.clone()).expect("accepted");
             world.told();
         }
-        let find = world.wait_for(Purpose::Find);
+        let find = world.wait_for(Purpose::CheckSend);
         world.done(&find, Some(resolve_send(SendCheckResult::Nothing)));
         let expected = if waits { vec![NotificationKind::Attention] } else { vec![] };
-        assert_eq!((world.gift("g1").attention, world.told()), (waits, expected), "{level} {accepted}");
+        assert_eq!((world.gift("g1").needs_review, world.told()), (waits, expected), "{level} {accepted}");
         assert!(world.ask(resolve_send(SendCheckResult::Nothing)).expect("a repeat").replayed);
         // The message arrives after all.
         world.ask(accept).expect("accepted");
-        assert!(!world.gift("g1").attention);
+        assert!(!world.gift("g1").needs_review);
     }
 }
 
@@ -132,12 +140,14 @@ fn a_message_that_is_unconfirmed_at_the_last_check_goes_to_manual_review() {
 fn only_the_message_to_the_current_holder_starts_a_review() {
     let mut world = taken_for(FEATURE_LEVEL, friend());
     let (link, to, draw) = (world.link("g1"), Some(mistyped()), Some(world.draw()));
-    world.ask(Kind::Transfer(Transfer { link, to, secrets: draw, ..Transfer::default() })).expect("transferred");
+    world
+        .ask(Kind::Transfer(Transfer { link_hash: link, to, secrets: draw, ..Transfer::default() }))
+        .expect("transferred");
     assert!(world.ask(resolve_send(SendCheckResult::Nothing)).expect("about the first holder").replayed);
     let news = world.notify();
     world.done(&news, Some(told(&news, Channel::Sms as i32, true)));
     world.ask(resolve_send(SendCheckResult::Nothing)).expect("about the second holder");
-    assert!(world.gift("g1").attention);
+    assert!(world.gift("g1").needs_review);
 }
 
 /// Returns a world in which the gift was transferred to a wrong address, and its notification is a dead letter.
@@ -146,10 +156,12 @@ fn is_link_undelivered(level: u32) -> World {
     world.sent("g1");
     world.told();
     let (link, to, draw) = (world.link("g1"), Some(mistyped()), Some(world.draw()));
-    world.ask(Kind::Transfer(Transfer { link, to, secrets: draw, ..Transfer::default() })).expect("passed on");
+    world
+        .ask(Kind::Transfer(Transfer { link_hash: link, to, secrets: draw, ..Transfer::default() }))
+        .expect("passed on");
     let news = world.notify();
     world.failed(&news);
-    assert_eq!((world.gift("g1").attention, world.told()), (true, vec![NotificationKind::Attention]));
+    assert_eq!((world.gift("g1").needs_review, world.told()), (true, vec![NotificationKind::Attention]));
     world
 }
 
@@ -167,17 +179,17 @@ fn a_gift_needs_manual_review_until_its_link_arrives() {
             true => drop(world.done(&news, Some(told(&news, Channel::Sms as i32, true)))),
             false => drop(world.failed(&news)),
         }
-        assert_eq!(world.gift("g1").attention, waits, "{level} {reminded}");
+        assert_eq!(world.gift("g1").needs_review, waits, "{level} {reminded}");
     }
     // A reminder's trigger also becomes a dead letter and is requeued. The link is still undelivered.
     let mut world = is_link_undelivered(FEATURE_LEVEL);
     world.all_die(Purpose::Remind);
-    let (namespace, id) = (SHOP.into(), world.gift("g1").lifetime_timer);
+    let (namespace, id) = (SHOP.into(), world.gift("g1").lifetime_timer_id);
     let requeue = scheduler::command::Requeue { namespace, id, ..Default::default() };
     world.entry(vec![scheduler::command::Kind::Requeue(requeue)]);
     let remind = world.wait_for(Purpose::Remind);
     world.run_internal(&remind);
-    assert!(world.gift("g1").attention && world.gift("g1").trouble.contains("reached nobody"));
+    assert!(world.gift("g1").needs_review && world.gift("g1").trouble.contains("reached nobody"));
 }
 
 /// Fails if a gift that was transferred to a wrong address is lost, or its invalidated link still works.
@@ -185,7 +197,7 @@ fn a_gift_needs_manual_review_until_its_link_arrives() {
 fn it_can_be_given_to_another_address() {
     let mut world = is_link_undelivered(FEATURE_LEVEL);
     let (void, old_code, draw) = (world.link("g1"), world.code("g1"), Some(world.draw()));
-    let good = Edit { gift: "g1".into(), recipient: Some(friend()), secrets: draw, ..Edit::default() };
+    let good = Edit { gift_id: "g1".into(), recipient: Some(friend()), secrets: draw, ..Edit::default() };
     for (field, wrong) in [
         ("recipient", Edit { recipient: None, ..good.clone() }),
         ("recipient", Edit { recipient: Some(Party::default()), ..good.clone() }),
@@ -196,28 +208,31 @@ fn it_can_be_given_to_another_address() {
         let refusal = world.ask(Kind::Edit(wrong)).expect_err(field);
         assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::Invalid, field));
     }
-    let by_sender = Edit { sender: "kim".into(), ..good.clone() };
+    let by_sender = Edit { expected_sender_id: "kim".into(), ..good.clone() };
     assert_eq!(world.ask(Kind::Edit(by_sender)).expect_err("it is somebody else's by now").reason(), Reason::TooLate);
 
     world.ask(Kind::Edit(good.clone())).expect("given to another address");
     let gift = world.gift("g1");
-    assert_eq!((gift.attention, gift.trouble.as_str(), gift.recipient()), (false, "", &friend()));
+    assert_eq!((gift.needs_review, gift.trouble.as_str(), gift.recipient()), (false, "", &friend()));
     let news = world.notify();
     let notice = Notice::decode(news.payload.clone()).expect("a notice");
     assert_eq!((notice.news(), notice.holder, notice.to), (NotificationKind::Arrived, 3, Some(friend())));
-    assert_eq!(world.ask(Kind::Accept(Accept { link: void, ..Accept::default() })).expect_err("void").field, "link");
-    assert!(domain::gift::by_code(&world.store, SHOP, &old_code).expect("read").is_none());
+    assert_eq!(
+        world.ask(Kind::Accept(Accept { link_hash: void, ..Accept::default() })).expect_err("void").field,
+        "link"
+    );
+    assert!(domain::gift::get_by_code_hash(&world.store, SHOP, &old_code).expect("read").is_none());
     world.done(&news, Some(told(&news, Channel::Sms as i32, true)));
     // The link was delivered, so the gift belongs to that recipient from now on.
     let refusal = world.ask(Kind::Edit(good)).expect_err("sent");
     assert_eq!((refusal.reason(), refusal.state()), (Reason::WrongState, State::Sent));
     let mut old = is_link_undelivered(LEVEL_0_1);
-    let again = Edit { gift: "g1".into(), recipient: Some(friend()), secrets: Some(old.draw()), ..Edit::default() };
+    let again = Edit { gift_id: "g1".into(), recipient: Some(friend()), secrets: Some(old.draw()), ..Edit::default() };
     assert_eq!(old.ask(Kind::Edit(again)).expect_err("as the first release").reason(), Reason::WrongState);
 }
 
 fn accept(world: &mut World) {
-    world.ask(Kind::Accept(Accept { link: world.link("g1"), ..Accept::default() })).expect("accepted");
+    world.ask(Kind::Accept(Accept { link_hash: world.link("g1"), ..Accept::default() })).expect("accepted");
     world.told();
 }
 
@@ -233,7 +248,7 @@ fn fail_a_resend(world: &mut World) {
 
 fn redirect(world: &mut World) -> Result<domain::Reply, domain::Refusal> {
     let draw = Some(world.draw());
-    world.ask(Kind::Edit(Edit { gift: "g1".into(), recipient: Some(friend()), secrets: draw, ..Edit::default() }))
+    world.ask(Kind::Edit(Edit { gift_id: "g1".into(), recipient: Some(friend()), secrets: draw, ..Edit::default() }))
 }
 
 #[test]
@@ -248,7 +263,7 @@ fn a_gift_that_has_arrived_stays_arrived() {
             let mut world = taken_for(FEATURE_LEVEL, mistyped());
             arrive(&mut world);
             fail(&mut world);
-            assert_eq!((world.gift("g1").attention, world.told()), (false, vec![]));
+            assert_eq!((world.gift("g1").needs_review, world.told()), (false, vec![]));
             assert_eq!(redirect(&mut world).expect_err("arrived").reason(), Reason::WrongState);
         }
     }
@@ -262,12 +277,12 @@ fn a_resend_still_falls_back_after_the_arrival() {
     for (channel, id) in [(Channel::Kakao, "m-2"), (Channel::Sms, "m-3")] {
         let work = world.notify();
         assert_eq!(work.notice().channels().next(), Some(channel));
-        let Kind::Told(told) = told(&work, channel.into(), true) else { unreachable!("a result") };
-        world.done(&work, Some(Kind::Told(NotificationReport { provider_id: id.into(), ..told })));
+        let Kind::ReportNotification(told) = told(&work, channel.into(), true) else { unreachable!("a result") };
+        world.done(&work, Some(Kind::ReportNotification(NotificationReport { provider_id: id.into(), ..told })));
         let Kind::ResolveSend(report) = resolve_send(SendCheckResult::NotSent) else { unreachable!("a report") };
         world.ask(Kind::ResolveSend(ResolveSend { provider_id: id.into(), ..report })).expect("applied");
     }
-    assert_eq!((world.gift("g1").attention, world.told()), (false, vec![]));
+    assert_eq!((world.gift("g1").needs_review, world.told()), (false, vec![]));
 }
 
 /// The recipient may have opened the first message, which leaves no record.
@@ -277,7 +292,7 @@ fn only_a_gift_whose_messages_all_failed_or_stayed_unconfirmed_is_redirected() {
     fail_a_resend(&mut world);
     assert_eq!(redirect(&mut world).expect_err("the first message has not failed").reason(), Reason::TooLate);
     confirm(&mut world);
-    assert!(!world.gift("g1").attention);
+    assert!(!world.gift("g1").needs_review);
 
     let mut world = taken_for(FEATURE_LEVEL, mistyped());
     world.ask(resolve_send(SendCheckResult::Nothing)).expect("the last check");
@@ -300,10 +315,12 @@ fn a_new_holder_does_not_inherit_the_arrival() {
     let mut world = taken_for(FEATURE_LEVEL, friend());
     accept(&mut world);
     let (link, to, draw) = (world.link("g1"), Some(mistyped()), Some(world.draw()));
-    world.ask(Kind::Transfer(Transfer { link, to, secrets: draw, ..Transfer::default() })).expect("transferred");
+    world
+        .ask(Kind::Transfer(Transfer { link_hash: link, to, secrets: draw, ..Transfer::default() }))
+        .expect("transferred");
     confirm(&mut world);
     world.failed(&world.notify());
-    assert!(world.gift("g1").attention);
+    assert!(world.gift("g1").needs_review);
     redirect(&mut world).expect("the second holder was never reached");
 }
 
@@ -312,9 +329,9 @@ fn an_accepted_gift_that_an_earlier_release_marked_is_not_redirected() {
     let mut world = taken_for(LEVEL_0_3, mistyped());
     accept(&mut world);
     fail_a_resend(&mut world);
-    assert!(world.gift("g1").attention);
+    assert!(world.gift("g1").needs_review);
     world.level = FEATURE_LEVEL;
     assert_eq!(redirect(&mut world).expect_err("accepted").reason(), Reason::TooLate);
-    world.ask(Kind::Own(domain::BusinessCommand::of::<domain::gift::Cleanup>(&()))).expect("applied");
-    assert!(!world.gift("g1").attention);
+    world.ask(Kind::Business(domain::BusinessCommand::wrap::<domain::gift::Level4Cleanup>(&()))).expect("applied");
+    assert!(!world.gift("g1").needs_review);
 }

@@ -18,7 +18,7 @@ fn the_diagram_shows_every_way_and_no_other() {
     let name = |state: State| if state == State::Unspecified { "[*]" } else { state.name() }.to_owned();
     let all = [State::Unspecified].into_iter().chain(State::ALL);
     let mut coded: BTreeSet<_> =
-        all.flat_map(|from| from.next().iter().map(move |to| (name(from), name(*to)))).collect();
+        all.flat_map(|from| from.next_states().iter().map(move |to| (name(from), name(*to)))).collect();
     coded.insert(("USED".into(), "ACCEPTED: a return".into()));
     assert_eq!(drawn.len(), coded.len(), "each once");
     assert_eq!(drawn.into_iter().collect::<BTreeSet<_>>(), coded);

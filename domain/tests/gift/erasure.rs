@@ -1,10 +1,10 @@
 //! An erased person is in no row, the scheduler's included. These tests search the raw bytes.
 
 use domain::gift::{
-    self, Accept, BeginSend, Cancel, Cleanup, Edit, Party, Person, Privacy, PrivacyCommand, PrivacyKind, Redeem,
-    Reserve, SendAttempt, State, Support, SupportCommand, SupportKind, Transfer,
+    self, Accept, BeginSend, Cancel, Edit, Level4Cleanup, Party, PersonToErase, Privacy, PrivacyAction, PrivacyCommand,
+    Redeem, Reserve, SendAttempt, State, Support, SupportAction, SupportCommand, Transfer,
 };
-use domain::notification::{Channel, KEPT_MAX, NotificationKind, NotificationStatus};
+use domain::notification::{Channel, NOTIFICATIONS_PER_GIFT_MAX, NotificationKind, NotificationStatus};
 use domain::payment::{Outcome, RefundOutcome, ResolveRefund, SettleRefund};
 use domain::triggers::Purpose;
 use domain::{BusinessCommand, Kind};
@@ -58,13 +58,20 @@ fn assert_gone(world: &World, person: &Party) {
 }
 
 /// Erases a person as a leader does, and returns the gifts that it found.
-fn erase(world: &mut World, person: &Person) -> Vec<String> {
-    let (gifts, next) = person.gifts(&world.store, SHOP, "").expect("read");
+fn erase(world: &mut World, person: &PersonToErase) -> Vec<String> {
+    let (gifts, next) = person.find_gifts(&world.store, SHOP, "").expect("read");
     assert_eq!(next, None);
     for recipient in [true, false] {
-        let erase = person.erasure(&world.store, SHOP, &gifts, recipient).expect("read");
-        let command = BusinessCommand::of::<Privacy>(&PrivacyCommand { kind: Some(PrivacyKind::Erase(erase)) });
-        assert!(world.ask(Kind::Own(command)).expect("applied").own::<Privacy>().expect("an answer").answer);
+        let erase = person.erase_command(&world.store, SHOP, &gifts, recipient).expect("read");
+        let command = BusinessCommand::wrap::<Privacy>(&PrivacyCommand { kind: Some(PrivacyAction::Erase(erase)) });
+        assert!(
+            world
+                .ask(Kind::Business(command))
+                .expect("applied")
+                .decode_business_answer::<Privacy>()
+                .expect("an answer")
+                .answer
+        );
     }
     gifts.into_iter().map(|gift| gift.id).collect()
 }
@@ -72,7 +79,7 @@ fn erase(world: &mut World, person: &Person) -> Vec<String> {
 fn pay(world: &mut World, id: &str, sender: Party, recipient: Party) {
     let command = Reserve { sender: Some(sender), recipient: Some(recipient), ..world.reserve(id) };
     world.ask(Kind::Reserve(command)).expect("reserved");
-    world.provider(Purpose::Pay, Outcome::Captured, PRICE);
+    world.provider(Purpose::ConfirmPayment, Outcome::Captured, PRICE);
 }
 
 /// Sends g1, after KakaoTalk has rejected it with an error that quotes the number.
@@ -87,8 +94,8 @@ fn send(world: &mut World) {
 }
 
 fn resend(world: &mut World) -> Work {
-    let command = SupportCommand { gift: "g1".into(), kind: Some(SupportKind::Resend(())), ..Default::default() };
-    world.ask(Kind::Own(BusinessCommand::of::<Support>(&command))).expect("resent");
+    let command = SupportCommand { gift_id: "g1".into(), kind: Some(SupportAction::Resend(())), ..Default::default() };
+    world.ask(Kind::Business(BusinessCommand::wrap::<Support>(&command))).expect("resent");
     let newest = world.all_fired().into_iter().filter(|work| work.purpose() == Purpose::Notify);
     newest.max_by_key(|work| work.generation).expect("a notification")
 }
@@ -96,7 +103,7 @@ fn resend(world: &mut World) -> Work {
 /// Makes a notification a dead letter whose error quotes its addressee.
 fn bounce(world: &mut World, work: &Work) {
     let error = format!("550 {}", work.notice().to.expect("an addressee").email);
-    world.entry(vec![Asked::Fail(Fail { report: work.report(), error })]);
+    world.entry(vec![Asked::Fail(Fail { delivery: work.report(), error })]);
 }
 
 /// Returns a world in which ann has sent g1 to bob. Each has a dead letter and a notification that still waits.
@@ -116,20 +123,20 @@ fn busy(level: u32) -> World {
 fn transfer(world: &mut World) {
     let (link, draw) = (world.link("g1"), Some(world.draw()));
     world
-        .ask(Kind::Transfer(Transfer { link, to: Some(eve()), secrets: draw, ..Transfer::default() }))
+        .ask(Kind::Transfer(Transfer { link_hash: link, to: Some(eve()), secrets: draw, ..Transfer::default() }))
         .expect("transferred");
 }
 
 fn redeem(world: &mut World) {
-    world.ask(Kind::Accept(Accept { link: world.link("g1"), ..Accept::default() })).expect("accepted");
-    world.ask(Kind::Redeem(Redeem { code: world.code("g1"), ..Redeem::default() })).expect("used");
+    world.ask(Kind::Accept(Accept { link_hash: world.link("g1"), ..Accept::default() })).expect("accepted");
+    world.ask(Kind::Redeem(Redeem { code_hash: world.code("g1"), ..Redeem::default() })).expect("used");
 }
 
 #[test]
 fn a_sender_who_was_erased_before_the_gift_was_sent_goes_when_it_is_sent() {
     let mut world = World::default();
     pay(&mut world, "g1", ann(), bob());
-    erase(&mut world, &Person::Id(ann().id));
+    erase(&mut world, &PersonToErase::Id(ann().id));
     assert_eq!(world.gift("g1").sender, Some(ann()));
     send(&mut world);
     assert_gone(&world, &ann());
@@ -141,7 +148,7 @@ fn a_sender_who_was_erased_before_the_gift_was_sent_goes_when_it_is_sent() {
 #[test]
 fn an_erased_sender_leaves_the_notifications_and_the_recipient_still_gets_the_link() {
     let mut world = busy(FEATURE_LEVEL);
-    erase(&mut world, &Person::Email(ann().email));
+    erase(&mut world, &PersonToErase::Email(ann().email));
     assert_gone(&world, &ann());
     let to_bob = world.news().into_iter().find(|notice| notice.to.is_some()).expect("the link");
     assert_eq!((to_bob.to, to_bob.sender_name.as_str()), (Some(bob()), "탈퇴한 회원"));
@@ -152,10 +159,10 @@ fn an_erased_sender_leaves_the_notifications_and_the_recipient_still_gets_the_li
 #[test]
 fn an_erased_recipient_goes_as_soon_as_the_gift_cannot_be_used() {
     let mut world = busy(FEATURE_LEVEL);
-    erase(&mut world, &Person::Phone(bob().phone));
+    erase(&mut world, &PersonToErase::Phone(bob().phone));
     assert_eq!(world.gift("g1").recipient, Some(bob()));
     world.pass_to(world.gift("g1").expires_at);
-    world.ask(Kind::Expire(gift::Expire { gift: "g1".into() })).expect("expired");
+    world.ask(Kind::Expire(gift::Expire { gift_id: "g1".into() })).expect("expired");
     assert_eq!(world.state("g1"), State::Expired);
     assert_gone(&world, &bob());
     assert!(!is_stored(&world, MESSAGE));
@@ -171,7 +178,7 @@ fn a_replaced_recipient_is_gone_without_an_erasure() {
 
     let mut world = World::default();
     pay(&mut world, "g1", ann(), bob());
-    world.ask(Kind::Edit(Edit { gift: "g1".into(), recipient: Some(eve()), ..Edit::default() })).expect("edited");
+    world.ask(Kind::Edit(Edit { gift_id: "g1".into(), recipient: Some(eve()), ..Edit::default() })).expect("edited");
     assert_gone(&world, &bob());
     assert_eq!(world.told(), [NotificationKind::Reserved]);
 }
@@ -181,7 +188,7 @@ fn an_erased_sender_is_still_asked_to_forward_the_link() {
     for is_delivered in [true, false] {
         let mut world = World::default();
         pay(&mut world, "g1", ann(), Party::default());
-        erase(&mut world, &Person::Phone(ann().phone));
+        erase(&mut world, &PersonToErase::Phone(ann().phone));
         send(&mut world);
         let work = world.notify();
         assert_eq!((work.notice().news(), work.notice().to), (NotificationKind::PassOn, Some(ann())));
@@ -191,24 +198,24 @@ fn an_erased_sender_is_still_asked_to_forward_the_link() {
             bounce(&mut world, &work);
         }
         assert_gone(&world, &ann());
-        assert_eq!(world.gift("g1").attention, !is_delivered);
+        assert_eq!(world.gift("g1").needs_review, !is_delivered);
     }
 }
 
 #[test]
 fn an_address_is_erased_from_exactly_the_gifts_that_a_search_finds() {
-    for person in [Person::Phone(bob().phone), Person::Email(bob().email)] {
+    for person in [PersonToErase::Phone(bob().phone), PersonToErase::Email(bob().email)] {
         let mut world = World::default();
         let as_sender = || Party { id: "u2".into(), ..bob() };
         for (id, sender, recipient) in
             [("both", as_sender(), bob()), ("from", as_sender(), eve()), ("none", ann(), eve()), ("to", ann(), bob())]
         {
             pay(&mut world, id, sender, recipient);
-            world.ask(Kind::Cancel(Cancel { gift: id.into(), ..Cancel::default() })).expect("cancelled");
+            world.ask(Kind::Cancel(Cancel { gift_id: id.into(), ..Cancel::default() })).expect("cancelled");
             world.refund(id, RefundOutcome::Done);
         }
         let search = |world: &World| -> Vec<String> {
-            let examined = gift::list_of_phone(&world.store, SHOP, &bob().phone, "", 9).expect("read");
+            let examined = gift::list_by_phone(&world.store, SHOP, &bob().phone, "", 9).expect("read");
             examined.into_iter().filter_map(|(id, gift)| gift.and(Some(id))).collect()
         };
         let other = world.gift("none");
@@ -225,20 +232,20 @@ fn a_number_is_found_in_a_kakao_address_and_an_id_in_a_recipient() {
     let by_id = Party { id: "u2".into(), name: bob().name, ..Party::default() };
     for level in [LEVEL_0_3, FEATURE_LEVEL] {
         for (recipient, person) in [
-            (by_kakao.clone(), Person::Phone(bob().phone)),
-            (bob(), Person::Kakao("ryan".into(), Some(by_kakao.kakao.clone()))),
-            (by_id.clone(), Person::Id("u2".into())),
-            (by_id.clone(), Person::RecipientId("u2".into())),
+            (by_kakao.clone(), PersonToErase::Phone(bob().phone)),
+            (bob(), PersonToErase::Kakao("ryan".into(), Some(by_kakao.kakao.clone()))),
+            (by_id.clone(), PersonToErase::Id("u2".into())),
+            (by_id.clone(), PersonToErase::RecipientId("u2".into())),
         ] {
             let mut world = World::at_level(level);
             pay(&mut world, "g1", ann(), recipient);
-            world.ask(Kind::Own(BusinessCommand::of::<gift::Backfill>(&()))).expect("indexed");
+            world.ask(Kind::Business(BusinessCommand::wrap::<gift::IndexBackfill>(&()))).expect("indexed");
             world.level = FEATURE_LEVEL;
             if level == LEVEL_0_3 {
-                world.ask(Kind::Own(BusinessCommand::of::<Cleanup>(&()))).expect("applied");
+                world.ask(Kind::Business(BusinessCommand::wrap::<Level4Cleanup>(&()))).expect("applied");
             }
             assert_eq!(erase(&mut world, &person), ["g1"]);
-            world.ask(Kind::Cancel(Cancel { gift: "g1".into(), ..Cancel::default() })).expect("cancelled");
+            world.ask(Kind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() })).expect("cancelled");
             assert_gone(&world, &bob());
             assert!(!is_stored(&world, &by_kakao.kakao) && world.gift("g1").sender == Some(ann()));
         }
@@ -262,7 +269,7 @@ fn the_pages_of_an_id_have_every_gift_once() {
     world.entry((0..240).map(reservation).collect());
     let (mut ids, mut next) = (Vec::new(), Some(String::new()));
     while let Some(after) = next {
-        let (gifts, rest) = Person::Id(ann().id).gifts(&world.store, SHOP, &after).expect("read");
+        let (gifts, rest) = PersonToErase::Id(ann().id).find_gifts(&world.store, SHOP, &after).expect("read");
         assert!(gifts.len() <= gift::ERASE_GIFTS_MAX);
         ids.extend(gifts.into_iter().map(|gift| gift.id));
         next = rest;
@@ -279,8 +286,8 @@ fn the_erasure_of_a_recipient_does_not_pass_to_another_person() {
     for (to, is_kept) in [(eve(), true), (same_phone, false)] {
         let mut world = World::default();
         pay(&mut world, "g1", ann(), bob());
-        erase(&mut world, &Person::Phone(bob().phone));
-        let edit = Edit { gift: "g1".into(), recipient: Some(to.clone()), ..Edit::default() };
+        erase(&mut world, &PersonToErase::Phone(bob().phone));
+        let edit = Edit { gift_id: "g1".into(), recipient: Some(to.clone()), ..Edit::default() };
         world.ask(Kind::Edit(edit)).expect("edited");
         send(&mut world);
         assert!(is_stored(&world, MESSAGE));
@@ -294,12 +301,12 @@ fn the_erasure_of_a_recipient_does_not_pass_to_another_person() {
 fn the_error_and_the_note_of_a_manual_refund_go_with_the_sender() {
     let mut world = World::default();
     pay(&mut world, "g1", ann(), bob());
-    world.ask(Kind::Cancel(Cancel { gift: "g1".into(), ..Cancel::default() })).expect("cancelled");
+    world.ask(Kind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() })).expect("cancelled");
     let (payment, error) = ("g1".to_owned(), format!("the card of {} is closed", ann().name));
     let refused = SettleRefund { payment, outcome: RefundOutcome::Refused.into(), error, ..SettleRefund::default() };
     let work = world.wait_for(Purpose::Refund);
     world.done(&work, Some(Kind::SettleRefund(refused)));
-    erase(&mut world, &Person::Id(ann().id));
+    erase(&mut world, &PersonToErase::Id(ann().id));
     assert_eq!(world.gift("g1").sender, Some(ann()), "the operator must reach the sender");
     let note = format!("paid to the account of {}", ann().name);
     world.ask(Kind::ResolveRefund(ResolveRefund { note, ..resolve_refund("g1") })).expect("resolved");
@@ -314,9 +321,9 @@ fn a_notification_that_was_completed_in_a_run_loses_its_payload() {
     let work = world.notify();
     world.entry(vec![Asked::CompleteRun(run_of(&world, &work))]);
     assert_eq!(world.news(), []);
-    world.ask(Kind::Edit(Edit { gift: "g1".into(), recipient: Some(eve()), ..Edit::default() })).expect("edited");
+    world.ask(Kind::Edit(Edit { gift_id: "g1".into(), recipient: Some(eve()), ..Edit::default() })).expect("edited");
     assert_gone(&world, &bob());
-    erase(&mut world, &Person::Id(ann().id));
+    erase(&mut world, &PersonToErase::Id(ann().id));
     send(&mut world);
     assert_gone(&world, &ann());
 }
@@ -327,7 +334,7 @@ fn run_of(world: &World, work: &Work) -> CompleteRun {
     let topic = topics.into_iter().find(|topic| topic.name == work.topic).expect("a topic");
     let position =
         Position { due: Timestamp::from_millis(world.now), generation: Generation::from_number(work.generation) };
-    let success = Success { position, executor: "e-1".into(), counter: 1 };
+    let success = Success { position, executor: "e-1".into(), token_counter: 1 };
     run_codec::encode(LaneId::new(topic.id, Class::Low), 1, 1, [success].iter())
 }
 
@@ -338,12 +345,12 @@ fn a_dead_letter_does_not_outlive_its_place_in_the_list_of_notifications() {
     let reserved = world.notify();
     bounce(&mut world, &reserved);
     send(&mut world);
-    for _ in 0..KEPT_MAX {
+    for _ in 0..NOTIFICATIONS_PER_GIFT_MAX {
         world.pass(9 * HOUR);
         resend(&mut world);
         world.told();
     }
-    erase(&mut world, &Person::Id(ann().id));
+    erase(&mut world, &PersonToErase::Id(ann().id));
     assert_gone(&world, &ann());
 }
 
@@ -351,12 +358,12 @@ fn a_dead_letter_does_not_outlive_its_place_in_the_list_of_notifications() {
 fn the_cleanup_completes_the_erasures_of_level_3() {
     type Story = fn(&mut World);
     let stories: [(Story, Party); 3] = [
-        (|world| _ = erase(world, &Person::Id(ann().id)), ann()),
+        (|world| _ = erase(world, &PersonToErase::Id(ann().id)), ann()),
         (transfer, bob()),
         (
             |world| {
                 redeem(world);
-                erase(world, &Person::Phone(bob().phone));
+                erase(world, &PersonToErase::Phone(bob().phone));
             },
             bob(),
         ),
@@ -366,9 +373,9 @@ fn the_cleanup_completes_the_erasures_of_level_3() {
         story(&mut world);
         assert!(traces(&world, &person).contains(&person.phone), "level 3 keeps its rules");
         world.level = FEATURE_LEVEL;
-        assert_eq!(gift::is_cleaned(&world.store), Ok(false));
-        world.ask(Kind::Own(BusinessCommand::of::<Cleanup>(&()))).expect("applied");
+        assert_eq!(gift::is_level_4_cleanup_complete(&world.store), Ok(false));
+        world.ask(Kind::Business(BusinessCommand::wrap::<Level4Cleanup>(&()))).expect("applied");
         assert_gone(&world, &person);
-        assert_eq!(gift::is_cleaned(&world.store), Ok(true));
+        assert_eq!(gift::is_level_4_cleanup_complete(&world.store), Ok(true));
     }
 }

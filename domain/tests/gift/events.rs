@@ -39,7 +39,8 @@ fn names(world: &World) -> Vec<String> {
 }
 
 fn redeem(world: &mut World) {
-    let command = Redeem { code: world.code("g1"), request: request(1), shop: "종로점".into(), ..Redeem::default() };
+    let command =
+        Redeem { code_hash: world.code("g1"), request_id: request(1), shop: "종로점".into(), ..Redeem::default() };
     world.ask(Kind::Redeem(command)).expect("used");
 }
 
@@ -55,7 +56,7 @@ fn a_used_gift_has_one_event_for_each_change() {
     world.accepted("g1");
     let (to, draw) = (Some(Party { name: "하니".into(), ..friend() }), Some(world.draw()));
     world
-        .ask(Kind::Transfer(Transfer { link: world.link("g1"), request: request(2), to, secrets: draw }))
+        .ask(Kind::Transfer(Transfer { link_hash: world.link("g1"), request_id: request(2), to, secrets: draw }))
         .expect("transferred");
     redeem(&mut world);
     // This is a retry.
@@ -77,8 +78,8 @@ fn a_used_gift_has_one_event_for_each_change() {
 fn a_cancellation_and_its_refund_have_events_but_an_edit_has_none() {
     let mut world = with_topic();
     world.paid("g1");
-    world.ask(Kind::Edit(Edit { gift: "g1".into(), send_at: START + 2 * DAY, ..Edit::default() })).expect("edited");
-    world.ask(Kind::Cancel(Cancel { gift: "g1".into(), ..Cancel::default() })).expect("cancelled");
+    world.ask(Kind::Edit(Edit { gift_id: "g1".into(), send_at: START + 2 * DAY, ..Edit::default() })).expect("edited");
+    world.ask(Kind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() })).expect("cancelled");
     world.refund("g1", RefundOutcome::Done);
     assert_eq!(names(&world), ["gift.reserved", "gift.cancelled", "gift.refunded"]);
     assert_eq!(payload(&world.events()[1])["sendAt"], "2027-01-17T08:00:00Z");
@@ -100,7 +101,7 @@ fn failures_have_events() {
     for (outcome, expected) in [(Outcome::Declined, vec!["gift.failed"]), (Outcome::NotReached, vec![])] {
         let mut world = with_topic();
         world.reserved("g1");
-        world.provider(Purpose::Pay, outcome, 0);
+        world.provider(Purpose::ConfirmPayment, outcome, 0);
         assert_eq!(names(&world), expected);
     }
     let mut world = with_topic();
@@ -121,7 +122,7 @@ fn failures_have_events() {
 fn an_event_is_retried_for_about_a_day_and_its_dead_letter_changes_nothing() {
     let mut world = with_topic();
     world.reserved("g1");
-    world.provider(Purpose::Pay, Outcome::Declined, 0);
+    world.provider(Purpose::ConfirmPayment, Outcome::Declined, 0);
     let (gift, mut attempts) = (world.gift("g1"), 0);
     while let Some(event) = world.live().into_iter().find(|view| view.topic == "gift-events") {
         world.pass_to(event.retry_at.map_or(world.now, |at| at.as_millis()));

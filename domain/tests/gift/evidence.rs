@@ -17,7 +17,7 @@ fn resumed(level: u32, recipient: Party) -> World {
     let command = Reserve { recipient: Some(recipient), ..world.reserve("g1") };
     let send_at = command.send_at;
     world.ask(Kind::Reserve(command)).expect("reserved");
-    world.provider(Purpose::Pay, Outcome::Captured, PRICE);
+    world.provider(Purpose::ConfirmPayment, Outcome::Captured, PRICE);
     world.pass_to(send_at);
     for nonce in NONCES {
         let command = BeginSend { nonce, ..world.begin_send("g1", 1) };
@@ -34,14 +34,14 @@ fn in_review(level: u32) -> World {
     let mut world = resumed(level, correspondent());
     let work = world.work(Purpose::Send);
     world.done(&work, Some(Kind::SendUnknown(SendUnknown { gift: "g1".into(), round: 1, ..Default::default() })));
-    let find = world.wait_for(Purpose::Find);
+    let find = world.wait_for(Purpose::CheckSend);
     world.done(&find, Some(report(SendCheckResult::Nothing, 0)));
     assert!(world.told().contains(&NotificationKind::Attention));
     world
 }
 
 fn report(found: SendCheckResult, nonce: u64) -> Kind {
-    Kind::ResolveSend(ResolveSend { gift: "g1".into(), found: found.into(), nonce, ..Default::default() })
+    Kind::ResolveSend(ResolveSend { gift: "g1".into(), check_result: found.into(), nonce, ..Default::default() })
 }
 
 #[test]
@@ -49,10 +49,10 @@ fn the_report_of_the_first_turn_settles_the_gift_however_late_it_is() {
     for mut world in [resumed(FEATURE_LEVEL, correspondent()), in_review(FEATURE_LEVEL)] {
         let mut sent = world.fork();
         sent.ask(report(SendCheckResult::Sent, NONCES[0])).expect("applied");
-        assert_eq!((sent.state("g1"), sent.gift("g1").attention), (State::Sent, false));
+        assert_eq!((sent.state("g1"), sent.gift("g1").needs_review), (State::Sent, false));
 
         world.ask(report(SendCheckResult::NotSent, NONCES[0])).expect("applied");
-        assert_eq!((world.state("g1"), world.gift("g1").attention), (State::Sending, false));
+        assert_eq!((world.state("g1"), world.gift("g1").needs_review), (State::Sending, false));
         world.pass(SECOND);
         let round = world.work(Purpose::Send).round();
         let turn = world.begin("g1", round);
@@ -84,7 +84,8 @@ fn the_recipient_of_a_gift_in_review_can_accept_it() {
         (FEATURE_LEVEL, State::Accepted, vec![NotificationKind::Sent, NotificationKind::Received]),
     ] {
         let mut world = in_review(level);
-        let is_rejected = world.ask(Kind::Accept(Accept { link: world.link("g1"), request: request(1) })).is_err();
-        assert_eq!((world.state("g1"), world.gift("g1").attention, world.told()), (state, is_rejected, news));
+        let is_rejected =
+            world.ask(Kind::Accept(Accept { link_hash: world.link("g1"), request_id: request(1) })).is_err();
+        assert_eq!((world.state("g1"), world.gift("g1").needs_review, world.told()), (state, is_rejected, news));
     }
 }

@@ -1,18 +1,18 @@
 //! The golden bytes of every key, record, payload, command and answer. `tests/golden/src/lib.rs` explains golden files.
 
 use bytes::Bytes;
-use domain::gift::prepared::{Begin, PreparedGift};
+use domain::gift::prepared::{BeginFirstTurn, PreparedGift};
 use domain::gift::{
     Accept, BeginSend, Cancel, Edit, Event, Expire, Gift, Party, Redeem, Remind, ResolveSend, SendAttempt, SendLater,
-    SendProgress, SendUnknown, SendWork, Transfer, Turn,
+    SendProgress, SendTurn, SendUnknown, SendWork, Transfer,
 };
 use domain::ledger::{Account, Movement};
 use domain::notification::{MaskedAddress, Notice, Notification, NotificationReport};
-use domain::payment::{PayWork, Payment, RefundOutcome, RefundWork, Resolve, ResolveRefund, RetryRefund};
+use domain::payment::{PayWork, Payment, RefundOutcome, RefundWork, ResolvePayment, ResolveRefund, RetryRefund};
 use domain::product::{Product, PutProduct};
 use domain::shop::{
-    AddTerminal, CountAttempt, CountedAttempt, ForgetAttempt, PutShop, RevokeTerminal, Shop, Terminal, UnlockTerminal,
-    Verdict,
+    AddTerminal, AttemptDecision, CountAttempt, CountedAttempt, ForgetAttempt, PutShop, RevokeTerminal, Shop, Terminal,
+    UnlockTerminal,
 };
 use domain::{Command, Kind, Refusal, Reply, keys, triggers};
 use golden::Golden;
@@ -27,7 +27,7 @@ use crate::world::{
 
 fn local() -> Option<LocalTime> {
     let (date_time, zone, tzdb) = ("2027-02-14T00:00:00".into(), "Asia/Seoul".into(), "2026a".into());
-    Some(LocalTime { date_time, zone, policy: 2, tzdb })
+    Some(LocalTime { date_time, zone, policy: 2, tzdb_version: tzdb })
 }
 
 fn attempt(channel: i32) -> SendAttempt {
@@ -50,16 +50,16 @@ fn gift() -> Gift {
         message: "축하해".into(),
         product: product(),
         send_at: 1,
-        local: local(),
+        send_at_local: local(),
         state: 4,
         secrets: Some(draw(3)),
-        sending: Some(SendProgress {
+        send_progress: Some(SendProgress {
             round: 2,
-            begun: Some(attempt(1)),
-            rejected: vec![attempt(2)],
-            sent: Some(attempt(3)),
-            failures: 1,
-            waiting_since: 12,
+            attempt_in_flight: Some(attempt(1)),
+            rejected_attempts: vec![attempt(2)],
+            accepted_attempt: Some(attempt(3)),
+            failed_rounds: 1,
+            outage_since: 12,
             // The other fields are newer than the golden file.
             ..SendProgress::default()
         }),
@@ -67,28 +67,28 @@ fn gift() -> Gift {
         remind_at: vec![3, 4],
         transferred: true,
         events: vec![Event { at: 5, state: 1, what: "reserved".into(), log_index: 6 }],
-        requests: vec![Bytes::from(vec![5; 17])],
+        recent_requests: vec![Bytes::from(vec![5; 17])],
         version: 7,
         created_generation: 8,
         created: 9,
-        fingerprint: 10,
-        send_trigger: "s".into(),
-        lifetime_timer: "c".into(),
+        reservation_fingerprint: 10,
+        send_trigger_id: "s".into(),
+        lifetime_timer_id: "c".into(),
         trouble: "t".into(),
-        holder: 2,
+        holder_number: 2,
         shop: "shop-1".into(),
-        attention: true,
-        next_reminder: 1,
+        needs_review: true,
+        next_reminder_index: 1,
         is_cancel_requested: false,
-        unpaid: false,
+        has_failed_unpaid: false,
         is_link_undelivered: false,
         sender_erased: false,
         recipient_erased: false,
         former_recipient_erased: false,
         restored_at: 0,
-        restored: None,
+        restore_marks: None,
         resent_at: Vec::new(),
-        arrived: false,
+        has_link_arrived: false,
         redemption: None,
     }
 }
@@ -107,9 +107,9 @@ fn payment() -> Payment {
         refund: 3,
         refunded_at: 2,
         error: "e".into(),
-        queries: 3,
+        status_query_count: 3,
         created_generation: 4,
-        trigger: "q".into(),
+        trigger_id: "q".into(),
         // These fields are newer than the golden file.
         refund_reason: String::new(),
         may_still_be_captured: false,
@@ -123,19 +123,19 @@ fn keys_of_every_table(golden: &mut Golden) {
         ("product", keys::product("shop", "coffee")),
         ("gift", keys::gift("shop", "g-1")),
         ("gift-of-sender", keys::gift_of_sender("shop", "kim", made)),
-        ("link", keys::link("shop", &[7; 32])),
-        ("code", keys::code("shop", &[8; 32])),
+        ("link", keys::gift_of_link("shop", &[7; 32])),
+        ("code", keys::gift_of_code("shop", &[8; 32])),
         ("payment", keys::payment("shop", "g-1")),
-        ("journal", keys::journal("shop", time, made, 2)),
-        ("day", keys::day("shop", 20_863, Account::Held as u8)),
-        ("attention", keys::attention("shop", "g-1")),
+        ("journal", keys::ledger_journal("shop", time, made, 2)),
+        ("day", keys::ledger_day("shop", 20_863, Account::Held as u8)),
+        ("attention", keys::gift_needing_review("shop", "g-1")),
         ("notifications", keys::notifications("shop", "g-1")),
         ("shop", keys::shop("shop", "jongno")),
         ("terminal", keys::terminal("shop", "jongno", "till-1")),
     ] {
         golden.bytes(&format!("key-{name}"), &today);
     }
-    golden.bytes("trigger-id-of-shop", triggers::id_of_shop("jongno", 4_097).as_bytes());
+    golden.bytes("trigger-id-of-shop", triggers::shop_alert_id("jongno", 4_097).as_bytes());
     golden.bytes("trigger-id", triggers::id("g-1", triggers::Purpose::Send, 4_097).as_bytes());
 }
 
@@ -143,8 +143,8 @@ fn commands_about_shops() -> [(&'static str, Kind); 7] {
     let (shop, terminal, number) = ("jongno".to_owned(), "till-1".to_owned(), 4_097);
     let (secret, code, request) = (Bytes::from(vec![3; 16]), Bytes::from(vec![2; 32]), request(7));
     let redeem = Redeem {
-        code: code.clone(),
-        request: request.clone(),
+        code_hash: code.clone(),
+        request_id: request.clone(),
         shop: shop.clone(),
         terminal: terminal.clone(),
         shop_key: None,
@@ -152,28 +152,44 @@ fn commands_about_shops() -> [(&'static str, Kind); 7] {
     let add = AddTerminal {
         shop: shop.clone(),
         terminal: terminal.clone(),
-        secret: secret.clone(),
-        request: request.clone(),
+        secret_hash: secret.clone(),
+        request_id: request.clone(),
     };
     [
         ("redeem-at-terminal", Kind::Redeem(redeem)),
         ("put-shop", Kind::PutShop(PutShop { id: shop.clone(), name: "종로점".into(), expected_version: 2 })),
         ("add-terminal", Kind::AddTerminal(add)),
         ("revoke-terminal", Kind::RevokeTerminal(RevokeTerminal { shop: shop.clone(), terminal: terminal.clone() })),
-        ("count", Kind::Count(CountAttempt { shop: shop.clone(), terminal: terminal.clone(), secret, code, request })),
-        ("forget", Kind::Forget(ForgetAttempt { shop: shop.clone(), terminal: terminal.clone(), number })),
-        ("unlock", Kind::Unlock(UnlockTerminal { shop, terminal })),
+        (
+            "count",
+            Kind::CountTerminalAttempt(CountAttempt {
+                shop: shop.clone(),
+                terminal: terminal.clone(),
+                secret_hash: secret,
+                code_hash: code,
+                request_id: request,
+            }),
+        ),
+        (
+            "forget",
+            Kind::ForgetTerminalAttempt(ForgetAttempt {
+                shop: shop.clone(),
+                terminal: terminal.clone(),
+                attempt_number: number,
+            }),
+        ),
+        ("unlock", Kind::UnlockTerminal(UnlockTerminal { shop, terminal })),
     ]
 }
 
 fn commands_of_operators() -> [(&'static str, Kind); 3] {
     let request = request(7);
-    let resolve = Resolve { request: request.clone(), ..resolve("g-1", true, 4_501) };
-    let resolve_refund = ResolveRefund { request: request.clone(), ..resolve_refund("g-1") };
+    let resolve = ResolvePayment { request_id: request.clone(), ..resolve("g-1", true, 4_501) };
+    let resolve_refund = ResolveRefund { request_id: request.clone(), ..resolve_refund("g-1") };
     [
         ("resolve-payment", Kind::ResolvePayment(resolve)),
         ("resolve-refund", Kind::ResolveRefund(resolve_refund)),
-        ("retry-refund", Kind::RetryRefund(RetryRefund { request, ..retry_refund("g-1") })),
+        ("retry-refund", Kind::RetryRefund(RetryRefund { request_id: request, ..retry_refund("g-1") })),
     ]
 }
 
@@ -187,42 +203,42 @@ fn commands_of_every_kind(golden: &mut Golden) {
     let unknown = |turn| SendUnknown { gift: "g-1".into(), round: 2, error: "e".into(), turn };
     let kinds = [
         ("put-product", Kind::PutProduct(PutProduct { product: product(), expected_version: 2 })),
-        ("reserve", Kind::Reserve(domain::gift::Reserve { local: local(), ..reserve("g-1", 5) })),
+        ("reserve", Kind::Reserve(domain::gift::Reserve { send_at_local: local(), ..reserve("g-1", 5) })),
         ("settle", settle("g-1", domain::payment::Outcome::Unknown, 4_500)),
         ("settle-refund", settle_refund("g-1", RefundOutcome::Refused)),
         (
             "edit",
             Kind::Edit(Edit {
-                gift: id.clone(),
-                request: request.clone(),
+                gift_id: id.clone(),
+                request_id: request.clone(),
                 expected_version: 3,
                 recipient: party(),
                 message: Some(String::new()),
                 send_at: 4,
-                local: local(),
-                sender: "kim".into(),
+                send_at_local: local(),
+                expected_sender_id: "kim".into(),
                 secrets: None,
-                checksum: 0,
+                request_checksum: 0,
             }),
         ),
         (
             "edit-address",
-            Kind::Edit(Edit { gift: id.clone(), recipient: party(), secrets: Some(draw(3)), ..Edit::default() }),
+            Kind::Edit(Edit { gift_id: id.clone(), recipient: party(), secrets: Some(draw(3)), ..Edit::default() }),
         ),
         (
             "cancel",
             Kind::Cancel(Cancel {
-                gift: id.clone(),
-                request: request.clone(),
+                gift_id: id.clone(),
+                request_id: request.clone(),
                 expected_version: 3,
-                sender: "kim".into(),
+                expected_sender_id: "kim".into(),
                 by_seller: false,
             }),
         ),
         (
             "begin-send",
             Kind::BeginSend(BeginSend {
-                gift: id.clone(),
+                gift_id: id.clone(),
                 round: 2,
                 rejected: vec![attempt(1)],
                 secrets: Some(draw(3)),
@@ -231,7 +247,7 @@ fn commands_of_every_kind(golden: &mut Golden) {
                 ..BeginSend::default()
             }),
         ),
-        ("begin-send-again", Kind::BeginSend(BeginSend { gift: id.clone(), turn: 3, ..BeginSend::default() })),
+        ("begin-send-again", Kind::BeginSend(BeginSend { gift_id: id.clone(), turn: 3, ..BeginSend::default() })),
         ("sent", taken("g-1", 2, 3)),
         ("send-later", Kind::SendLater(later(0))),
         ("send-later-of-turn", Kind::SendLater(later(3))),
@@ -241,22 +257,33 @@ fn commands_of_every_kind(golden: &mut Golden) {
             "resolve-send",
             Kind::ResolveSend(ResolveSend {
                 gift: id.clone(),
-                found: 2,
+                check_result: 2,
                 provider_id: "m".into(),
-                by: "lee".into(),
+                reported_by: "lee".into(),
                 ..Default::default()
             }),
         ),
-        ("accept", Kind::Accept(Accept { link: link.clone(), request: request.clone() })),
-        ("transfer", Kind::Transfer(Transfer { link, request: request.clone(), to: party(), secrets: Some(draw(4)) })),
-        ("redeem", Kind::Redeem(Redeem { code, request, shop: "shop-1".into(), ..Redeem::default() })),
-        ("remind", Kind::Remind(Remind { gift: id.clone(), number: 1 })),
-        ("expire", Kind::Expire(Expire { gift: id.clone() })),
+        ("accept", Kind::Accept(Accept { link_hash: link.clone(), request_id: request.clone() })),
+        (
+            "transfer",
+            Kind::Transfer(Transfer {
+                link_hash: link,
+                request_id: request.clone(),
+                to: party(),
+                secrets: Some(draw(4)),
+            }),
+        ),
+        (
+            "redeem",
+            Kind::Redeem(Redeem { code_hash: code, request_id: request, shop: "shop-1".into(), ..Redeem::default() }),
+        ),
+        ("remind", Kind::Remind(Remind { gift_id: id.clone(), reminder_index: 1 })),
+        ("expire", Kind::Expire(Expire { gift_id: id.clone() })),
         (
             "told",
-            Kind::Told(NotificationReport {
+            Kind::ReportNotification(NotificationReport {
                 gift: id,
-                number: 4_097,
+                trigger_number: 4_097,
                 channel: 2,
                 provider_id: "m-1".into(),
                 is_obsolete: true,
@@ -279,7 +306,7 @@ fn golden_bytes_survive_a_round_trip() {
     record(&mut golden, "payment", payment());
     record(&mut golden, "payment-refunded", Payment { refund_reason: "not used".into(), ..payment() });
     record(&mut golden, "product", product().expect("one"));
-    record(&mut golden, "movement", Movement { payment: "g-1".into(), from: 1, to: 2, won: 4_500 });
+    record(&mut golden, "movement", Movement { payment_id: "g-1".into(), from: 1, to: 2, won: 4_500 });
     let work = SendWork { gift: "g-1".into(), round: 2, ..SendWork::default() };
     message(&mut golden, "send-work", work.clone());
     message(&mut golden, "send-work-taken", SendWork { channel: 2, provider_id: "m-1".into(), ..work });
@@ -327,56 +354,77 @@ fn golden_bytes_survive_a_round_trip() {
     let terminal = Terminal {
         shop: shop.clone(),
         id: "till-1".into(),
-        secret: Bytes::from(vec![3; 16]),
-        added: 1,
-        revoked: 2,
-        request: request(7),
-        counted: vec![CountedAttempt { number: 4_097, at: 3, request: request(8), code: Bytes::from(vec![2; 32]) }],
-        alert: "a".into(),
+        secret_hash: Bytes::from(vec![3; 16]),
+        added_at: 1,
+        revoked_at: 2,
+        request_id: request(7),
+        counted_attempts: vec![CountedAttempt {
+            number: 4_097,
+            at: 3,
+            request_id: request(8),
+            code_hash: Bytes::from(vec![2; 32]),
+        }],
+        alert_trigger_id: "a".into(),
     };
     record(&mut golden, "terminal", terminal.clone());
-    let shop = Shop { id: shop, name: "종로점".into(), version: 2, terminals: 3 };
+    let shop = Shop { id: shop, name: "종로점".into(), version: 2, terminal_count: 3 };
     record(&mut golden, "shop", shop.clone());
-    let verdict = Some(Verdict { kind: 1, number: 4_097, locks: true });
-    let reply = Reply { shop: Some(shop), terminal: Some(terminal), verdict, ..Reply::default() };
+    let verdict = Some(AttemptDecision { kind: 1, attempt_number: 4_097, locks_terminal: true });
+    let reply = Reply { shop: Some(shop), terminal: Some(terminal), terminal_verdict: verdict, ..Reply::default() };
     message(&mut golden, "reply-of-shop", reply);
     let notification = Notification {
-        number: 4_097,
+        trigger_number: 4_097,
         news: 7,
-        at: 1,
+        created_at: 1,
         to: "김***".into(),
         addresses: vec![MaskedAddress { channel: 2, address: "***78".into() }],
         status: 1,
-        since: 2,
+        ended_at: 2,
         channel: 2,
         provider_id: "m-1".into(),
         // These fields are newer than the golden file.
-        holder: 0,
+        holder_number: 0,
         undelivered: false,
     };
     record(&mut golden, "notification", notification.clone());
-    record(&mut golden, "notification-undelivered", Notification { holder: 2, undelivered: true, ..notification });
+    record(
+        &mut golden,
+        "notification-undelivered",
+        Notification { holder_number: 2, undelivered: true, ..notification },
+    );
     record(&mut golden, "gift-untold", Gift { is_link_undelivered: true, ..gift() });
     let (field, expected) = ("f".to_owned(), "x".to_owned());
     message(
         &mut golden,
         "refusal",
-        Refusal { reason: 4, field, expected, state: 3, wanted: 9, version: 7, ..Refusal::default() },
+        Refusal { reason: 4, field, expected, state: 3, target_state: 9, current_version: 7, ..Refusal::default() },
     );
-    message(&mut golden, "refusal-locked", Refusal::locked(Timestamp::from_millis(9), Timestamp::from_millis(4)));
+    message(
+        &mut golden,
+        "refusal-locked",
+        Refusal::terminal_locked(Timestamp::from_millis(9), Timestamp::from_millis(4)),
+    );
     message(&mut golden, "refusal-of-payment", Refusal::no_review_needed("refund", "DONE", "REQUESTED"));
-    let turn = Turn { channel: 2, resumed: true, begun_at: 3, over: true, gift: None, number: 0, later: false };
-    message(&mut golden, "turn-numbered", Turn { number: 3, ..turn.clone() });
-    message(&mut golden, "turn-later", Turn { number: 3, later: true, ..Turn::default() });
+    let turn = SendTurn { channel: 2, resumed: true, begun_at: 3, over: true, gift: None, number: 0, later: false };
+    message(&mut golden, "turn-numbered", SendTurn { number: 3, ..turn.clone() });
+    message(&mut golden, "turn-later", SendTurn { number: 3, later: true, ..SendTurn::default() });
     message(&mut golden, "attempt-of-account", SendAttempt { is_account_error: true, ..attempt(2) });
     let outcome = domain::payment::Outcome::Captured.into();
     let settle =
         domain::payment::SettlePayment { outcome, refundable_until: 9, ..domain::payment::SettlePayment::default() };
     message(&mut golden, "settle-refundable", settle);
-    message(&mut golden, "sending-numbered", SendProgress { round: 2, turns: 3, ..SendProgress::default() });
+    message(&mut golden, "sending-numbered", SendProgress { round: 2, turn_count: 3, ..SendProgress::default() });
     let (nonce, channels) = (0x0102_0304_0506_0708, vec![1]);
-    message(&mut golden, "sending-with-nonce", SendProgress { nonce, was_resumed: true, ..SendProgress::default() });
-    message(&mut golden, "sending-with-first-nonce", SendProgress { first_nonce: nonce, ..SendProgress::default() });
+    message(
+        &mut golden,
+        "sending-with-nonce",
+        SendProgress { newest_turn_nonce: nonce, was_resumed: true, ..SendProgress::default() },
+    );
+    message(
+        &mut golden,
+        "sending-with-first-nonce",
+        SendProgress { resumed_attempt_nonce: nonce, ..SendProgress::default() },
+    );
     message(
         &mut golden,
         "resolve-send-with-nonce",
@@ -384,12 +432,12 @@ fn golden_bytes_survive_a_round_trip() {
     );
     let begin = BeginSend { without_provider: channels.clone(), nonce, ..BeginSend::default() };
     message(&mut golden, "begin-send-with-nonce", begin);
-    let begin = Begin { passed_over: channels.clone(), channel: 2, nonce, ..Begin::default() };
+    let begin = BeginFirstTurn { skipped_channels: channels.clone(), channel: 2, nonce, ..BeginFirstTurn::default() };
     message(&mut golden, "begin-prepared-with-nonce", begin);
     message(
         &mut golden,
         "prepared-with-nonce",
-        PreparedGift { passed_over: channels, nonce, ..PreparedGift::default() },
+        PreparedGift { skipped_channels: channels, nonce, ..PreparedGift::default() },
     );
     let turn = Some(turn);
     let (gift, payment) = (Some(gift()), Some(payment()));

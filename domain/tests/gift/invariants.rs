@@ -88,21 +88,21 @@ fn transitions(before: &BTreeMap<String, Gift>, after: &BTreeMap<String, Gift>, 
         let is_returned = path == [State::Used, State::Accepted]
             && gift.events.last().is_some_and(|event| event.what == "its use was returned");
         assert!(
-            is_returned || path.windows(2).all(|step| step[0] == step[1] || step[0].leads_to(step[1])),
+            is_returned || path.windows(2).all(|step| step[0] == step[1] || step[0].can_transition_to(step[1])),
             "{id}: {path:?}"
         );
         let version = before.get(id).map_or(0, |gift| gift.version);
         assert!(gift.version >= version, "{id}: version {version} → {}", gift.version);
         // Settling a prepared gift gives it its first timer.
         let settled = |old: &Gift| {
-            old.lifetime_timer.is_empty()
-                && Gift { lifetime_timer: String::new(), next_reminder: 0, ..gift.clone() } == *old
+            old.lifetime_timer_id.is_empty()
+                && Gift { lifetime_timer_id: String::new(), next_reminder_index: 0, ..gift.clone() } == *old
         };
         let is_same = before.get(id).is_some_and(|old| old == gift || settled(old));
         assert!(is_same || gift.version > version, "{id} changed and kept its version");
     }
     for (id, gift) in before {
-        let may_go = gift.state() == State::PendingPayment || gift.has_ended() && !gift.attention;
+        let may_go = gift.state() == State::PendingPayment || gift.has_ended() && !gift.needs_review;
         assert!(after.contains_key(id) || may_go, "{id} is gone, it was {gift:?}");
     }
 }
@@ -132,8 +132,10 @@ fn events(earlier: &MemoryStore, store: &MemoryStore) {
             state => (state != old.state()).then(|| state.name()),
         };
         let is_new = |view: &&TriggerView| {
-            let named = triggers::parse(&view.id).expect("a trigger of a gift");
-            named.purpose == Purpose::Event && named.subject == *id && read::get(earlier, SHOP, &view.id) == Ok(None)
+            let named = triggers::parse_id(&view.id).expect("a trigger of a gift");
+            named.purpose == Purpose::GiftEvent
+                && named.subject == *id
+                && read::get(earlier, SHOP, &view.id) == Ok(None)
         };
         let reported = |view: &TriggerView| {
             let content = read::get(store, SHOP, &view.id).expect("read").and_then(|view| view.content);
@@ -153,7 +155,7 @@ fn events(earlier: &MemoryStore, store: &MemoryStore) {
 /// Checks that the ledger agrees with the gifts and payments.
 fn money(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, payments: &BTreeMap<String, Payment>, now: u64) {
     let report = report(store, SHOP, Timestamp::from_millis(now)).expect("read");
-    assert_eq!(report.difference(), 0, "{report:?}");
+    assert_eq!(report.imbalance(), 0, "{report:?}");
     let (mut held, mut in_transit, mut delivered, mut refunded) = (0, 0, 0, 0);
     assert_eq!(gifts.keys().collect::<Vec<_>>(), payments.keys().collect::<Vec<_>>());
     for (id, payment) in payments {
@@ -170,10 +172,10 @@ fn money(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, payments: &BTreeMa
             other => panic!("{id}: {other:?} with {won} won"),
         };
         *account += won;
-        assert!(payment.refund() != RefundState::Failed || gift.attention, "{id}: nobody sees to {payment:?}");
+        assert!(payment.refund() != RefundState::Failed || gift.needs_review, "{id}: nobody sees to {payment:?}");
         let paid = payment.state() == PaymentState::Done;
         assert!(!paid || payment.captured_won == payment.amount_won, "{payment:?}");
-        assert_eq!(payment.is_open(), gift.state() == State::PendingPayment, "{payment:?}");
+        assert_eq!(payment.awaits_result(), gift.state() == State::PendingPayment, "{payment:?}");
     }
     for deleted in records::<Payment>(store, keys::ARCHIVED_PAYMENT).values() {
         refunded += deleted.refunded_won() as i64;
@@ -185,15 +187,15 @@ fn money(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, payments: &BTreeMa
 
 /// Checks that prepared gifts are stored as RESERVED, and that exactly the sent ones wait to be settled.
 fn preparations(store: &MemoryStore) -> BTreeMap<String, PreparedGift> {
-    let prepared: BTreeMap<String, PreparedGift> = records(store, keys::PREPARED);
+    let prepared: BTreeMap<String, PreparedGift> = records(store, keys::PREPARED_GIFT);
     for (id, row) in &prepared {
         let gift: Gift = stored::read(store, "gift", &keys::gift(SHOP, id)).expect("read").expect("a gift");
         assert_eq!((gift.state(), gift.send_at), (State::Reserved, row.send_at), "{id}");
-        assert_eq!(row.begun.is_none(), row.version == gift.version, "{id}");
+        assert_eq!(row.begin_entry.is_none(), row.version == gift.version, "{id}");
     }
-    let waiting = domain::gift::prepared::unsettled(store, 0, usize::MAX).expect("read");
-    let sent = prepared.iter().filter(|(_, row)| row.sent.is_some()).map(|(id, row)| (row.version, id.clone()));
-    assert_eq!(BTreeMap::from_iter(waiting.into_iter().map(|(number, one)| (number, one.gift))), sent.collect());
+    let waiting = domain::gift::prepared::list_unsettled(store, 0, usize::MAX).expect("read");
+    let sent = prepared.iter().filter(|(_, row)| row.sent_entry.is_some()).map(|(id, row)| (row.version, id.clone()));
+    assert_eq!(BTreeMap::from_iter(waiting.into_iter().map(|(number, one)| (number, one.gift_id))), sent.collect());
     prepared
 }
 
@@ -207,11 +209,12 @@ fn secrets(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, prepared: &BTree
     let owner = |value: Vec<u8>| String::from_utf8(value).expect("an id");
     // A restore can give a gift a second link and code.
     let is_former = |(hash, id): &(Vec<u8>, Vec<u8>)| {
-        let restored = gifts[&owner(id.clone())].restored.as_ref();
-        restored.is_some_and(|restored| restored.former_link == *hash || restored.former_code == *hash)
+        let restored = gifts[&owner(id.clone())].restore_marks.as_ref();
+        restored
+            .is_some_and(|restored| restored.pre_restore_link_hash == *hash || restored.pre_restore_code_hash == *hash)
     };
     let mut with_code = BTreeSet::new();
-    for (hash, id) in rows(store, keys::CODE).into_iter().filter(|row| !is_former(row)) {
+    for (hash, id) in rows(store, keys::GIFT_OF_CODE).into_iter().filter(|row| !is_former(row)) {
         let id = owner(id);
         let code = gifts[&id].secrets.as_ref().and_then(|draw| draw.code.as_ref()).expect("a code");
         assert_eq!(code.hash, hash, "{id}: a code that is not its own");
@@ -219,7 +222,7 @@ fn secrets(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, prepared: &BTree
     }
     let mut with_link = BTreeSet::new();
     let mut links: BTreeMap<String, usize> = BTreeMap::new();
-    for (hash, id) in rows(store, keys::LINK).into_iter().filter(|row| !is_former(row)) {
+    for (hash, id) in rows(store, keys::GIFT_OF_LINK).into_iter().filter(|row| !is_former(row)) {
         let id = owner(id);
         let link = gifts[&id].secrets.as_ref().and_then(|draw| draw.link.as_ref()).expect("a link");
         if link.hash == hash {
@@ -237,7 +240,7 @@ fn secrets(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, prepared: &BTree
         assert_eq!(links.get(id).copied().unwrap_or(0), expected, "{id}: links");
         let drawn = match gift.state() {
             State::PendingPayment | State::Reserved => false,
-            State::Cancelled => gift.sending.as_ref().is_some_and(|sending| sending.sent.is_some()),
+            State::Cancelled => gift.send_progress.as_ref().is_some_and(|sending| sending.accepted_attempt.is_some()),
             _ => true,
         };
         assert!(gift.secrets.is_none() || drawn || prepared.contains_key(id), "{id} has a code in {:?}", gift.state());
@@ -248,14 +251,17 @@ fn secrets(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, prepared: &BTree
 
 /// Checks that the indexes match the gifts, and that records stay small.
 fn lists(store: &MemoryStore, gifts: &BTreeMap<String, Gift>) {
-    let waiting: BTreeSet<String> =
-        rows(store, keys::ATTENTION).into_iter().map(|(id, _)| String::from_utf8(id).expect("an id")).collect();
-    let flagged: BTreeSet<String> = gifts.values().filter(|gift| gift.attention).map(|gift| gift.id.clone()).collect();
+    let waiting: BTreeSet<String> = rows(store, keys::GIFT_NEEDING_REVIEW)
+        .into_iter()
+        .map(|(id, _)| String::from_utf8(id).expect("an id"))
+        .collect();
+    let flagged: BTreeSet<String> =
+        gifts.values().filter(|gift| gift.needs_review).map(|gift| gift.id.clone()).collect();
     assert_eq!(waiting, flagged, "the list of what waits for a human, and the gifts");
     assert_eq!(rows(store, keys::GIFT_OF_SENDER).len(), gifts.len(), "the lists of senders");
     for gift in gifts.values() {
-        assert!(gift.events.len() <= 48 && gift.requests.len() <= 8 && gift.resent_at.len() <= 3, "{gift:?}");
-        assert!(gift.sending.as_ref().is_none_or(|sending| sending.rejected.len() <= 3), "{gift:?}");
+        assert!(gift.events.len() <= 48 && gift.recent_requests.len() <= 8 && gift.resent_at.len() <= 3, "{gift:?}");
+        assert!(gift.send_progress.as_ref().is_none_or(|sending| sending.rejected_attempts.len() <= 3), "{gift:?}");
     }
 }
 
@@ -271,11 +277,11 @@ fn send_times(before: &MemoryStore, store: &MemoryStore, old: &BTreeMap<String, 
     assert_eq!(index.len(), rows(store, keys::GIFT_OF_DAY).len(), "a gift is indexed on two days");
     for (id, row) in &index {
         let send_at = gifts[id].send_at;
-        let day = Day::of(Timestamp::from_millis(send_at)).0;
+        let day = Day::containing(Timestamp::from_millis(send_at)).0;
         assert_eq!(*row, [&day.to_be_bytes()[..], &stored::encode(&send_at)].concat(), "{id}");
     }
     let has_level = read::meta(store).expect("read").feature_level >= LEVEL_0_3;
-    let is_complete = domain::gift::is_indexed(store).expect("read");
+    let is_complete = domain::gift::is_index_backfill_complete(store).expect("read");
     assert!(has_level || index.is_empty());
     for id in gifts.keys().filter(|id| has_level && !index.contains_key(*id)) {
         assert!(old.contains_key(id) && !earlier.contains_key(id) && !is_complete, "{id} is not indexed");
@@ -302,13 +308,16 @@ fn phones(before: &MemoryStore, store: &MemoryStore, old: &BTreeMap<String, Gift
         newer.extend(numbers.chain(of_id).map(|term| keys::gift_of_phone(SHOP, &term, id)));
     }
     let (all, wanted) = (indexed(store), expected(gifts));
-    assert!(newer.is_subset(&all) || domain::gift::is_cleaned(store) == Ok(false), "a term is not indexed");
+    assert!(
+        newer.is_subset(&all) || domain::gift::is_level_4_cleanup_complete(store) == Ok(false),
+        "a term is not indexed"
+    );
     let index = &all - &(&newer - &wanted);
     assert!(index.is_subset(&wanted), "a number is indexed that its gift does not have");
     if read::meta(store).expect("read").feature_level < LEVEL_0_3 {
         assert!(all.is_empty());
     } else if index != wanted {
-        assert_eq!(domain::gift::is_indexed(store), Ok(false), "a number is not indexed");
+        assert_eq!(domain::gift::is_index_backfill_complete(store), Ok(false), "a number is not indexed");
         assert!((&wanted - &index).is_subset(&(&expected(old) - &indexed(before))), "a new number is not indexed");
     }
 }
@@ -324,7 +333,7 @@ fn progress(
     let ids: BTreeSet<&str> = live.iter().map(|view| view.id.as_str()).collect();
     let mut of: BTreeMap<String, Vec<(Purpose, Outcome)>> = BTreeMap::new();
     for view in &live {
-        let named = triggers::parse(&view.id).expect("a trigger of a gift");
+        let named = triggers::parse_id(&view.id).expect("a trigger of a gift");
         of.entry(named.subject).or_default().push((named.purpose, view.state));
     }
     for (id, gift) in gifts {
@@ -332,20 +341,21 @@ fn progress(
         let own = of.get(id).map_or(&[][..], Vec::as_slice);
         let any = |wanted: Purpose| own.iter().any(|(purpose, _)| *purpose == wanted);
         let moved = match gift.state() {
-            State::PendingPayment => ids.contains(payment.trigger.as_str()),
-            State::Reserved | State::Sending => ids.contains(gift.send_trigger.as_str()),
-            State::SendUnknown => any(Purpose::Find),
+            State::PendingPayment => ids.contains(payment.trigger_id.as_str()),
+            State::Reserved | State::Sending => ids.contains(gift.send_trigger_id.as_str()),
+            State::SendUnknown => any(Purpose::CheckSend),
             State::Sent if prepared.contains_key(id) => true,
-            State::Sent | State::Accepted => ids.contains(gift.lifetime_timer.as_str()),
+            State::Sent | State::Accepted => ids.contains(gift.lifetime_timer_id.as_str()),
             State::Failed | State::Cancelled | State::Expired => {
                 payment.refund() == RefundState::None || any(Purpose::Refund)
             }
             State::Used | State::Refunded | State::Unspecified => true,
         };
-        assert!(moved || gift.attention, "{id} is stuck in {:?}: {own:?}", gift.state());
+        assert!(moved || gift.needs_review, "{id} is stuck in {:?}: {own:?}", gift.state());
         // Notifications, delivery checks and events grow with the channels and changes, so they are not limited here.
         let waiting = |(purpose, state): &&(Purpose, Outcome)| {
-            !matches!(purpose, Purpose::Notify | Purpose::Find | Purpose::Event) && *state == Outcome::Scheduled
+            !matches!(purpose, Purpose::Notify | Purpose::CheckSend | Purpose::GiftEvent)
+                && *state == Outcome::Scheduled
         };
         assert!(own.iter().filter(waiting).count() <= 2, "{id} holds {own:?}");
         let clocks = own.iter().filter(|(purpose, state)| {
@@ -361,10 +371,14 @@ fn news(store: &MemoryStore, gifts: &BTreeMap<String, Gift>) {
         let id = String::from_utf8(id).expect("an id");
         assert!(gifts.contains_key(&id), "news about {id}, which is gone");
         let kept = notification::list(store, SHOP, &id).expect("read");
-        assert!((1..=notification::KEPT_MAX).contains(&kept.len()), "{id}: {} pieces of news", kept.len());
-        assert!(kept.is_sorted_by(|a, b| a.number < b.number), "{kept:?}");
+        assert!(
+            (1..=notification::NOTIFICATIONS_PER_GIFT_MAX).contains(&kept.len()),
+            "{id}: {} pieces of news",
+            kept.len()
+        );
+        assert!(kept.is_sorted_by(|a, b| a.trigger_number < b.trigger_number), "{kept:?}");
         for one in &kept {
-            assert_eq!(one.status() == NotificationStatus::Open, one.since == 0, "{one:?}");
+            assert_eq!(one.status() == NotificationStatus::Pending, one.ended_at == 0, "{one:?}");
             assert!(one.status() == NotificationStatus::Sent || one.provider_id.is_empty(), "{one:?}");
             assert!(
                 !one.addresses.is_empty() && one.addresses.iter().all(|way| !way.address.contains("1234")),
@@ -373,11 +387,15 @@ fn news(store: &MemoryStore, gifts: &BTreeMap<String, Gift>) {
         }
     }
     for view in live(store) {
-        let named = triggers::parse(&view.id).expect("a trigger of a gift");
+        let named = triggers::parse_id(&view.id).expect("a trigger of a gift");
         if named.purpose == Purpose::Notify && gifts.contains_key(&named.subject) {
             let kept = notification::list(store, SHOP, &named.subject).expect("read");
-            let known = kept.iter().any(|one| one.number == named.number);
-            assert!(known || kept.len() == notification::KEPT_MAX, "nobody knows of {}: {kept:?}", view.id);
+            let known = kept.iter().any(|one| one.trigger_number == named.number);
+            assert!(
+                known || kept.len() == notification::NOTIFICATIONS_PER_GIFT_MAX,
+                "nobody knows of {}: {kept:?}",
+                view.id
+            );
         }
     }
 }
@@ -389,16 +407,20 @@ fn shops(store: &MemoryStore, now: u64) {
     for (_, value) in rows(store, keys::TERMINAL) {
         let terminal: Terminal = stored::decode("terminal", &value).expect("a record");
         *of.entry(terminal.shop.clone()).or_default() += 1;
-        assert_eq!(terminal.revoked == 0, !terminal.secret.is_empty(), "{terminal:?}");
-        assert!(terminal.counted.len() <= FAILURES_MAX, "{terminal:?}");
-        assert!(terminal.counted.is_sorted_by(|a, b| a.number < b.number && a.at <= b.at), "{terminal:?}");
-        assert_eq!(terminal.alert.is_empty(), terminal.counted.len() < FAILURES_MAX, "{terminal:?}");
+        assert_eq!(terminal.revoked_at == 0, !terminal.secret_hash.is_empty(), "{terminal:?}");
+        assert!(terminal.counted_attempts.len() <= FAILURES_MAX, "{terminal:?}");
+        assert!(terminal.counted_attempts.is_sorted_by(|a, b| a.number < b.number && a.at <= b.at), "{terminal:?}");
+        assert_eq!(
+            terminal.alert_trigger_id.is_empty(),
+            terminal.counted_attempts.len() < FAILURES_MAX,
+            "{terminal:?}"
+        );
         let now = Timestamp::from_millis(now);
         let locked = terminal.locked_until(now).is_some();
-        assert_eq!(locked, terminal.failures(now) == FAILURES_MAX, "{terminal:?}");
+        assert_eq!(locked, terminal.failure_count(now) == FAILURES_MAX, "{terminal:?}");
     }
     let said: BTreeMap<String, u32> =
-        shops.iter().map(|(id, shop)| (id.clone(), shop.terminals)).filter(|(_, count)| *count > 0).collect();
+        shops.iter().map(|(id, shop)| (id.clone(), shop.terminal_count)).filter(|(_, count)| *count > 0).collect();
     assert_eq!(of, said, "terminals of each shop");
     for view in list_all(store) {
         let id = view.id.strip_prefix("bosingak.shop.{").and_then(|rest| rest.split_once('}')).map(|(id, _)| id);

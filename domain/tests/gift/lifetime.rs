@@ -52,7 +52,7 @@ fn an_unreachable_recipient_is_not_reminded_and_the_gift_records_it() {
         let command = Reserve { recipient: Some(recipient), ..world.reserve("g1") };
         let send_at = command.send_at;
         world.ask(Kind::Reserve(command)).expect("reserved");
-        world.provider(Purpose::Pay, Outcome::Captured, PRICE);
+        world.provider(Purpose::ConfirmPayment, Outcome::Captured, PRICE);
         world.pass_to(send_at);
         let work = world.work(Purpose::Send);
         let turn = world.begin("g1", work.round());
@@ -71,7 +71,7 @@ fn a_used_gift_sends_no_reminder() {
     let work = world.wait_for(Purpose::Remind);
     // The gift is used after the trigger fires and before the node runs it.
     let code = world.code("g1");
-    world.ask(Kind::Redeem(Redeem { code, ..Redeem::default() })).expect("used");
+    world.ask(Kind::Redeem(Redeem { code_hash: code, ..Redeem::default() })).expect("used");
     world.told();
     world.run_internal(&work);
     assert_eq!((world.told(), world.live_ids(), world.state("g1")), (vec![], vec![], State::Used));
@@ -83,9 +83,9 @@ fn commands_of_time_that_come_early_or_twice_do_nothing() {
     let mut world = World::with_gift(World::sent);
     world.told();
     let expires_at = world.gift("g1").expires_at;
-    let early = [Kind::Expire(Expire { gift: "g1".into() })]
+    let early = [Kind::Expire(Expire { gift_id: "g1".into() })]
         .into_iter()
-        .chain([0, 1, 2, u32::MAX].map(|number| Kind::Remind(Remind { gift: "g1".into(), number })));
+        .chain([0, 1, 2, u32::MAX].map(|number| Kind::Remind(Remind { gift_id: "g1".into(), reminder_index: number })));
     for command in early {
         assert!(world.ask(command).expect("nothing").replayed);
         assert_eq!((clocks(&world), world.told()), (vec![expires_at - 3 * DAY], vec![]));
@@ -93,7 +93,7 @@ fn commands_of_time_that_come_early_or_twice_do_nothing() {
     let work = world.wait_for(Purpose::Remind);
     world.run_internal(&work);
     assert_eq!(world.told(), [NotificationKind::ExpiresSoon]);
-    assert!(world.ask(Kind::Remind(Remind { gift: "g1".into(), number: 0 })).expect("nothing").replayed);
+    assert!(world.ask(Kind::Remind(Remind { gift_id: "g1".into(), reminder_index: 0 })).expect("nothing").replayed);
     assert_eq!((clocks(&world), world.told()), (vec![expires_at - DAY], vec![]));
 }
 
@@ -114,27 +114,27 @@ fn reminders_that_have_passed_are_left_out() {
 fn a_dead_lettered_timer_needs_manual_review_until_the_gift_ends() {
     let mut world = World::with_gift(World::accepted);
     world.all_die(Purpose::Remind);
-    assert!(world.gift("g1").attention);
+    assert!(world.gift("g1").needs_review);
     let code = world.code("g1");
-    world.ask(Kind::Redeem(Redeem { code, ..Redeem::default() })).expect("used");
-    assert!(!world.gift("g1").attention, "nothing is left to be done");
+    world.ask(Kind::Redeem(Redeem { code_hash: code, ..Redeem::default() })).expect("used");
+    assert!(!world.gift("g1").needs_review, "nothing is left to be done");
 }
 
 #[test]
 fn a_dead_lettered_timer_continues_when_it_is_requeued() {
     for purpose in [Purpose::Remind, Purpose::Expire] {
         let mut world = World::with_gift(World::accepted);
-        while purpose == Purpose::Expire && world.gift("g1").next_reminder != u32::MAX {
+        while purpose == Purpose::Expire && world.gift("g1").next_reminder_index != u32::MAX {
             let work = world.wait_for(Purpose::Remind);
             world.run_internal(&work);
         }
         world.all_die(purpose);
-        assert!(world.gift("g1").attention);
-        let requeue = Requeue { namespace: SHOP.into(), id: world.gift("g1").lifetime_timer, ..Requeue::default() };
+        assert!(world.gift("g1").needs_review);
+        let requeue = Requeue { namespace: SHOP.into(), id: world.gift("g1").lifetime_timer_id, ..Requeue::default() };
         assert!(matches!(world.entry(vec![Asked::Requeue(requeue)])[0], Answer::Moved(_)));
         let work = world.wait_for(purpose);
         world.run_internal(&work);
         let state = if purpose == Purpose::Expire { State::Expired } else { State::Accepted };
-        assert_eq!((world.state("g1"), world.gift("g1").attention), (state, false));
+        assert_eq!((world.state("g1"), world.gift("g1").needs_review), (state, false));
     }
 }

@@ -13,7 +13,12 @@ use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
 use crate::world::*;
 
 fn cancel(number: u8) -> Kind {
-    Kind::Cancel(Cancel { gift: "g1".into(), request: request(number), sender: "kim".into(), ..Cancel::default() })
+    Kind::Cancel(Cancel {
+        gift_id: "g1".into(),
+        request_id: request(number),
+        expected_sender_id: "kim".into(),
+        ..Cancel::default()
+    })
 }
 
 #[test]
@@ -41,12 +46,12 @@ fn the_history_names_the_seller_if_its_staff_cancels() {
         (LEVEL_0_3, true, "by the sender"),
     ] {
         let mut world = World::at_level(level);
-        let cancel = |id: &str| Kind::Cancel(Cancel { gift: id.into(), by_seller, ..Cancel::default() });
+        let cancel = |id: &str| Kind::Cancel(Cancel { gift_id: id.into(), by_seller, ..Cancel::default() });
         world.paid("g1");
         world.ask(cancel("g1")).expect("cancelled");
         world.reserved("g2");
         world.ask(cancel("g2")).expect("cancelled during the payment");
-        world.provider(Purpose::Pay, Outcome::Captured, PRICE);
+        world.provider(Purpose::ConfirmPayment, Outcome::Captured, PRICE);
         for (events, count) in [("g1", 1), ("g2", 2)].map(|(id, count)| (world.gift(id).events, count)) {
             assert_eq!(events.iter().filter(|event| event.what.contains(actor)).count(), count, "{events:?}");
         }
@@ -60,7 +65,7 @@ fn a_retried_reservation_does_not_undo_a_cancellation() {
     let reserve = Kind::Reserve(world.reserve("g1"));
     world.ask(reserve.clone()).expect("reserved");
     (1..=20).for_each(|number| drop(world.ask(cancel(number)).expect("cancelled")));
-    world.provider(Purpose::Pay, Outcome::NotReached, 0);
+    world.provider(Purpose::ConfirmPayment, Outcome::NotReached, 0);
     assert!(world.ask(reserve).expect("a retry").replayed);
     assert_eq!((world.state("g1"), world.money(), world.live_ids()), (State::Failed, [0; 4], vec![]));
     assert!(world.ask(cancel(1)).expect("a retry").replayed);
@@ -70,29 +75,29 @@ fn a_retried_reservation_does_not_undo_a_cancellation() {
 #[test]
 fn taken_back_before_it_is_known_whether_it_is_paid() {
     let mut world = World::with_gift(World::reserved);
-    world.provider(Purpose::Pay, Outcome::Unknown, 0);
+    world.provider(Purpose::ConfirmPayment, Outcome::Unknown, 0);
     let first = world.ask(cancel(1)).expect("the wish is kept");
     assert_eq!(world.state("g1"), State::PendingPayment);
     let again = world.ask(cancel(1)).expect("the same");
     assert_eq!((again.replayed, again.log_index), (true, first.log_index));
-    world.provider(Purpose::Query, Outcome::Captured, PRICE);
+    world.provider(Purpose::QueryPayment, Outcome::Captured, PRICE);
     assert_eq!((world.state("g1"), world.money()), (State::Cancelled, [0, PRICE as i64, 0, 0]));
     world.refund("g1", RefundOutcome::Done);
     assert_eq!((world.state("g1"), world.told()), (State::Refunded, vec![NotificationKind::Refunded]));
 
     // A sender who has cancelled is not notified that the payment came too late.
     let send_at = world.reserved("g3");
-    world.provider(Purpose::Pay, Outcome::Unknown, 0);
-    world.ask(Kind::Cancel(Cancel { gift: "g3".into(), ..Cancel::default() })).expect("the wish is kept");
+    world.provider(Purpose::ConfirmPayment, Outcome::Unknown, 0);
+    world.ask(Kind::Cancel(Cancel { gift_id: "g3".into(), ..Cancel::default() })).expect("the wish is kept");
     world.pass_to(send_at + 2 * HOUR);
-    world.provider(Purpose::Query, Outcome::Captured, PRICE);
+    world.provider(Purpose::QueryPayment, Outcome::Captured, PRICE);
     assert_eq!((world.state("g3"), world.told()), (State::Cancelled, vec![]));
 
     world.reserved("g2");
-    let command = Cancel { gift: "g2".into(), ..Cancel::default() };
+    let command = Cancel { gift_id: "g2".into(), ..Cancel::default() };
     world.ask(Kind::Cancel(command)).expect("the wish is kept");
     assert!(!world.gift("g2").has_ended());
-    world.provider(Purpose::Pay, Outcome::Declined, 0);
+    world.provider(Purpose::ConfirmPayment, Outcome::Declined, 0);
     assert_eq!(
         (world.state("g2"), world.gift("g2").has_ended()),
         (State::Failed, true),
@@ -110,15 +115,15 @@ fn too_late_from_the_millisecond_it_is_sent() {
     world.now = send_at;
     let refusal = world.ask(cancel(1)).expect_err("too late");
     assert_eq!(
-        (refusal.reason(), refusal.state(), refusal.wanted()),
+        (refusal.reason(), refusal.state(), refusal.target_state()),
         (Reason::TooLate, State::Reserved, State::Cancelled)
     );
-    assert_eq!((refusal.log_index > 0, refusal.decided), (true, send_at), "with the entry in which it fired");
+    assert_eq!((refusal.log_index > 0, refusal.decided_at), (true, send_at), "with the entry in which it fired");
     let work = world.work(Purpose::Send);
     world.begin("g1", work.round());
     let refusal = world.ask(cancel(1)).expect_err("being sent");
     assert_eq!(
-        (refusal.reason(), refusal.state(), refusal.wanted()),
+        (refusal.reason(), refusal.state(), refusal.target_state()),
         (Reason::WrongState, State::Sending, State::Cancelled)
     );
 }
@@ -126,7 +131,7 @@ fn too_late_from_the_millisecond_it_is_sent() {
 /// Two commands in one entry, in both orders: their order in the log decides.
 #[test]
 fn of_a_change_and_a_cancel_in_one_entry_the_first_counts() {
-    let edit = || Kind::Edit(Edit { gift: "g1".into(), message: Some("!".into()), ..Edit::default() });
+    let edit = || Kind::Edit(Edit { gift_id: "g1".into(), message: Some("!".into()), ..Edit::default() });
     for cancel_first in [true, false] {
         let mut world = World::with_gift(World::paid);
         let mut commands = vec![business(edit()), business(cancel(1))];
@@ -144,7 +149,7 @@ fn changed_until_an_hour_before() {
     let mut world = World::default();
     let send_at = world.paid("g1");
     let edit = |message: &str, send_at| Edit {
-        gift: "g1".into(),
+        gift_id: "g1".into(),
         message: Some(message.into()),
         send_at,
         recipient: Some(Party { phone: "+821099999999".into(), ..Party::default() }),
@@ -178,7 +183,7 @@ fn a_new_send_time_moves_the_trigger() {
         (send_at + DAY, true),
     ] {
         world.pass_to(world.now);
-        let edit = Edit { gift: "g1".into(), send_at: moment, local: local.clone(), ..Edit::default() };
+        let edit = Edit { gift_id: "g1".into(), send_at: moment, send_at_local: local.clone(), ..Edit::default() };
         let answer = world.ask(Kind::Edit(edit));
         // Ten minutes ahead is allowed, but the gift cannot be edited after that. Continue with a new gift.
         if moment == world.now + 10 * MINUTE {
@@ -201,11 +206,11 @@ fn versions_and_duplicate_requests() {
     let version = world.gift("g1").version;
     let edit = |number, expected_version, message: &str| {
         let (message, request) = (Some(message.into()), request(number));
-        Kind::Edit(Edit { gift: "g1".into(), request, expected_version, message, ..Edit::default() })
+        Kind::Edit(Edit { gift_id: "g1".into(), request_id: request, expected_version, message, ..Edit::default() })
     };
     let first = world.ask(edit(1, version, "one")).expect("changed");
     let refusal = world.ask(edit(2, version, "two")).expect_err("an old version");
-    assert_eq!((refusal.reason(), refusal.version), (Reason::VersionMismatch, world.gift("g1").version));
+    assert_eq!((refusal.reason(), refusal.current_version), (Reason::VersionMismatch, world.gift("g1").version));
     // A duplicate gets the first receipt, whatever has happened since.
     world.pass(MINUTE);
     world.ask(edit(3, 0, "three")).expect("changed");
@@ -215,14 +220,14 @@ fn versions_and_duplicate_requests() {
     // A cancellation must not get the answer to an edit.
     let refusal = world.ask(cancel(1)).expect_err("an id that was used");
     assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::Invalid, "request_id"));
-    let short = Edit { gift: "g1".into(), request: Bytes::from_static(b"short"), ..Edit::default() };
+    let short = Edit { gift_id: "g1".into(), request_id: Bytes::from_static(b"short"), ..Edit::default() };
     let refusal = world.ask(Kind::Edit(short)).expect_err("no request id");
     assert_eq!((refusal.field.as_str(), refusal.expected.as_str()), ("request_id", "16 bytes"));
     for number in 0..100 {
         world.ask(edit(number + 10, 0, "more")).expect("changed");
     }
     assert_eq!(
-        (world.gift("g1").requests.len(), world.gift("g1").events.len()),
+        (world.gift("g1").recent_requests.len(), world.gift("g1").events.len()),
         (2, 48),
         "the first 100 requests have their own rows"
     );
@@ -232,9 +237,9 @@ fn versions_and_duplicate_requests() {
 #[test]
 fn gifts_of_others_are_not_there() {
     let mut world = World::with_gift(World::paid);
-    let theirs = Cancel { gift: "g1".into(), sender: "lee".into(), ..Cancel::default() };
+    let theirs = Cancel { gift_id: "g1".into(), expected_sender_id: "lee".into(), ..Cancel::default() };
     let refusal = world.ask(Kind::Cancel(theirs)).expect_err("not theirs");
     assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::NotFound, "gift"));
-    let theirs = Edit { gift: "g1".into(), sender: "lee".into(), ..Edit::default() };
+    let theirs = Edit { gift_id: "g1".into(), expected_sender_id: "lee".into(), ..Edit::default() };
     assert_eq!(world.ask(Kind::Edit(theirs)).expect_err("not theirs").reason(), Reason::NotFound);
 }

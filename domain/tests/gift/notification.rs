@@ -16,18 +16,21 @@ fn a_sent_notification_is_recorded_and_leaves_the_gift_unchanged() {
     let mut world = World::with_gift(World::paid);
     let gift = world.gift("g1");
     let known = world.notifications("g1").remove(0);
-    assert_eq!((known.news(), known.status(), known.since), (NotificationKind::Reserved, NotificationStatus::Open, 0));
-    assert_eq!((known.to.as_str(), known.at), ("K***", world.now));
+    assert_eq!(
+        (known.news(), known.status(), known.ended_at),
+        (NotificationKind::Reserved, NotificationStatus::Pending, 0)
+    );
+    assert_eq!((known.to.as_str(), known.created_at), ("K***", world.now));
     let ways: Vec<_> = known.addresses.iter().map(|way| (way.channel(), way.address.as_str())).collect();
     let email = (Channel::Email, "m***@example.com");
     assert_eq!(ways, [(Channel::Push, ""), (Channel::Kakao, "***78"), (Channel::Sms, "***78"), email]);
 
     let work = world.notify();
-    assert_eq!(work.id, triggers::id("g1", Purpose::Notify, known.number));
+    assert_eq!(work.id, triggers::id("g1", Purpose::Notify, known.trigger_number));
     world.now += SECOND;
     assert!(matches!(world.done(&work, Some(told(&work, Channel::Kakao as i32, true))), Answer::Decided(_)));
     let known = world.notifications("g1").remove(0);
-    assert_eq!((known.status(), known.since), (NotificationStatus::Sent, world.now));
+    assert_eq!((known.status(), known.ended_at), (NotificationStatus::Sent, world.now));
     assert_eq!((known.channel(), known.provider_id.as_str()), (Channel::Kakao, "m-1"));
     assert_eq!(world.gift("g1"), gift, "news never change a gift");
 }
@@ -39,7 +42,7 @@ fn an_undeliverable_notification_is_a_dead_letter_until_it_is_retried() {
     let (gift, work) = (world.gift("g1"), world.notify());
     world.failed(&work);
     let known = world.notifications("g1").remove(0);
-    assert_eq!((known.status(), known.since), (NotificationStatus::Dead, world.now));
+    assert_eq!((known.status(), known.ended_at), (NotificationStatus::Dead, world.now));
     assert_eq!(world.gift("g1"), gift);
 
     let requeue = Requeue { namespace: SHOP.into(), id: work.id.clone(), ..Requeue::default() };
@@ -58,18 +61,18 @@ fn an_undelivered_link_needs_manual_review() {
         world.told();
         let to = Party { phone: "+821022222222".into(), ..Party::default() };
         let command =
-            Transfer { link: world.link("g1"), to: Some(to), secrets: Some(world.draw()), ..Transfer::default() };
+            Transfer { link_hash: world.link("g1"), to: Some(to), secrets: Some(world.draw()), ..Transfer::default() };
         world.ask(Kind::Transfer(command)).expect("passed on");
         let work = world.notify();
         let notice: Notice = prost::Message::decode(work.payload.clone()).expect("a notice");
         assert_eq!((notice.news(), notice.holder), (NotificationKind::Arrived, 2));
         world.failed(&work);
         let gift = world.gift("g1");
-        assert!(gift.attention && gift.trouble.contains("reached nobody"), "{gift:?}");
+        assert!(gift.needs_review && gift.trouble.contains("reached nobody"), "{gift:?}");
         assert_eq!(world.told(), [NotificationKind::Attention]);
 
         if accepted {
-            let accept = Accept { link: world.link("g1"), ..Accept::default() };
+            let accept = Accept { link_hash: world.link("g1"), ..Accept::default() };
             world.ask(Kind::Accept(accept)).expect("it got there some other way");
         } else {
             let requeue = Requeue { namespace: SHOP.into(), id: work.id.clone(), ..Requeue::default() };
@@ -78,7 +81,7 @@ fn an_undelivered_link_needs_manual_review() {
             world.done(&again, Some(told(&again, Channel::Sms as i32, true)));
         }
         let gift = world.gift("g1");
-        assert_eq!((gift.attention, gift.trouble.as_str()), (false, ""));
+        assert_eq!((gift.needs_review, gift.trouble.as_str()), (false, ""));
     }
 }
 
@@ -88,7 +91,8 @@ fn notifications_outlast_a_provider_outage() {
     let mut world = World::with_gift(World::sent);
     world.told();
     let to = Party { phone: "+821022222222".into(), ..Party::default() };
-    let command = Transfer { link: world.link("g1"), to: Some(to), secrets: Some(world.draw()), ..Transfer::default() };
+    let command =
+        Transfer { link_hash: world.link("g1"), to: Some(to), secrets: Some(world.draw()), ..Transfer::default() };
     world.ask(Kind::Transfer(command)).expect("passed on");
     let lasts = |world: &mut World| {
         let (begun, id) = (world.now, world.notify().id);
@@ -107,7 +111,7 @@ fn notifications_outlast_a_provider_outage() {
     let hours = lasts(&mut world);
     assert!((18..=23).contains(&hours), "{hours}");
     world.told();
-    let accept = Accept { link: world.link("g1"), ..Accept::default() };
+    let accept = Accept { link_hash: world.link("g1"), ..Accept::default() };
     world.ask(Kind::Accept(accept)).expect("accepted");
     let hours = lasts(&mut world);
     assert!((1..=2).contains(&hours), "{hours}");
@@ -118,18 +122,18 @@ fn notifications_outlast_a_provider_outage() {
 fn a_sent_notification_stays_sent() {
     let mut world = World::with_gift(World::paid);
     let work = world.notify();
-    let Kind::Told(report) = told(&work, Channel::Sms as i32, true) else { unreachable!("as made") };
-    assert!(!world.ask(Kind::Told(report.clone())).expect("noted").replayed);
+    let Kind::ReportNotification(report) = told(&work, Channel::Sms as i32, true) else { unreachable!("as made") };
+    assert!(!world.ask(Kind::ReportNotification(report.clone())).expect("noted").replayed);
     let known = world.notifications("g1");
     world.now += SECOND;
     for other in [
         report.clone(),
         NotificationReport { channel: Channel::Email.into(), provider_id: "m-2".into(), ..report.clone() },
         NotificationReport { is_obsolete: true, ..report.clone() },
-        NotificationReport { number: 1, ..report.clone() },
+        NotificationReport { trigger_number: 1, ..report.clone() },
         NotificationReport { gift: "nobody's".into(), ..report },
     ] {
-        let reply = world.ask(Kind::Told(other)).expect("nothing to do");
+        let reply = world.ask(Kind::ReportNotification(other)).expect("nothing to do");
         assert!(reply.replayed && reply.gift.is_none(), "{:?}", Reply { gift: None, ..reply });
         assert_eq!(world.notifications("g1"), known);
     }
@@ -139,7 +143,7 @@ fn a_sent_notification_stays_sent() {
 fn executors_that_report_no_result_are_supported() {
     let mut world = World::with_gift(World::paid);
     assert_eq!(world.told(), [NotificationKind::Reserved]);
-    assert_eq!(world.notifications("g1")[0].status(), NotificationStatus::Open, "its trigger says that it is done");
+    assert_eq!(world.notifications("g1")[0].status(), NotificationStatus::Pending, "its trigger says that it is done");
 }
 
 /// The reservation returned PENDING_PAYMENT, and the payment is declined later.
@@ -148,30 +152,30 @@ fn executors_that_report_no_result_are_supported() {
 #[test]
 fn a_payment_that_is_declined_later_causes_a_notification() {
     let mut world = World::with_gift(World::reserved);
-    world.provider(Purpose::Pay, Outcome::Declined, 0);
+    world.provider(Purpose::ConfirmPayment, Outcome::Declined, 0);
     assert_eq!(world.told(), [], "the answer to the reservation says so");
 
     world.reserved("g2");
-    world.provider(Purpose::Pay, Outcome::Unknown, 0);
-    world.provider(Purpose::Query, Outcome::Declined, 0);
+    world.provider(Purpose::ConfirmPayment, Outcome::Unknown, 0);
+    world.provider(Purpose::QueryPayment, Outcome::Declined, 0);
     assert_eq!(world.news()[0].to.clone().map(|to| to.id), Some("kim".into()));
     assert_eq!(world.told(), [NotificationKind::Declined]);
 
     world.reserved("g3");
     world.pass(MINUTE);
-    world.provider(Purpose::Pay, Outcome::Declined, 0);
+    world.provider(Purpose::ConfirmPayment, Outcome::Declined, 0);
     assert_eq!(world.told(), [NotificationKind::Declined], "whoever reserved it was answered before");
 
     world.reserved("g4");
-    world.provider(Purpose::Pay, Outcome::Unknown, 0);
-    world.provider(Purpose::Query, Outcome::Captured, PRICE - 1);
+    world.provider(Purpose::ConfirmPayment, Outcome::Unknown, 0);
+    world.provider(Purpose::QueryPayment, Outcome::Captured, PRICE - 1);
     assert_eq!(world.told(), [], "the money goes back, and that is told");
 }
 
 #[test]
 fn a_withdrawn_gift_leaves_no_notification() {
     let mut world = World::with_gift(World::reserved);
-    world.provider(Purpose::Pay, Outcome::NotReached, 0);
+    world.provider(Purpose::ConfirmPayment, Outcome::NotReached, 0);
     assert!(!world.is_there("g1") && world.notifications("g1").is_empty());
 }
 

@@ -27,7 +27,7 @@ fn reserve_for(id: &str, phone: &str) -> Kind {
 
 /// Pages through the gifts of a number.
 fn page_through(world: &World, phone: &str, max: usize) -> (Vec<String>, usize) {
-    pages(max, |after| gift::list_of_phone(&world.store, SHOP, phone, after, max).expect("read"))
+    pages(max, |after| gift::list_by_phone(&world.store, SHOP, phone, after, max).expect("read"))
 }
 
 /// Returns how many gifts Kim, Lee and Park have.
@@ -49,14 +49,14 @@ fn a_number_has_the_same_gifts_before_during_and_after_the_backfill() {
     world.level = FEATURE_LEVEL;
     world.entry((240..250).map(reserve).collect());
     for is_indexed in [false, false, true] {
-        assert_eq!(gift::is_indexed(&world.store), Ok(is_indexed));
+        assert_eq!(gift::is_index_backfill_complete(&world.store), Ok(is_indexed));
         for max in [1, 3, 1_000] {
             let (ids, examined) = page_through(&world, LEE, max);
             assert_eq!(ids, ["g1", "g10", "g220", "g245"]);
             assert_eq!(examined, if is_indexed { 4 } else { 250 });
         }
         assert_eq!(counts(&world), [250, 4, 246]);
-        assert_eq!(gift::list_of_phone(&world.store, "other", LEE, "", 9), Ok(Vec::new()));
+        assert_eq!(gift::list_by_phone(&world.store, "other", LEE, "", 9), Ok(Vec::new()));
         backfill(&mut world);
     }
 }
@@ -68,7 +68,7 @@ fn a_gift_follows_its_edit_its_transfer_and_the_erasure_of_its_people() {
     assert!(backfill(&mut world));
     assert_eq!(counts(&world), [1, 0, 0]);
     // The sender has the old recipient's number too.
-    world.ask(Kind::Edit(Edit { gift: "g1".into(), recipient: person(LEE), ..Edit::default() })).expect("edited");
+    world.ask(Kind::Edit(Edit { gift_id: "g1".into(), recipient: person(LEE), ..Edit::default() })).expect("edited");
     assert_eq!(counts(&world), [1, 1, 0]);
 
     world.pass_to(send_at);
@@ -76,7 +76,7 @@ fn a_gift_follows_its_edit_its_transfer_and_the_erasure_of_its_people() {
     world.done(&work, Some(sent("g1", 1, turn.channel)));
     let (link, draw) = (world.link("g1"), Some(world.draw()));
     world
-        .ask(Kind::Transfer(Transfer { link, to: person(PARK), secrets: draw, ..Transfer::default() }))
+        .ask(Kind::Transfer(Transfer { link_hash: link, to: person(PARK), secrets: draw, ..Transfer::default() }))
         .expect("transferred");
     assert_eq!(counts(&world), [1, 0, 1]);
 
@@ -85,8 +85,8 @@ fn a_gift_follows_its_edit_its_transfer_and_the_erasure_of_its_people() {
     erase(&mut world, "g1", true);
     assert_eq!(counts(&world), [0, 0, 1], "the gift keeps the number until it ends");
     let link = world.link("g1");
-    world.ask(Kind::Accept(gift::Accept { link, ..Default::default() })).expect("accepted");
-    world.ask(Kind::Redeem(Redeem { code: world.code("g1"), ..Redeem::default() })).expect("used");
+    world.ask(Kind::Accept(gift::Accept { link_hash: link, ..Default::default() })).expect("accepted");
+    world.ask(Kind::Redeem(Redeem { code_hash: world.code("g1"), ..Redeem::default() })).expect("used");
     assert_eq!(counts(&world), [0, 0, 0]);
 }
 
@@ -94,9 +94,9 @@ fn a_gift_follows_its_edit_its_transfer_and_the_erasure_of_its_people() {
 fn an_old_gift_that_changes_before_the_backfill_is_found_by_its_new_numbers() {
     let mut world = World::at_level(LEVEL_0_2);
     world.ask(reserve_for("g1", LEE)).expect("reserved");
-    world.provider(Purpose::Pay, Outcome::Captured, PRICE);
+    world.provider(Purpose::ConfirmPayment, Outcome::Captured, PRICE);
     world.level = FEATURE_LEVEL;
-    world.ask(Kind::Edit(Edit { gift: "g1".into(), recipient: person(PARK), ..Edit::default() })).expect("edited");
+    world.ask(Kind::Edit(Edit { gift_id: "g1".into(), recipient: person(PARK), ..Edit::default() })).expect("edited");
     assert_eq!(counts(&world), [1, 0, 1]);
     assert!(backfill(&mut world));
     assert_eq!(counts(&world), [1, 0, 1]);

@@ -28,7 +28,12 @@ impl Read for Many<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let is_of_gift = matches!(
             key[0],
-            keys::GIFT | keys::PREPARED | keys::LINK | keys::CODE | keys::PAYMENT | keys::NOTIFICATIONS
+            keys::GIFT
+                | keys::PREPARED_GIFT
+                | keys::GIFT_OF_LINK
+                | keys::GIFT_OF_CODE
+                | keys::PAYMENT
+                | keys::NOTIFICATIONS
         );
         self.single.set(self.single.get() + usize::from(is_of_gift || key[0] == scheduler::keys::ID));
         self.rows.get(key)
@@ -67,10 +72,13 @@ fn sending_reads_no_row_alone() {
     world.paid("unprepared");
     world.told();
     let single = |world: &mut World, commands: Vec<Asked>| {
-        let index = world.machine.applied() + 1;
+        let index = world.machine.applied_index() + 1;
         let all = commands.iter().cloned().map(|kind| Command { kind: Some(kind) }).collect();
-        let entry =
-            Bytes::from(prost::Message::encode_to_vec(&Entry { time: world.now, commands: all, level: FEATURE_LEVEL }));
+        let entry = Bytes::from(prost::Message::encode_to_vec(&Entry {
+            time: world.now,
+            commands: all,
+            feature_level: FEATURE_LEVEL,
+        }));
         let mut machine = Machine::open(Domains, &world.store).expect("readable");
         let mut overlay = Overlay::new(&world.store);
         let applied = machine.apply(index, entry.clone(), &mut overlay).expect("applied");
@@ -78,7 +86,7 @@ fn sending_reads_no_row_alone() {
         world.entry(commands);
         count
     };
-    let prepare = gifts.map(|id| Prepare { gift: id.into(), secrets: Some(world.draw()) }).to_vec();
+    let prepare = gifts.map(|id| Prepare { gift_id: id.into(), secrets: Some(world.draw()) }).to_vec();
     let prepared = |command| vec![business(crate::prepared::kind(command))];
     assert_eq!(single(&mut world, prepared(prepared::Command { prepare, ..Default::default() })), 0);
     world.pass_to(send_at[1]);
@@ -88,9 +96,9 @@ fn sending_reads_no_row_alone() {
     assert_eq!(single(&mut world, usual), 0);
     let works: Vec<Work> = world.fired().into_iter().filter(|work| !work.id.contains("unprepared")).collect();
     let report = |work: &Work| {
-        let id = triggers::parse(&work.id).expect("of a gift").subject;
+        let id = triggers::parse_id(&work.id).expect("of a gift").subject;
         let business = encoded(taken(&id, 1, Channel::Kakao.into()));
-        Asked::Complete(Complete { report: work.report(), business, output: Default::default() })
+        Asked::Complete(Complete { delivery: work.report(), business_command: business, output: Default::default() })
     };
     let done = works.iter().map(report).collect();
     assert_eq!(single(&mut world, done), 0);

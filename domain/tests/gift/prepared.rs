@@ -1,9 +1,9 @@
 //! Prepared gifts must behave like all others, except that what follows their sending may come later.
 
 use bytes::Bytes;
-use domain::gift::prepared::{self, Begin, Command, Preparation, Prepare, PreparedGift};
-use domain::gift::{self, Accept, Cancel, Edit, Erase, Gift, GiftVersion, Redeem, SendLater, State, Turn};
-use domain::gift::{Privacy, PrivacyCommand, PrivacyKind};
+use domain::gift::prepared::{self, BeginFirstTurn, Command, Preparation, Prepare, PreparedGift};
+use domain::gift::{self, Accept, Cancel, Edit, Erase, Gift, GiftVersion, Redeem, SendLater, SendTurn, State};
+use domain::gift::{Privacy, PrivacyAction, PrivacyCommand};
 use domain::notification::{Channel, NotificationKind};
 use domain::triggers::Purpose;
 use domain::{BusinessCommand, Kind, Reason, keys, recovery};
@@ -19,34 +19,37 @@ use crate::world::*;
 const PRICE_WON: i64 = PRICE as i64;
 
 pub fn kind(command: Command) -> Kind {
-    Kind::Own(BusinessCommand::of::<Preparation>(&command))
+    Kind::Business(BusinessCommand::wrap::<Preparation>(&command))
 }
 
 fn ask(world: &mut World, command: Command) -> prepared::Answer {
-    world.ask(kind(command)).expect("applied").own::<Preparation>().expect("an answer").answer
+    world.ask(kind(command)).expect("applied").decode_business_answer::<Preparation>().expect("an answer").answer
 }
 
 fn prepare(world: &mut World, id: &str, draw_number: u64) {
     ask(
         world,
-        Command { prepare: vec![Prepare { gift: id.into(), secrets: Some(draw(draw_number)) }], ..Command::default() },
+        Command {
+            prepare: vec![Prepare { gift_id: id.into(), secrets: Some(draw(draw_number)) }],
+            ..Command::default()
+        },
     );
 }
 
-pub fn begin_command(world: &World, id: &str, version: u64) -> Begin {
+pub fn begin_command(world: &World, id: &str, version: u64) -> BeginFirstTurn {
     let expires_at = world.now + 30 * DAY;
     let remind_at = vec![expires_at - 3 * DAY, expires_at - DAY];
-    Begin { gift: id.into(), version, expires_at, remind_at, ..Begin::default() }
+    BeginFirstTurn { gift_id: id.into(), expected_version: version, expires_at, remind_at, ..BeginFirstTurn::default() }
 }
 
-pub fn begin(world: &mut World, id: &str) -> Option<Turn> {
+pub fn begin(world: &mut World, id: &str) -> Option<SendTurn> {
     let begin = vec![begin_command(world, id, world.gift(id).version)];
-    ask(world, Command { begin, ..Command::default() }).granted.first().map(prepared::GrantedTurn::turn)
+    ask(world, Command { begin, ..Command::default() }).granted.first().map(prepared::GrantedTurn::to_send_turn)
 }
 
 pub fn settle_all(world: &mut World) {
-    let waiting = prepared::unsettled(&world.store, 0, 100).expect("read");
-    ask(world, Command { settle: waiting.into_iter().map(|(_, one)| one.gift).collect(), ..Command::default() });
+    let waiting = prepared::list_unsettled(&world.store, 0, 100).expect("read");
+    ask(world, Command { settle: waiting.into_iter().map(|(_, one)| one.gift_id).collect(), ..Command::default() });
 }
 
 fn is_prepared(world: &World, id: &str) -> bool {
@@ -91,10 +94,10 @@ fn it_looks_like_an_unprepared_gift_at_every_step() {
     usual.told();
     usual.pass(0);
     let assert_same = |fast: &World, usual: &World| {
-        let shown = |world: &World| Gift { version: 0, lifetime_timer: String::new(), ..world.gift("g1") };
+        let shown = |world: &World| Gift { version: 0, lifetime_timer_id: String::new(), ..world.gift("g1") };
         assert_eq!((shown(fast), fast.report()), (shown(usual), usual.report()));
         assert_eq!(gift::list(&fast.store, SHOP, "", 9), Ok(vec![fast.gift("g1")]));
-        assert_eq!(gift::send_outcomes(&fast.store, SHOP), gift::send_outcomes(&usual.store, SHOP));
+        assert_eq!(gift::send_outcome_counts(&fast.store, SHOP), gift::send_outcome_counts(&usual.store, SHOP));
     };
     assert_same(&fast, &usual);
     fast.pass_to(send_at);
@@ -114,7 +117,7 @@ fn it_looks_like_an_unprepared_gift_at_every_step() {
     assert_eq!((fast.gift("g1").version, is_prepared(&fast, "g1")), (version, false));
     let triggers = |world: &World| -> Vec<_> { world.live().into_iter().map(|view| (view.topic, view.due)).collect() };
     assert_eq!((triggers(&fast), fast.news()), (triggers(&usual), usual.news()));
-    assert_eq!(prepared::unsettled(&fast.store, 0, 9), Ok(vec![]));
+    assert_eq!(prepared::list_unsettled(&fast.store, 0, 9), Ok(vec![]));
 }
 
 #[test]
@@ -124,12 +127,15 @@ fn the_first_turn_is_granted_once_when_due_and_for_the_version_that_was_read() {
     assert_eq!(begin(&mut world, "g1"), None);
     world.pass_to(send_at);
     let good = begin_command(&world, "g1", world.gift("g1").version);
-    let stale = Begin { version: good.version - 1, ..good.clone() };
-    let expired = Begin { expires_at: world.now, ..good.clone() };
-    let unknown = Begin { gift: "g2".into(), ..good.clone() };
+    let stale = BeginFirstTurn { expected_version: good.expected_version - 1, ..good.clone() };
+    let expired = BeginFirstTurn { expires_at: world.now, ..good.clone() };
+    let unknown = BeginFirstTurn { gift_id: "g2".into(), ..good.clone() };
     let answer =
         ask(&mut world, Command { begin: vec![stale, expired, unknown, good.clone(), good], ..Command::default() });
-    assert_eq!(answer.granted.iter().map(|one| (one.place, one.link.clone())).collect::<Vec<_>>(), [(3, draw(1).link)]);
+    assert_eq!(
+        answer.granted.iter().map(|one| (one.request_index, one.link.clone())).collect::<Vec<_>>(),
+        [(3, draw(1).link)]
+    );
     assert_eq!(begin(&mut world, "g1"), None);
 
     let turn = world.begin("g1", 1);
@@ -142,23 +148,23 @@ fn its_link_and_code_work_only_from_its_first_turn() {
     let (mut world, send_at) = ready();
     let (link, code) = (draw(1).link.unwrap().hash, draw(1).code.unwrap().hash);
     assert_eq!(
-        (gift::by_link(&world.store, SHOP, &link), gift::by_code(&world.store, SHOP, &code)),
+        (gift::get_by_link_hash(&world.store, SHOP, &link), gift::get_by_code_hash(&world.store, SHOP, &code)),
         (Ok(None), Ok(None))
     );
-    let accept = Kind::Accept(Accept { link: link.clone(), request: Bytes::new() });
-    for command in [accept, Kind::Redeem(Redeem { code, ..Redeem::default() })] {
+    let accept = Kind::Accept(Accept { link_hash: link.clone(), request_id: Bytes::new() });
+    for command in [accept, Kind::Redeem(Redeem { code_hash: code, ..Redeem::default() })] {
         assert_eq!(world.ask(command).unwrap_err().reason(), Reason::NotFound);
     }
     world.pass_to(send_at);
     assert!(begin(&mut world, "g1").is_some());
-    assert_eq!(gift::by_link(&world.store, SHOP, &link), Ok(Some(world.gift("g1"))));
+    assert_eq!(gift::get_by_link_hash(&world.store, SHOP, &link), Ok(Some(world.gift("g1"))));
 }
 
 #[test]
 fn a_recipient_does_not_wait_for_settling() {
     let mut world = sent_unsettled();
-    world.ask(Kind::Accept(Accept { link: world.link("g1"), request: Bytes::new() })).expect("accepted");
-    assert_eq!(prepared::unsettled(&world.store, 0, 9), Ok(vec![]));
+    world.ask(Kind::Accept(Accept { link_hash: world.link("g1"), request_id: Bytes::new() })).expect("accepted");
+    assert_eq!(prepared::list_unsettled(&world.store, 0, 9), Ok(vec![]));
     ask(&mut world, Command { settle: vec!["g1".into()], ..Command::default() });
     assert_eq!(
         (world.state("g1"), world.told()),
@@ -169,14 +175,14 @@ fn a_recipient_does_not_wait_for_settling() {
 
 #[test]
 fn a_change_before_the_send_time_ends_the_preparation() {
-    let cancel = Kind::Cancel(Cancel { gift: "g1".into(), ..Cancel::default() });
-    let edit = Kind::Edit(Edit { gift: "g1".into(), message: Some("changed".into()), ..Edit::default() });
+    let cancel = Kind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() });
+    let edit = Kind::Edit(Edit { gift_id: "g1".into(), message: Some("changed".into()), ..Edit::default() });
     for command in [cancel, edit] {
         let (mut world, send_at) = ready();
         world.ask(command).expect("applied");
         world.pass_to(send_at);
         assert_eq!((is_prepared(&world, "g1"), begin(&mut world, "g1")), (false, None));
-        assert_eq!(world.store.get(&keys::link(SHOP, &draw(1).link.unwrap().hash)), Ok(None));
+        assert_eq!(world.store.get(&keys::gift_of_link(SHOP, &draw(1).link.unwrap().hash)), Ok(None));
     }
 }
 
@@ -184,7 +190,7 @@ fn a_change_before_the_send_time_ends_the_preparation() {
 fn a_cancellation_at_the_send_time_is_too_late() {
     let (mut world, send_at) = ready();
     world.pass_to(send_at);
-    let refusal = world.ask(Kind::Cancel(Cancel { gift: "g1".into(), ..Cancel::default() })).unwrap_err();
+    let refusal = world.ask(Kind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() })).unwrap_err();
     assert_eq!((refusal.reason(), begin(&mut world, "g1").is_some()), (Reason::TooLate, true));
 }
 
@@ -220,15 +226,22 @@ fn a_report_without_a_turn_does_not_count() {
 fn an_erasure_finds_the_version_that_queries_show() {
     let mut world = sent_unsettled();
     let gifts = vec![GiftVersion { id: "g1".into(), version: world.gift("g1").version }];
-    let erase = PrivacyCommand { kind: Some(PrivacyKind::Erase(Erase { recipient: false, gifts })) };
-    assert!(world.ask(Kind::Own(BusinessCommand::of::<Privacy>(&erase))).unwrap().own::<Privacy>().unwrap().answer);
+    let erase = PrivacyCommand { kind: Some(PrivacyAction::Erase(Erase { as_recipient: false, gifts })) };
+    assert!(
+        world
+            .ask(Kind::Business(BusinessCommand::wrap::<Privacy>(&erase)))
+            .unwrap()
+            .decode_business_answer::<Privacy>()
+            .unwrap()
+            .answer
+    );
     assert_eq!((world.state("g1"), world.gift("g1").message.as_str()), (State::Sent, ""));
 }
 
 #[test]
 fn a_restore_doubts_it_until_it_is_reported_as_sent() {
     let may_still_be_captured =
-        |world: &World| recovery::unsent_gifts(&world.store, Timestamp::MAX).expect("read").len();
+        |world: &World| recovery::due_unsent_gifts(&world.store, Timestamp::MAX).expect("read").len();
     assert_eq!(
         [
             may_still_be_captured(&ready().0),
@@ -238,8 +251,8 @@ fn a_restore_doubts_it_until_it_is_reported_as_sent() {
         [1, 1, 0]
     );
     let (mut world, _) = ready();
-    let mark = recovery::Command { gift: "g1".into(), restored_at: world.now, ..Default::default() };
-    world.ask(Kind::Own(BusinessCommand::of::<recovery::Recovery>(&mark))).expect("marked");
+    let mark = recovery::Command { gift_id: "g1".into(), restored_at: world.now, ..Default::default() };
+    world.ask(Kind::Business(BusinessCommand::wrap::<recovery::Recovery>(&mark))).expect("marked");
     prepare(&mut world, "g1", 1);
     assert!(!is_prepared(&world, "g1"));
 }
@@ -263,7 +276,9 @@ fn the_leader_finds_the_unprepared_gifts_of_busy_minutes_in_the_last_hour() {
     assert_eq!([busy(send_at - 59 * MINUTE, 3), busy(send_at - 1, 3)], [[at(send_at)]; 2]);
     assert_eq!([busy(send_at - HOUR, 3), busy(send_at, 3), busy(send_at - 1, 4)], [[]; 3]);
     let (mut from, mut pages) = (Position { due: at(send_at), ..Position::MIN }, Vec::new());
-    while let (gifts, Some(last)) = prepared::due_gifts(&world.store, SHOP, (lane, from), at(world.now), 2).unwrap() {
+    while let (gifts, Some(last)) =
+        prepared::gifts_to_prepare(&world.store, SHOP, (lane, from), at(world.now), 2).unwrap()
+    {
         pages.push(gifts.into_iter().map(|gift| gift.id).collect::<Vec<_>>());
         from = last.next();
     }
@@ -279,9 +294,13 @@ fn a_first_turn_passes_over_channels_without_a_provider_from_level_4_on() {
         prepare(&mut world, "g1", 1);
         world.pass_to(send_at);
         let (passed_over, version) = (vec![Channel::Kakao.into()], world.gift("g1").version);
-        let begin = vec![Begin { passed_over, channel: Channel::Sms.into(), ..begin_command(&world, "g1", version) }];
+        let begin = vec![BeginFirstTurn {
+            skipped_channels: passed_over,
+            channel: Channel::Sms.into(),
+            ..begin_command(&world, "g1", version)
+        }];
         let granted = ask(&mut world, Command { begin, ..Command::default() }).granted;
-        assert_eq!(granted[0].turn().channel(), channel);
+        assert_eq!(granted[0].to_send_turn().channel(), channel);
         let next = world.begin("g1", 1);
         assert_eq!((next.channel(), next.resumed), (channel, true));
     }
@@ -291,7 +310,7 @@ fn a_first_turn_passes_over_channels_without_a_provider_from_level_4_on() {
 fn stored_bytes_are_unchanged() {
     let world = sent_unsettled();
     let command = Command {
-        prepare: vec![Prepare { gift: "g1".into(), secrets: Some(draw(1)) }],
+        prepare: vec![Prepare { gift_id: "g1".into(), secrets: Some(draw(1)) }],
         begin: vec![begin_command(&world, "g2", 7)],
         settle: vec!["g3".into()],
     };
@@ -300,8 +319,8 @@ fn stored_bytes_are_unchanged() {
         rows.flat_map(|(key, value)| [&key[..], &value[..]].concat()).collect()
     };
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/prepared"));
-    golden.bytes("command", &BusinessCommand::of::<Preparation>(&command).encode_to_vec());
-    golden.bytes("prepared", &rows(keys::PREPARED));
-    golden.bytes("unsettled", &rows(keys::UNSETTLED));
+    golden.bytes("command", &BusinessCommand::wrap::<Preparation>(&command).encode_to_vec());
+    golden.bytes("prepared", &rows(keys::PREPARED_GIFT));
+    golden.bytes("unsettled", &rows(keys::UNSETTLED_GIFT));
     golden.done();
 }

@@ -5,8 +5,8 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use domain::gift::{
-    self, Cancel, Delete, Edit, Erase, Gift, GiftVersion, OldGift, Party, Privacy, PrivacyCommand, PrivacyKind, Redeem,
-    SendLater, Transfer,
+    self, Cancel, DeleteGifts, Edit, Erase, Gift, GiftToDelete, GiftVersion, Party, Privacy, PrivacyAction,
+    PrivacyCommand, Redeem, SendLater, Transfer,
 };
 use domain::payment::{self, Outcome, RefundOutcome};
 use domain::triggers::Purpose;
@@ -18,26 +18,31 @@ use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2, LEVEL_0_3};
 
 use crate::world::*;
 
-fn own(kind: PrivacyKind) -> BusinessCommand {
-    BusinessCommand::of::<Privacy>(&PrivacyCommand { kind: Some(kind) })
+fn own(kind: PrivacyAction) -> BusinessCommand {
+    BusinessCommand::wrap::<Privacy>(&PrivacyCommand { kind: Some(kind) })
 }
 
-fn ask(world: &mut World, kind: PrivacyKind) -> Result<bool, Refusal> {
-    Ok(world.ask(Kind::Own(own(kind)))?.own::<Privacy>().expect("an answer").answer)
+fn ask(world: &mut World, kind: PrivacyAction) -> Result<bool, Refusal> {
+    Ok(world.ask(Kind::Business(own(kind)))?.decode_business_answer::<Privacy>().expect("an answer").answer)
 }
 
 /// Deletes with a retention of 7 days. It searches the links one at a time, as a leader does in larger pages.
 fn delete(world: &mut World, id: &str) -> bool {
-    let (mut old, mut next) = (OldGift { id: id.into(), first_link: Bytes::new() }, Some(Bytes::new()));
+    let (mut old, mut next) =
+        (GiftToDelete { id: id.into(), pre_transfer_link_hash: Bytes::new() }, Some(Bytes::new()));
     while let Some(after) = next {
-        let (mut found, last) = gift::first_links(&world.store, SHOP, &[id.into()].into(), &after, 1).expect("read");
+        let (mut found, last) =
+            gift::scan_pre_transfer_links(&world.store, SHOP, &[id.into()].into(), &after, 1).expect("read");
         (old, next) = (found.pop().unwrap_or(old), last);
     }
-    ask(world, PrivacyKind::Delete(Delete { keep_days: 7, gifts: vec![old] })).expect("applied")
+    ask(world, PrivacyAction::Delete(DeleteGifts { keep_days: 7, gifts: vec![old] })).expect("applied")
 }
 
-fn erasure(world: &World, id: &str, recipient: bool) -> PrivacyKind {
-    PrivacyKind::Erase(Erase { recipient, gifts: vec![GiftVersion { id: id.into(), version: world.gift(id).version }] })
+fn erasure(world: &World, id: &str, recipient: bool) -> PrivacyAction {
+    PrivacyAction::Erase(Erase {
+        as_recipient: recipient,
+        gifts: vec![GiftVersion { id: id.into(), version: world.gift(id).version }],
+    })
 }
 
 pub fn erase(world: &mut World, id: &str, recipient: bool) {
@@ -46,12 +51,12 @@ pub fn erase(world: &mut World, id: &str, recipient: bool) {
 }
 
 fn redeem(world: &mut World, id: &str) {
-    let redeem = Redeem { code: world.code(id), request: request(200), shop: "s".into(), ..Redeem::default() };
+    let redeem = Redeem { code_hash: world.code(id), request_id: request(200), shop: "s".into(), ..Redeem::default() };
     world.ask(Kind::Redeem(redeem)).expect("used");
 }
 
 fn cancel(world: &mut World, id: &str) {
-    world.ask(Kind::Cancel(Cancel { gift: id.into(), ..Cancel::default() })).expect("cancelled");
+    world.ask(Kind::Cancel(Cancel { gift_id: id.into(), ..Cancel::default() })).expect("cancelled");
 }
 
 /// Returns the tables of the domains that have rows.
@@ -77,7 +82,7 @@ fn a_deleted_gift_leaves_only_its_amounts() {
     let mut world = World::with_gift(World::accepted);
     let (to, draw) = (Some(Party { phone: "+821055556666".into(), ..friend() }), Some(world.draw()));
     world
-        .ask(Kind::Transfer(Transfer { link: world.link("g1"), request: request(1), to, secrets: draw }))
+        .ask(Kind::Transfer(Transfer { link_hash: world.link("g1"), request_id: request(1), to, secrets: draw }))
         .expect("transferred");
     redeem(&mut world, "g1");
     let (report, ended) = (world.report(), world.now);
@@ -90,10 +95,13 @@ fn a_deleted_gift_leaves_only_its_amounts() {
     assert_eq!(dead_letters(&world), 1);
     assert!(delete(&mut world, "g1") && delete(&mut world, "g1"));
 
-    assert_eq!(tables(&world), [keys::JOURNAL, keys::DAY, keys::SEND_OUTCOMES, keys::ARCHIVED_PAYMENT].into());
+    assert_eq!(
+        tables(&world),
+        [keys::LEDGER_JOURNAL, keys::LEDGER_DAY, keys::SEND_OUTCOMES, keys::ARCHIVED_PAYMENT].into()
+    );
     assert_eq!((world.report(), world.live_ids()), (report, Vec::new()));
     assert_eq!(dead_letters(&world), 0);
-    let summary = payment::archived(&world.store, SHOP, "g1").expect("read").expect("a summary");
+    let summary = payment::get_archived(&world.store, SHOP, "g1").expect("read").expect("a summary");
     assert_eq!((summary.captured_won, summary.refunded_won(), summary.payment_key.as_str()), (PRICE, 0, ""));
     let again = world.reserve("g1");
     assert_eq!(world.ask(Kind::Reserve(again)).expect_err("its payment is spent").reason(), Reason::AlreadyExists);
@@ -114,7 +122,7 @@ fn a_deleted_gift_leaves_the_fact_of_a_refund_by_other_means() {
         world.level = FEATURE_LEVEL;
         world.pass(7 * DAY);
         assert!(delete(&mut world, "g1"));
-        let summary = payment::archived(&world.store, SHOP, "g1").expect("read").expect("a summary");
+        let summary = payment::get_archived(&world.store, SHOP, "g1").expect("read").expect("a summary");
         assert_eq!((summary.refunded_won(), summary.refunded_manually), (PRICE, is_manual));
     }
 }
@@ -122,8 +130,8 @@ fn a_deleted_gift_leaves_the_fact_of_a_refund_by_other_means() {
 #[test]
 fn an_unpaid_gift_leaves_nothing() {
     let mut world = World::with_gift(World::reserved);
-    world.provider(Purpose::Pay, Outcome::Unknown, 0);
-    world.provider(Purpose::Query, Outcome::Declined, 0);
+    world.provider(Purpose::ConfirmPayment, Outcome::Unknown, 0);
+    world.provider(Purpose::QueryPayment, Outcome::Declined, 0);
     world.pass(7 * DAY);
     delete(&mut world, "g1");
     assert_eq!(tables(&world), BTreeSet::new());
@@ -160,26 +168,31 @@ fn a_gift_stays_while_it_can_be_used_or_money_is_owed() {
     }
     let used = Gift { state: gift::State::Used.into(), ..Gift::default() };
     let is_past = |gift: &Gift| gift.is_past_retention(7, scheduler::time::Timestamp::from_millis(START));
-    assert!(is_past(&used) && !is_past(&Gift { attention: true, ..used }));
+    assert!(is_past(&used) && !is_past(&Gift { needs_review: true, ..used }));
 }
 
 #[test]
 fn the_work_of_one_command_is_bounded() {
     let mut world = World::with_gift(World::paid);
     for number in 1..=120 {
-        world.ask(Kind::Edit(Edit { gift: "g1".into(), request: request(number), ..Edit::default() })).expect("edited");
+        world
+            .ask(Kind::Edit(Edit { gift_id: "g1".into(), request_id: request(number), ..Edit::default() }))
+            .expect("edited");
     }
     cancel(&mut world, "g1");
     world.refund("g1", RefundOutcome::Done);
     world.pass(7 * DAY);
     assert!(!delete(&mut world, "g1") && world.is_there("g1"));
-    assert!(delete(&mut world, "g1") && !tables(&world).contains(&keys::REQUEST));
-    assert_eq!(payment::archived(&world.store, SHOP, "g1").expect("read").map(|one| one.refunded_won()), Some(PRICE));
+    assert!(delete(&mut world, "g1") && !tables(&world).contains(&keys::IDEMPOTENCY_RECORD));
+    assert_eq!(
+        payment::get_archived(&world.store, SHOP, "g1").expect("read").map(|one| one.refunded_won()),
+        Some(PRICE)
+    );
     for (kind, field) in [
-        (PrivacyKind::Delete(Delete { keep_days: 7, gifts: vec![OldGift::default(); 21] }), "gifts"),
-        (PrivacyKind::Erase(Erase { recipient: true, gifts: vec![GiftVersion::default(); 101] }), "gifts"),
-        (PrivacyKind::Delete(Delete::default()), "keep_days"),
-        (PrivacyKind::SetRetention(6), "keep_days"),
+        (PrivacyAction::Delete(DeleteGifts { keep_days: 7, gifts: vec![GiftToDelete::default(); 21] }), "gifts"),
+        (PrivacyAction::Erase(Erase { as_recipient: true, gifts: vec![GiftVersion::default(); 101] }), "gifts"),
+        (PrivacyAction::Delete(DeleteGifts::default()), "keep_days"),
+        (PrivacyAction::SetRetention(6), "keep_days"),
     ] {
         assert_eq!(ask(&mut world, kind).expect_err("rejected").field, field);
     }
@@ -189,9 +202,9 @@ fn the_work_of_one_command_is_bounded() {
 fn a_retention_is_set_and_removed() {
     let mut world = World::default();
     for (days, all) in [(30, vec![(SHOP.to_owned(), 30)]), (0, Vec::new())] {
-        ask(&mut world, PrivacyKind::SetRetention(days)).expect("set");
-        assert_eq!(gift::retention(&world.store, SHOP).expect("read"), days);
-        assert_eq!(gift::retentions(&world.store).expect("read"), all);
+        ask(&mut world, PrivacyAction::SetRetention(days)).expect("set");
+        assert_eq!(gift::retention_days(&world.store, SHOP).expect("read"), days);
+        assert_eq!(gift::retention_days_by_namespace(&world.store).expect("read"), all);
     }
 }
 
@@ -199,10 +212,10 @@ fn a_retention_is_set_and_removed() {
 fn an_erased_recipient_can_use_the_gift_and_is_overwritten_when_it_ends() {
     let mut world = World::with_gift(World::accepted);
     erase(&mut world, "g1", true);
-    assert_eq!((world.gift("g1").recipient, world.gift("g1").fingerprint), (Some(friend()), 0));
+    assert_eq!((world.gift("g1").recipient, world.gift("g1").reservation_fingerprint), (Some(friend()), 0));
     redeem(&mut world, "g1");
     let gift = world.gift("g1");
-    let nobody = Party { zone: friend().zone, language: friend().language, ..Party::default() };
+    let nobody = Party { time_zone: friend().time_zone, language: friend().language, ..Party::default() };
     assert_eq!((gift.sender, gift.recipient, gift.message), (Some(sender()), Some(nobody), String::new()));
 }
 
@@ -230,7 +243,7 @@ fn an_erasure_leaves_a_gift_alone_that_has_changed_since_the_search() {
     let mut world = World::with_gift(World::paid);
     let stale = erasure(&world, "g1", true);
     let recipient = Some(Party { phone: "+821055556666".into(), ..friend() });
-    world.ask(Kind::Edit(Edit { gift: "g1".into(), recipient, ..Edit::default() })).expect("edited");
+    world.ask(Kind::Edit(Edit { gift_id: "g1".into(), recipient, ..Edit::default() })).expect("edited");
     assert_eq!(ask(&mut world, stale), Ok(false));
     assert!(!world.gift("g1").recipient_erased);
 }
@@ -242,11 +255,11 @@ fn the_erasure_of_a_user_clears_the_fingerprint_from_level_3_on() {
         let mut world = World::at_level(level);
         world.accepted("g1");
         let command = Command { user: sender().id, kind: Some(Asked::EraseGifts(0)) };
-        world.ask(Kind::Own(BusinessCommand::of::<Users>(&command))).expect("erased");
-        assert_eq!(world.gift("g1").fingerprint, fingerprint);
+        world.ask(Kind::Business(BusinessCommand::wrap::<Users>(&command))).expect("erased");
+        assert_eq!(world.gift("g1").reservation_fingerprint, fingerprint);
         world.level = FEATURE_LEVEL;
         erase(&mut world, "g1", false);
-        assert_eq!((world.gift("g1").fingerprint, world.gift("g1").sender().phone.as_str()), (0, ""));
+        assert_eq!((world.gift("g1").reservation_fingerprint, world.gift("g1").sender().phone.as_str()), (0, ""));
     }
 }
 
@@ -254,17 +267,17 @@ fn the_erasure_of_a_user_clears_the_fingerprint_from_level_3_on() {
 fn stored_bytes_are_unchanged() {
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/privacy"));
     let commands = [
-        PrivacyKind::SetRetention(30),
-        PrivacyKind::Delete(Delete {
+        PrivacyAction::SetRetention(30),
+        PrivacyAction::Delete(DeleteGifts {
             keep_days: 30,
-            gifts: vec![OldGift { id: "g1".into(), first_link: "link".into() }],
+            gifts: vec![GiftToDelete { id: "g1".into(), pre_transfer_link_hash: "link".into() }],
         }),
-        PrivacyKind::Erase(Erase { recipient: true, gifts: vec![GiftVersion { id: "g1".into(), version: 5 }] }),
+        PrivacyAction::Erase(Erase { as_recipient: true, gifts: vec![GiftVersion { id: "g1".into(), version: 5 }] }),
     ];
     for (name, bytes) in [
         ("commands", commands.map(|kind| own(kind).encode_length_delimited_to_vec()).concat()),
         ("keys", [keys::gift_retention("shop"), keys::archived_payment("shop", "g1")].concat()),
-        ("cleanup", BusinessCommand::of::<gift::Cleanup>(&()).encode_to_vec()),
+        ("cleanup", BusinessCommand::wrap::<gift::Level4Cleanup>(&()).encode_to_vec()),
         ("retention", stored::encode(&30_u32)),
         ("recipient-erased", stored::encode(&Gift { recipient_erased: true, ..Gift::default() })),
     ] {

@@ -7,16 +7,16 @@ use domain::{Kind, Reason};
 use crate::world::*;
 
 fn accept(link: bytes::Bytes, number: u8) -> Kind {
-    Kind::Accept(Accept { link, request: request(number) })
+    Kind::Accept(Accept { link_hash: link, request_id: request(number) })
 }
 
 fn redeem(code: bytes::Bytes, number: u8) -> Kind {
-    Kind::Redeem(Redeem { code, request: request(number), shop: "s".into(), ..Redeem::default() })
+    Kind::Redeem(Redeem { code_hash: code, request_id: request(number), shop: "s".into(), ..Redeem::default() })
 }
 
 fn pass_on(world: &mut World, number: u8) -> Transfer {
     let to = Party { name: "준호".into(), phone: "+821022222222".into(), ..Party::default() };
-    Transfer { link: world.link("g1"), request: request(number), to: Some(to), secrets: Some(world.draw()) }
+    Transfer { link_hash: world.link("g1"), request_id: request(number), to: Some(to), secrets: Some(world.draw()) }
 }
 
 /// Fails if the old code still finds the gift, or the link is not compared with the current holder's.
@@ -35,23 +35,32 @@ fn passed_on_once_and_the_old_link_and_code_are_dead() {
         world.ask(Kind::Transfer(command.clone())).expect("passed on");
         assert_eq!((world.state("g1"), world.money()), (state, money), "a transfer keeps the state");
         assert_eq!(world.gift("g1").recipient().name, "준호");
-        assert_eq!((world.gift("g1").holder, world.news()[0].to.clone().map(|to| to.name)), (2, Some("준호".into())));
+        assert_eq!(
+            (world.gift("g1").holder_number, world.news()[0].to.clone().map(|to| to.name)),
+            (2, Some("준호".into()))
+        );
         assert_eq!(world.told(), [NotificationKind::Arrived]);
 
-        for stale in [accept(old_link.clone(), 3), Kind::Transfer(Transfer { request: request(4), ..command })] {
+        for stale in [accept(old_link.clone(), 3), Kind::Transfer(Transfer { request_id: request(4), ..command })] {
             let refusal = world.ask(stale).expect_err("of an earlier holder");
-            assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::Stale, "link"));
+            assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::StaleLink, "link"));
         }
         let refusal = world.ask(redeem(old_code, 5)).expect_err("dead");
         assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::NotFound, "code"));
-        assert!(gift::by_link(&world.store, SHOP, &old_link).expect("read").is_some(), "whoever opens it is told");
+        assert!(
+            gift::get_by_link_hash(&world.store, SHOP, &old_link).expect("read").is_some(),
+            "whoever opens it is told"
+        );
 
         let again = pass_on(&mut world, 6);
         let refusal = world.ask(Kind::Transfer(again)).expect_err("once");
-        assert_eq!((refusal.reason(), refusal.state(), refusal.wanted()), (Reason::TooLate, state, state));
+        assert_eq!((refusal.reason(), refusal.state(), refusal.target_state()), (Reason::TooLate, state, state));
         let (link, code) = (world.link("g1"), world.code("g1"));
         world.ask(accept(link, 7)).expect("accepted by the new holder");
-        assert_eq!(gift::by_code(&world.store, SHOP, &code).expect("read").map(|gift| gift.id), Some("g1".into()));
+        assert_eq!(
+            gift::get_by_code_hash(&world.store, SHOP, &code).expect("read").map(|gift| gift.id),
+            Some("g1".into())
+        );
         world.ask(redeem(code, 8)).expect("the new code works");
         assert_eq!(world.state("g1"), State::Used);
     }
@@ -68,9 +77,9 @@ fn a_transfer_needs_a_reachable_recipient_and_a_new_link_and_code() {
     let undrawn = Transfer { secrets: None, ..good.clone() };
     assert_eq!(world.ask(Kind::Transfer(undrawn)).expect_err("nothing drawn").field, "draw");
     let taken = Transfer { secrets: world.gift("g2").secrets, ..good.clone() };
-    assert_eq!(world.ask(Kind::Transfer(taken)).expect_err("taken").reason(), Reason::Collision);
+    assert_eq!(world.ask(Kind::Transfer(taken)).expect_err("taken").reason(), Reason::SecretCollision);
     let own = Transfer { secrets: world.gift("g1").secrets, ..good.clone() };
-    assert_eq!(world.ask(Kind::Transfer(own)).expect_err("taken by itself").reason(), Reason::Collision);
+    assert_eq!(world.ask(Kind::Transfer(own)).expect_err("taken by itself").reason(), Reason::SecretCollision);
     world.ask(Kind::Transfer(good)).expect("passed on");
 }
 
@@ -79,15 +88,21 @@ fn accepted_once_used_once() {
     let mut world = World::with_gift(World::sent);
     let (link, code) = (world.link("g1"), world.code("g1"));
     let refusal = world.ask(redeem(code.clone(), 1)).expect_err("nobody has seen the code");
-    assert_eq!((refusal.reason(), refusal.state(), refusal.wanted()), (Reason::WrongState, State::Sent, State::Used));
+    assert_eq!(
+        (refusal.reason(), refusal.state(), refusal.target_state()),
+        (Reason::WrongState, State::Sent, State::Used)
+    );
     world.ask(accept(link.clone(), 2)).expect("accepted");
     assert!(world.ask(accept(link.clone(), 3)).expect("already").replayed);
     world.ask(redeem(code.clone(), 4)).expect("used");
     let refusal = world.ask(redeem(code, 5)).expect_err("used");
-    assert_eq!((refusal.reason(), refusal.state(), refusal.wanted()), (Reason::WrongState, State::Used, State::Used));
+    assert_eq!(
+        (refusal.reason(), refusal.state(), refusal.target_state()),
+        (Reason::WrongState, State::Used, State::Used)
+    );
     let refusal = world.ask(accept(link, 6)).expect_err("used");
     assert_eq!(
-        (refusal.reason(), refusal.state(), refusal.wanted()),
+        (refusal.reason(), refusal.state(), refusal.target_state()),
         (Reason::WrongState, State::Used, State::Accepted)
     );
     let passed = pass_on(&mut world, 7);
@@ -103,8 +118,11 @@ fn nothing_works_from_the_time_of_expiry() {
     let (link, code) = (world.link("g1"), world.code("g1"));
     world.now = world.gift("g1").expires_at;
     let refusal = world.ask(redeem(code, 1)).expect_err("expired");
-    assert_eq!((refusal.reason(), refusal.state(), refusal.wanted()), (Reason::TooLate, State::Accepted, State::Used));
-    let passed = Transfer { link, ..pass_on(&mut world, 2) };
+    assert_eq!(
+        (refusal.reason(), refusal.state(), refusal.target_state()),
+        (Reason::TooLate, State::Accepted, State::Used)
+    );
+    let passed = Transfer { link_hash: link, ..pass_on(&mut world, 2) };
     assert_eq!(world.ask(Kind::Transfer(passed)).expect_err("expired").reason(), Reason::TooLate);
 }
 

@@ -40,11 +40,11 @@ fn reservations() {
         command
     };
     let cases: Vec<(&str, Reserve)> = vec![
-        ("gift_id", with(&|r| r.gift = String::new())),
-        ("gift_id", with(&|r| r.gift = "a b".into())),
-        ("gift_id", with(&|r| r.gift = "a}b".into())),
-        ("gift_id", with(&|r| r.gift = "g\0".into())),
-        ("gift_id", with(&|r| r.gift = "g".repeat(65))),
+        ("gift_id", with(&|r| r.gift_id = String::new())),
+        ("gift_id", with(&|r| r.gift_id = "a b".into())),
+        ("gift_id", with(&|r| r.gift_id = "a}b".into())),
+        ("gift_id", with(&|r| r.gift_id = "g\0".into())),
+        ("gift_id", with(&|r| r.gift_id = "g".repeat(65))),
         ("sender", with(&|r| r.sender = None)),
         ("sender.id", with(&|r| r.sender = party(|p| p.id = String::new()))),
         ("sender.id", with(&|r| r.sender = party(|p| p.id = "김".into()))),
@@ -58,10 +58,10 @@ fn reservations() {
         ("recipient.kakao", with(&|r| r.recipient = party(|p| p.kakao = "x".repeat(65)))),
         ("recipient.email", with(&|r| r.recipient = party(|p| p.email = "x".repeat(255)))),
         ("recipient.push_token", with(&|r| r.recipient = party(|p| p.push_token = "x".repeat(513)))),
-        ("recipient.zone", with(&|r| r.recipient = party(|p| p.zone = "x".repeat(65)))),
+        ("recipient.zone", with(&|r| r.recipient = party(|p| p.time_zone = "x".repeat(65)))),
         ("recipient.language", with(&|r| r.recipient = party(|p| p.language = "x".repeat(17)))),
         ("message", with(&|r| r.message = long(2_001))),
-        ("local", with(&|r| r.local = local(&"x".repeat(65)))),
+        ("local", with(&|r| r.send_at_local = local(&"x".repeat(65)))),
         ("send_at", with(&|r| r.send_at = 0)),
         ("product", with(&|r| r.product = None)),
         ("product_id", with(&|r| r.product = made(|p| p.on_sale = false))),
@@ -69,7 +69,7 @@ fn reservations() {
         ("product.name", with(&|r| r.product = made(|p| p.name = long(401)))),
         ("product.brand", with(&|r| r.product = made(|p| p.brand = String::new()))),
         ("product.price_won", with(&|r| r.product = made(|p| p.price_won = 0))),
-        ("product.price_won", with(&|r| r.product = made(|p| p.price_won = payment::WON_MAX + 1))),
+        ("product.price_won", with(&|r| r.product = made(|p| p.price_won = payment::PAYMENT_WON_MAX + 1))),
         ("product.valid_days", with(&|r| r.product = made(|p| p.valid_days = product::VALID_DAYS_MAX + 1))),
         ("product.image_url", with(&|r| r.product = made(|p| p.image_url = "http://x".into()))),
         ("product.code_form", with(&|r| r.product = made(|p| p.code_form = 2))),
@@ -95,7 +95,7 @@ fn reservations() {
     // Use the longest valid values.
     let largest = with(&|r| {
         r.message = "🎁".repeat(500);
-        r.local = local(&"x".repeat(64));
+        r.send_at_local = local(&"x".repeat(64));
         r.product = made(|p| p.valid_days = product::VALID_DAYS_MAX);
         r.recipient = party(|p| {
             (p.name, p.kakao, p.email) = (long(60), "x".repeat(64), "x".repeat(254));
@@ -112,8 +112,8 @@ fn records_that_are_not_there_and_outcomes_that_are_none() {
     let mut world = World::default();
     let none = "none".to_owned();
     for command in [
-        Kind::Edit(Edit { gift: none.clone(), ..Edit::default() }),
-        Kind::Cancel(Cancel { gift: none.clone(), ..Cancel::default() }),
+        Kind::Edit(Edit { gift_id: none.clone(), ..Edit::default() }),
+        Kind::Cancel(Cancel { gift_id: none.clone(), ..Cancel::default() }),
         Kind::BeginSend(world.begin_send("none", 1)),
         sent("none", 1, 1),
         Kind::SendLater(SendLater { gift: none.clone(), ..SendLater::default() }),
@@ -139,10 +139,15 @@ fn states_that_do_not_lead_there() {
     for (id, state) in [("pending", State::PendingPayment), ("accepted", State::Accepted)] {
         let gift = id.to_owned();
         for (command, wanted) in [
-            (Kind::Edit(Edit { gift: gift.clone(), ..Edit::default() }), State::Reserved),
-            (Kind::Cancel(Cancel { gift: gift.clone(), ..Cancel::default() }), State::Cancelled),
+            (Kind::Edit(Edit { gift_id: gift.clone(), ..Edit::default() }), State::Reserved),
+            (Kind::Cancel(Cancel { gift_id: gift.clone(), ..Cancel::default() }), State::Cancelled),
             (
-                Kind::ResolveSend(ResolveSend { gift, by: "lee".into(), found: 1, ..ResolveSend::default() }),
+                Kind::ResolveSend(ResolveSend {
+                    gift,
+                    reported_by: "lee".into(),
+                    check_result: 1,
+                    ..ResolveSend::default()
+                }),
                 State::Sent,
             ),
         ] {
@@ -151,7 +156,10 @@ fn states_that_do_not_lead_there() {
                 continue;
             }
             let refusal = world.ask(command).expect_err("no way");
-            assert_eq!((refusal.reason(), refusal.state(), refusal.wanted()), (Reason::WrongState, state, wanted));
+            assert_eq!(
+                (refusal.reason(), refusal.state(), refusal.target_state()),
+                (Reason::WrongState, state, wanted)
+            );
             let text = refusal.to_string();
             assert!(text.contains(state.name()) && text.contains(wanted.name()), "{text}");
         }
@@ -187,7 +195,7 @@ fn products_have_versions() {
     let dearer = Product { price_won: 5_000, ..coffee() };
     assert_eq!(put(dearer.clone(), 1).map(version), Ok(2));
     let refusal = put(coffee(), 1).expect_err("an old version");
-    assert_eq!((refusal.reason(), refusal.version), (Reason::VersionMismatch, 2));
+    assert_eq!((refusal.reason(), refusal.current_version), (Reason::VersionMismatch, 2));
     assert_eq!(put(dearer, 1).map(version), Ok(2), "repeated");
     let refusal = world.ask(Kind::PutProduct(PutProduct::default())).expect_err("no product");
     assert_eq!(refusal.field, "product");
@@ -219,9 +227,14 @@ fn texts_may_have_more_code_points_from_level_2_on() {
             Kind::Reserve(Reserve { recipient: named(), ..world.reserve("b") }),
             Kind::Reserve(Reserve { message: text(500), ..world.reserve("c") }),
             Kind::Reserve(Reserve { product: Some(Product { name: text(100), ..coffee() }), ..world.reserve("d") }),
-            Kind::Edit(Edit { gift: "paid".into(), recipient: named(), ..Edit::default() }),
-            Kind::Edit(Edit { gift: "paid".into(), message: Some(text(500)), ..Edit::default() }),
-            Kind::Transfer(domain::gift::Transfer { link, secrets: draw, to: named(), ..Default::default() }),
+            Kind::Edit(Edit { gift_id: "paid".into(), recipient: named(), ..Edit::default() }),
+            Kind::Edit(Edit { gift_id: "paid".into(), message: Some(text(500)), ..Edit::default() }),
+            Kind::Transfer(domain::gift::Transfer {
+                link_hash: link,
+                secrets: draw,
+                to: named(),
+                ..Default::default()
+            }),
             put(Product { brand: text(60), ..coffee() }),
             Kind::PutShop(domain::shop::PutShop { id: "a".into(), name: text(60), expected_version: 0 }),
         ] {

@@ -10,7 +10,13 @@ use crate::world::*;
 
 fn edit(number: u8) -> Edit {
     let message = Some(format!("message {number}"));
-    Edit { gift: "g1".into(), request: request(number), message, checksum: number.into(), ..Edit::default() }
+    Edit {
+        gift_id: "g1".into(),
+        request_id: request(number),
+        message,
+        request_checksum: number.into(),
+        ..Edit::default()
+    }
 }
 
 #[test]
@@ -21,7 +27,7 @@ fn an_old_edit_does_not_undo_newer_ones() {
     let repeat = Edit { expected_version: world.gift("g1").version, secrets: Some(world.draw()), ..edit(1) };
     assert!(world.ask(Kind::Edit(repeat)).expect("a repeat").replayed);
     assert_eq!(world.gift("g1").message, "message 20");
-    let other = Edit { request: request(1), ..edit(21) };
+    let other = Edit { request_id: request(1), ..edit(21) };
     assert_eq!(world.ask(Kind::Edit(other)).expect_err("other content").field, "request_id");
 }
 
@@ -29,7 +35,7 @@ fn an_old_edit_does_not_undo_newer_ones() {
 fn a_sender_cannot_add_rows_without_limit() {
     let mut world = World::with_gift(World::paid);
     (1..=200).for_each(|number| drop(world.ask(Kind::Edit(edit(number))).expect("edited")));
-    assert_eq!(world.store.rows().keys().filter(|key| key[0] == domain::keys::REQUEST).count(), 100);
+    assert_eq!(world.store.rows().keys().filter(|key| key[0] == domain::keys::IDEMPOTENCY_RECORD).count(), 100);
     for number in [1, 100, 193, 200] {
         assert!(world.ask(Kind::Edit(edit(number))).expect("a repeat").replayed, "{number}");
     }
@@ -41,7 +47,7 @@ fn another_shop_with_the_same_request_id_gets_no_success() {
     let mut world = World::with_gift(World::accepted);
     let code = world.code("g1");
     let redeem = |shop: &str| {
-        Kind::Redeem(Redeem { code: code.clone(), request: request(1), shop: shop.into(), ..Redeem::default() })
+        Kind::Redeem(Redeem { code_hash: code.clone(), request_id: request(1), shop: shop.into(), ..Redeem::default() })
     };
     assert_eq!([(); 2].map(|()| world.ask(redeem("jongno")).expect("used").replayed), [false, true]);
     assert_eq!(world.ask(redeem("gangnam")).expect_err("other content").field, "request_id");
@@ -50,8 +56,8 @@ fn another_shop_with_the_same_request_id_gets_no_success() {
 #[test]
 fn an_old_retry_of_a_refund_does_not_call_the_provider_again() {
     let mut world = World::with_gift(World::paid);
-    world.ask(Kind::Cancel(Cancel { gift: "g1".into(), ..Cancel::default() })).expect("cancelled");
-    let retry = |number| Kind::RetryRefund(RetryRefund { request: request(number), ..retry_refund("g1") });
+    world.ask(Kind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() })).expect("cancelled");
+    let retry = |number| Kind::RetryRefund(RetryRefund { request_id: request(number), ..retry_refund("g1") });
     for number in 1..=10 {
         world.refund("g1", RefundOutcome::Refused);
         world.ask(retry(number)).expect("retried");
@@ -74,10 +80,10 @@ fn a_request_from_before_the_upgrade_is_still_known() {
 #[test]
 fn a_cancelled_gift_is_withdrawn_with_its_request_at_level_2() {
     let mut world = World::at_level(LEVEL_0_2);
-    let cancel = Kind::Cancel(Cancel { gift: "g1".into(), request: request(1), ..Cancel::default() });
+    let cancel = Kind::Cancel(Cancel { gift_id: "g1".into(), request_id: request(1), ..Cancel::default() });
     world.reserved("g1");
     world.ask(cancel.clone()).expect("cancelled");
-    world.provider(Purpose::Pay, Outcome::NotReached, 0);
+    world.provider(Purpose::ConfirmPayment, Outcome::NotReached, 0);
     world.paid("g1");
     assert!(!world.ask(cancel).expect("cancelled").replayed);
 }

@@ -15,7 +15,7 @@ fn reserved_paid_sent_accepted_used() {
     let mut world = World::default();
     let send_at = world.reserved("g1");
     assert_eq!((world.state("g1"), world.money()), (State::PendingPayment, [0; 4]));
-    world.provider(Purpose::Pay, Outcome::Captured, PRICE);
+    world.provider(Purpose::ConfirmPayment, Outcome::Captured, PRICE);
     assert_eq!((world.state("g1"), world.money()), (State::Reserved, [PRICE as i64, 0, 0, 0]));
     assert_eq!(world.told(), [NotificationKind::Reserved]);
 
@@ -31,15 +31,15 @@ fn reserved_paid_sent_accepted_used() {
     assert_eq!(world.told(), [NotificationKind::Sent]);
 
     let (link, code) = (world.link("g1"), world.code("g1"));
-    let reply = world.ask(Kind::Accept(Accept { link: link.clone(), request: request(1) })).expect("accepted");
+    let reply = world.ask(Kind::Accept(Accept { link_hash: link.clone(), request_id: request(1) })).expect("accepted");
     assert!(reply.gift.is_some_and(|gift| gift.secrets.is_some()), "the holder is shown the code");
     assert_eq!((world.state("g1"), world.told()), (State::Accepted, vec![NotificationKind::Received]));
     world.pass(DAY);
-    let redeem = Redeem { code, request: request(2), shop: "gangnam-1".into(), ..Redeem::default() };
+    let redeem = Redeem { code_hash: code, request_id: request(2), shop: "gangnam-1".into(), ..Redeem::default() };
     let used = world.ask(Kind::Redeem(redeem.clone())).expect("used");
     let (log_index, time) = (used.log_index, used.time);
     assert!(
-        used.gift.is_some_and(|gift| gift.secrets.is_none() && gift.requests.is_empty()),
+        used.gift.is_some_and(|gift| gift.secrets.is_none() && gift.recent_requests.is_empty()),
         "a shop is shown no link"
     );
     assert_eq!((world.state("g1"), world.gift("g1").shop.as_str()), (State::Used, "gangnam-1"));
@@ -65,13 +65,13 @@ fn a_duplicate_request_gets_the_first_reply_and_a_different_one_is_rejected() {
     assert!(again.replayed && !first.replayed);
     assert_eq!((again.log_index, again.time), (first.log_index, first.time), "the receipt of the first time");
     assert_eq!(again.gift, first.gift);
-    let other = gift::Reserve { fingerprint: 8, ..command };
+    let other = gift::Reserve { reservation_fingerprint: 8, ..command };
     let refusal = world.ask(Kind::Reserve(other)).expect_err("another content");
     assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::AlreadyExists, "gift"));
     assert_eq!(world.live().len(), 1);
 }
 
-/// Fails if `list_of_sender` sorts by id, or repeats the last gift on the next page.
+/// Fails if `list_by_sender` sorts by id, or repeats the last gift on the next page.
 #[test]
 fn lists_of_a_sender_are_the_newest_first_and_go_on() {
     let mut world = World::default();
@@ -79,13 +79,13 @@ fn lists_of_a_sender_are_the_newest_first_and_go_on() {
         world.reserved(id);
         world.pass(MINUTE);
     }
-    let list = |before, max| gift::list_of_sender(&world.store, SHOP, "kim", before, max).expect("read");
+    let list = |before, max| gift::list_by_sender(&world.store, SHOP, "kim", before, max).expect("read");
     let ids = |gifts: &[gift::Gift]| gifts.iter().map(|gift| gift.id.clone()).collect::<Vec<_>>();
     let first = list(0, 2);
     assert_eq!(ids(&first), ["c", "a"]);
     assert_eq!(ids(&list(first[1].created_generation, 2)), ["b"]);
-    assert_eq!(ids(&gift::list_of_sender(&world.store, SHOP, "ki", 0, 9).expect("read")), [""; 0]);
-    assert_eq!(ids(&gift::list_of_sender(&world.store, "other", "kim", 0, 9).expect("read")), [""; 0]);
+    assert_eq!(ids(&gift::list_by_sender(&world.store, SHOP, "ki", 0, 9).expect("read")), [""; 0]);
+    assert_eq!(ids(&gift::list_by_sender(&world.store, "other", "kim", 0, 9).expect("read")), [""; 0]);
 }
 
 /// Fails if [`gift::SEND_AHEAD_MIN`] or [`gift::SEND_AHEAD_MAX`] is off by one.

@@ -3,7 +3,7 @@
 use domain::gift::State;
 use domain::notification::NotificationKind;
 use domain::payment::{
-    Outcome, PaymentState, RefundOutcome, RefundState, RefundWork, Resolve, ResolveRefund, RetryRefund,
+    Outcome, PaymentState, RefundOutcome, RefundState, RefundWork, ResolvePayment, ResolveRefund, RetryRefund,
 };
 use domain::triggers::Purpose;
 use domain::{Kind, Reason, Refusal};
@@ -18,9 +18,9 @@ fn unknown() -> World {
     let mut world = World::default();
     let send_at = world.now + 3 * DAY;
     world.ask(Kind::Reserve(reserve("g1", send_at))).expect("reserved");
-    world.provider(Purpose::Pay, Outcome::Unknown, 0);
-    while !world.gift("g1").attention {
-        world.provider(Purpose::Query, Outcome::Unknown, 0);
+    world.provider(Purpose::ConfirmPayment, Outcome::Unknown, 0);
+    while !world.gift("g1").needs_review {
+        world.provider(Purpose::QueryPayment, Outcome::Unknown, 0);
     }
     assert_eq!(world.told(), [NotificationKind::Attention]);
     world
@@ -29,7 +29,7 @@ fn unknown() -> World {
 /// Returns a world with a cancelled gift whose refund the provider has rejected.
 fn refused() -> World {
     let mut world = World::with_gift(World::paid);
-    world.ask(Kind::Cancel(domain::gift::Cancel { gift: "g1".into(), ..Default::default() })).expect("cancelled");
+    world.ask(Kind::Cancel(domain::gift::Cancel { gift_id: "g1".into(), ..Default::default() })).expect("cancelled");
     world.told();
     world.refund("g1", RefundOutcome::Refused);
     assert_eq!((world.told(), world.money()), (vec![NotificationKind::Attention], [0, WON, 0, 0]));
@@ -41,7 +41,7 @@ fn event_texts(world: &World) -> Vec<String> {
 }
 
 fn states(refusal: &Refusal) -> (Reason, &str, &str, &str) {
-    let (found, wanted) = refusal.states();
+    let (found, wanted) = refusal.state_names();
     (refusal.reason(), &refusal.field, found, wanted)
 }
 
@@ -55,7 +55,7 @@ fn an_operator_resolves_a_payment_as_captured_or_not() {
         let mut world = unknown();
         let reply = world.ask(Kind::ResolvePayment(resolve("g1", captured, won))).expect("resolved");
         let gift = world.gift("g1");
-        assert_eq!((gift.state(), gift.attention, world.money()), (state, false, money));
+        assert_eq!((gift.state(), gift.needs_review, world.money()), (state, false, money));
         assert_eq!((reply.payment, world.told()), (Some(world.payment("g1")), vec![news]));
         let who = if captured {
             "lee says that the payment was captured"
@@ -80,14 +80,14 @@ fn a_wrong_captured_amount_is_refunded() {
 fn the_payment_of_another_owner_settles_nothing() {
     let mut world = unknown();
     for payment_key in ["", "key-g2"] {
-        let command = Resolve { payment_key: payment_key.into(), ..resolve("g1", true, 0) };
+        let command = ResolvePayment { payment_key: payment_key.into(), ..resolve("g1", true, 0) };
         let refusal = world.ask(Kind::ResolvePayment(command)).expect_err("another payment's");
         assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::Invalid, "payment_key"));
         assert!(refusal.expected.contains("key-g1"), "{refusal}");
     }
     let refusal = world.ask(Kind::ResolvePayment(resolve("g1", true, u64::MAX))).expect_err("no amount");
     assert_eq!(refusal.field, "captured_won");
-    assert!(world.gift("g1").attention, "it waits as before");
+    assert!(world.gift("g1").needs_review, "it waits as before");
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn money_that_was_given_back_by_other_means_is_back() {
     let mut world = refused();
     let reply = world.ask(Kind::ResolveRefund(resolve_refund("g1"))).expect("resolved");
     let gift = world.gift("g1");
-    assert_eq!((gift.state(), gift.attention, world.money()), (State::Refunded, false, [0, 0, 0, WON]));
+    assert_eq!((gift.state(), gift.needs_review, world.money()), (State::Refunded, false, [0, 0, 0, WON]));
     assert_eq!((reply.payment, world.told()), (Some(world.payment("g1")), vec![NotificationKind::Refunded]));
     assert!(
         event_texts(&world).contains(&"lee gave the money back: transferred to an account".to_owned()),
@@ -112,7 +112,7 @@ fn a_refund_is_retried_on_every_request() {
     for outcome in [RefundOutcome::Refused, RefundOutcome::Done] {
         let reply = world.ask(Kind::RetryRefund(retry_refund("g1"))).expect("asked for");
         assert_eq!(reply.payment.map(|payment| payment.refund()), Some(RefundState::Requested));
-        assert!(!world.gift("g1").attention, "it is the provider's turn");
+        assert!(!world.gift("g1").needs_review, "it is the provider's turn");
         assert_eq!(world.money(), [0, WON, 0, 0], "it is still on its way");
         let work = RefundWork::decode(world.wait_for(Purpose::Refund).payload).expect("work");
         assert_eq!((work.amount_won, work.reason.as_str()), (PRICE, "the sender took the gift back"));
@@ -133,9 +133,9 @@ fn a_refund_is_retried_on_every_request() {
 #[test]
 fn a_dead_lettered_refund_can_be_retried() {
     let mut world = World::with_gift(World::reserved);
-    world.provider(Purpose::Pay, Outcome::Captured, 1);
+    world.provider(Purpose::ConfirmPayment, Outcome::Captured, 1);
     world.all_die(Purpose::Refund);
-    assert_eq!((world.gift("g1").attention, world.payment("g1").refund()), (true, RefundState::Failed));
+    assert_eq!((world.gift("g1").needs_review, world.payment("g1").refund()), (true, RefundState::Failed));
     world.ask(Kind::RetryRefund(retry_refund("g1"))).expect("asked for");
     world.refund("g1", RefundOutcome::Done);
     assert_eq!((world.state("g1"), world.money()), (State::Refunded, [0, 0, 0, 1]));
@@ -145,13 +145,13 @@ fn a_dead_lettered_refund_can_be_retried() {
 #[test]
 fn a_duplicate_request_gets_the_first_reply() {
     let mut world = unknown();
-    let captured = Kind::ResolvePayment(Resolve { request: request(1), ..resolve("g1", true, PRICE + 1) });
+    let captured = Kind::ResolvePayment(ResolvePayment { request_id: request(1), ..resolve("g1", true, PRICE + 1) });
     let first = world.ask(captured.clone()).expect("resolved");
     world.refund("g1", RefundOutcome::Refused);
-    let retry = Kind::RetryRefund(RetryRefund { request: request(2), ..retry_refund("g1") });
+    let retry = Kind::RetryRefund(RetryRefund { request_id: request(2), ..retry_refund("g1") });
     let second = world.ask(retry.clone()).expect("asked for");
     world.refund("g1", RefundOutcome::Refused);
-    let back = Kind::ResolveRefund(ResolveRefund { request: request(3), ..resolve_refund("g1") });
+    let back = Kind::ResolveRefund(ResolveRefund { request_id: request(3), ..resolve_refund("g1") });
     let third = world.ask(back.clone()).expect("resolved");
     let (gift, payment, money) = (world.gift("g1"), world.payment("g1"), world.money());
     for (command, reply) in [(captured, first), (retry, second), (back, third)] {
@@ -160,7 +160,7 @@ fn a_duplicate_request_gets_the_first_reply() {
         assert_eq!(again.payment.as_ref(), Some(&payment));
     }
     assert_eq!((world.gift("g1"), world.payment("g1"), world.money()), (gift, payment, money));
-    let other = Kind::RetryRefund(RetryRefund { request: request(3), ..retry_refund("g1") });
+    let other = Kind::RetryRefund(RetryRefund { request_id: request(3), ..retry_refund("g1") });
     assert_eq!(world.ask(other).expect_err("used by another command").field, "request_id");
 }
 
@@ -185,9 +185,9 @@ fn resolving_without_need_is_rejected_with_both_states() {
     assert_eq!((missing.reason(), missing.field.as_str()), (Reason::NotFound, "payment"));
     world.reserved("g1");
     check(&mut world, PaymentState::InProgress, RefundState::None);
-    world.provider(Purpose::Pay, Outcome::Unknown, 0);
+    world.provider(Purpose::ConfirmPayment, Outcome::Unknown, 0);
     check(&mut world, PaymentState::Unknown, RefundState::None);
-    world.provider(Purpose::Query, Outcome::Captured, PRICE + 1);
+    world.provider(Purpose::QueryPayment, Outcome::Captured, PRICE + 1);
     check(&mut world, PaymentState::Fail, RefundState::Requested);
     world.refund("g1", RefundOutcome::Done);
     check(&mut world, PaymentState::Fail, RefundState::Done);

@@ -5,7 +5,7 @@ use domain::gift::{
     self, Accept, Cancel, Edit, GiftSecrets, Party, ResolveSend, SendCheckResult, SendUnknown, State, Transfer,
 };
 use domain::payment::RefundOutcome;
-use domain::recovery::{self, LostUse, Recovery};
+use domain::recovery::{self, LostRedemption, Recovery};
 use domain::triggers::Purpose;
 use domain::{BusinessCommand, Kind, Reason};
 use scheduler::command::{Kind as Asked, Requeue};
@@ -14,9 +14,14 @@ use crate::support;
 use crate::world::*;
 
 fn mark(world: &mut World, former: Option<GiftSecrets>, is_key_lost: bool) {
-    let command =
-        recovery::Command { gift: "g1".into(), restored_at: world.now, former, is_key_lost, ..Default::default() };
-    world.ask(Kind::Own(BusinessCommand::of::<Recovery>(&command))).expect("marked");
+    let command = recovery::Command {
+        gift_id: "g1".into(),
+        restored_at: world.now,
+        pre_restore_secrets: former,
+        is_gift_key_lost: is_key_lost,
+        ..Default::default()
+    };
+    world.ask(Kind::Business(BusinessCommand::wrap::<Recovery>(&command))).expect("marked");
 }
 
 /// Returns a partition in which `g1` is due, and has come as far as this state.
@@ -28,12 +33,12 @@ fn due(state: State) -> World {
         if state == State::SendUnknown {
             let unknown = SendUnknown { gift: "g1".into(), round: 1, ..SendUnknown::default() };
             world.done(&work, Some(Kind::SendUnknown(unknown)));
-        } else if state.is_held() {
+        } else if state.is_held_by_recipient() {
             world.done(&work, Some(sent("g1", 1, turn.channel)));
         }
     }
     if state == State::Accepted {
-        world.ask(Kind::Accept(Accept { link: world.link("g1"), request: Bytes::new() })).expect("accepted");
+        world.ask(Kind::Accept(Accept { link_hash: world.link("g1"), request_id: Bytes::new() })).expect("accepted");
     }
     world.told();
     assert_eq!(world.state("g1"), state);
@@ -47,11 +52,11 @@ fn send(world: &mut World) {
 }
 
 fn has_code(world: &World, code: &[u8]) -> bool {
-    gift::by_code(&world.store, SHOP, code).expect("read").is_some()
+    gift::get_by_code_hash(&world.store, SHOP, code).expect("read").is_some()
 }
 
 fn is_listed(world: &World) -> bool {
-    !gift::list_attention(&world.store, SHOP, "", 1).expect("read").is_empty()
+    !gift::list_needing_review(&world.store, SHOP, "", 1).expect("read").is_empty()
 }
 
 fn resend(world: &mut World, number: u8) {
@@ -73,13 +78,13 @@ fn a_former_link_and_code_work_until_the_gift_has_another_holder() {
     // A second restore keeps them.
     mark(&mut world, None, false);
     send(&mut world);
-    let accept = || Kind::Accept(Accept { link: link.clone(), request: Bytes::new() });
+    let accept = || Kind::Accept(Accept { link_hash: link.clone(), request_id: Bytes::new() });
     world.ask(accept()).expect("accepted");
     assert!(has_code(&world, &code) && has_code(&world, &world.code("g1")));
 
     let (to, draw) = (Some(stranger()), Some(world.draw()));
     world
-        .ask(Kind::Transfer(Transfer { link: link.clone(), request: Bytes::new(), to, secrets: draw }))
+        .ask(Kind::Transfer(Transfer { link_hash: link.clone(), request_id: Bytes::new(), to, secrets: draw }))
         .expect("transferred");
     assert!(!has_code(&world, &code));
     assert!(world.ask(accept()).is_err());
@@ -89,7 +94,9 @@ fn a_former_link_and_code_work_until_the_gift_has_another_holder() {
 fn only_the_seller_cancels_a_gift_in_doubt_after_its_time() {
     for state in [State::Reserved, State::Sending, State::SendUnknown] {
         let mut world = due(state);
-        let cancel = |by: &str| Kind::Cancel(Cancel { gift: "g1".into(), sender: by.into(), ..Cancel::default() });
+        let cancel = |by: &str| {
+            Kind::Cancel(Cancel { gift_id: "g1".into(), expected_sender_id: by.into(), ..Cancel::default() })
+        };
         assert!(world.ask(cancel("")).is_err(), "{state:?}");
         mark(&mut world, None, false);
         assert!(world.ask(cancel(&sender().id)).is_err(), "{state:?}");
@@ -115,7 +122,7 @@ fn a_lost_link_is_listed_until_a_resend_replaces_it() {
     for state in [State::SendUnknown, State::Sent, State::Accepted] {
         let mut world = due(state);
         let old = world.code("g1");
-        if state.is_held() {
+        if state.is_held_by_recipient() {
             // These use up the day's resends.
             (11..14).for_each(|number| resend(&mut world, number));
             world.told();
@@ -123,7 +130,8 @@ fn a_lost_link_is_listed_until_a_resend_replaces_it() {
         mark(&mut world, None, true);
         if state == State::SendUnknown {
             let (found, by) = (SendCheckResult::Sent.into(), "lee".into());
-            let resolve = ResolveSend { gift: "g1".into(), found, by, ..ResolveSend::default() };
+            let resolve =
+                ResolveSend { gift: "g1".into(), check_result: found, reported_by: by, ..ResolveSend::default() };
             world.ask(Kind::ResolveSend(resolve)).expect("resolved");
         }
         assert!(is_listed(&world), "{state:?}");
@@ -138,7 +146,8 @@ fn a_lost_link_is_listed_until_a_resend_replaces_it() {
         world.failed(&world.notify());
         assert!(is_listed(&world), "{state:?}, after the new link was not delivered");
         let (recipient, draw) = (Some(stranger()), Some(world.draw()));
-        let redirect = Edit { gift: "g1".into(), sender: sender().id, recipient, secrets: draw, ..Edit::default() };
+        let redirect =
+            Edit { gift_id: "g1".into(), expected_sender_id: sender().id, recipient, secrets: draw, ..Edit::default() };
         assert_eq!(world.ask(Kind::Edit(redirect)).unwrap_err().reason(), Reason::WrongState);
 
         resend(&mut world, 2);
@@ -161,7 +170,7 @@ fn a_dead_send_trigger_does_not_refund_a_gift_in_doubt() {
             let (work, turn) = (world.wait_for(Purpose::Send), world.begin("g1", 1));
             world.done(&work, Some(sent("g1", 1, turn.channel)));
         } else {
-            world.ask(Kind::Cancel(Cancel { gift: "g1".into(), ..Cancel::default() })).expect("cancelled");
+            world.ask(Kind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() })).expect("cancelled");
         }
         assert_eq!(world.state("g1"), if is_requeued { State::Sent } else { State::Cancelled });
         assert!(!is_listed(&world), "{state:?}");
@@ -170,9 +179,9 @@ fn a_dead_send_trigger_does_not_refund_a_gift_in_doubt() {
 
 #[test]
 fn a_lost_use_is_recorded_without_the_code() {
-    let lost_use = Some(LostUse { shop: "cafe".into(), by: "lee".into() });
-    let command = recovery::Command { gift: "g1".into(), lost_use, ..Default::default() };
-    let used = || Kind::Own(BusinessCommand::of::<Recovery>(&command));
+    let lost_use = Some(LostRedemption { shop: "cafe".into(), operator: "lee".into() });
+    let command = recovery::Command { gift_id: "g1".into(), lost_redemption: lost_use, ..Default::default() };
+    let used = || Kind::Business(BusinessCommand::wrap::<Recovery>(&command));
     assert!(due(State::Reserved).ask(used()).is_err(), "no restore found it due");
     for state in [State::Reserved, State::Sending, State::SendUnknown, State::Sent, State::Accepted] {
         let mut world = due(state);

@@ -1,7 +1,7 @@
 //! Undoing the redemption of a gift.
 
 use bytes::Bytes;
-use domain::gift::{Gift, Redeem, Redemption, Return, Returns, State};
+use domain::gift::{Gift, GiftReturns, Redeem, Redemption, State, UndoRedemption};
 use domain::payment::RefundOutcome;
 use domain::redemption::ShopKey;
 use domain::triggers::Purpose;
@@ -24,26 +24,26 @@ fn till() -> Option<ShopKey> {
 /// Redeems `g1` at the till. The error is the name of the rejection.
 fn redeem(world: &mut World, id: u8) -> Result<(), String> {
     let command = Redeem {
-        code: world.code("g1"),
-        request: request(id),
+        code_hash: world.code("g1"),
+        request_id: request(id),
         shop: "jongno".into(),
         shop_key: till(),
         ..Redeem::default()
     };
-    world.ask(Kind::Redeem(command)).map(drop).map_err(|refusal| refusal.name)
+    world.ask(Kind::Redeem(command)).map(drop).map_err(|refusal| refusal.reason_name)
 }
 
 /// Returns a use of `g1`, and describes the answer.
 fn undo(world: &mut World, request: Bytes, shop_key: Option<ShopKey>) -> String {
-    let command = Return { code: world.code("g1"), request, shop_key };
+    let command = UndoRedemption { code_hash: world.code("g1"), redemption_request_id: request, shop_key };
     match world
-        .ask(Kind::Own(BusinessCommand::of::<Returns>(&command)))
-        .map(|reply| reply.own::<Returns>().expect("an answer"))
+        .ask(Kind::Business(BusinessCommand::wrap::<GiftReturns>(&command)))
+        .map(|reply| reply.decode_business_answer::<GiftReturns>().expect("an answer"))
     {
         Ok(answered) if answered.answer.is_use_unknown => "unknown".into(),
         Ok(answered) if answered.replayed => "repeated".into(),
         Ok(_) => "returned".into(),
-        Err(refusal) => refusal.name,
+        Err(refusal) => refusal.reason_name,
     }
 }
 
@@ -123,10 +123,10 @@ fn a_gift_that_is_returned_after_its_validity_expires_at_once() {
 #[test]
 fn stored_bytes_are_unchanged() {
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/gift-returns"));
-    let command = Return { code: request(1), request: request(2), shop_key: till() };
-    golden.bytes("return", &BusinessCommand::of::<Returns>(&command).encode_to_vec());
+    let command = UndoRedemption { code_hash: request(1), redemption_request_id: request(2), shop_key: till() };
+    golden.bytes("return", &BusinessCommand::wrap::<GiftReturns>(&command).encode_to_vec());
     golden.bytes("redeem", &Redeem { shop_key: till(), ..Redeem::default() }.encode_to_vec());
-    let redemption = Some(Box::new(Redemption { request: request(2), key_id: "k".into(), returned_at: 3 }));
+    let redemption = Some(Box::new(Redemption { request_id: request(2), shop_key_id: "k".into(), returned_at: 3 }));
     golden.bytes("gift", &stored::encode(&Gift { redemption, ..Gift::default() }));
     golden.done();
 }

@@ -21,9 +21,9 @@ fn unknown(round: u32) -> Kind {
 fn resolve(found: SendCheckResult, by: &str) -> Kind {
     Kind::ResolveSend(ResolveSend {
         gift: "g1".into(),
-        found: found.into(),
+        check_result: found.into(),
         provider_id: "m-9".into(),
-        by: by.into(),
+        reported_by: by.into(),
         ..Default::default()
     })
 }
@@ -67,8 +67,11 @@ fn channels_are_tried_in_order_until_one_takes_it() {
     }
     assert_eq!(tried, [Channel::Kakao, Channel::Sms, Channel::Email]);
     world.done(&work, Some(sent("g1", 1, Channel::Email.into())));
-    let sending = world.gift("g1").sending.expect("sent");
-    assert_eq!((sending.rejected.len(), sending.sent.expect("sent").channel()), (2, Channel::Email));
+    let sending = world.gift("g1").send_progress.expect("sent");
+    assert_eq!(
+        (sending.rejected_attempts.len(), sending.accepted_attempt.expect("sent").channel()),
+        (2, Channel::Email)
+    );
     assert_eq!((world.state("g1"), world.told()), (State::Sent, vec![NotificationKind::Sent]));
 }
 
@@ -88,7 +91,7 @@ fn a_channel_without_a_provider_gets_no_turn_unless_one_has_begun_on_it() {
     // Neither an executor with more channels nor one with fewer may send on another one now.
     assert_eq!(turn_without(&mut world, &[]), (Sms, true));
     assert_eq!(turn_without(&mut world, &[Kakao, Sms]), (Sms, true));
-    let rejected = world.gift("g1").sending.expect("sending").rejected;
+    let rejected = world.gift("g1").send_progress.expect("sending").rejected_attempts;
     assert_eq!(
         rejected.iter().map(|one| (one.channel(), &*one.error)).collect::<Vec<_>>(),
         [(Kakao, "NOT_CONFIGURED")]
@@ -122,7 +125,7 @@ fn a_gift_in_manual_review_keeps_the_cause_of_its_unknown_result() {
         let work = world.work(Purpose::Send);
         world.begin("g1", 1);
         world.done(&work, Some(unknown(1)));
-        let find = world.wait_for(Purpose::Find);
+        let find = world.wait_for(Purpose::CheckSend);
         world.done(&find, Some(resolve(SendCheckResult::Nothing, "provider")));
         assert_eq!(world.gift("g1").trouble, format!("nobody knows whether it was sent{cause}"));
     }
@@ -168,7 +171,8 @@ fn a_gift_waits_for_a_provider_that_rejects_all_messages() {
     // The account is fixed. The mailbox that rejected the gift permanently is not tried again.
     let work = world.wait_for(Purpose::Send);
     assert_eq!(world.begin("g1", 2).channel(), Channel::Kakao);
-    let kept: Vec<_> = world.gift("g1").sending.expect("begun").rejected.iter().map(SendAttempt::channel).collect();
+    let kept: Vec<_> =
+        world.gift("g1").send_progress.expect("begun").rejected_attempts.iter().map(SendAttempt::channel).collect();
     assert_eq!(kept, [Channel::Email]);
     world.done(&work, Some(sent("g1", 2, Channel::Kakao.into())));
     assert_eq!(world.state("g1"), State::Sent);
@@ -183,7 +187,7 @@ fn channels_that_the_recipient_does_not_have_are_not_kept() {
         let command = BeginSend { rejected, ..world.begin_send("g1", 1) };
         world.ask(Kind::BeginSend(command)).expect("a turn");
     }
-    assert_eq!(world.gift("g1").sending.expect("begun").rejected, []);
+    assert_eq!(world.gift("g1").send_progress.expect("begun").rejected_attempts, []);
 }
 
 #[test]
@@ -191,7 +195,7 @@ fn whom_no_channel_reaches_the_sender_passes_the_link_on() {
     let mut world = World::default();
     let send_at = world.paid("g1");
     let recipient = Some(Party { name: "?".into(), ..Party::default() });
-    world.ask(Kind::Edit(Edit { gift: "g1".into(), recipient, ..Edit::default() })).expect("changed");
+    world.ask(Kind::Edit(Edit { gift_id: "g1".into(), recipient, ..Edit::default() })).expect("changed");
     world.told();
     world.pass_to(send_at);
     let work = world.work(Purpose::Send);
@@ -245,7 +249,7 @@ fn an_outage_is_waited_out_for_a_day_and_does_not_count() {
             world.done(&work, Some(later(round, true, 30 * MINUTE)));
         }
         assert_eq!((world.state("g1"), round), (State::Sending, 49));
-        assert_eq!(world.gift("g1").sending.expect("begun").failures, 0);
+        assert_eq!(world.gift("g1").send_progress.expect("begun").failed_rounds, 0);
         assert_eq!(world.gift("g1").events.len(), 4, "an outage is one event");
         let work = world.wait_for(Purpose::Send);
         world.begin("g1", work.round());
@@ -288,7 +292,7 @@ fn a_crash_between_turn_and_report_issues_no_second_code() {
     assert!(world.begin("g1", 1).over);
     assert!(world.ask(sent("g1", 1, Channel::Sms.into())).expect("a repetition").replayed);
     assert!(world.ask(later(1, false, 0)).expect("a repetition").replayed);
-    assert_eq!(world.gift("g1").sending.expect("sent").sent.expect("sent").channel(), Channel::Kakao);
+    assert_eq!(world.gift("g1").send_progress.expect("sent").accepted_attempt.expect("sent").channel(), Channel::Kakao);
 }
 
 #[test]
@@ -300,7 +304,7 @@ fn reports_of_an_earlier_round_change_nothing() {
         assert!(world.ask(report).expect("nothing").replayed);
     }
     assert!(world.begin("g1", 1).over);
-    assert_eq!((world.state("g1"), world.gift("g1").sending.expect("begun").round), (State::Sending, 2));
+    assert_eq!((world.state("g1"), world.gift("g1").send_progress.expect("begun").round), (State::Sending, 2));
 }
 
 /// An executor has lost its lease to another, which is sending. Then the first one's report arrives.
@@ -348,18 +352,21 @@ fn unknown_is_asked_about_after_a_minute_and_found() {
         world.done(&work, Some(unknown(1)));
         assert_eq!((world.state("g1"), world.money()), (State::SendUnknown, [0, PRICE as i64, 0, 0]));
         let begin = world.now;
-        let work = world.wait_for(Purpose::Find);
+        let work = world.wait_for(Purpose::CheckSend);
         assert_eq!((world.now - begin, work.round()), (MINUTE, 1));
         if by == "provider" {
             world.done(&work, Some(resolve(found, by)));
         } else {
             world.done(&work, Some(resolve(SendCheckResult::Nothing, "provider")));
-            assert_eq!((world.gift("g1").attention, world.told()), (true, vec![NotificationKind::Attention]));
+            assert_eq!((world.gift("g1").needs_review, world.told()), (true, vec![NotificationKind::Attention]));
             world.ask(resolve(found, by)).expect("a human found out");
         }
-        assert_eq!((world.state("g1"), world.gift("g1").attention), (state, false));
+        assert_eq!((world.state("g1"), world.gift("g1").needs_review), (state, false));
         let refusal = world.ask(resolve(SendCheckResult::Sent, "lee")).expect_err("known by now");
-        assert_eq!((refusal.reason(), refusal.state(), refusal.wanted()), (Reason::WrongState, state, State::Sent));
+        assert_eq!(
+            (refusal.reason(), refusal.state(), refusal.target_state()),
+            (Reason::WrongState, state, State::Sent)
+        );
         // The delivery check of a message that was sent reports in the same way.
         let confirms = found == SendCheckResult::Sent;
         assert_eq!(world.ask(resolve(SendCheckResult::Sent, "provider")).expect("a report").replayed, !confirms);
@@ -420,7 +427,7 @@ fn a_code_that_is_taken_is_generated_again() {
     world.pass_to(send_at);
     let taken = BeginSend { secrets: world.gift("g0").secrets, ..world.begin_send("g1", 1) };
     let refusal = world.ask(Kind::BeginSend(taken)).expect_err("taken");
-    assert_eq!(refusal.reason(), Reason::Collision);
+    assert_eq!(refusal.reason(), Reason::SecretCollision);
     assert_eq!(world.state("g1"), State::Reserved);
     assert!(!world.begin("g1", 1).over);
 }
@@ -436,8 +443,8 @@ fn executors_that_die_over_a_gift() {
         world.all_die(Purpose::Send);
         assert_eq!(world.state("g1"), state);
         if begun {
-            world.all_die(Purpose::Find);
-            assert!(world.gift("g1").attention);
+            world.all_die(Purpose::CheckSend);
+            assert!(world.gift("g1").needs_review);
         } else {
             assert_eq!(world.told(), [NotificationKind::Failed]);
             world.refund("g1", RefundOutcome::Done);
@@ -474,8 +481,8 @@ fn a_full_entry_of_dead_letters_does_not_halt() {
     entry.resize(scheduler::lane::Generation::COMMANDS_PER_ENTRY_MAX, filler);
     let answers = world.entry(entry);
     assert!(answers[..2].iter().all(|answer| matches!(answer, Answer::Decided(_))), "{:?}", &answers[..2]);
-    assert_eq!((world.state("g1"), world.gift("g1").attention), (State::Failed, true));
-    assert_eq!((world.state("g2"), world.gift("g2").attention), (State::PendingPayment, true));
+    assert_eq!((world.state("g1"), world.gift("g1").needs_review), (State::Failed, true));
+    assert_eq!((world.state("g2"), world.gift("g2").needs_review), (State::PendingPayment, true));
     world.ask(settle_refund("g1", RefundOutcome::Done)).expect("done by hand");
     assert_eq!(world.state("g1"), State::Refunded);
 }
@@ -491,7 +498,7 @@ fn a_full_entry_has_no_room_for_a_reservation() {
         panic!("not refused")
     };
     let refusal: domain::Refusal = prost::Message::decode(body).expect("a refusal");
-    assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::NoRoom, "trigger"));
+    assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::NoRoomForTriggers, "trigger"));
     world.reserved("g1");
 }
 

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use domain::gift::{Accept, Redeem, State};
 use domain::product::{CodeForm, Product};
 use domain::shop::{
-    self, AddTerminal, CountAttempt, FAILURES_MAX, ForgetAttempt, PutShop, RevokeTerminal, Terminal, UnlockTerminal,
-    VerdictKind,
+    self, AddTerminal, AttemptDecisionKind, CountAttempt, FAILURES_MAX, ForgetAttempt, PutShop, RevokeTerminal,
+    Terminal, UnlockTerminal,
 };
 use domain::{Kind, Reason, Refusal, Reply};
 use proptest::prelude::*;
@@ -22,20 +22,30 @@ fn put(name: &str) -> Kind {
 
 fn add(terminal: &str, secret: &'static [u8], request: Bytes) -> Kind {
     let (shop, terminal) = ("jongno".into(), terminal.into());
-    Kind::AddTerminal(AddTerminal { shop, terminal, secret: Bytes::from_static(secret), request })
+    Kind::AddTerminal(AddTerminal { shop, terminal, secret_hash: Bytes::from_static(secret), request_id: request })
 }
 
 fn count(secret: &'static [u8], code: u32, request: Bytes) -> Kind {
     let (shop, terminal, code) = ("jongno".into(), "till-1".into(), Bytes::copy_from_slice(&code.to_be_bytes()));
-    Kind::Count(CountAttempt { shop, terminal, secret: Bytes::from_static(secret), code, request })
+    Kind::CountTerminalAttempt(CountAttempt {
+        shop,
+        terminal,
+        secret_hash: Bytes::from_static(secret),
+        code_hash: code,
+        request_id: request,
+    })
 }
 
 fn forget(number: u64) -> Kind {
-    Kind::Forget(ForgetAttempt { shop: "jongno".into(), terminal: "till-1".into(), number })
+    Kind::ForgetTerminalAttempt(ForgetAttempt {
+        shop: "jongno".into(),
+        terminal: "till-1".into(),
+        attempt_number: number,
+    })
 }
 
 fn unlock() -> Kind {
-    Kind::Unlock(UnlockTerminal { shop: "jongno".into(), terminal: "till-1".into() })
+    Kind::UnlockTerminal(UnlockTerminal { shop: "jongno".into(), terminal: "till-1".into() })
 }
 
 fn revoke() -> Kind {
@@ -52,7 +62,7 @@ fn open() -> World {
 
 impl World {
     fn till(&self) -> Terminal {
-        shop::terminal(&self.store, SHOP, "jongno", "till-1").expect("read").expect("there")
+        shop::get_terminal(&self.store, SHOP, "jongno", "till-1").expect("read").expect("there")
     }
 
     fn is_locked(&self) -> bool {
@@ -61,9 +71,9 @@ impl World {
 
     /// Tries a code, and returns the number of the counted attempt.
     fn attempt(&mut self, code: u32) -> Result<u64, Refusal> {
-        let verdict = self.ask(count(RIGHT, code, Bytes::new()))?.verdict.expect("a verdict");
-        assert_eq!(verdict.kind(), VerdictKind::Admitted);
-        Ok(verdict.number)
+        let verdict = self.ask(count(RIGHT, code, Bytes::new()))?.terminal_verdict.expect("a verdict");
+        assert_eq!(verdict.kind(), AttemptDecisionKind::Admitted);
+        Ok(verdict.attempt_number)
     }
 }
 
@@ -71,12 +81,12 @@ impl World {
 fn shops_are_made_and_named() {
     let mut world = World::default();
     let made = world.ask(put("종로점")).expect("made").shop.expect("a shop");
-    assert_eq!((made.version, made.terminals), (1, 0));
+    assert_eq!((made.version, made.terminal_count), (1, 0));
     assert_eq!(world.ask(put("종로점")).expect("the same").shop, Some(made));
     assert_eq!(world.ask(put("종로 2호점")).expect("named").shop.map(|shop| shop.version), Some(2));
     let stale = PutShop { id: "jongno".into(), name: "다른 이름".into(), expected_version: 1 };
     let refusal = world.ask(Kind::PutShop(stale)).expect_err("another version");
-    assert_eq!((refusal.reason(), refusal.version), (Reason::VersionMismatch, 2));
+    assert_eq!((refusal.reason(), refusal.current_version), (Reason::VersionMismatch, 2));
     for (field, id, name) in [
         ("shop.id", "", "x"),
         ("shop.id", "a b", "x"),
@@ -100,28 +110,34 @@ fn terminals_are_registered_once_and_revoked() {
     assert_eq!(world.ask(add("till-1", RIGHT, request(1))).expect_err("no shop").field, "shop");
     world.ask(put("종로점")).expect("a shop");
     let reply = world.ask(add("till-1", WRONG, request(1))).expect("registered");
-    assert!(!reply.replayed && reply.terminal.expect("one").secret.is_empty(), "hashes are not answered");
+    assert!(!reply.replayed && reply.terminal.expect("one").secret_hash.is_empty(), "hashes are not answered");
     let again = world.ask(add("till-1", RIGHT, request(1))).expect("repeated");
     assert!(again.replayed);
-    assert!(world.till().is_proven_by(RIGHT) && !world.till().is_proven_by(WRONG), "the newest secret alone");
+    assert!(
+        world.till().is_authenticated_by(RIGHT) && !world.till().is_authenticated_by(WRONG),
+        "the newest secret alone"
+    );
     for other in [request(2), Bytes::new()] {
         let refusal = world.ask(add("till-1", WRONG, other)).expect_err("registered");
         assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::AlreadyExists, "terminal"));
     }
     assert!(!world.ask(revoke()).expect("revoked").replayed);
     assert!(world.ask(revoke()).expect("again").replayed);
-    assert!(!world.till().is_proven_by(RIGHT) && !world.till().is_proven_by(b""));
-    assert_eq!(world.ask(count(RIGHT, 1, Bytes::new())).expect_err("revoked").reason(), Reason::NotAuthenticated);
+    assert!(!world.till().is_authenticated_by(RIGHT) && !world.till().is_authenticated_by(b""));
+    assert_eq!(
+        world.ask(count(RIGHT, 1, Bytes::new())).expect_err("revoked").reason(),
+        Reason::TerminalNotAuthenticated
+    );
     world.ask(add("till-1", WRONG, request(3))).expect("registered again");
-    assert_eq!(shop::get(&world.store, SHOP, "jongno").expect("read").map(|shop| shop.terminals), Some(1));
-    assert!(world.till().is_proven_by(WRONG));
+    assert_eq!(shop::get(&world.store, SHOP, "jongno").expect("read").map(|shop| shop.terminal_count), Some(1));
+    assert!(world.till().is_authenticated_by(WRONG));
     for (field, id, secret) in [("terminal_id", "a b", RIGHT), ("secret", "till-2", b"short".as_slice())] {
         assert_eq!(world.ask(add(id, secret, Bytes::new())).expect_err(field).field, field);
     }
     assert_eq!(world.ask(add("till-2", RIGHT, Bytes::from_static(b"x"))).expect_err("odd").field, "request_id");
     world.ask(add("till-0", RIGHT, Bytes::new())).expect("another");
     let ids: Vec<String> =
-        shop::terminals(&world.store, SHOP, "jongno").expect("read").into_iter().map(|one| one.id).collect();
+        shop::list_terminals(&world.store, SHOP, "jongno").expect("read").into_iter().map(|one| one.id).collect();
     assert_eq!(ids, ["till-0", "till-1"]);
 }
 
@@ -138,14 +154,14 @@ fn ten_within_an_hour_lock_a_terminal_for_an_hour() {
     let before = world.till();
     for secret in [RIGHT, WRONG] {
         let refusal = world.ask(count(secret, 99, Bytes::new())).expect_err("locked");
-        assert_eq!((refusal.reason(), refusal.until), (Reason::Locked, locked_at + HOUR));
+        assert_eq!((refusal.reason(), refusal.locked_until), (Reason::TerminalLocked, locked_at + HOUR));
     }
     assert_eq!(world.till(), before, "a refused attempt is not counted");
     world.now = locked_at + HOUR - 1;
     assert!(world.attempt(99).is_err());
     world.now += 1;
     world.attempt(99).expect("it is over");
-    assert_eq!(world.till().counted.len(), 1, "and forgotten");
+    assert_eq!(world.till().counted_attempts.len(), 1, "and forgotten");
 }
 
 #[test]
@@ -158,7 +174,7 @@ fn failures_older_than_an_hour_are_not_counted() {
     for code in 0..9 {
         world.attempt(code).expect("admitted");
     }
-    assert_eq!(world.till().counted.len(), 9);
+    assert_eq!(world.till().counted_attempts.len(), 9);
     assert!(!world.is_locked());
 }
 
@@ -171,7 +187,7 @@ fn a_code_that_was_right_is_forgotten() {
         assert!(!world.ask(forget(number)).expect("forgotten").replayed);
         assert!(world.ask(forget(number)).expect("again").replayed);
     }
-    assert!(world.till().counted.is_empty());
+    assert!(world.till().counted_attempts.is_empty());
     // Ten concurrent lookups lock the terminal until one of them turns out to be valid.
     let numbers: Vec<u64> = (0..10).map(|code| world.attempt(code).expect("admitted")).collect();
     assert!(world.is_locked());
@@ -187,37 +203,44 @@ fn a_duplicate_request_is_counted_once() {
     let mut world = open();
     let first = world.ask(count(RIGHT, 1, request(1))).expect("admitted");
     let again = world.ask(count(RIGHT, 1, request(1))).expect("repeated");
-    assert!(again.replayed && again.verdict.as_ref().map(|v| v.number) == first.verdict.map(|v| v.number));
-    assert_eq!(world.till().counted.len(), 1);
+    assert!(
+        again.replayed
+            && again.terminal_verdict.as_ref().map(|v| v.attempt_number)
+                == first.terminal_verdict.map(|v| v.attempt_number)
+    );
+    assert_eq!(world.till().counted_attempts.len(), 1);
     world.ask(count(RIGHT, 2, request(1))).expect("another code");
     world.ask(count(RIGHT, 1, request(2))).expect("another request");
     world.ask(count(WRONG, 1, request(1))).expect("not proven");
-    assert_eq!(world.till().counted.len(), 4);
+    assert_eq!(world.till().counted_attempts.len(), 4);
     for number in 3..9 {
         world.ask(count(RIGHT, 1, request(number))).expect("admitted");
     }
     assert!(world.is_locked());
     assert!(world.ask(count(RIGHT, 1, request(1))).expect("known").replayed, "its answer is known to whoever asked");
-    assert_eq!(world.ask(count(WRONG, 1, request(1))).expect_err("not proven").reason(), Reason::Locked);
+    assert_eq!(world.ask(count(WRONG, 1, request(1))).expect_err("not proven").reason(), Reason::TerminalLocked);
 }
 
 #[test]
 fn wrong_secrets_are_counted_too() {
     let mut world = open();
     for _ in 0..FAILURES_MAX {
-        let verdict = world.ask(count(WRONG, 1, Bytes::new())).expect("counted").verdict.expect("a verdict");
-        assert_eq!(verdict.kind(), VerdictKind::Wrong);
+        let verdict = world.ask(count(WRONG, 1, Bytes::new())).expect("counted").terminal_verdict.expect("a verdict");
+        assert_eq!(verdict.kind(), AttemptDecisionKind::WrongSecret);
     }
-    assert_eq!(world.attempt(1).expect_err("locked").reason(), Reason::Locked);
+    assert_eq!(world.attempt(1).expect_err("locked").reason(), Reason::TerminalLocked);
     for (shop, terminal) in [("jongno", "till-9"), ("elsewhere", "till-1")] {
         let command = CountAttempt {
             shop: shop.into(),
             terminal: terminal.into(),
-            secret: Bytes::from_static(RIGHT),
-            code: Bytes::from_static(b"code"),
-            request: Bytes::new(),
+            secret_hash: Bytes::from_static(RIGHT),
+            code_hash: Bytes::from_static(b"code"),
+            request_id: Bytes::new(),
         };
-        assert_eq!(world.ask(Kind::Count(command)).expect_err("nobody").reason(), Reason::NotAuthenticated);
+        assert_eq!(
+            world.ask(Kind::CountTerminalAttempt(command)).expect_err("nobody").reason(),
+            Reason::TerminalNotAuthenticated
+        );
     }
 }
 
@@ -255,7 +278,7 @@ fn an_operator_lets_it_try_again() {
     world.pass(MINUTE);
     assert!(world.alerts().is_empty(), "who unlocks it knows");
     let nobody = UnlockTerminal { shop: "jongno".into(), terminal: "till-9".into() };
-    assert_eq!(world.ask(Kind::Unlock(nobody)).expect_err("nobody").field, "terminal");
+    assert_eq!(world.ask(Kind::UnlockTerminal(nobody)).expect_err("nobody").field, "terminal");
 }
 
 #[test]
@@ -266,7 +289,7 @@ fn registering_again_does_not_unlock_a_terminal() {
     }
     world.ask(revoke()).expect("revoked");
     world.ask(add("till-1", RIGHT, Bytes::new())).expect("registered again");
-    assert_eq!(world.attempt(1).expect_err("locked").reason(), Reason::Locked);
+    assert_eq!(world.attempt(1).expect_err("locked").reason(), Reason::TerminalLocked);
 }
 
 /// Fails if apply relies on the server to require a terminal.
@@ -277,23 +300,23 @@ fn a_code_of_digits_is_not_taken_without_a_terminal() {
     let command = domain::gift::Reserve { product: Some(digits), ..world.reserve("g1") };
     let send_at = command.send_at;
     world.ask(Kind::Reserve(command)).expect("reserved");
-    world.provider(domain::triggers::Purpose::Pay, domain::payment::Outcome::Captured, PRICE);
+    world.provider(domain::triggers::Purpose::ConfirmPayment, domain::payment::Outcome::Captured, PRICE);
     world.pass_to(send_at);
     let work = world.work(domain::triggers::Purpose::Send);
     let turn = world.begin("g1", 1);
     world.done(&work, Some(sent("g1", 1, turn.channel)));
     let (link, code) = (world.link("g1"), world.code("g1"));
-    world.ask(Kind::Accept(Accept { link, request: Bytes::new() })).expect("accepted");
+    world.ask(Kind::Accept(Accept { link_hash: link, request_id: Bytes::new() })).expect("accepted");
     let redeem = |terminal: &str| {
         Kind::Redeem(Redeem {
-            code: code.clone(),
-            request: request(1),
+            code_hash: code.clone(),
+            request_id: request(1),
             shop: "s".into(),
             terminal: terminal.into(),
             shop_key: None,
         })
     };
-    assert_eq!(world.ask(redeem("")).expect_err("no terminal").reason(), Reason::NotAuthenticated);
+    assert_eq!(world.ask(redeem("")).expect_err("no terminal").reason(), Reason::TerminalNotAuthenticated);
     assert_eq!(world.state("g1"), State::Accepted);
     world.ask(redeem("till-1")).expect("taken");
     assert_eq!(world.state("g1"), State::Used);
@@ -340,18 +363,18 @@ proptest! {
                     let secret = if wrong_secret { WRONG } else { RIGHT };
                     let was_locked = world.is_locked();
                     match world.ask(count(secret, code.into(), asked)) {
-                        Ok(Reply { verdict: Some(verdict), replayed, .. }) => {
+                        Ok(Reply { terminal_verdict: Some(verdict), replayed, .. }) => {
                             prop_assert!(replayed || !was_locked);
-                            let before = wrong.insert(verdict.number, world.now);
+                            let before = wrong.insert(verdict.attempt_number, world.now);
                             // A duplicate keeps the time of the first attempt.
                             if let Some(before) = before {
-                                wrong.insert(verdict.number, before);
+                                wrong.insert(verdict.attempt_number, before);
                             }
                             prop_assert_eq!(replayed, before.is_some());
                         }
                         Err(refusal) => {
-                            prop_assert_eq!(refusal.reason(), Reason::Locked);
-                            prop_assert!(was_locked && refusal.until > world.now && refusal.until <= world.now + HOUR);
+                            prop_assert_eq!(refusal.reason(), Reason::TerminalLocked);
+                            prop_assert!(was_locked && refusal.locked_until > world.now && refusal.locked_until <= world.now + HOUR);
                         }
                         other => prop_assert!(false, "{:?}", other),
                     }

@@ -14,7 +14,7 @@ fn a_payment_that_no_executor_works_on_can_be_resolved_after_a_day() {
         let mut world = World::at_level(LEVEL_0_2);
         world.reserved("g1");
         if is_unknown {
-            world.provider(Purpose::Pay, Outcome::Unknown, 0);
+            world.provider(Purpose::ConfirmPayment, Outcome::Unknown, 0);
         }
         world.pass(DAY);
         let not_captured = Kind::ResolvePayment(resolve("g1", false, 0));
@@ -30,7 +30,7 @@ fn unknown_payments_are_listed_without_reading_the_others() {
     let mut world = World::default();
     for (id, outcome) in [("g3", Outcome::Unknown), ("g2", Outcome::Declined), ("g1", Outcome::Unknown)] {
         world.reserved(id);
-        world.provider(Purpose::Pay, outcome, 0);
+        world.provider(Purpose::ConfirmPayment, outcome, 0);
     }
     let listed = |world: &World, after: &str, max: usize| {
         let found = payment::list_possibly_unknown(&world.store, SHOP, None, after, max).expect("read");

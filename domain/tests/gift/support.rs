@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use domain::gift::{
-    self, Accept, Correction, Gift, Party, Redeem, Reserve, State, Support, SupportCommand, SupportKind, Transfer,
+    self, Accept, Gift, Party, PhoneCorrection, Redeem, Reserve, State, Support, SupportAction, SupportCommand,
+    Transfer,
 };
 use domain::notification::{Channel, Notice, NotificationKind};
 use domain::payment::{Outcome, RefundOutcome};
@@ -18,27 +19,27 @@ use crate::world::*;
 const WON: i64 = PRICE as i64;
 
 pub fn kind(command: &SupportCommand) -> Kind {
-    Kind::Own(BusinessCommand::of::<Support>(command))
+    Kind::Business(BusinessCommand::wrap::<Support>(command))
 }
 
 pub fn resend(number: u8) -> SupportCommand {
-    let kind = Some(SupportKind::Resend(()));
-    SupportCommand { gift: "g1".into(), request: request(number), expected_version: 0, kind, secrets: None }
+    let kind = Some(SupportAction::Resend(()));
+    SupportCommand { gift_id: "g1".into(), request_id: request(number), expected_version: 0, kind, secrets: None }
 }
 
 pub fn refund(number: u8) -> SupportCommand {
-    SupportCommand { kind: Some(SupportKind::Refund(())), ..resend(number) }
+    SupportCommand { kind: Some(SupportAction::Refund(())), ..resend(number) }
 }
 
 const RIGHT: &str = "+821055556666";
 
 fn correct(world: &mut World, number: u8, phone: &str) -> SupportCommand {
-    let to = Correction { phone: phone.into(), secrets: Some(world.draw()), checksum: phone.len() as u32 };
-    SupportCommand { kind: Some(SupportKind::Correct(to)), ..resend(number) }
+    let to = PhoneCorrection { phone: phone.into(), secrets: Some(world.draw()), checksum: phone.len() as u32 };
+    SupportCommand { kind: Some(SupportAction::CorrectPhone(to)), ..resend(number) }
 }
 
 fn ask(world: &mut World, command: SupportCommand) -> Result<CommandOutcome<Gift>, Refusal> {
-    let answered = world.ask(kind(&command))?.own::<Support>().expect("an answer");
+    let answered = world.ask(kind(&command))?.decode_business_answer::<Support>().expect("an answer");
     assert_eq!(answered.answer.secrets, None);
     Ok(answered)
 }
@@ -47,7 +48,7 @@ fn ask(world: &mut World, command: SupportCommand) -> Result<CommandOutcome<Gift
 fn sent_to(recipient: Party) -> World {
     let mut world = World::default();
     world.ask(Kind::Reserve(Reserve { recipient: Some(recipient), ..world.reserve("g1") })).expect("reserved");
-    world.provider(Purpose::Pay, Outcome::Captured, PRICE);
+    world.provider(Purpose::ConfirmPayment, Outcome::Captured, PRICE);
     let (work, turn) = (world.wait_for(Purpose::Send), world.begin("g1", 1));
     world.done(&work, Some(sent("g1", 1, turn.channel)));
     world.told();
@@ -59,7 +60,7 @@ fn the_same_link_goes_to_the_current_holder_once_per_request() {
     let mut world = sent_to(friend());
     let to = Party { phone: "+821055556666".into(), push_token: "p-2".into(), ..friend() };
     let (link, draw) = (world.link("g1"), Some(world.draw()));
-    let transfer = Transfer { link, to: Some(to.clone()), secrets: draw.clone(), ..Transfer::default() };
+    let transfer = Transfer { link_hash: link, to: Some(to.clone()), secrets: draw.clone(), ..Transfer::default() };
     world.ask(Kind::Transfer(transfer)).expect("transferred");
     world.told();
     let [first, again] = [(); 2].map(|()| ask(&mut world, resend(1)).expect("resent"));
@@ -81,11 +82,17 @@ fn a_link_is_resent_three_times_in_any_24_hours() {
     }
     world.pass_to(start + DAY - 1);
     let refusal = ask(&mut world, resend(4)).expect_err("the fourth");
-    assert_eq!((refusal.name.as_str(), refusal.details), ("LIMIT_REACHED", vec![Detail::at("retryAt", start + DAY)]));
+    assert_eq!(
+        (refusal.reason_name.as_str(), refusal.details),
+        ("LIMIT_REACHED", vec![Detail::timestamp("retryAt", start + DAY)])
+    );
     assert!(ask(&mut world, resend(3)).expect("a retry is not limited").replayed);
     world.pass(1);
     assert!(!ask(&mut world, resend(4)).expect("resent").replayed);
-    assert_eq!(ask(&mut world, resend(5)).expect_err("too many").details, [Detail::at("retryAt", start + DAY + HOUR)]);
+    assert_eq!(
+        ask(&mut world, resend(5)).expect_err("too many").details,
+        [Detail::timestamp("retryAt", start + DAY + HOUR)]
+    );
     assert_eq!(world.told(), [NotificationKind::Arrived; 4]);
 }
 
@@ -95,7 +102,7 @@ fn the_sender_gets_the_link_of_a_recipient_without_an_address() {
     ask(&mut world, resend(1)).expect("resent");
     assert_eq!(world.told(), [NotificationKind::PassOn]);
     crate::privacy::erase(&mut world, "g1", false);
-    assert_eq!(ask(&mut world, resend(2)).expect_err("no address is left").name, "WRONG_STATE");
+    assert_eq!(ask(&mut world, resend(2)).expect_err("no address is left").reason_name, "WRONG_STATE");
 }
 
 #[test]
@@ -111,14 +118,14 @@ fn a_resend_that_fails_needs_review_until_another_succeeds_or_the_gift_is_refund
         let mut world = sent_to(friend());
         ask(&mut world, resend(1)).expect("resent");
         world.failed(&world.notify());
-        assert_eq!((world.gift("g1").attention, world.told()), (true, vec![NotificationKind::Attention]));
+        assert_eq!((world.gift("g1").needs_review, world.told()), (true, vec![NotificationKind::Attention]));
         ask(&mut world, next).expect("applied");
         if world.state("g1") == State::Sent {
             let work = world.notify();
             world.done(&work, Some(told(&work, Channel::Sms.into(), true)));
         }
         let gift = world.gift("g1");
-        assert_eq!((gift.attention, gift.is_link_undelivered, gift.trouble.as_str()), (false, false, ""));
+        assert_eq!((gift.needs_review, gift.is_link_undelivered, gift.trouble.as_str()), (false, false, ""));
     }
 }
 
@@ -138,9 +145,9 @@ fn a_refund_voids_the_link_and_the_code_and_returns_the_money_once() {
 
         let (link, code, draw) = (world.link("g1"), world.code("g1"), Some(world.draw()));
         for void in [
-            Kind::Accept(Accept { link: link.clone(), request: Bytes::new() }),
-            Kind::Transfer(Transfer { link, to: Some(friend()), secrets: draw, ..Transfer::default() }),
-            Kind::Redeem(Redeem { code, ..Redeem::default() }),
+            Kind::Accept(Accept { link_hash: link.clone(), request_id: Bytes::new() }),
+            Kind::Transfer(Transfer { link_hash: link, to: Some(friend()), secrets: draw, ..Transfer::default() }),
+            Kind::Redeem(Redeem { code_hash: code, ..Redeem::default() }),
         ] {
             let refusal = world.ask(void).expect_err("void");
             assert_eq!((refusal.reason(), refusal.state()), (Reason::WrongState, State::Cancelled));
@@ -148,7 +155,7 @@ fn a_refund_voids_the_link_and_the_code_and_returns_the_money_once() {
         world.refund("g1", RefundOutcome::Done);
         let again = ask(&mut world, command).expect("a retry");
         assert_eq!((again.replayed, again.log_index, again.answer.state()), (true, first.log_index, State::Refunded));
-        assert_eq!(ask(&mut world, refund(2)).expect_err("another request").name, "WRONG_STATE");
+        assert_eq!(ask(&mut world, refund(2)).expect_err("another request").reason_name, "WRONG_STATE");
         assert_eq!((world.told(), world.money()), (vec![NotificationKind::Refunded], [0, 0, 0, WON]));
         assert_eq!(world.live_ids(), [], "no reminder and no expiry is left");
     }
@@ -169,7 +176,8 @@ fn an_expiry_that_has_fired_does_not_refund_again() {
 fn the_log_decides_between_a_refund_and_a_redemption() {
     for (refund_first, expected) in [(true, State::Cancelled), (false, State::Used)] {
         let mut world = World::with_gift(World::accepted);
-        let mut commands = [Kind::Redeem(Redeem { code: world.code("g1"), ..Redeem::default() }), kind(&refund(1))];
+        let mut commands =
+            [Kind::Redeem(Redeem { code_hash: world.code("g1"), ..Redeem::default() }), kind(&refund(1))];
         commands.rotate_left(usize::from(refund_first));
         let answers = world.entry(commands.map(business).into());
         assert!(matches!(answers[..], [Answer::Business(_), Answer::Refused(Refused::Business(_))]), "{answers:?}");
@@ -184,12 +192,15 @@ fn a_gift_that_is_not_sent_yet_is_rejected_with_its_state() {
     let check = |world: &mut World, state: &str| {
         for command in [resend(1), refund(1)] {
             let refusal = ask(world, command).expect_err(state);
-            assert_eq!((refusal.name.as_str(), &refusal.details[0]), ("WRONG_STATE", &Detail::text("state", state)));
+            assert_eq!(
+                (refusal.reason_name.as_str(), &refusal.details[0]),
+                ("WRONG_STATE", &Detail::text("state", state))
+            );
         }
     };
     let send_at = world.reserved("g1");
     check(&mut world, "PENDING_PAYMENT");
-    world.provider(Purpose::Pay, Outcome::Captured, PRICE);
+    world.provider(Purpose::ConfirmPayment, Outcome::Captured, PRICE);
     check(&mut world, "RESERVED");
     world.pass_to(send_at);
     world.begin("g1", 1);
@@ -208,7 +219,7 @@ fn a_prepared_gift_is_settled_first() {
         let mut told = world.told();
         told.sort();
         assert_eq!((world.state("g1"), told), (state, news.to_vec()));
-        assert_eq!(gift::prepared::unsettled(&world.store, 0, 9), Ok(Vec::new()));
+        assert_eq!(gift::prepared::list_unsettled(&world.store, 0, 9), Ok(Vec::new()));
     }
 }
 
@@ -228,7 +239,7 @@ fn a_refund_is_announced_to_a_recipient_who_may_have_the_link() {
     let never_reached: fn(&mut World) = |world| {
         let (link, draw) = (world.link("g1"), Some(world.draw()));
         world
-            .ask(Kind::Transfer(Transfer { link, to: Some(friend()), secrets: draw, ..Transfer::default() }))
+            .ask(Kind::Transfer(Transfer { link_hash: link, to: Some(friend()), secrets: draw, ..Transfer::default() }))
             .expect("applied");
         world.failed(&world.notify());
         world.told();
@@ -259,12 +270,12 @@ fn a_correction_voids_the_strangers_link_and_sends_a_new_one_once() {
     let mut news: Vec<_> = world.news().into_iter().map(|one| (one.news(), one.holder, one.to)).collect();
     news.sort_by_key(|one| one.1);
     assert_eq!(news, [(NotificationKind::Withdrawn, 1, Some(friend())), (NotificationKind::Arrived, 2, Some(right))]);
-    assert_eq!(gift::by_link(&world.store, SHOP, &link), Ok(None));
-    assert_eq!(gift::by_code(&world.store, SHOP, &code), Ok(None));
+    assert_eq!(gift::get_by_link_hash(&world.store, SHOP, &link), Ok(None));
+    assert_eq!(gift::get_by_code_hash(&world.store, SHOP, &code), Ok(None));
 
-    world.ask(Kind::Accept(Accept { link: world.link("g1"), request: Bytes::new() })).expect("accepted");
+    world.ask(Kind::Accept(Accept { link_hash: world.link("g1"), request_id: Bytes::new() })).expect("accepted");
     let late = correct(&mut world, 2, "+12125550100");
-    assert_eq!(ask(&mut world, late).expect_err("accepted").name, "WRONG_STATE");
+    assert_eq!(ask(&mut world, late).expect_err("accepted").reason_name, "WRONG_STATE");
     assert_eq!(world.gift("g1").expires_at, expires_at);
 }
 
@@ -278,7 +289,7 @@ fn a_reserved_gift_is_corrected_until_it_is_sent() {
     ask(&mut world, command).expect("corrected");
     assert_eq!((world.told(), world.begin("g1", 1).channel()), (vec![], Channel::Sms));
     let command = correct(&mut world, 2, RIGHT);
-    assert_eq!(ask(&mut world, command).expect_err("in flight").name, "WRONG_STATE");
+    assert_eq!(ask(&mut world, command).expect_err("in flight").reason_name, "WRONG_STATE");
 }
 
 #[test]
@@ -287,13 +298,13 @@ fn an_accepted_gift_that_was_transferred_to_an_unreachable_number_is_corrected()
     world.told();
     let (link, draw) = (world.link("g1"), Some(world.draw()));
     world
-        .ask(Kind::Transfer(Transfer { link, to: Some(friend()), secrets: draw, ..Transfer::default() }))
+        .ask(Kind::Transfer(Transfer { link_hash: link, to: Some(friend()), secrets: draw, ..Transfer::default() }))
         .expect("applied");
     let command = correct(&mut world, 1, RIGHT);
-    assert_eq!(ask(&mut world, command.clone()).expect_err("the holder may see the code").name, "WRONG_STATE");
+    assert_eq!(ask(&mut world, command.clone()).expect_err("the holder may see the code").reason_name, "WRONG_STATE");
     world.failed(&world.notify());
     let gift = ask(&mut world, command).expect("corrected").answer;
-    assert_eq!((gift.recipient().phone.as_str(), gift.attention), (RIGHT, false));
+    assert_eq!((gift.recipient().phone.as_str(), gift.needs_review), (RIGHT, false));
 }
 
 #[test]
@@ -301,7 +312,7 @@ fn a_gift_goes_to_at_most_ten_addresses() {
     let mut world = sent_to(friend());
     for number in 2..=11 {
         let command = correct(&mut world, number, &format!("+8210555566{number:02}"));
-        let refused = ask(&mut world, command).err().map(|refusal| refusal.name);
+        let refused = ask(&mut world, command).err().map(|refusal| refusal.reason_name);
         assert_eq!(refused.as_deref(), (number == 11).then_some("LIMIT_REACHED"));
     }
 }
@@ -327,11 +338,11 @@ fn the_commands_need_feature_level_3() {
 #[test]
 fn stored_bytes_are_unchanged() {
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/support"));
-    let command = |command| BusinessCommand::of::<Support>(&command).encode_to_vec();
+    let command = |command| BusinessCommand::wrap::<Support>(&command).encode_to_vec();
     golden.bytes("resend", &command(resend(7)));
     golden.bytes("refund", &command(SupportCommand { expected_version: 5, ..refund(7) }));
     golden.bytes("correct", &command(correct(&mut World::default(), 7, RIGHT)));
-    golden.bytes("arrived", &stored::encode(&Gift { arrived: true, ..Gift::default() }));
+    golden.bytes("arrived", &stored::encode(&Gift { has_link_arrived: true, ..Gift::default() }));
     golden.bytes("withdrawn", &Notice { withdrawn: true, ..Notice::default() }.encode_to_vec());
     golden.bytes("resent", &stored::encode(&Gift { resent_at: vec![1, 2], ..Gift::default() }));
     golden.bytes("phone-key", &keys::gift_of_phone(SHOP, "+821012345678", "g1"));

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use domain::gift::{self, Backfill, Edit};
+use domain::gift::{self, Edit, IndexBackfill};
 use domain::{BusinessCommand, Kind, keys, stored};
 use golden::Golden;
 use prost::Message;
@@ -16,9 +16,9 @@ const MIDNIGHT: u64 = START + 31 * HOUR;
 
 pub fn backfill(world: &mut World) -> bool {
     world
-        .ask(Kind::Own(BusinessCommand::of::<Backfill>(&())))
+        .ask(Kind::Business(BusinessCommand::wrap::<IndexBackfill>(&())))
         .expect("applied")
-        .own::<Backfill>()
+        .decode_business_answer::<IndexBackfill>()
         .expect("an answer")
         .answer
 }
@@ -72,7 +72,7 @@ fn every_period_has_the_same_gifts_before_during_and_after_the_backfill() {
         Range { start: MIDNIGHT + DAY, end: MIDNIGHT },
     ];
     for is_indexed in [false, false, true] {
-        assert_eq!(gift::is_indexed(&world.store), Ok(is_indexed));
+        assert_eq!(gift::is_index_backfill_complete(&world.store), Ok(is_indexed));
         for (period, max) in periods.iter().flat_map(|period| [(period, 1), (period, 7), (period, 1_000)]) {
             assert_eq!(page_through(&world, period.clone(), max).0, by_scan(&world, period), "{period:?} by {max}");
         }
@@ -88,7 +88,7 @@ fn a_gift_follows_its_edit_to_another_day() {
     let before = world.paid("g1");
     assert!(backfill(&mut world));
     let send_at = before + 5 * DAY;
-    world.ask(Kind::Edit(Edit { gift: "g1".into(), send_at, ..Edit::default() })).expect("edited");
+    world.ask(Kind::Edit(Edit { gift_id: "g1".into(), send_at, ..Edit::default() })).expect("edited");
     assert_eq!(page_through(&world, before..before + 1, 5), (vec![], 0));
     assert_eq!(page_through(&world, send_at..send_at + 1, 5), (vec!["g1".to_owned()], 1));
 }
@@ -105,7 +105,7 @@ fn stored_bytes_are_unchanged() {
     let key = keys::gift_of_day(SHOP, 20_835, "g000");
     assert_eq!(stored::read(&world.store, "gift index", &key), Ok(Some(MIDNIGHT)));
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/time-index"));
-    golden.bytes("command", &BusinessCommand::of::<Backfill>(&()).encode_to_vec());
+    golden.bytes("command", &BusinessCommand::wrap::<IndexBackfill>(&()).encode_to_vec());
     golden.bytes("key", &key);
     golden.bytes("progress", &progress);
     golden.done();

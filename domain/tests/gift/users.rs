@@ -11,12 +11,12 @@ use scheduler::time::Timestamp;
 use crate::world::*;
 
 fn ask(world: &mut World, kind: Kind) -> Result<Answer, Refusal> {
-    let command = BusinessCommand::of::<Users>(&Command { user: sender().id, kind: Some(kind) });
-    Ok(world.ask(domain::Kind::Own(command))?.own::<Users>().expect("an answer").answer)
+    let command = BusinessCommand::wrap::<Users>(&Command { user: sender().id, kind: Some(kind) });
+    Ok(world.ask(domain::Kind::Business(command))?.decode_business_answer::<Users>().expect("an answer").answer)
 }
 
 fn session(number: u8) -> Session {
-    Session { hash: vec![number].into(), epoch: 1, expires_at: 2 }
+    Session { token_hash: vec![number].into(), epoch: 1, expires_at: 2 }
 }
 
 fn password(salt: &'static str) -> Password {
@@ -24,11 +24,11 @@ fn password(salt: &'static str) -> Password {
 }
 
 fn sign_up() -> Kind {
-    Kind::SignUp(SignUp { login: "login".into(), password: Some(password("old")), session: session(0) })
+    Kind::SignUp(SignUp { login_hash: "login".into(), password: Some(password("old")), session: session(0) })
 }
 
 fn log_in(number: u8) -> Kind {
-    Kind::LogIn(LogIn { session: session(number), verified: Some(password("old")) })
+    Kind::LogIn(LogIn { session: session(number), verified_password: Some(password("old")) })
 }
 
 #[test]
@@ -39,8 +39,8 @@ fn sessions_end_by_number_by_age_and_with_the_epoch() {
         user = ask(&mut world, log_in(number)).expect("logged in").user;
     }
     let open = |epoch, days: u64| -> Vec<u8> {
-        user.open_sessions(epoch, Timestamp::from_millis(world.now + days * DAY))
-            .map(|session| session.hash[0])
+        user.valid_sessions(epoch, Timestamp::from_millis(world.now + days * DAY))
+            .map(|session| session.token_hash[0])
             .collect()
     };
     assert_eq!(open(1, 29), (1..=32).collect::<Vec<_>>());
@@ -52,13 +52,13 @@ fn a_password_that_changes_while_it_is_compared_opens_no_session() {
     let mut world = World::default();
     ask(&mut world, sign_up()).expect("signed up");
     ask(&mut world, Kind::SetPassword(password("new"))).expect("set");
-    assert_eq!(ask(&mut world, log_in(1)).expect_err("refused").name, "UNAUTHENTICATED");
+    assert_eq!(ask(&mut world, log_in(1)).expect_err("refused").reason_name, "UNAUTHENTICATED");
 }
 
 #[test]
 fn an_erasure_makes_two_passes() {
     let mut world = World::default();
-    let due = |world: &World| users::due_erasure(&world.store, Timestamp::from_millis(world.now)).expect("read");
+    let due = |world: &World| users::oldest_due_erasure(&world.store, Timestamp::from_millis(world.now)).expect("read");
     ask(&mut world, sign_up()).expect("signed up");
     ask(&mut world, Kind::Erase(())).expect("erased");
     for _ in 0..2 {
@@ -75,20 +75,21 @@ fn gifts_of_an_erased_user_stay_usable_and_are_overwritten_when_they_end() {
     let mut world = World::default();
     world.accepted("held");
     world.paid("waiting");
-    let next = ask(&mut world, Kind::EraseGifts(0)).expect("erased").next;
-    assert_eq!(ask(&mut world, Kind::EraseGifts(next)).expect("erased").next, 0);
+    let next = ask(&mut world, Kind::EraseGifts(0)).expect("erased").erase_gifts_cursor;
+    assert_eq!(ask(&mut world, Kind::EraseGifts(next)).expect("erased").erase_gifts_cursor, 0);
     let known = |gift: Gift| {
         [
             gift.sender().name == sender().name,
-            !gift.sender().news_channels().is_empty(),
-            !gift.recipient().news_channels().is_empty(),
+            !gift.sender().notification_channels().is_empty(),
+            !gift.recipient().notification_channels().is_empty(),
         ]
     };
     assert_eq!((known(world.gift("held")), known(world.gift("waiting"))), ([false, false, true], [true; 3]));
-    let redeem = Redeem { code: world.code("held"), request: request(9), shop: "s".into(), ..Redeem::default() };
+    let redeem =
+        Redeem { code_hash: world.code("held"), request_id: request(9), shop: "s".into(), ..Redeem::default() };
     world.ask(domain::Kind::Redeem(redeem)).expect("used");
     world
-        .ask(domain::Kind::Cancel(domain::gift::Cancel { gift: "waiting".into(), ..Default::default() }))
+        .ask(domain::Kind::Cancel(domain::gift::Cancel { gift_id: "waiting".into(), ..Default::default() }))
         .expect("cancelled");
     world.refund("waiting", domain::payment::RefundOutcome::Done);
     for id in ["held", "waiting"] {
@@ -117,13 +118,14 @@ fn stored_bytes_are_unchanged() {
         Kind::EndPass(6),
     ];
     let commands = commands.map(|kind| {
-        BusinessCommand::of::<Users>(&Command { user: "u_1".into(), kind: Some(kind) }).encode_length_delimited_to_vec()
+        BusinessCommand::wrap::<Users>(&Command { user: "u_1".into(), kind: Some(kind) })
+            .encode_length_delimited_to_vec()
     });
     let user = User {
         id: "u_1".into(),
-        login: "login".into(),
+        login_hash: "login".into(),
         password: Some(password("old")),
-        created: 7,
+        created_at: 7,
         blocked: true,
         blocked_reason: "fraud".into(),
         sessions: vec![session(1)],
@@ -136,17 +138,25 @@ fn stored_bytes_are_unchanged() {
         ("commands", commands.concat()),
         (
             "keys",
-            [keys::user("shop", "u_1"), keys::login("shop", b"login"), keys::erasure(1, "u_1"), keys::audit(1, 2)]
-                .concat(),
+            [
+                keys::user("shop", "u_1"),
+                keys::login("shop", b"login"),
+                keys::pending_erasure(1, "u_1"),
+                keys::audit(1, 2),
+            ]
+            .concat(),
         ),
         ("user", stored::encode(&user)),
-        ("answer", Answer { user, next: 8 }.encode_to_vec()),
-        ("erasure", stored::encode(&Erasure { namespace: "shop".into(), user: "u_1".into(), due: 9, is_last: true })),
+        ("answer", Answer { user, erase_gifts_cursor: 8 }.encode_to_vec()),
+        (
+            "erasure",
+            stored::encode(&Erasure { namespace: "shop".into(), user: "u_1".into(), due: 9, is_last_pass: true }),
+        ),
         ("gift-erased", stored::encode(&Gift { sender_erased: true, ..Gift::default() })),
         ("audit-entry", stored::encode(&entry)),
         (
             "audit-command",
-            BusinessCommand::of::<audit::Audit>(&audit::Write { entry, retention_ms: 4 }).encode_to_vec(),
+            BusinessCommand::wrap::<audit::Audit>(&audit::WriteEntry { entry, retention_ms: 4 }).encode_to_vec(),
         ),
     ] {
         golden.bytes(name, &bytes);

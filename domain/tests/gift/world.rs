@@ -1,11 +1,11 @@
 //! One partition in virtual time. The tests play the executors, the providers, the shops and the node.
 
 use bytes::Bytes;
-use domain::gift::{self, BeginSend, Gift, GiftSecrets, Party, Reserve, Secret, SendWork, Sent, State, Turn};
+use domain::gift::{self, BeginSend, Gift, GiftSecrets, Party, ReportSent, Reserve, Secret, SendTurn, SendWork, State};
 use domain::ledger::{Report, report};
 use domain::notification::{Notice, NotificationKind};
 use domain::payment::{
-    self, Outcome, PayWork, Payment, PaymentAuthorization, RefundOutcome, RefundState, RefundWork, Resolve,
+    self, Outcome, PayWork, Payment, PaymentAuthorization, RefundOutcome, RefundState, RefundWork, ResolvePayment,
     ResolveRefund, RetryRefund, SettlePayment, SettleRefund,
 };
 use domain::product::Product;
@@ -35,7 +35,7 @@ pub const START: u64 = 1_800_000_000_000;
 
 impl Work {
     pub fn purpose(&self) -> Purpose {
-        triggers::parse(&self.id).expect("a trigger of a gift").purpose
+        triggers::parse_id(&self.id).expect("a trigger of a gift").purpose
     }
 
     pub fn notice(&self) -> Notice {
@@ -95,8 +95,8 @@ impl World {
     /// Applies the next entry, or returns why the replica halts.
     pub fn try_entry(&mut self, commands: Vec<Asked>) -> Result<Applied, Halt> {
         let commands = commands.into_iter().map(|kind| Stored { kind: Some(kind) }).collect();
-        let entry = Bytes::from(Entry { time: self.now, commands, level: self.level }.encode_to_vec());
-        let index = self.machine.applied() + 1;
+        let entry = Bytes::from(Entry { time: self.now, commands, feature_level: self.level }.encode_to_vec());
+        let index = self.machine.applied_index() + 1;
         let mut overlay = Overlay::new(&self.store);
         let applied = self.machine.apply(index, entry.clone(), &mut overlay)?;
         let writes = overlay.into_writes();
@@ -139,13 +139,13 @@ impl World {
     pub fn fired(&self) -> Vec<Work> {
         self.all_fired()
             .into_iter()
-            .filter(|work| !matches!(work.purpose(), Purpose::Notify | Purpose::Event))
+            .filter(|work| !matches!(work.purpose(), Purpose::Notify | Purpose::GiftEvent))
             .collect()
     }
 
     /// Returns the events that wait for an executor, oldest first.
     pub fn events(&self) -> Vec<Work> {
-        self.all_fired().into_iter().filter(|work| work.purpose() == Purpose::Event).collect()
+        self.all_fired().into_iter().filter(|work| work.purpose() == Purpose::GiftEvent).collect()
     }
 
     /// Returns the notifications that wait for an executor.
@@ -204,7 +204,7 @@ impl World {
 
     /// Advances the time until a trigger with this purpose fires, and returns it.
     pub fn wait_for(&mut self, purpose: Purpose) -> Work {
-        let of = |view: &TriggerView| triggers::parse(&view.id).is_some_and(|named| named.purpose == purpose);
+        let of = |view: &TriggerView| triggers::parse_id(&view.id).is_some_and(|named| named.purpose == purpose);
         let due = self.live().iter().filter(|view| of(view)).map(|view| view.retry_at.unwrap_or(view.due)).min();
         let due = due.unwrap_or_else(|| panic!("no {purpose:?} among {:?}", self.live_ids()));
         self.pass_to(self.now.max(due.as_millis()));
@@ -214,13 +214,17 @@ impl World {
     /// Completes a trigger with an optional result.
     pub fn done(&mut self, work: &Work, what: Option<Kind>) -> Answer {
         let business = what.map(encoded).unwrap_or_default();
-        self.entry(vec![Asked::Complete(Complete { report: work.report(), business, output: Default::default() })])
-            .remove(0)
+        self.entry(vec![Asked::Complete(Complete {
+            delivery: work.report(),
+            business_command: business,
+            output: Default::default(),
+        })])
+        .remove(0)
     }
 
     /// Lets the lease of a trigger expire, as if its executor had crashed.
     pub fn died(&mut self, work: &Work) -> Answer {
-        let retry = Retry { report: work.report(), lease_expired: true, ..Retry::default() };
+        let retry = Retry { delivery: work.report(), lease_expired: true, ..Retry::default() };
         self.entry(vec![Asked::Retry(retry)]).remove(0)
     }
 
@@ -243,7 +247,7 @@ impl World {
 
     /// Runs an internal trigger as the node does: its payload is the command.
     pub fn run_internal(&mut self, work: &Work) -> Answer {
-        assert_eq!(work.topic, triggers::INTERNAL);
+        assert_eq!(work.topic, triggers::INTERNAL_TOPIC);
         let command = Command::decode(work.payload.clone()).expect("a command");
         self.done(work, command.kind)
     }
@@ -302,13 +306,13 @@ impl World {
     /// Reserves and pays a gift, and returns its time.
     pub fn paid(&mut self, id: &str) -> u64 {
         let send_at = self.reserved(id);
-        self.provider(Purpose::Pay, Outcome::Captured, PRICE);
+        self.provider(Purpose::ConfirmPayment, Outcome::Captured, PRICE);
         assert_eq!(self.state(id), State::Reserved);
         send_at
     }
 
     /// Asks for a turn, as an executor does.
-    pub fn begin(&mut self, id: &str, round: u32) -> Turn {
+    pub fn begin(&mut self, id: &str, round: u32) -> SendTurn {
         let command = self.begin_send(id, round);
         self.ask(Kind::BeginSend(command)).expect("a turn").turn.expect("a turn")
     }
@@ -316,7 +320,7 @@ impl World {
     pub fn begin_send(&mut self, id: &str, round: u32) -> BeginSend {
         let (expires_at, draw) = (self.now + 30 * DAY, Some(self.draw()));
         let remind_at = vec![expires_at - 3 * DAY, expires_at - DAY];
-        BeginSend { gift: id.into(), round, secrets: draw, expires_at, remind_at, ..BeginSend::default() }
+        BeginSend { gift_id: id.into(), round, secrets: draw, expires_at, remind_at, ..BeginSend::default() }
     }
 
     /// Reserves, pays and sends a gift.
@@ -342,7 +346,7 @@ impl World {
     pub fn accepted(&mut self, id: &str) {
         self.sent(id);
         let link = self.link(id);
-        self.ask(Kind::Accept(gift::Accept { link, request: Bytes::new() })).expect("accepted");
+        self.ask(Kind::Accept(gift::Accept { link_hash: link, request_id: Bytes::new() })).expect("accepted");
     }
 
     /// Completes the refund's trigger with a result from the provider.
@@ -366,7 +370,7 @@ fn is_of_shop(id: &str) -> bool {
 }
 
 pub fn fail(work: &Work) -> Asked {
-    Asked::Fail(Fail { report: work.report(), error: "it cannot be done".into() })
+    Asked::Fail(Fail { delivery: work.report(), error: "it cannot be done".into() })
 }
 
 pub fn settle(id: &str, outcome: Outcome, captured_won: u64) -> Kind {
@@ -382,10 +386,16 @@ pub fn settle(id: &str, outcome: Outcome, captured_won: u64) -> Kind {
 
 /// Returns the result of a notification: sent, or else obsolete.
 pub fn told(work: &Work, channel: i32, told: bool) -> Kind {
-    let named = triggers::parse(&work.id).expect("a trigger of a gift");
+    let named = triggers::parse_id(&work.id).expect("a trigger of a gift");
     let provider_id = if told { "m-1".into() } else { String::new() };
     let (gift, number) = (named.subject, named.number);
-    Kind::Told(domain::notification::NotificationReport { gift, number, channel, provider_id, is_obsolete: !told })
+    Kind::ReportNotification(domain::notification::NotificationReport {
+        gift,
+        trigger_number: number,
+        channel,
+        provider_id,
+        is_obsolete: !told,
+    })
 }
 
 pub fn settle_refund(id: &str, outcome: RefundOutcome) -> Kind {
@@ -398,37 +408,44 @@ pub fn settle_refund(id: &str, outcome: RefundOutcome) -> Kind {
 }
 
 /// Returns an operator's decision about a payment. A `won` of 0 stands for the price.
-pub fn resolve(id: &str, captured: bool, won: u64) -> Resolve {
+pub fn resolve(id: &str, captured: bool, won: u64) -> ResolvePayment {
     let payment_key = if captured { format!("key-{id}") } else { String::new() };
     let (payment, by) = (id.to_owned(), "lee".to_owned());
-    Resolve { payment, captured, payment_key, captured_won: won, by, request: Bytes::new() }
+    ResolvePayment {
+        payment,
+        was_captured: captured,
+        payment_key,
+        captured_won: won,
+        operator: by,
+        request_id: Bytes::new(),
+    }
 }
 
 /// Returns an operator's report of a manual refund.
 pub fn resolve_refund(id: &str) -> ResolveRefund {
     let (payment, note, by) = (id.to_owned(), "transferred to an account".to_owned(), "lee".to_owned());
-    ResolveRefund { payment, note, by, request: Bytes::new() }
+    ResolveRefund { payment, note, operator: by, request_id: Bytes::new() }
 }
 
 /// Returns an operator's request to retry a refund.
 pub fn retry_refund(id: &str) -> RetryRefund {
-    RetryRefund { payment: id.into(), by: "lee".into(), request: Bytes::new() }
+    RetryRefund { payment: id.into(), operator: "lee".into(), request_id: Bytes::new() }
 }
 
 /// Returns a report of sending without a message id, so that no delivery check follows.
 pub fn sent(id: &str, round: u32, channel: i32) -> Kind {
-    Kind::Sent(Sent { gift: id.into(), round, channel, provider_id: String::new() })
+    Kind::Sent(ReportSent { gift: id.into(), round, channel, provider_id: String::new() })
 }
 
 /// Returns a report of sending with a message id, whose delivery can be checked.
 pub fn taken(id: &str, round: u32, channel: i32) -> Kind {
-    Kind::Sent(Sent { gift: id.into(), round, channel, provider_id: "m-1".into() })
+    Kind::Sent(ReportSent { gift: id.into(), round, channel, provider_id: "m-1".into() })
 }
 
 pub fn draw(number: u64) -> GiftSecrets {
     let secret = |kind: u8| Secret {
         hash: [vec![kind; 24], number.to_be_bytes().to_vec()].concat().into(),
-        sealed: vec![kind; 48].into(),
+        ciphertext: vec![kind; 48].into(),
     };
     GiftSecrets { link: Some(secret(1)), code: Some(secret(2)) }
 }
@@ -438,7 +455,7 @@ pub fn friend() -> Party {
         name: "민지".into(),
         phone: "+821012345678".into(),
         email: "minji@example.com".into(),
-        zone: "Asia/Seoul".into(),
+        time_zone: "Asia/Seoul".into(),
         language: "ko".into(),
         ..Party::default()
     }
@@ -471,14 +488,14 @@ pub fn reserve(id: &str, send_at: u64) -> Reserve {
         amount_won: PRICE,
     };
     Reserve {
-        gift: id.into(),
+        gift_id: id.into(),
         sender: Some(sender()),
         recipient: Some(friend()),
         message: "생일 축하해 🎂".into(),
         product: Some(coffee()),
         send_at,
-        local: None,
-        fingerprint: 7,
+        send_at_local: None,
+        reservation_fingerprint: 7,
         payment: Some(payment),
     }
 }
@@ -498,7 +515,7 @@ pub fn list_all(store: &MemoryStore) -> Vec<TriggerView> {
         due_to: None,
         labels: Vec::new(),
         limit: 500,
-        bytes: 1 << 24,
+        page_bytes_max: 1 << 24,
         ..ListQuery::default()
     };
     let (mut found, mut after) = (Vec::new(), None);

@@ -13,12 +13,13 @@ use crate::world::*;
 /// Returns the order's total refund.
 pub fn refund(world: &mut World, won: u64, request: u8) -> Result<u64, Refusal> {
     let request = Bytes::from(vec![request; 16]);
-    let command = RefundOrder { sale: "spring".into(), order: "order-1".into(), won, voucher: 0, request };
+    let command = RefundOrder { sale: "spring".into(), order: "order-1".into(), won, voucher: 0, request_id: request };
     Ok(placed(&world.ask(Kind::RefundOrder(command))?).refund_won)
 }
 
 fn extend(world: &mut World, until: u64) -> Result<bool, Refusal> {
-    let command = ExtendVoucher { sale: "spring".into(), order: "order-1".into(), vouchers: Vec::new(), until };
+    let command =
+        ExtendVoucher { sale: "spring".into(), order: "order-1".into(), vouchers: Vec::new(), valid_until: until };
     Ok(world.ask(Kind::ExtendVoucher(command))?.replayed)
 }
 
@@ -33,13 +34,13 @@ fn the_quote_and_the_cancellation_follow_the_free_period_the_fee_and_the_steps()
         (true, march(9, 0, 0), Err("NOT_CANCELLABLE".to_owned())),
     ] {
         let terms = Some(CancelTerms { free_days: Some(7), fee_won: 4_000, not_cancellable });
-        let mut world = bought(Item { cancel: terms, ..ticket(100_000, &[(10, 100), (1, 90)]) }, 1);
+        let mut world = bought(Item { cancel_terms: terms, ..ticket(100_000, &[(10, 100), (1, 90)]) }, 1);
         world.now = at;
         let all = CancelOrder::default();
-        let quote = sale::quote(&world.order("order-1"), &all, Timestamp::from_millis(at), world.level);
-        let quoted = quote.map(|quote| (quote.refund_won(), quote.fee_won)).map_err(|refusal| refusal.name);
+        let quote = sale::quote_cancellation(&world.order("order-1"), &all, Timestamp::from_millis(at), world.level);
+        let quoted = quote.map(|quote| (quote.refund_won(), quote.fee_won)).map_err(|refusal| refusal.reason_name);
         assert_eq!(quoted, expected.clone().map(|won| (won, 100_000 - won)));
-        assert_eq!(cancel(&mut world, all).map_err(|refusal| refusal.name), expected);
+        assert_eq!(cancel(&mut world, all).map_err(|refusal| refusal.reason_name), expected);
         if expected.is_err() {
             assert_eq!(cancel(&mut world, CancelOrder { in_full: true, ..CancelOrder::default() }), Ok(100_000));
         }
@@ -52,7 +53,8 @@ fn the_quoted_fee_is_what_the_seller_keeps_after_an_earlier_refund() {
         let mut world = bought(ticket(1_000, &[(0, 50)]), 2);
         refund(&mut world, refunded, 1).expect("refunded");
         let now = Timestamp::from_millis(world.now);
-        let quote = sale::quote(&world.order("order-1"), &CancelOrder::default(), now, world.level).expect("quoted");
+        let quote = sale::quote_cancellation(&world.order("order-1"), &CancelOrder::default(), now, world.level)
+            .expect("quoted");
         assert_eq!((quote.refund_won(), quote.fee_won), expected, "after a refund of {refunded}");
     }
 }
@@ -61,7 +63,7 @@ fn the_quoted_fee_is_what_the_seller_keeps_after_an_earlier_refund() {
 fn a_cancellation_with_another_refund_than_expected_changes_nothing() {
     let mut world = bought(ticket(1_000, &[(10, 100), (1, 90)]), 1);
     world.now = march(22, 0, 0);
-    let expecting = |won| CancelOrder { expected_won: Some(won), ..CancelOrder::default() };
+    let expecting = |won| CancelOrder { expected_refund_won: Some(won), ..CancelOrder::default() };
     let refusal = cancel(&mut world, expecting(1_000)).expect_err("the step has changed");
     assert_eq!((reason(&refusal, "refundWon"), world.sold()), (("REFUND_CHANGED", "900".to_owned()), 1));
     assert_eq!(cancel(&mut world, expecting(900)), Ok(900));

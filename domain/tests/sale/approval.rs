@@ -22,7 +22,7 @@ fn pending(item: Item) -> World {
 
 /// Reports the outcome of the one approval that is due.
 fn report(world: &mut World, done: WorkResult) {
-    let [work] = &world.due(Purpose::Approve)[..] else { panic!("one approval") };
+    let [work] = &world.due(Purpose::ApproveOrder)[..] else { panic!("one approval") };
     let payload: serde_json::Value = serde_json::from_slice(&work.payload).expect("JSON");
     assert_eq!((work.topic.as_str(), &payload["userId"]), ("check", &"kim".into()));
     let WorkResult::Success { business, .. } = to_approval_decision(&work.id, done) else {
@@ -64,7 +64,7 @@ fn a_timeout_or_a_cancellation_returns_the_stock_and_ends_the_request() {
     paid::cancel(&mut cancelled, "order-1").expect("cancelled");
     for (mut world, state) in [(late, OrderState::Failed), (cancelled, OrderState::Cancelled)] {
         assert_eq!((world.order("order-1").state(), world.counts().held), (state, 0));
-        assert!(world.due(Purpose::Approve).is_empty());
+        assert!(world.due(Purpose::ApproveOrder).is_empty());
     }
 }
 

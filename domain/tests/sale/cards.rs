@@ -20,9 +20,10 @@ fn use_of(world: &World, request: u8) -> UseVoucher {
 }
 
 fn history(world: &World, before: u32, max: usize) -> Vec<(u32, u64, bool)> {
-    let found = sale::voucher(&world.store, SHOP, &use_of(world, 0).code).expect("read").expect("there");
-    let uses = sale::uses(&world.store, SHOP, &found, before, max).expect("read");
-    uses.into_iter().map(|(number, one)| (number, one.amount_won, one.returned != 0)).collect()
+    let found =
+        sale::voucher_by_code_hash(&world.store, SHOP, &use_of(world, 0).code_hash).expect("read").expect("there");
+    let uses = sale::list_voucher_uses(&world.store, SHOP, &found, before, max).expect("read");
+    uses.into_iter().map(|(number, one)| (number, one.amount_won, one.returned_at != 0)).collect()
 }
 
 #[test]
@@ -46,7 +47,8 @@ fn old_uses_stay_known_and_listed() {
     assert_eq!(refused(spend(&mut world, Some(9), 1)), "request_id");
     assert_eq!((spend(&mut world, None, 2), spend(&mut world, None, 2)), (Ok(44_952), Ok(44_952)));
     assert_eq!(refused(spend(&mut world, Some(2), 2)), "USE_RETURNED");
-    let by_number = ReturnVoucher { code: use_of(&world, 0).code, number: 69, ..ReturnVoucher::default() };
+    let by_number =
+        ReturnVoucher { code_hash: use_of(&world, 0).code_hash, use_number: 69, ..ReturnVoucher::default() };
     world.ask(Kind::ReturnVoucher(by_number)).expect("returned");
     let expected: Vec<_> = (1..=100).rev().map(|number| (number, number.into(), matches!(number, 2 | 69))).collect();
     assert_eq!([history(&world, 0, 60), history(&world, 41, 60)].concat(), expected);
@@ -72,8 +74,13 @@ fn a_shop_key_returns_only_the_uses_of_its_key_or_shop() {
         world.ask(Kind::UseVoucher(used.clone())).expect("used");
         let repeat = world.ask(Kind::UseVoucher(UseVoucher { shop_key: returned_by.clone(), ..used.clone() }));
         assert_eq!(repeat.is_ok(), may, "another shop's request id is not a repeat");
-        let back = ReturnVoucher { code: used.code, request: used.request, shop_key: returned_by, number: 0 };
-        let denied = world.ask(Kind::ReturnVoucher(back)).err().map(|refusal| refusal.name);
+        let back = ReturnVoucher {
+            code_hash: used.code_hash,
+            use_request_id: used.request_id,
+            shop_key: returned_by,
+            use_number: 0,
+        };
+        let denied = world.ask(Kind::ReturnVoucher(back)).err().map(|refusal| refusal.reason_name);
         assert_eq!(denied.as_deref(), (!may).then_some("PERMISSION_DENIED"));
     }
 }
@@ -114,7 +121,8 @@ fn a_used_unit_counts_toward_the_limit_after_its_refund() {
 #[test]
 fn a_cancellation_acts_once_and_its_id_takes_no_other_content() {
     let mut world = bought(product(5), 5);
-    let one = |request: u8| CancelOrder { units: 1, request: Bytes::from(vec![request; 16]), ..CancelOrder::default() };
+    let one =
+        |request: u8| CancelOrder { units: 1, request_id: Bytes::from(vec![request; 16]), ..CancelOrder::default() };
     assert_eq!(cancel(&mut world, one(1)), Ok(1_000));
     // Make more requests than an order lists below feature level 3.
     for request in 2..=12 {
@@ -133,7 +141,9 @@ fn uses_from_before_level_three_are_counted_once_they_change() {
     let used = UseVoucher { amount_won: 0, ..use_of(&world, 1) };
     world.ask(Kind::UseVoucher(used.clone())).expect("used");
     world.level = FEATURE_LEVEL;
-    world.ask(Kind::ReturnVoucher(ReturnVoucher { code: used.code, ..ReturnVoucher::default() })).expect("returned");
+    world
+        .ask(Kind::ReturnVoucher(ReturnVoucher { code_hash: used.code_hash, ..ReturnVoucher::default() }))
+        .expect("returned");
     assert_eq!(world.counts().used, 0);
     world.ask(using(&world.order("order-1"), 2)).expect("used");
     assert_eq!(world.counts().used, 1);

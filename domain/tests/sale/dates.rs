@@ -21,7 +21,12 @@ fn on(day: u64) -> Item {
 fn refunds<const N: usize>(world: &World, id: &str, days: [u64; N]) -> [u64; N] {
     let command = CancelOrder { vouchers: vec![1], ..CancelOrder::default() };
     days.map(|day| {
-        let quote = sale::quote(&world.order(id), &command, Timestamp::from_millis(march(day, 12, 0)), world.level);
+        let quote = sale::quote_cancellation(
+            &world.order(id),
+            &command,
+            Timestamp::from_millis(march(day, 12, 0)),
+            world.level,
+        );
         quote.map_or(0, |quote| quote.refund_won())
     })
 }

@@ -1,7 +1,7 @@
 //! Debounced calls, in the same partition as the tests of sales. Times are counted from `OPENS`.
 
 use bytes::Bytes;
-use domain::debounce::{self, Call, Command, Debounce, Debounces, Kind, RememberedCall, Round};
+use domain::debounce::{self, Call, Command, DebounceRow, Debounces, Kind, RememberedCall, Round};
 use domain::{BusinessCommand, CommandOutcome, keys, stored, triggers};
 use golden::Golden;
 use prost::Message;
@@ -15,13 +15,13 @@ use crate::world::{OPENS, SHOP, World};
 /// Returns a call with a quiet time of 10 s and a maximum wait of 60 s.
 fn command(payload: &str, request: Bytes) -> BusinessCommand {
     let trigger = Schedule { topic: "index".into(), payload: payload.to_owned().into(), ..Schedule::default() };
-    let call = Call { trigger, quiet_ms: 10_000, max_wait_ms: 60_000, request };
-    BusinessCommand::of::<Debounces>(&Command { id: "doc-42".into(), kind: Some(Kind::Call(Box::new(call))) })
+    let call = Call { trigger, quiet_ms: 10_000, max_wait_ms: 60_000, request_id: request };
+    BusinessCommand::wrap::<Debounces>(&Command { id: "doc-42".into(), kind: Some(Kind::Call(Box::new(call))) })
 }
 
 fn ask(world: &mut World, at_ms: u64, own: BusinessCommand) -> CommandOutcome<Round> {
     world.now = OPENS + at_ms;
-    world.command(domain::Kind::Own(own)).expect("taken").own::<Debounces>().expect("an answer")
+    world.command(domain::Kind::Business(own)).expect("taken").decode_business_answer::<Debounces>().expect("an answer")
 }
 
 fn call(world: &mut World, at_ms: u64, payload: &str) -> Round {
@@ -33,7 +33,7 @@ fn run(world: &mut World, at_ms: u64) -> Vec<Bytes> {
     world.now = OPENS + at_ms;
     let mut payloads = Vec::new();
     for work in world.all_due() {
-        if work.topic == triggers::INTERNAL {
+        if work.topic == triggers::INTERNAL_TOPIC {
             world.done(&work, domain::Command::decode(work.payload.clone()).expect("a command").kind);
         } else {
             world.done(&work, None);
@@ -44,7 +44,7 @@ fn run(world: &mut World, at_ms: u64) -> Vec<Bytes> {
 }
 
 fn has_row(world: &World) -> bool {
-    stored::read::<Debounce>(&world.store, "debounce", &keys::debounce(SHOP, "doc-42")).expect("read").is_some()
+    stored::read::<DebounceRow>(&world.store, "debounce", &keys::debounce(SHOP, "doc-42")).expect("read").is_some()
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn run_all(world: &mut World, at_ms: u64) -> Vec<Bytes> {
 /// Runs only the timers that are due at this time, and returns the states of these rounds.
 fn states(world: &mut World, at_ms: u64, rounds: [&Round; 2]) -> [Outcome; 2] {
     world.now = OPENS + at_ms;
-    for work in world.all_due().into_iter().filter(|work| work.topic == triggers::INTERNAL) {
+    for work in world.all_due().into_iter().filter(|work| work.topic == triggers::INTERNAL_TOPIC) {
         world.done(&work, domain::Command::decode(work.payload.clone()).expect("a command").kind);
     }
     let get = |round: &Round| read::get(&world.store, SHOP, &debounce::trigger_id("doc-42", round.number));
@@ -99,7 +99,7 @@ fn a_newer_round_drops_the_dead_letter_of_an_older_one() {
     world.now = OPENS + 10_000;
     let (id, generation) = (debounce::trigger_id("doc-42", first.number), first.receipt.generation);
     let report = Some(DeliveryRef { namespace: SHOP.into(), id, generation, attempt: 1, ..DeliveryRef::default() });
-    world.apply(vec![Proposed::Fail(Fail { report, error: "no".into() })]).expect("applied");
+    world.apply(vec![Proposed::Fail(Fail { delivery: report, error: "no".into() })]).expect("applied");
     let dead = |world: &World| {
         read::list(&world.store, &read::ListQuery::of_dead_letters(SHOP), None).expect("read").items.len()
     };
@@ -168,7 +168,7 @@ fn stored_bytes_are_unchanged() {
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/debounce"));
     let request = Bytes::from_static(&[7; 16]);
     golden.bytes("command-call", &command("a", request.clone()).encode_to_vec());
-    let remove = BusinessCommand::of::<Debounces>(&Command { id: "doc-42".into(), kind: Some(Kind::Remove(())) });
+    let remove = BusinessCommand::wrap::<Debounces>(&Command { id: "doc-42".into(), kind: Some(Kind::TimerFired(())) });
     golden.bytes("command-remove", &remove.encode_to_vec());
     golden.bytes("key", &keys::debounce(SHOP, "doc-42"));
     let round = Round {
@@ -178,9 +178,13 @@ fn stored_bytes_are_unchanged() {
         receipt: StoredReceipt { due: 4, ..Default::default() },
         ..Round::default()
     };
-    let parked = Round { awaited_round: 6, wanted_due: 7, ..round.clone() };
+    let parked = Round { awaited_round: 6, due_when_unparked: 7, ..round.clone() };
     golden.bytes("round-parked", &parked.encode_to_vec());
-    let row = Debounce { round: round.clone(), timer_due: 5, requests: vec![RememberedCall { request, round }] };
+    let row = DebounceRow {
+        round: round.clone(),
+        timer_due: 5,
+        recent_calls: vec![RememberedCall { request_id: request, round }],
+    };
     golden.value("row", row, stored::encode, |kept| stored::decode("debounce", &kept).expect("a row"));
     golden.done();
 }

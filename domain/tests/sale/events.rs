@@ -1,7 +1,7 @@
 //! The events that report the changes of orders and the uses of their vouchers.
 
 use domain::payment::{Outcome, RefundOutcome};
-use domain::sale::{CancelOrder, CardTerms, DecideOrder, Item, Kind, PlaceOrder};
+use domain::sale::{CancelOrder, DecideOrder, GiftCardTerms, Item, Kind, PlaceOrder};
 use domain::triggers::Purpose;
 use golden::Golden;
 use scheduler::read;
@@ -20,8 +20,8 @@ fn with_topic(item: Item) -> Item {
 }
 
 fn gift_card() -> World {
-    let card = Some(CardTerms { full_within_days: 7, spent_percent: 60, expired_percent: 90 });
-    bought(with_topic(Item { price_won: 50_000, card, ..product(1) }), 1)
+    let card = Some(GiftCardTerms { full_within_days: 7, spent_percent: 60, expired_percent: 90 });
+    bought(with_topic(Item { price_won: 50_000, gift_card: card, ..product(1) }), 1)
 }
 
 fn labels(world: &World, event: &Work) -> Vec<[String; 2]> {
@@ -67,7 +67,7 @@ fn each_change_of_an_order_has_its_name() {
     let mut world = World::open(with_topic(product(1)));
     let won = placed(&world.place(order("order-1", "kim")).expect("placed")).price_won;
     paid::pay(&mut world, "order-1", "key", won).expect("asked for");
-    paid::provider(&mut world, Purpose::Pay, Outcome::Declined, 0);
+    paid::provider(&mut world, Purpose::ConfirmPayment, Outcome::Declined, 0);
     assert_eq!(names(&mut world), ["order.pending", "order.failed"]);
 }
 

@@ -1,7 +1,9 @@
 //! The waiting line. User ids are numbers here.
 
 use domain::payment::Outcome;
-use domain::sale::{self, Answer, CloseSale, Kind, Line, LineStatus, LineTerms, Move, MoveInLine, PlaceState, Sale};
+use domain::sale::{
+    self, Answer, CloseSale, Kind, LineAction, LineCounters, LineSettings, LineStatus, MoveInLine, PlaceState, Sale,
+};
 use domain::triggers::Purpose;
 use domain::{CommandOutcome, Refusal};
 use scheduler::time::Timestamp;
@@ -9,11 +11,11 @@ use scheduler::time::Timestamp;
 use crate::paid::{cancel, capture, pay, product, provider};
 use crate::world::*;
 
-pub fn terms(active_max: u32) -> LineTerms {
-    LineTerms { active_max, waiting_max: 110, ..LineTerms::USUAL }
+pub fn terms(active_max: u32) -> LineSettings {
+    LineSettings { active_max, waiting_max: 110, ..LineSettings::DEFAULT }
 }
 
-pub fn set(world: &mut World, line: Option<LineTerms>) {
+pub fn set(world: &mut World, line: Option<LineSettings>) {
     world.put_sale(Sale { line, ..spring() }, sale::Item { user_limit: 5, ..product(100) }).expect("put");
 }
 
@@ -21,21 +23,21 @@ pub fn set(world: &mut World, line: Option<LineTerms>) {
 pub fn opened(active_max: u32, users: u32, entered: u32) -> World {
     let mut world = World::default();
     set(&mut world, Some(terms(active_max)));
-    all(&mut world, Move::Join, 1..=users);
+    all(&mut world, LineAction::Join, 1..=users);
     world.until(0);
-    all(&mut world, Move::Enter, 1..=entered);
+    all(&mut world, LineAction::Enter, 1..=entered);
     world
 }
 
-pub fn command(what: Move, user: u32) -> MoveInLine {
+pub fn command(what: LineAction, user: u32) -> MoveInLine {
     MoveInLine { sale: "spring".into(), user: user.to_string(), what: what.into(), ..MoveInLine::default() }
 }
 
-pub fn make(world: &mut World, what: Move, user: u32) -> Result<CommandOutcome<Answer>, Refusal> {
+pub fn make(world: &mut World, what: LineAction, user: u32) -> Result<CommandOutcome<Answer>, Refusal> {
     world.ask(Kind::MoveInLine(command(what, user)))
 }
 
-pub fn all(world: &mut World, what: Move, users: impl IntoIterator<Item = u32>) {
+pub fn all(world: &mut World, what: LineAction, users: impl IntoIterator<Item = u32>) {
     users.into_iter().for_each(|user| drop(make(world, what, user).expect("done")));
 }
 
@@ -43,7 +45,7 @@ pub fn line_status(world: &World, user: u32) -> LineStatus {
     sale::line_status(&world.store, SHOP, "spring", &user.to_string()).expect("read").expect("there")
 }
 
-pub fn line(world: &World) -> Line {
+pub fn line(world: &World) -> LineCounters {
     line_status(world, 1).line
 }
 
@@ -75,11 +77,11 @@ fn the_worked_example() {
         (302, vec![3], None, [3, 0, 1, 5], [1, 2, 3]),
     ] {
         world.until(second);
-        all(&mut world, Move::Enter, enter);
+        all(&mut world, LineAction::Enter, enter);
         paid.into_iter().for_each(|user| buy(&mut world, user));
         let line = line(&world);
         assert_eq!(
-            [line.active, line.offers(), line.priority.admitted, line.normal.admitted],
+            [line.active, line.open_offer_count(), line.priority.admitted_up_to, line.normal.admitted_up_to],
             counters,
             "at {second} s"
         );
@@ -90,20 +92,20 @@ fn the_worked_example() {
 #[test]
 fn a_full_line_takes_one_more_when_a_place_ends() {
     let mut world = opened(6, 6, 6);
-    all(&mut world, Move::Join, 7..=116);
-    assert_eq!(refused(make(&mut world, Move::Join, 117)), "LINE_FULL");
-    assert!(make(&mut world, Move::Join, 116).expect("in it already").replayed);
-    all(&mut world, Move::Leave, [1]);
-    all(&mut world, Move::Join, [117]);
+    all(&mut world, LineAction::Join, 7..=116);
+    assert_eq!(refused(make(&mut world, LineAction::Join, 117)), "LINE_FULL");
+    assert!(make(&mut world, LineAction::Join, 116).expect("in it already").replayed);
+    all(&mut world, LineAction::Leave, [1]);
+    all(&mut world, LineAction::Join, [117]);
     assert_eq!(place(&world, 117), (PlaceState::Waiting, 110));
 }
 
 #[test]
 fn a_paid_order_ends_the_place_and_admits_the_next_in_one_entry() {
     let mut world = opened(6, 9, 6);
-    assert_eq!(refused(make(&mut world, Move::Enter, 7)), "NOT_ADMITTED");
+    assert_eq!(refused(make(&mut world, LineAction::Enter, 7)), "NOT_ADMITTED");
     buy(&mut world, 1);
-    assert_eq!((world.sold(), place(&world, 1).0, line(&world).normal.admitted), (1, PlaceState::Completed, 7));
+    assert_eq!((world.sold(), place(&world, 1).0, line(&world).normal.admitted_up_to), (1, PlaceState::Completed, 7));
     for user in ["1", "7", "stranger"] {
         assert_eq!(refused(world.place(order("order-more", user))), "NOT_ADMITTED");
     }
@@ -117,11 +119,11 @@ fn a_place_ends_to_the_millisecond_and_a_new_one_is_at_the_end() {
     world.place(order("order-1", "1")).expect("in time");
     world.now += 1;
     assert_eq!(refused(world.place(order("order-2", "2"))), "NOT_ADMITTED");
-    all(&mut world, Move::Join, [2]);
+    all(&mut world, LineAction::Join, [2]);
     // Neither the trigger nor the token of the old place affects the new one.
     world.run_internal();
     assert_eq!(
-        refused(world.ask(Kind::MoveInLine(MoveInLine { created_generation: made, ..command(Move::Leave, 2) }))),
+        refused(world.ask(Kind::MoveInLine(MoveInLine { created_generation: made, ..command(LineAction::Leave, 2) }))),
         "place"
     );
     assert_eq!((place(&world, 2), line(&world).active), ((PlaceState::Waiting, 2), 1));
@@ -144,7 +146,7 @@ fn only_the_first_order_extends_a_place() {
 
 fn decline(world: &mut World, id: &str) {
     pay(world, id, "key", 1_000).expect("asked for");
-    provider(world, Purpose::Pay, Outcome::Declined, 0);
+    provider(world, Purpose::ConfirmPayment, Outcome::Declined, 0);
 }
 
 fn ends_after_s(world: &World, user: u32) -> u64 {
@@ -166,7 +168,7 @@ fn an_order_that_comes_to_nothing_takes_its_time_back() {
         assert_eq!((place(&world, 1).0, ends_after_s(&world, 1)), (state, 300));
         world.until(300);
         assert_eq!([place(&world, 1), place(&world, 2)], [(PlaceState::Expired, 0), (PlaceState::Waiting, 0)]);
-        assert_eq!((line(&world).active, line(&world).offers()), (0, 1));
+        assert_eq!((line(&world).active, line(&world).open_offer_count()), (0, 1));
     }
 }
 
@@ -183,7 +185,7 @@ fn only_the_order_that_extended_a_place_shortens_it() {
     world.until(200);
     world.place(order("order-3", "1")).expect("placed");
     assert_eq!(ends_after_s(&world, 1), 500, "the user can try another card");
-    for what in [Move::Leave, Move::Join, Move::Enter] {
+    for what in [LineAction::Leave, LineAction::Join, LineAction::Enter] {
         all(&mut world, what, [1]);
     }
     decline(&mut world, "order-3");
@@ -195,17 +197,17 @@ fn offers_end_at_the_second_step_and_a_user_who_missed_one_is_next() {
     let mut world = opened(6, 20, 0);
     for (second, admitted) in [(39, 6), (40, 12)] {
         world.until(second);
-        assert_eq!(line(&world).normal.admitted, admitted);
+        assert_eq!(line(&world).normal.admitted_up_to, admitted);
     }
-    all(&mut world, Move::Enter, [1]);
-    assert_eq!((place(&world, 1), line(&world).priority.issued), ((PlaceState::Waiting, 1), 1));
-    all(&mut world, Move::Leave, [7]);
-    all(&mut world, Move::Enter, [1]);
-    assert_eq!((place(&world, 1).0, line(&world).normal.admitted), (PlaceState::Active, 12));
+    all(&mut world, LineAction::Enter, [1]);
+    assert_eq!((place(&world, 1), line(&world).priority.last_number), ((PlaceState::Waiting, 1), 1));
+    all(&mut world, LineAction::Leave, [7]);
+    all(&mut world, LineAction::Enter, [1]);
+    assert_eq!((place(&world, 1).0, line(&world).normal.admitted_up_to), (PlaceState::Active, 12));
     // If there is room, a late user enters at once. An idle line has no steps.
     world.until(200);
     assert_eq!(line(&world).offer_expiry_at, 0);
-    all(&mut world, Move::Enter, [2]);
+    all(&mut world, LineAction::Enter, [2]);
     assert_eq!(place(&world, 2).0, PlaceState::Active);
 }
 
@@ -213,29 +215,35 @@ fn offers_end_at_the_second_step_and_a_user_who_missed_one_is_next() {
 fn settings_change_while_users_wait() {
     let mut world = opened(2, 10, 2);
     set(&mut world, Some(terms(1)));
-    all(&mut world, Move::Leave, [1]);
-    assert_eq!(line(&world).offers(), 0);
+    all(&mut world, LineAction::Leave, [1]);
+    assert_eq!(line(&world).open_offer_count(), 0);
     set(&mut world, Some(terms(4)));
-    assert_eq!(line(&world).offers(), 3);
+    assert_eq!(line(&world).open_offer_count(), 3);
     world.ask(Kind::Close(CloseSale { sale: "spring".into() })).expect("closed");
-    assert_eq!([refused(make(&mut world, Move::Enter, 3)), refused(make(&mut world, Move::Join, 11))], ["CLOSED"; 2]);
+    assert_eq!(
+        [refused(make(&mut world, LineAction::Enter, 3)), refused(make(&mut world, LineAction::Join, 11))],
+        ["CLOSED"; 2]
+    );
     world.until(100);
-    assert_eq!(line(&world).waiting(), 5, "a pause costs nobody the place");
+    assert_eq!(line(&world).waiting_count(), 5, "a pause costs nobody the place");
     set(&mut world, None);
-    assert_eq!((line(&world).waiting(), refused(make(&mut world, Move::Join, 11)).as_str()), (0, "WRONG_STATE"));
+    assert_eq!(
+        (line(&world).waiting_count(), refused(make(&mut world, LineAction::Join, 11)).as_str()),
+        (0, "WRONG_STATE")
+    );
     world.place(order("order-1", "stranger")).expect("there is no line");
 }
 
 #[test]
 fn a_line_opens_at_its_time_and_priority_comes_first() {
     let mut world = World::default();
-    set(&mut world, Some(LineTerms { opens_at: OPENS - 60_000, ..terms(1) }));
+    set(&mut world, Some(LineSettings { opens_at: OPENS - 60_000, ..terms(1) }));
     world.now = OPENS - 60_001;
-    assert_eq!(refused(make(&mut world, Move::Join, 1)), "NOT_OPEN");
+    assert_eq!(refused(make(&mut world, LineAction::Join, 1)), "NOT_OPEN");
     world.now += 1;
-    all(&mut world, Move::Join, [1]);
-    world.ask(Kind::MoveInLine(MoveInLine { priority: true, ..command(Move::Join, 2) })).expect("joined");
-    let wait = |user| line_status(&world, user).wait_ms(1, Timestamp::from_millis(world.now));
+    all(&mut world, LineAction::Join, [1]);
+    world.ask(Kind::MoveInLine(MoveInLine { priority: true, ..command(LineAction::Join, 2) })).expect("joined");
+    let wait = |user| line_status(&world, user).estimated_wait_ms(1, Timestamp::from_millis(world.now));
     assert_eq!([wait(1), wait(2)], [360_000, 60_000]);
     world.until(0);
     assert_eq!([place(&world, 1).1, place(&world, 2).1], [1, 0]);
@@ -244,8 +252,8 @@ fn a_line_opens_at_its_time_and_priority_comes_first() {
 #[test]
 fn the_wait_follows_the_last_minute() {
     let mut world = opened(6, 30, 6);
-    all(&mut world, Move::Leave, 1..=6);
-    let wait = |after: u64| line_status(&world, 24).wait_ms(12, Timestamp::from_millis(OPENS + after));
+    all(&mut world, LineAction::Leave, 1..=6);
+    let wait = |after: u64| line_status(&world, 24).estimated_wait_ms(12, Timestamp::from_millis(OPENS + after));
     assert_eq!([wait(1_000), wait(90_000), wait(120_000)], [120_000, 240_000, 600_000]);
 }
 
@@ -253,17 +261,17 @@ fn the_wait_follows_the_last_minute() {
 fn a_step_that_becomes_a_dead_letter_does_not_stop_the_line() {
     let mut world = opened(1, 3, 0);
     world.now += 20_000;
-    let step = world.due(Purpose::Offer).remove(0);
+    let step = world.due(Purpose::ExpireOffers).remove(0);
     world.fail(&step);
     world.until(40);
-    assert_eq!(line(&world).normal.admitted, 2);
+    assert_eq!(line(&world).normal.admitted_up_to, 2);
 }
 
 #[test]
 fn a_line_that_is_removed_before_the_opening_lets_everybody_in() {
     let mut world = World::default();
     set(&mut world, Some(terms(1)));
-    all(&mut world, Move::Join, 1..=3);
+    all(&mut world, LineAction::Join, 1..=3);
     set(&mut world, None);
     world.until(0);
     assert_eq!(place(&world, 3), (PlaceState::Waiting, 0));

@@ -70,7 +70,7 @@ fn stock_is_corrected_while_the_sale_is_open() {
     let refusal = world.put(vec![coupon(29)]).expect_err("fewer than given out");
     assert_eq!(reason(&refusal, "sold"), ("WRONG_STATE", "30".to_owned()));
     let other = Item { id: "other".into(), ..coupon(5) };
-    assert_eq!(world.put(vec![other.clone()]).expect_err("left out").name, "WRONG_STATE");
+    assert_eq!(world.put(vec![other.clone()]).expect_err("left out").reason_name, "WRONG_STATE");
     for (stock, more) in [(30, false), (200, true)] {
         world.put(vec![other.clone(), coupon(stock)]).expect("put");
         assert_eq!(world.place(order(&format!("more-{stock}"), &format!("user-{stock}"))).is_ok(), more, "{stock}");
@@ -85,13 +85,13 @@ fn stock_is_corrected_while_the_sale_is_open() {
 fn a_sale_is_opened_and_closed_by_hand() {
     let mut world = World::default();
     world.put(vec![coupon(100)]).expect("put");
-    let open = |closes_at| Kind::Open(OpenSale { sale: "spring".into(), closes_at, closes_local: None });
+    let open = |closes_at| Kind::Open(OpenSale { sale: "spring".into(), closes_at, closes_at_local: None });
     let close = || Kind::Close(CloseSale { sale: "spring".into() });
     assert!(!world.ask(open(0)).expect("opened").replayed);
     assert!(world.ask(open(0)).expect("open").replayed);
     assert!(world.place(order("order-1", "kim")).is_ok());
     assert!(!world.ask(close()).expect("closed").replayed);
-    assert_eq!(world.place(order("order-2", "lee")).expect_err("closed").name, "CLOSED");
+    assert_eq!(world.place(order("order-2", "lee")).expect_err("closed").reason_name, "CLOSED");
     assert!(world.ask(close()).expect("closed before").replayed);
     assert_eq!(world.ask(open(0)).expect_err("until when?").field, "closes_at");
     world.ask(open(world.now + DAY)).expect("opened again");

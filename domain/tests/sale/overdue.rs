@@ -1,7 +1,7 @@
 //! Payments that have no result when their order's hold ends.
 
 use domain::Kind as Asked;
-use domain::payment::{self, Outcome, PaymentState, RefundState, Resolve};
+use domain::payment::{self, Outcome, PaymentState, RefundState, ResolvePayment};
 use domain::sale::{self, OrderState};
 use domain::triggers::Purpose;
 use prost::Message;
@@ -33,17 +33,23 @@ fn unknown(world: &World) -> Vec<String> {
     found.into_iter().map(|payment| payment.id).collect()
 }
 
-fn not_captured(request: u8) -> Resolve {
-    Resolve { payment: PAYMENT.into(), by: "lee".into(), request: vec![request; 16].into(), ..Default::default() }
+fn not_captured(request: u8) -> ResolvePayment {
+    ResolvePayment {
+        payment: PAYMENT.into(),
+        operator: "lee".into(),
+        request_id: vec![request; 16].into(),
+        ..Default::default()
+    }
 }
 
 #[test]
 fn a_withdrawn_payment_fails_its_order_in_either_order_of_the_log() {
     for is_end_first in [false, true] {
         let mut world = overdue(FEATURE_LEVEL);
-        let (confirm, end) = (world.due(Purpose::Pay).remove(0), world.due(Purpose::End).remove(0));
-        assert_eq!(sale::withdrawal(&world.store, SHOP, &confirm.id).expect("read"), None);
-        let withdrawal = sale::withdrawal(&world.store, SHOP, &end.id).expect("read").expect("a withdrawal");
+        let (confirm, end) = (world.due(Purpose::ConfirmPayment).remove(0), world.due(Purpose::EndOrderHold).remove(0));
+        assert_eq!(sale::find_payment_withdrawal(&world.store, SHOP, &confirm.id).expect("read"), None);
+        let withdrawal =
+            sale::find_payment_withdrawal(&world.store, SHOP, &end.id).expect("read").expect("a withdrawal");
         assert_eq!(withdrawal.id, confirm.id);
         if is_end_first {
             world.run_internal();
@@ -58,11 +64,11 @@ fn a_withdrawn_payment_fails_its_order_in_either_order_of_the_log() {
 #[test]
 fn a_payment_that_is_being_queried_is_never_withdrawn() {
     let mut world = overdue(FEATURE_LEVEL);
-    provider(&mut world, Purpose::Pay, Outcome::Unknown, 0);
-    let end = world.due(Purpose::End).remove(0);
-    assert_eq!(sale::withdrawal(&world.store, SHOP, &end.id).expect("read"), None);
+    provider(&mut world, Purpose::ConfirmPayment, Outcome::Unknown, 0);
+    let end = world.due(Purpose::EndOrderHold).remove(0);
+    assert_eq!(sale::find_payment_withdrawal(&world.store, SHOP, &end.id).expect("read"), None);
     world.now += MINUTE;
-    provider(&mut world, Purpose::Query, Outcome::NotReached, 0);
+    provider(&mut world, Purpose::QueryPayment, Outcome::NotReached, 0);
     assert_eq!(state(&world), Some(PaymentState::Unknown));
 }
 
@@ -73,8 +79,8 @@ fn a_payment_that_an_executor_may_have_becomes_unknown_and_can_still_succeed() {
     assert_eq!((state(&world), units(&world)), (Some(PaymentState::Unknown), (1, 0)));
     assert_eq!(unknown(&world), [PAYMENT]);
     world.now += MINUTE;
-    assert!(world.due(Purpose::Query).is_empty(), "no query overtakes the confirmation");
-    provider(&mut world, Purpose::Pay, Outcome::Captured, 1_000);
+    assert!(world.due(Purpose::QueryPayment).is_empty(), "no query overtakes the confirmation");
+    provider(&mut world, Purpose::ConfirmPayment, Outcome::Captured, 1_000);
     assert_eq!((world.order("order-1").state(), unknown(&world).len()), (OrderState::Completed, 0));
 }
 
@@ -96,11 +102,11 @@ fn an_operator_ends_it_even_if_the_hold_ended_before_the_upgrade() {
         assert_eq!((world.counts().paying, unknown(&world).len()), (0, 0));
 
         assert!(world.command(Asked::ResolvePayment(not_captured(1))).expect("a repeat").replayed);
-        let other = Resolve { captured: true, payment_key: "key".into(), ..not_captured(1) };
+        let other = ResolvePayment { was_captured: true, payment_key: "key".into(), ..not_captured(1) };
         assert_eq!(refused(world.command(Asked::ResolvePayment(other))), "request_id");
 
         // An executor captures the money after all.
-        provider(&mut world, Purpose::Pay, Outcome::Captured, 1_000);
+        provider(&mut world, Purpose::ConfirmPayment, Outcome::Captured, 1_000);
         let payment = payment::get(&world.store, SHOP, PAYMENT).expect("read").expect("a payment");
         assert_eq!((payment.refund(), world.money()), (RefundState::Requested, [0, 1_000, 0, 0]));
     }

@@ -2,7 +2,7 @@
 
 use domain::notification::{Notice, NotificationKind};
 use domain::payment::{
-    Outcome, PayWork, PaymentAuthorization, PaymentState, RefundOutcome, Resolve, SettlePayment, SettleRefund,
+    Outcome, PayWork, PaymentAuthorization, PaymentState, RefundOutcome, ResolvePayment, SettlePayment, SettleRefund,
 };
 use domain::sale::{self, CancelOrder, CloseSale, Item, Kind, Order, OrderState, PayOrder};
 use domain::triggers::Purpose;
@@ -37,7 +37,7 @@ pub fn pay(world: &mut World, id: &str, key: &str, won: u64) -> Result<CommandOu
 pub fn capture(world: &mut World, id: &str) {
     let won = world.order(id).price_won;
     pay(world, id, id, won).expect("asked for");
-    provider(world, Purpose::Pay, Outcome::Captured, won);
+    provider(world, Purpose::ConfirmPayment, Outcome::Captured, won);
 }
 
 pub fn cancel(world: &mut World, id: &str) -> Result<CommandOutcome<sale::Answer>, Refusal> {
@@ -84,7 +84,7 @@ fn paying(stock: u32) -> World {
 
 fn paid(stock: u32) -> World {
     let mut world = paying(stock);
-    provider(&mut world, Purpose::Pay, Outcome::Captured, PRICE);
+    provider(&mut world, Purpose::ConfirmPayment, Outcome::Captured, PRICE);
     assert_eq!((world.order("order-1").state(), world.money()), (OrderState::Completed, [0, 0, WON, 0]));
     world
 }
@@ -102,30 +102,30 @@ fn a_payment_that_was_captured_completes_the_order() {
     let mut world = paying(1);
     assert_eq!((units(&world), world.counts().pending), ((1, 0), 1));
     let drawn = world.order("order-1").vouchers[0].code.clone().expect("a code").hash;
-    assert_eq!(sale::voucher(&world.store, SHOP, &drawn).expect("read"), None, "nobody has paid for it");
-    provider(&mut world, Purpose::Pay, Outcome::Captured, PRICE);
+    assert_eq!(sale::voucher_by_code_hash(&world.store, SHOP, &drawn).expect("read"), None, "nobody has paid for it");
+    provider(&mut world, Purpose::ConfirmPayment, Outcome::Captured, PRICE);
     let order = world.order("order-1");
     assert_eq!((order.state(), vouchers(&order)), (OrderState::Completed, vec![sale::VoucherState::Issued]));
     assert_eq!((units(&world), world.counts().pending, world.money()), ((0, 1), 0, [0, 0, WON, 0]));
-    assert!(sale::voucher(&world.store, SHOP, &drawn).expect("read").is_some());
+    assert!(sale::voucher_by_code_hash(&world.store, SHOP, &drawn).expect("read").is_some());
     assert!(pay(&mut world, "order-1", "key", PRICE).expect("the same").replayed);
-    assert_eq!(pay(&mut world, "order-1", "other", PRICE).expect_err("paid").name, "WRONG_STATE");
+    assert_eq!(pay(&mut world, "order-1", "other", PRICE).expect_err("paid").reason_name, "WRONG_STATE");
     // No trigger is left that would end the order.
     world.now += DAY;
-    assert!(world.due(Purpose::End).is_empty());
+    assert!(world.due(Purpose::EndOrderHold).is_empty());
 }
 
 #[test]
 fn a_declined_payment_gives_the_unit_back_at_once() {
     let mut world = paying(1);
-    assert_eq!(world.place(order("order-2", "lee")).expect_err("held").name, "SOLD_OUT");
-    provider(&mut world, Purpose::Pay, Outcome::Declined, 0);
+    assert_eq!(world.place(order("order-2", "lee")).expect_err("held").reason_name, "SOLD_OUT");
+    provider(&mut world, Purpose::ConfirmPayment, Outcome::Declined, 0);
     let order_1 = world.order("order-1");
     assert_eq!((order_1.state(), order_1.vouchers.len()), (OrderState::Failed, 0));
     assert_eq!(order_1.events.last().expect("said").what, "not paid: REJECT");
     assert_eq!((units(&world), world.counts().failed), ((0, 0), 1));
     assert!(world.place(order("order-2", "lee")).is_ok());
-    assert_eq!(pay(&mut world, "order-1", "key-2", PRICE).expect_err("over").name, "WRONG_STATE");
+    assert_eq!(pay(&mut world, "order-1", "key-2", PRICE).expect_err("over").reason_name, "WRONG_STATE");
 }
 
 #[test]
@@ -133,14 +133,14 @@ fn an_unpaid_order_ends_to_the_millisecond() {
     let mut world = placed(1);
     let end = OPENS + 5 * MINUTE;
     world.now = end - 1;
-    assert_eq!(world.place(order("order-2", "kim")).expect_err("one each").name, "LIMIT_REACHED");
-    assert!(world.due(Purpose::End).is_empty());
+    assert_eq!(world.place(order("order-2", "kim")).expect_err("one each").reason_name, "LIMIT_REACHED");
+    assert!(world.due(Purpose::EndOrderHold).is_empty());
     world.now = end;
     assert_eq!(world.order("order-1").state_at(Timestamp::from_millis(end)), OrderState::Failed);
     let late = pay(&mut world, "order-1", "key", PRICE).expect_err("over");
     assert_eq!(reason(&late, "expiredAt"), ("TOO_LATE", end.to_string()));
     // The user's limit is free at once, but the unit only after the hold's trigger has run.
-    assert_eq!(world.place(order("order-2", "kim")).expect_err("still held").name, "SOLD_OUT");
+    assert_eq!(world.place(order("order-2", "kim")).expect_err("still held").reason_name, "SOLD_OUT");
     world.run_internal();
     assert_eq!((units(&world), world.counts().failed), ((0, 0), 1));
     assert!(world.place(order("order-2", "kim")).is_ok());
@@ -153,10 +153,10 @@ fn an_order_that_is_being_paid_does_not_end() {
     world.now += DAY;
     world.run_internal();
     assert_eq!((world.order("order-1").state(), units(&world)), (OrderState::Pending, (1, 0)));
-    provider(&mut world, Purpose::Pay, Outcome::Unknown, 0);
-    assert_eq!(cancel(&mut world, "order-1").expect_err("being paid").name, "WRONG_STATE");
+    provider(&mut world, Purpose::ConfirmPayment, Outcome::Unknown, 0);
+    assert_eq!(cancel(&mut world, "order-1").expect_err("being paid").reason_name, "WRONG_STATE");
     world.now += 10_000;
-    provider(&mut world, Purpose::Query, Outcome::Captured, PRICE);
+    provider(&mut world, Purpose::QueryPayment, Outcome::Captured, PRICE);
     assert_eq!((world.order("order-1").state(), world.money()), (OrderState::Completed, [0, 0, WON, 0]));
 }
 
@@ -167,18 +167,18 @@ fn a_confirmation_is_repeated_while_the_vouchers_could_be_used() {
         let mut world = World::open(Item { starts_at, ..product(1) });
         world.place(order("order-1", "kim")).expect("placed");
         pay(&mut world, "order-1", "key", PRICE).expect("asked for");
-        provider(&mut world, Purpose::Pay, Outcome::Unknown, 0);
+        provider(&mut world, Purpose::ConfirmPayment, Outcome::Unknown, 0);
         world.now += 5 * MINUTE;
-        let query = world.due(Purpose::Query).remove(0);
+        let query = world.due(Purpose::QueryPayment).remove(0);
         let (payment, outcome) = ("spring=order-1".to_owned(), Outcome::Unknown.into());
         let uncaptured = SettlePayment { payment, outcome, awaits_capture: true, ..SettlePayment::default() };
         world.done(&query, Some(Asked::SettlePayment(uncaptured)));
-        assert_eq!(world.due(Purpose::Pay).len(), usize::from(is_repeated));
+        assert_eq!(world.due(Purpose::ConfirmPayment).len(), usize::from(is_repeated));
         if is_repeated {
-            let end = domain::triggers::id("spring=order-1", Purpose::End, 1);
-            assert!(sale::withdrawal(&world.store, SHOP, &end).expect("read").is_none());
+            let end = domain::triggers::id("spring=order-1", Purpose::EndOrderHold, 1);
+            assert!(sale::find_payment_withdrawal(&world.store, SHOP, &end).expect("read").is_none());
             world.run_internal();
-            provider(&mut world, Purpose::Pay, Outcome::Captured, PRICE);
+            provider(&mut world, Purpose::ConfirmPayment, Outcome::Captured, PRICE);
             assert_eq!((world.order("order-1").state(), world.money()), (OrderState::Completed, [0, 0, WON, 0]));
         }
     }
@@ -187,7 +187,7 @@ fn a_confirmation_is_repeated_while_the_vouchers_could_be_used() {
 #[test]
 fn a_wrong_amount_is_refunded_and_the_unit_is_free() {
     let mut world = paying(1);
-    provider(&mut world, Purpose::Pay, Outcome::Captured, PRICE - 1);
+    provider(&mut world, Purpose::ConfirmPayment, Outcome::Captured, PRICE - 1);
     assert_eq!((world.order("order-1").state(), units(&world)), (OrderState::Failed, (0, 0)));
     assert_eq!(world.money(), [0, WON - 1, 0, 0]);
     refund(&mut world, RefundOutcome::Done);
@@ -198,8 +198,8 @@ fn a_wrong_amount_is_refunded_and_the_unit_is_free() {
 fn a_closed_sale_keeps_orders_that_are_being_paid() {
     let mut world = paying(2);
     world.ask(Kind::Close(CloseSale { sale: "spring".into() })).expect("closed");
-    assert_eq!(world.place(order("order-2", "lee")).expect_err("closed").name, "CLOSED");
-    provider(&mut world, Purpose::Pay, Outcome::Captured, PRICE);
+    assert_eq!(world.place(order("order-2", "lee")).expect_err("closed").reason_name, "CLOSED");
+    provider(&mut world, Purpose::ConfirmPayment, Outcome::Captured, PRICE);
     assert_eq!(world.order("order-1").state(), OrderState::Completed);
 }
 
@@ -229,14 +229,14 @@ fn a_provider_that_was_not_reached_leaves_the_order_as_it_was() {
         let mut world = paying(1);
         let before = world.order("order-1");
         world.now += passed;
-        provider(&mut world, Purpose::Pay, Outcome::NotReached, 0);
+        provider(&mut world, Purpose::ConfirmPayment, Outcome::NotReached, 0);
         let after = world.order("order-1");
         assert_eq!((after.state(), after.expires_at), (state, before.expires_at), "after {passed} ms");
         assert_eq!(units(&world).0, u32::from(state == OrderState::Pending));
         let again = pay(&mut world, "order-1", "key", PRICE);
         assert_eq!(again.is_ok(), state == OrderState::Pending, "{again:?}");
         if again.is_ok() {
-            provider(&mut world, Purpose::Pay, Outcome::Captured, PRICE);
+            provider(&mut world, Purpose::ConfirmPayment, Outcome::Captured, PRICE);
             assert_eq!(world.order("order-1").state(), OrderState::Completed);
         }
     }
@@ -245,15 +245,19 @@ fn a_provider_that_was_not_reached_leaves_the_order_as_it_was() {
 #[test]
 fn a_capture_after_an_operator_failed_the_payment_is_refunded() {
     let mut world = paying(1);
-    provider(&mut world, Purpose::Pay, Outcome::Unknown, 0);
+    provider(&mut world, Purpose::ConfirmPayment, Outcome::Unknown, 0);
     let resolve = |world: &mut World| {
         let payment = "spring=order-1".to_owned();
-        world.command(Asked::ResolvePayment(Resolve { payment, by: "lee".into(), ..Resolve::default() }))
+        world.command(Asked::ResolvePayment(ResolvePayment {
+            payment,
+            operator: "lee".into(),
+            ..ResolvePayment::default()
+        }))
     };
     assert_eq!(resolve(&mut world).expect_err("programs still ask").reason(), Reason::WrongState);
     while world.now < OPENS + 10 * MINUTE {
         world.now += 5 * MINUTE;
-        provider(&mut world, Purpose::Query, Outcome::Unknown, 0);
+        provider(&mut world, Purpose::QueryPayment, Outcome::Unknown, 0);
     }
     let payment = resolve(&mut world).expect("ten minutes are enough").payment.expect("the payment");
     assert_eq!((payment.state(), payment.may_still_be_captured), (PaymentState::Fail, true));
@@ -261,11 +265,11 @@ fn a_capture_after_an_operator_failed_the_payment_is_refunded() {
     assert!(world.place(order("order-2", "lee")).is_ok());
     // The queries continue, even after a dead letter.
     world.now += 60 * MINUTE;
-    let query = world.due(Purpose::Query).remove(0);
+    let query = world.due(Purpose::QueryPayment).remove(0);
     world.fail(&query);
     for (outcome, money) in [(Outcome::Unknown, [0; 4]), (Outcome::Captured, [0, WON, 0, 0])] {
         world.now += 60 * MINUTE;
-        provider(&mut world, Purpose::Query, outcome, PRICE);
+        provider(&mut world, Purpose::QueryPayment, outcome, PRICE);
         assert_eq!(world.money(), money);
     }
     refund(&mut world, RefundOutcome::Done);
@@ -279,7 +283,7 @@ fn an_order_keeps_the_price_it_was_placed_at() {
     let refusal = pay(&mut world, "order-1", "key", 2 * PRICE).expect_err("another price");
     assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::Invalid, "amount_won"));
     pay(&mut world, "order-1", "key", PRICE).expect("asked for");
-    let work = PayWork::decode(world.due(Purpose::Pay).remove(0).payload).expect("work");
+    let work = PayWork::decode(world.due(Purpose::ConfirmPayment).remove(0).payload).expect("work");
     assert_eq!((work.amount_won, work.order_id.as_str()), (PRICE, "spring=order-1"));
 }
 
@@ -316,7 +320,7 @@ fn a_payment_that_cannot_be_settled_needs_manual_review() {
     refund(&mut world, RefundOutcome::Refused);
     assert_eq!((waiting(&world), world.order("order-1").attention), (1, true));
     let retry =
-        domain::payment::RetryRefund { payment: "spring=order-1".into(), by: "lee".into(), ..Default::default() };
+        domain::payment::RetryRefund { payment: "spring=order-1".into(), operator: "lee".into(), ..Default::default() };
     world.command(Asked::RetryRefund(retry)).expect("asked again");
     assert_eq!(waiting(&world), 0);
     let letter = world.due(Purpose::Refund).remove(0);
@@ -325,11 +329,11 @@ fn a_payment_that_cannot_be_settled_needs_manual_review() {
 
     // The executor may have confirmed the payment, so it is queried and not forgotten.
     let mut world = paying(1);
-    let letter = world.due(Purpose::Pay).remove(0);
+    let letter = world.due(Purpose::ConfirmPayment).remove(0);
     world.fail(&letter);
     assert_eq!((waiting(&world), world.order("order-1").state()), (0, OrderState::Pending));
     world.now += 5_000;
-    provider(&mut world, Purpose::Query, Outcome::Captured, PRICE);
+    provider(&mut world, Purpose::QueryPayment, Outcome::Captured, PRICE);
     assert_eq!(world.order("order-1").state(), OrderState::Completed);
 }
 
@@ -375,7 +379,7 @@ fn the_seller_is_notified_of_every_change() {
     world.place(order("order-1", "kim")).expect("placed");
     hear(&mut world);
     pay(&mut world, "order-1", "key", PRICE).expect("asked for");
-    provider(&mut world, Purpose::Pay, Outcome::Captured, PRICE);
+    provider(&mut world, Purpose::ConfirmPayment, Outcome::Captured, PRICE);
     hear(&mut world);
     cancel(&mut world, "order-1").expect("cancelled");
     refund(&mut world, RefundOutcome::Done);
@@ -388,5 +392,5 @@ fn requests_are_accounted_for() {
     let mut world = paid(3);
     world.place(order("order-2", "lee")).expect("placed");
     let counts = world.counts();
-    assert_eq!((counts.orders, counts.completed(), counts.pending, counts.free(3)), (2, 1, 1, 1));
+    assert_eq!((counts.orders, counts.completed_orders(), counts.pending, counts.free_units(3)), (2, 1, 1, 1));
 }

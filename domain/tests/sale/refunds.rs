@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 use domain::payment::{Outcome, RefundOutcome, RefundWork, RetryRefund, SettleRefund};
-use domain::sale::{CancelOrder, CardTerms, Item, Kind, OrderState, PlaceOrder, RefundStep, ReturnVoucher, UseVoucher};
+use domain::sale::{
+    CancelOrder, GiftCardTerms, Item, Kind, OrderState, PlaceOrder, RefundStep, ReturnVoucher, UseVoucher,
+};
 use domain::triggers::Purpose;
 use domain::{Kind as Asked, Refusal};
 use prost::Message;
@@ -32,7 +34,7 @@ pub fn cancel(world: &mut World, how: CancelOrder) -> Result<u64, Refusal> {
 }
 
 pub fn some(units: u32, request: u8) -> CancelOrder {
-    CancelOrder { units, request: Bytes::from(vec![request; 16]), ..CancelOrder::default() }
+    CancelOrder { units, request_id: Bytes::from(vec![request; 16]), ..CancelOrder::default() }
 }
 
 /// Completes the one refund in flight. Returns its number, its amount and the balance that it expects.
@@ -107,7 +109,7 @@ fn a_payment_after_the_start_of_the_show_is_refunded() {
     assert_eq!(placed(&world.place(order("order-1", "kim")).expect("placed")).expires_at, starts_at);
     paid::pay(&mut world, "order-1", "key", 1_000).expect("asked for");
     world.now = starts_at;
-    paid::provider(&mut world, Purpose::Pay, Outcome::Captured, 1_000);
+    paid::provider(&mut world, Purpose::ConfirmPayment, Outcome::Captured, 1_000);
     assert_eq!((world.order("order-1").state(), world.money()), (OrderState::Failed, [0, 1_000, 0, 0]));
 }
 
@@ -144,8 +146,8 @@ fn one_refund_is_in_flight_and_the_rest_is_added_up() {
 }
 
 pub fn card(price_won: u64, expired_percent: u32) -> World {
-    let card = Some(CardTerms { full_within_days: 7, spent_percent: 60, expired_percent });
-    bought(Item { price_won, card, ..product(1) }, 1)
+    let card = Some(GiftCardTerms { full_within_days: 7, spent_percent: 60, expired_percent });
+    bought(Item { price_won, gift_card: card, ..product(1) }, 1)
 }
 
 /// Spends from the gift card, or without an amount undoes the use. Returns the balance.
@@ -153,9 +155,11 @@ pub fn spend(world: &mut World, won: Option<u64>, request: u8) -> Result<u64, Re
     let Kind::UseVoucher(command) = using(&world.order("order-1"), request) else { panic!("a use") };
     let answered = world.ask(match won {
         Some(amount_won) => Kind::UseVoucher(UseVoucher { amount_won, ..command }),
-        None => {
-            Kind::ReturnVoucher(ReturnVoucher { code: command.code, request: command.request, ..Default::default() })
-        }
+        None => Kind::ReturnVoucher(ReturnVoucher {
+            code_hash: command.code_hash,
+            use_request_id: command.request_id,
+            ..Default::default()
+        }),
     })?;
     Ok(placed(&answered).vouchers[0].balance_won())
 }

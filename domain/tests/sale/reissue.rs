@@ -15,7 +15,7 @@ use crate::world::*;
 
 fn command(world: &mut World, voucher: u32, user: &str, request: u8) -> ReissueVoucher {
     let (sale, order, request) = ("spring".into(), "order-1".into(), Bytes::from(vec![request; 16]));
-    ReissueVoucher { sale, order, voucher, user: user.into(), code: Some(world.draw()), request }
+    ReissueVoucher { sale, order, voucher, user: user.into(), code: Some(world.draw()), request_id: request }
 }
 
 /// Reissues a voucher of `order-1`, and returns whether that was a duplicate.
@@ -47,14 +47,19 @@ fn a_replaced_code_only_repeats_and_returns_recorded_uses() {
     spend(&mut world, Some(3_000), 1).expect("spent");
     let Kind::UseVoucher(old) = using(&world.order("order-1"), 1) else { panic!("a use") };
     let back = |request: Bytes, number| {
-        Kind::ReturnVoucher(ReturnVoucher { code: old.code.clone(), request, number, shop_key: None })
+        Kind::ReturnVoucher(ReturnVoucher {
+            code_hash: old.code_hash.clone(),
+            use_request_id: request,
+            use_number: number,
+            shop_key: None,
+        })
     };
     reissue(&mut world, 0, "", 7).expect("reissued");
     assert!(world.ask(Kind::UseVoucher(UseVoucher { amount_won: 3_000, ..old.clone() })).expect("a retry").replayed);
     for other in [back(Bytes::from(vec![2; 16]), 0), back(Bytes::new(), 1)] {
         assert_eq!(world.ask(other).expect_err("not by the id of a use").reason(), Reason::NotFound);
     }
-    let returned = world.ask(back(old.request.clone(), 0)).expect("returned");
+    let returned = world.ask(back(old.request_id.clone(), 0)).expect("returned");
     assert_eq!(placed(&returned).vouchers[0].balance_won(), 50_000);
 
     (10..30).for_each(|request| assert_eq!(reissue(&mut world, 0, "", request), Ok(false)));
@@ -114,7 +119,7 @@ fn a_rejected_request_changes_nothing() {
         (ReissueVoucher { voucher: 0, ..valid.clone() }, "voucher"),
         (ReissueVoucher { voucher: 4, ..valid.clone() }, "voucher"),
         (ReissueVoucher { user: "이 종각".into(), ..valid.clone() }, "user_id"),
-        (ReissueVoucher { request: Bytes::new(), ..valid.clone() }, "request_id"),
+        (ReissueVoucher { request_id: Bytes::new(), ..valid.clone() }, "request_id"),
         (ReissueVoucher { code: before.vouchers[0].code.clone(), ..valid.clone() }, "code"),
     ] {
         assert_eq!(refused(world.ask(Kind::ReissueVoucher(wrong))), expected);

@@ -2,7 +2,7 @@
 
 use domain::payment::Outcome;
 use domain::sale::PlaceState::{Active, Expired, Waiting};
-use domain::sale::{CloseSale, Kind, LineTerms, Move};
+use domain::sale::{CloseSale, Kind, LineAction, LineSettings};
 use domain::triggers::Purpose;
 use scheduler::time::Timestamp;
 
@@ -13,10 +13,10 @@ use crate::world::*;
 /// Returns a line that admits one user for a minute. User 1 has entered at the opening, and the others wait.
 fn entered(rejoin_max: u32, users: u32) -> World {
     let mut world = World::default();
-    set(&mut world, Some(LineTerms { rejoin_max, active_for: 60_000, ..terms(1) }));
-    all(&mut world, Move::Join, 1..=users);
+    set(&mut world, Some(LineSettings { rejoin_max, active_for: 60_000, ..terms(1) }));
+    all(&mut world, LineAction::Join, 1..=users);
     world.until(0);
-    all(&mut world, Move::Enter, [1]);
+    all(&mut world, LineAction::Enter, [1]);
     world
 }
 
@@ -29,8 +29,8 @@ fn a_user_goes_to_the_end_with_the_same_token_a_limited_number_of_times() {
     assert_eq!([1, 2, 3].map(|user| place(&world, user)), [(Waiting, 2), (Waiting, 0), (Waiting, 1)]);
     assert_eq!((made(&world), line(&world).active), (first, 0));
     assert_eq!(refused(world.place(order("order-1", "1"))), "NOT_ADMITTED");
-    all(&mut world, Move::Leave, [2, 3]);
-    all(&mut world, Move::Enter, [1]);
+    all(&mut world, LineAction::Leave, [2, 3]);
+    all(&mut world, LineAction::Enter, [1]);
     assert_eq!(place(&world, 1), (Active, 0));
     world.until(120);
     assert_eq!((place(&world, 1), line(&world).active), ((Expired, 0), 0));
@@ -40,10 +40,13 @@ fn a_user_goes_to_the_end_with_the_same_token_a_limited_number_of_times() {
 fn a_user_who_has_gone_gets_one_more_offer_and_costs_nothing_after_it() {
     let mut world = entered(10, 1);
     world.until(60);
-    assert_eq!(line(&world).offers(), 1);
+    assert_eq!(line(&world).open_offer_count(), 1);
     world.until(120);
     let line = line(&world);
-    assert_eq!((line.active, line.offers(), line.waiting(), line.entered, line.offer_expiry_at), (0, 0, 0, 1, 0));
+    assert_eq!(
+        (line.active, line.open_offer_count(), line.waiting_count(), line.entered, line.offer_expiry_at),
+        (0, 0, 0, 1, 0)
+    );
 }
 
 #[test]
@@ -56,9 +59,11 @@ fn a_place_expires_once_the_sale_has_closed() {
 
 #[test]
 fn a_late_trigger_changes_nothing_for_the_user() {
-    for (what, expected) in [(Move::Join, (Waiting, 1)), (Move::Enter, (Waiting, 1)), (Move::Leave, (Expired, 0))] {
+    for (what, expected) in
+        [(LineAction::Join, (Waiting, 1)), (LineAction::Enter, (Waiting, 1)), (LineAction::Leave, (Expired, 0))]
+    {
         let mut world = entered(1, 2);
-        let rejoined = |world: &World| line_status(world, 1).rejoined(Timestamp::from_millis(world.now));
+        let rejoined = |world: &World| line_status(world, 1).after_due_rejoin(Timestamp::from_millis(world.now));
         world.now += 59_999;
         assert_eq!(rejoined(&world), None);
         world.now += 1;
@@ -66,7 +71,7 @@ fn a_late_trigger_changes_nothing_for_the_user() {
         make(&mut world, what, 1).expect("done");
         world.run_internal();
         assert_eq!((place(&world, 1), line(&world).active), (expected, 0), "{what:?}");
-        assert_eq!(line_status(&world, 1).place == Some(shown), what != Move::Leave, "{what:?}");
+        assert_eq!(line_status(&world, 1).place == Some(shown), what != LineAction::Leave, "{what:?}");
     }
 }
 
@@ -84,10 +89,10 @@ fn an_order_that_outlasts_the_active_time_decides_about_the_next_turn() {
         pay(&mut world, "order-1", "key", 1_000).expect("asked for");
         world.now = ends;
         if has_trigger_run {
-            make(&mut world, Move::End, 1).expect("ended");
+            make(&mut world, LineAction::Expire, 1).expect("ended");
             assert_eq!(place(&world, 1), (Waiting, 1));
         }
-        provider(&mut world, Purpose::Pay, Outcome::Captured, 1_000);
-        assert_eq!((place(&world, 1), line(&world).waiting(), line(&world).active), ((Expired, 0), 0, 0));
+        provider(&mut world, Purpose::ConfirmPayment, Outcome::Captured, 1_000);
+        assert_eq!((place(&world, 1), line(&world).waiting_count(), line(&world).active), ((Expired, 0), 0, 0));
     }
 }

@@ -1,7 +1,7 @@
 //! Named seats.
 
 use domain::payment::Outcome;
-use domain::sale::{self, Block, CancelOrder, Item, Kind, PlaceOrder};
+use domain::sale::{self, CancelOrder, Item, Kind, PlaceOrder, SeatBlock};
 use domain::triggers::Purpose;
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
@@ -10,12 +10,16 @@ use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
 use crate::paid::{capture, pay, product, provider, units};
 use crate::world::*;
 
-pub fn block(section: &str, first_row: u32, rows: u32, seats_per_row: u32) -> Block {
-    Block { section: section.into(), rows, seats_per_row, first_row }
+pub fn block(section: &str, first_row: u32, rows: u32, seats_per_row: u32) -> SeatBlock {
+    SeatBlock { section: section.into(), rows, seats_per_row, first_row }
 }
 
-pub fn hall(seats: &[Block]) -> Item {
-    Item { seats: seats.to_vec(), user_limit: 4, ..product(seats.iter().map(Block::count).sum::<u64>() as u32) }
+pub fn hall(seats: &[SeatBlock]) -> Item {
+    Item {
+        seats: seats.to_vec(),
+        user_limit: 4,
+        ..product(seats.iter().map(SeatBlock::seat_count).sum::<u64>() as u32)
+    }
 }
 
 pub fn wish(user: &str, seats: &str) -> PlaceOrder {
@@ -65,7 +69,7 @@ fn time_frees_no_seat_that_is_being_paid() {
         pay(&mut world, "order-kim", "key", 1_000).expect("asked for");
         world.until(301);
         assert_eq!(refused(world.place(wish("lee", "1"))), "SEAT_TAKEN");
-        provider(&mut world, Purpose::Pay, outcome, 1_000);
+        provider(&mut world, Purpose::ConfirmPayment, outcome, 1_000);
         assert_eq!(plan(&world), expected);
     }
 }

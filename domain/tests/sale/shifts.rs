@@ -1,6 +1,6 @@
 //! The record of bulk shifts, in the same partition as the tests of sales.
 
-use domain::shifts::{self, Command, KEPT_FOR, SHIFTS_MAX, Shifts};
+use domain::shifts::{self, Command, RETENTION, SHIFTS_MAX, Shifts};
 use domain::{BusinessCommand, keys};
 use golden::Golden;
 use prost::Message;
@@ -9,17 +9,22 @@ use scheduler::time::Timestamp;
 use crate::world::{OPENS, SHOP, World};
 
 fn command(token: &str, is_finished: bool) -> Command {
-    Command { token: token.into(), change: "change".into(), is_finished }
+    Command { preview_token: token.into(), change: "change".into(), is_finished }
 }
 
 fn record(world: &mut World, at_ms: u64, token: &str, is_finished: bool) {
     world.now = OPENS + at_ms;
-    world.command(domain::Kind::Own(BusinessCommand::of::<Shifts>(&command(token, is_finished)))).expect("taken");
+    world
+        .command(domain::Kind::Business(BusinessCommand::wrap::<Shifts>(&command(token, is_finished))))
+        .expect("taken");
 }
 
 fn recent(world: &World, at_ms: u64) -> Vec<(String, u64, Option<u64>)> {
     let found = shifts::recent(&world.store, SHOP, Timestamp::from_millis(OPENS + at_ms)).expect("read");
-    found.into_iter().map(|it| (it.token, it.recorded - OPENS, it.finished.map(|at| at - OPENS))).collect()
+    found
+        .into_iter()
+        .map(|it| (it.preview_token, it.recorded_at - OPENS, it.finished_at.map(|at| at - OPENS)))
+        .collect()
 }
 
 #[test]
@@ -36,7 +41,7 @@ fn only_the_newest_shifts_are_remembered_for_a_week() {
     let mut world = World::default();
     (0..=SHIFTS_MAX as u64).for_each(|number| record(&mut world, number, &number.to_string(), false));
     assert_eq!((recent(&world, 100).len(), recent(&world, 100)[0].1), (SHIFTS_MAX, 1));
-    assert_eq!(recent(&world, KEPT_FOR.as_millis() + 31), [("32".to_owned(), 32, None)]);
+    assert_eq!(recent(&world, RETENTION.as_millis() + 31), [("32".to_owned(), 32, None)]);
 }
 
 #[test]
@@ -45,8 +50,8 @@ fn stored_bytes_do_not_change() {
     let mut world = World::default();
     record(&mut world, 1, "a", false);
     record(&mut world, 2, "a", true);
-    golden.bytes("command", &BusinessCommand::of::<Shifts>(&command("a", true)).encode_to_vec());
-    golden.bytes("key", &keys::shifts(SHOP));
-    golden.bytes("row", &world.store.rows()[&keys::shifts(SHOP)]);
+    golden.bytes("command", &BusinessCommand::wrap::<Shifts>(&command("a", true)).encode_to_vec());
+    golden.bytes("key", &keys::bulk_shifts(SHOP));
+    golden.bytes("row", &world.store.rows()[&keys::bulk_shifts(SHOP)]);
     golden.done();
 }

@@ -17,7 +17,15 @@ fn use_of(world: &World, shop_key: &Option<ShopKey>, id: u128) -> UseVoucher {
     let code = world.order("order-1").vouchers[0].code.clone().expect("a code").hash;
     let (request, ShopKey { id: key_id, shop }) =
         (Bytes::copy_from_slice(&id.to_be_bytes()), shop_key.clone().unwrap_or_default());
-    UseVoucher { code, request, shop, key_id, shop_key: shop_key.clone(), amount_won: 1, ..UseVoucher::default() }
+    UseVoucher {
+        code_hash: code,
+        request_id: request,
+        shop,
+        key_id,
+        shop_key: shop_key.clone(),
+        amount_won: 1,
+        ..UseVoucher::default()
+    }
 }
 
 fn spend(world: &mut World, key: &Option<ShopKey>, id: u128) -> Result<CommandOutcome<Answer>, Refusal> {
@@ -26,8 +34,13 @@ fn spend(world: &mut World, key: &Option<ShopKey>, id: u128) -> Result<CommandOu
 
 /// Returns a use, and reports whether the voucher had it.
 fn undo(world: &mut World, key: &Option<ShopKey>, id: u128) -> bool {
-    let UseVoucher { code, request, shop_key, .. } = use_of(world, key, id);
-    let answered = world.ask(Kind::ReturnVoucher(ReturnVoucher { code, request, shop_key, number: 0 }));
+    let UseVoucher { code_hash: code, request_id: request, shop_key, .. } = use_of(world, key, id);
+    let answered = world.ask(Kind::ReturnVoucher(ReturnVoucher {
+        code_hash: code,
+        use_request_id: request,
+        shop_key,
+        use_number: 0,
+    }));
     !answered.expect("a return is never rejected").answer.is_use_unknown
 }
 
@@ -70,7 +83,7 @@ fn a_shop_key_spends_a_card_in_at_most_ten_thousand_parts() {
     let first = use_of(&world, &till, 0);
     for batch in 0..100_u128 {
         let request = |id: u128| Bytes::copy_from_slice(&(batch * 100 + id).to_be_bytes());
-        let uses = (0..100).map(|id| Kind::UseVoucher(UseVoucher { request: request(id), ..first.clone() }));
+        let uses = (0..100).map(|id| Kind::UseVoucher(UseVoucher { request_id: request(id), ..first.clone() }));
         assert!(world.entry(uses.collect()).expect("applied").iter().all(Result::is_ok));
     }
     assert_eq!(refused(spend(&mut world, &till, 10_000)), "LIMIT_REACHED");

@@ -28,7 +28,7 @@ fn seat(item: &str, user: &str, seats: &str) -> PlaceOrder {
 
 fn free(world: &World) -> (Vec<u32>, u32) {
     let items = world.stocked();
-    (items.iter().map(ItemStock::free).collect(), sale::free_units(&items.iter().collect::<Vec<_>>()))
+    (items.iter().map(ItemStock::free_units).collect(), sale::distinct_free_units(&items.iter().collect::<Vec<_>>()))
 }
 
 fn plan(world: &World, item: &str) -> String {
@@ -118,7 +118,9 @@ fn items_with_orders_join_a_show_with_their_seats_and_limits() {
     assert!(world.put(items()).expect("repeated").replayed);
 
     let Kind::UseVoucher(command) = using(&world.order("kim-adult"), 0) else { panic!("a use") };
-    world.ask(Kind::UseVoucher(UseVoucher { show: "sat".into(), ..command })).expect("the ticket is for the show");
+    world
+        .ask(Kind::UseVoucher(UseVoucher { expected_show: "sat".into(), ..command }))
+        .expect("the ticket is for the show");
     paid::cancel(&mut world, "kim-child").expect("cancelled");
     assert_eq!((plan(&world, "adult").as_str(), free(&world)), ("s..", (vec![2, 2, 3, 3], 8)));
     assert_eq!(
@@ -152,7 +154,12 @@ fn a_gate_admits_only_the_expected_vouchers() {
     let Kind::UseVoucher(command) = using(&world.order("kim-child"), 0) else { panic!("a use") };
     let mut scan = |sale: &str, item: &str, show: &str| {
         let (sale, item, show) = (sale.into(), item.into(), show.into());
-        world.ask(Kind::UseVoucher(UseVoucher { sale, item, show, ..command.clone() }))
+        world.ask(Kind::UseVoucher(UseVoucher {
+            expected_sale_id: sale,
+            expected_item_id: item,
+            expected_show: show,
+            ..command.clone()
+        }))
     };
     for (sale, item, show) in [("autumn", "", ""), ("spring", "adult", ""), ("spring", "", "sun")] {
         assert_eq!(refused(scan(sale, item, show)), "WRONG_ITEM");
@@ -161,7 +168,9 @@ fn a_gate_admits_only_the_expected_vouchers() {
 
     let mut world = bought(ticket(1_000, &[]), 1);
     let Kind::UseVoucher(command) = using(&world.order("order-1"), 0) else { panic!("a use") };
-    world.ask(Kind::UseVoucher(UseVoucher { show: "coupon".into(), ..command })).expect("a single item is its show");
+    world
+        .ask(Kind::UseVoucher(UseVoucher { expected_show: "coupon".into(), ..command }))
+        .expect("a single item is its show");
 }
 
 #[test]

@@ -2,8 +2,8 @@
 
 use domain::sale::Availability::{Begun, Closed, NotOpen, OffSale, OnSale, SoldOut};
 use domain::sale::{
-    self, Item, Kind, LineTerms, Order, Place, PlaceOrder, PutSale, Rejection, RejectionCount, Sale, State, Tally,
-    TallyOfItem,
+    self, Item, Kind, LineSettings, Order, Place, PlaceOrder, PutSale, RejectedOrder, RejectionCount, Sale, State,
+    Tally, TallyOfItem,
 };
 use domain::triggers::Purpose;
 use golden::Golden;
@@ -63,7 +63,7 @@ fn the_sale_closes_when_its_last_hold_is_paid() {
     world.place(order("order-3", "park")).expect("the sale has waited for the hold");
     world.now += 1;
     capture(&mut world, "order-3");
-    assert_eq!((stored(&world).ends_at(), stored(&world).closes_at), (world.now, CLOSES));
+    assert_eq!((stored(&world).effective_closes_at(), stored(&world).closes_at), (world.now, CLOSES));
     cancel(&mut world, "order-3").expect("cancelled");
     put_closing(&mut world, vec![product(2)]);
     assert_eq!(stored(&world).version, 1, "the same put changes nothing");
@@ -119,7 +119,7 @@ fn a_put_closes_only_a_sale_that_it_sells_out() {
 fn tally(number: u64, refused: &[(&str, u64)], listed: usize) -> Tally {
     let refused = refused.iter().map(|&(reason, count)| RejectionCount { reason: reason.into(), count }).collect();
     let [order, item, user, reason] = ["order-7", "coupon", "lee", "SOLD_OUT"].map(String::from);
-    let rejections = vec![Rejection { order, item, user, units: 1, reason, at: OPENS }; listed];
+    let rejections = vec![RejectedOrder { order, item, user, units: 1, reason, at: OPENS }; listed];
     let items = vec![TallyOfItem { item: "coupon".into(), repeated: 5, refused }];
     Tally { sale: "spring".into(), term: 1, number, items, rejections, closed_as_sold_out: 0 }
 }
@@ -133,7 +133,7 @@ fn a_tally_announces_its_rejections_once() {
     for tally in [rush.clone(), rush, tally(3, &[("CLOSED", 9)], 0), tally(4, &[("SOLD_OUT", 500)], 101)] {
         world.ask(Kind::Tally(tally)).expect("counted");
     }
-    let due = world.due(Purpose::Event);
+    let due = world.due(Purpose::GiftEvent);
     let events: Vec<Value> = due.iter().map(|work| serde_json::from_slice(&work.payload).expect("JSON")).collect();
     let [first, second] = &events[..] else { panic!("two events: {events:?}") };
     let (_, guide) =
@@ -145,15 +145,22 @@ fn a_tally_announces_its_rejections_once() {
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/sale-options"));
     golden.bytes("orders-rejected", &due[0].payload);
     golden.bytes("tally", &tally(1, &[], 1).encode_to_vec());
-    let line = Some(LineTerms { rejoin_max: 2, restrict_reads: true, ..LineTerms::default() });
+    let line = Some(LineSettings { rejoin_max: 2, restrict_reads: true, ..LineSettings::default() });
     let sale = Sale { close_when_sold_out: true, rejection_topic: "t".into(), line, ..Sale::default() };
     golden.bytes("sale", &sale.encode_to_vec());
     let (description, kept_pool, other_pools) = ("d".into(), "k".into(), vec!["o".into()]);
     golden.bytes(
         "item",
-        &Item { description, duration_ms: 1, kept_pool, other_pools, ..Item::default() }.encode_to_vec(),
+        &Item {
+            description,
+            duration_ms: 1,
+            original_storage_name: kept_pool,
+            other_storage_names: other_pools,
+            ..Item::default()
+        }
+        .encode_to_vec(),
     );
-    golden.bytes("order", &Order { kept_pool: "k".into(), ..Order::default() }.encode_to_vec());
+    golden.bytes("order", &Order { original_storage_name: "k".into(), ..Order::default() }.encode_to_vec());
     golden.bytes("place", &Place { rejoins: 1, ..Place::default() }.encode_to_vec());
     golden.bytes("sale-sold-out", &Sale { sold_out_at: 1, ..Sale::default() }.encode_to_vec());
     golden.done();
@@ -165,14 +172,14 @@ fn a_sale_that_closed_as_sold_out_announces_its_rejections_from_level_5_on() {
         let mut world = World::at_level(level);
         world.put_sale(Sale { rejection_topic: "missed".into(), ..spring() }, coupon(0)).expect("put");
         world.ask(Kind::Tally(Tally { closed_as_sold_out: 1, ..tally(1, &[("CLOSED", 1)], 1) })).expect("counted");
-        assert_eq!(world.due(Purpose::Event).len(), events);
+        assert_eq!(world.due(Purpose::GiftEvent).len(), events);
     }
 }
 
 #[test]
 fn the_settings_are_validated_and_need_level_4() {
     let line = |rejoin_max, restrict_reads| Sale {
-        line: Some(LineTerms { rejoin_max, restrict_reads, ..LineTerms::USUAL }),
+        line: Some(LineSettings { rejoin_max, restrict_reads, ..LineSettings::DEFAULT }),
         ..spring()
     };
     let topic = |topic: &str| Sale { rejection_topic: topic.into(), ..spring() };

@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use domain::keys;
-use domain::sale::{CardTerms, Item, Kind, Move, OpenSale, Sale};
+use domain::sale::{GiftCardTerms, Item, Kind, LineAction, OpenSale, Sale};
 use domain::triggers::Purpose;
 use scheduler::store::Read;
 
@@ -32,7 +32,7 @@ pub fn rows(world: &World, table: u8) -> usize {
 fn places_go_a_day_after_closing_unless_the_sale_is_opened_again() {
     let mut world = opened(2, 110, 1);
     let reopen = |world: &mut World| {
-        let open = OpenSale { sale: "spring".into(), closes_at: world.now + DAY, closes_local: None };
+        let open = OpenSale { sale: "spring".into(), closes_at: world.now + DAY, closes_at_local: None };
         world.ask(Kind::Open(open)).expect("opened");
     };
     // The trigger has fired, and has not run yet.
@@ -40,11 +40,11 @@ fn places_go_a_day_after_closing_unless_the_sale_is_opened_again() {
     reopen(&mut world);
     for (at, places) in [(CLOSES + 3 * DAY - 1, 110), (CLOSES + 3 * DAY, 0)] {
         pass(&mut world, at);
-        assert_eq!(rows(&world, keys::PLACE), places);
+        assert_eq!(rows(&world, keys::PLACE_IN_LINE), places);
     }
     reopen(&mut world);
-    all(&mut world, Move::Join, [50]);
-    all(&mut world, Move::Enter, [50]);
+    all(&mut world, LineAction::Join, [50]);
+    all(&mut world, LineAction::Enter, [50]);
     assert_eq!(line_status(&world, 50).line.active, 1);
 }
 
@@ -63,15 +63,15 @@ fn orders_go_when_they_are_old_and_nothing_is_owed() {
         let tables = [keys::ORDER, keys::PAYMENT, keys::VOUCHER, keys::ORDER_OF_USER];
         assert_eq!(tables.map(|table| rows(&world, table)), [left; 4]);
     }
-    assert_eq!((rows(&world, keys::BUYER), world.sold()), (0, 24));
+    assert_eq!((rows(&world, keys::BUYER_UNITS), world.sold()), (0, 24));
     assert_eq!(rows(&world, keys::ARCHIVED_PAYMENT), 24, "`payment compare` still finds the amounts");
 }
 
 #[test]
 fn a_gift_card_with_a_balance_is_kept_for_five_years() {
-    let card = Some(CardTerms { full_within_days: 7, spent_percent: 60, expired_percent: 90 });
+    let card = Some(GiftCardTerms { full_within_days: 7, spent_percent: 60, expired_percent: 90 });
     let mut world = World::open(product(1));
-    world.put_sale(Sale { keep_days: 30, ..spring() }, Item { card, ..product(1) }).expect("put");
+    world.put_sale(Sale { keep_days: 30, ..spring() }, Item { gift_card: card, ..product(1) }).expect("put");
     world.place(order("order-1", "kim")).expect("placed");
     capture(&mut world, "order-1");
     for (years, left) in [(5, 1), (6, 0)] {

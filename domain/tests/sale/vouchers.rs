@@ -48,9 +48,9 @@ fn a_use_is_undone_once() {
     let code = order.vouchers[0].code.as_ref().expect("a code").hash.clone();
     let back = |request: u8| {
         let request = if request == 0 { Bytes::new() } else { Bytes::from(vec![request; 16]) };
-        Kind::ReturnVoucher(ReturnVoucher { code: code.clone(), request, ..Default::default() })
+        Kind::ReturnVoucher(ReturnVoucher { code_hash: code.clone(), use_request_id: request, ..Default::default() })
     };
-    assert_eq!(world.ask(back(0)).expect_err("never used").name, "WRONG_STATE");
+    assert_eq!(world.ask(back(0)).expect_err("never used").reason_name, "WRONG_STATE");
     world.ask(using(&order, 1)).expect("used");
     assert!(world.ask(back(9)).expect("remembered").answer.is_use_unknown);
     assert!(!world.ask(back(1)).expect("undone").replayed);
@@ -59,12 +59,13 @@ fn a_use_is_undone_once() {
     assert_eq!(refused(world.ask(using(&order, 1))), "USE_RETURNED");
     assert!(!world.ask(using(&order, 2)).expect("used again").replayed);
     assert!(world.ask(back(1)).expect("undone before").replayed);
-    assert_eq!(world.ask(using(&order, 3)).expect_err("used").name, "WRONG_STATE");
+    assert_eq!(world.ask(using(&order, 3)).expect_err("used").reason_name, "WRONG_STATE");
 }
 
 #[test]
 fn an_unknown_code_is_not_found() {
     let mut world = World::open(coupon(1));
-    let unknown = Kind::ReturnVoucher(ReturnVoucher { code: Bytes::from_static(b"nothing"), ..Default::default() });
+    let unknown =
+        Kind::ReturnVoucher(ReturnVoucher { code_hash: Bytes::from_static(b"nothing"), ..Default::default() });
     assert_eq!(world.ask(unknown).expect_err("no such code").reason(), Reason::NotFound);
 }

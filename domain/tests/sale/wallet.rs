@@ -3,7 +3,7 @@
 use domain::payment::{PaymentAuthorization, RetryRefund};
 use domain::remote::Step;
 use domain::sale::{Item, Kind, OrderState, PayOrder, PlaceOrder};
-use domain::triggers::{Purpose, REMOTE};
+use domain::triggers::{Purpose, REMOTE_STEP_TOPIC};
 use domain::wallet::{self, Command, Wallets};
 use domain::{BusinessCommand, Kind as Asked, Refusal, Reply, ledger};
 use scheduler::time::Timestamp;
@@ -15,7 +15,7 @@ use crate::world::*;
 fn charge(users: &mut World, id: &str, won: u64) -> Result<Reply, Refusal> {
     let command =
         Command { kind: wallet::Kind::Charge.into(), user: "kim".into(), id: id.into(), won, ..Command::default() };
-    users.command(Asked::Own(BusinessCommand::of::<Wallets>(&command)))
+    users.command(Asked::Business(BusinessCommand::wrap::<Wallets>(&command)))
 }
 
 fn balance(users: &World) -> u64 {
@@ -44,9 +44,9 @@ fn paying() -> World {
 /// Applies a step in the wallet's partition. Returns its trigger and the result, which is not applied yet.
 fn carry(sales: &mut World, users: &mut World, purpose: Purpose) -> (Work, Option<Asked>) {
     let work = sales.due(purpose).remove(0);
-    let step = Step::of(&work.id, &work.payload).expect("a step");
-    assert_eq!((work.topic.as_str(), step.record()), (REMOTE, "kim"));
-    (work, step.result(users.command(step.command()).expect("answered")).ok())
+    let step = Step::from_trigger(&work.id, &work.payload).expect("a step");
+    assert_eq!((work.topic.as_str(), step.target_record_id()), (REMOTE_STEP_TOPIC, "kim"));
+    (work, step.completion_command(users.command(step.target_command()).expect("answered")).ok())
 }
 
 #[test]
@@ -58,15 +58,15 @@ fn a_charge_counts_once_and_within_the_limit() {
     {
         assert_eq!(refused(charge(&mut users, id, won)), why);
     }
-    assert_eq!(wallet::totals(&users.store).expect("read"), [(SHOP.to_owned(), 1_000)]);
+    assert_eq!(wallet::total_balances(&users.store).expect("read"), [(SHOP.to_owned(), 1_000)]);
 }
 
 #[test]
 fn a_debit_that_was_rejected_stays_rejected() {
     let (mut sales, mut users) = (paying(), World::default());
-    carry(&mut sales, &mut users, Purpose::Pay);
+    carry(&mut sales, &mut users, Purpose::ConfirmPayment);
     charge(&mut users, "a", 2_000).expect("charged");
-    let (work, answer) = carry(&mut sales, &mut users, Purpose::Pay);
+    let (work, answer) = carry(&mut sales, &mut users, Purpose::ConfirmPayment);
     sales.done(&work, answer);
     assert_eq!((sales.order("order-1").state(), balance(&users)), (OrderState::Failed, 2_000));
 }
@@ -75,10 +75,10 @@ fn a_debit_that_was_rejected_stays_rejected() {
 fn money_moves_once_despite_lost_replies_and_dead_letters() {
     let (mut sales, mut users) = (paying(), World::default());
     charge(&mut users, "a", 5_000).expect("charged");
-    let (lost, _) = carry(&mut sales, &mut users, Purpose::Pay);
+    let (lost, _) = carry(&mut sales, &mut users, Purpose::ConfirmPayment);
     sales.fail(&lost);
     sales.now += 5_000;
-    let (work, answer) = carry(&mut sales, &mut users, Purpose::Query);
+    let (work, answer) = carry(&mut sales, &mut users, Purpose::QueryPayment);
     sales.done(&work, answer);
     assert_eq!((sales.order("order-1").state(), balance(&users)), (OrderState::Completed, 3_000));
     for (request, expected) in [(1, 4_000), (2, 5_000)] {
@@ -94,7 +94,7 @@ fn money_moves_once_despite_lost_replies_and_dead_letters() {
             .map(|one| ledger::report(&one.store, SHOP, Timestamp::from_millis(one.now)).expect("read"));
         books.merge(more);
         assert_eq!(
-            (balance(&users), books.wallet, books.captured, books.difference()),
+            (balance(&users), books.wallet, books.captured, books.imbalance()),
             (expected, expected as i64, 5_000, 0)
         );
     }

@@ -10,8 +10,9 @@ use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
 use crate::world::*;
 
 fn moving(kind: Kind, id: &str, won: u64) -> Asked {
-    let command = Command { kind: kind.into(), user: "kim".into(), id: id.into(), reference: id.into(), won, part: 0 };
-    Asked::Own(BusinessCommand::of::<Wallets>(&command))
+    let command =
+        Command { kind: kind.into(), user: "kim".into(), id: id.into(), reference: id.into(), won, refund_number: 0 };
+    Asked::Business(BusinessCommand::wrap::<Wallets>(&command))
 }
 
 fn proposed(kind: Asked) -> Proposed {
@@ -70,8 +71,8 @@ fn corrections_and_payouts_act_once_and_keep_the_ledger_balanced() {
     let refusal = world.command(moving(Kind::Payout, "c", 2_501)).expect_err("too much");
     assert_eq!(reason(&refusal, "balanceWon"), ("INSUFFICIENT_BALANCE", "2500".into()));
     let report = ledger::report(&world.store, SHOP, Timestamp::from_millis(world.now)).expect("read");
-    assert_eq!((report.captured, report.refunded, report.wallet, report.difference()), (4_000, 1_500, 2_500, 0));
-    assert_eq!(wallet::totals(&world.store).expect("read"), [(SHOP.to_owned(), 2_500)]);
+    assert_eq!((report.captured, report.refunded, report.wallet, report.imbalance()), (4_000, 1_500, 2_500, 0));
+    assert_eq!(wallet::total_balances(&world.store).expect("read"), [(SHOP.to_owned(), 2_500)]);
 }
 
 #[test]

@@ -32,7 +32,7 @@ fn paid_at(level: u32, whole_refund_only: bool, refundable_until: u64) -> World 
         refundable_until,
         ..SettlePayment::default()
     };
-    let work = world.due(Purpose::Pay).remove(0);
+    let work = world.due(Purpose::ConfirmPayment).remove(0);
     world.done(&work, Some(Asked::SettlePayment(settle)));
     world
 }
@@ -109,7 +109,7 @@ fn a_rejected_full_refund_waits_for_an_operator() {
     }
     assert_eq!([provider(&mut world, Refused).1, provider(&mut world, Refused).1], [1_000, 2_000]);
     assert!(needs_review(&world) && world.due(Purpose::Refund).is_empty());
-    assert_eq!(payment(&world).refunding_won(), 2_000);
+    assert_eq!(payment(&world).owed_refund_won(), 2_000);
 }
 
 #[test]
@@ -128,9 +128,17 @@ fn parts_that_level_3_left_waiting_are_merged_by_a_retry() {
 #[test]
 fn the_parts_of_a_wallet_are_never_merged() {
     let (id, refund) = (PAYMENT.into(), RefundState::Failed.into());
-    let failed = Payment { id, refund, captured_won: 2, part: 1, part_won: 1, next_part_won: 1, ..Payment::default() };
+    let failed = Payment {
+        id,
+        refund,
+        captured_won: 2,
+        partial_refund_number: 1,
+        partial_refund_won: 1,
+        queued_refund_won: 1,
+        ..Payment::default()
+    };
     assert!(failed.can_merge_refunds());
-    assert!(!Payment { provider: payment::WALLET.into(), ..failed }.can_merge_refunds());
+    assert!(!Payment { provider: payment::WALLET_PROVIDER.into(), ..failed }.can_merge_refunds());
 }
 
 #[test]
@@ -150,5 +158,5 @@ fn obstacles_are_known_before_a_cancellation() {
     world.command(report(1, Refused, "NOT_ALLOWED_PARTIAL_REFUND: no")).expect("rejected");
     assert_eq!(obstacle(&world, 900, OPENS), Some(WholeOnly));
     cancel(&mut world, some(1, 2)).expect("cancelled");
-    assert!(payment(&world).rejects_parts() && payment(&world).error.is_empty());
+    assert!(payment(&world).rejects_partial_refunds() && payment(&world).error.is_empty());
 }

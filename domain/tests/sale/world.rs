@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use domain::sale::{
-    self, Answer, Command, Counts, Item, ItemStock, Kind, Order, PlaceOrder, PutSale, Sale, Sales, UseVoucher,
+    self, Answer, Command, Item, ItemCounts, ItemStock, Kind, Order, PlaceOrder, PutSale, Sale, Sales, UseVoucher,
 };
 use domain::secret::Secret;
 use domain::triggers::{self, Purpose};
@@ -74,9 +74,9 @@ impl World {
     }
 
     pub fn entry(&mut self, kinds: Vec<Kind>) -> Result<Vec<Result<CommandOutcome<Answer>, Refusal>>, Halt> {
-        let own = |kind| business(Asked::Own(BusinessCommand::of::<Sales>(&Command { kind: Some(kind) })));
+        let own = |kind| business(Asked::Business(BusinessCommand::wrap::<Sales>(&Command { kind: Some(kind) })));
         let replies = self.apply(kinds.into_iter().map(own).collect())?;
-        let answer = |reply: Reply| reply.own::<Sales>().expect("an answer");
+        let answer = |reply: Reply| reply.decode_business_answer::<Sales>().expect("an answer");
         Ok(replies.into_iter().map(|reply| decoded(reply).map(answer)).collect())
     }
 
@@ -88,7 +88,8 @@ impl World {
     /// Applies the next entry.
     pub fn apply(&mut self, commands: Vec<Proposed>) -> Result<Vec<Replied>, Halt> {
         let commands = commands.into_iter().map(|kind| Stored { kind: Some(kind) }).collect();
-        let (index, entry) = (self.machine.applied() + 1, Entry { time: self.now, commands, level: self.level });
+        let (index, entry) =
+            (self.machine.applied_index() + 1, Entry { time: self.now, commands, feature_level: self.level });
         let applied = self.store.apply(&mut self.machine, index, entry.encode_to_vec().into())?;
         Ok(applied.replies)
     }
@@ -102,7 +103,7 @@ impl World {
     pub fn draw(&mut self) -> Secret {
         self.drawn += 1;
         let code = Bytes::copy_from_slice(&self.drawn.to_be_bytes());
-        Secret { hash: code.clone(), sealed: code }
+        Secret { hash: code.clone(), ciphertext: code }
     }
 
     pub fn stocked(&self) -> Vec<ItemStock> {
@@ -112,7 +113,7 @@ impl World {
     /// Returns the due triggers with this purpose that are not completed.
     pub fn due(&mut self, purpose: Purpose) -> Vec<Work> {
         let mut found = self.all_due();
-        found.retain(|work| triggers::parse(&work.id).expect("a trigger of an order").purpose == purpose);
+        found.retain(|work| triggers::parse_id(&work.id).expect("a trigger of an order").purpose == purpose);
         found
     }
 
@@ -125,8 +126,8 @@ impl World {
     /// Completes a trigger with an optional result.
     pub fn done(&mut self, work: &Work, what: Option<Asked>) {
         let complete = Complete {
-            report: work.report(),
-            business: what.map(encoded).unwrap_or_default(),
+            delivery: work.report(),
+            business_command: what.map(encoded).unwrap_or_default(),
             output: Default::default(),
         };
         let replies = self.apply(vec![Proposed::Complete(complete)]).expect("no entry of these tests halts");
@@ -135,17 +136,17 @@ impl World {
 
     /// Fails a trigger permanently, which makes it a dead letter.
     pub fn fail(&mut self, work: &Work) {
-        let fail = Fail { report: work.report(), error: "no".into() };
+        let fail = Fail { delivery: work.report(), error: "no".into() };
         self.apply(vec![Proposed::Fail(fail)]).expect("no entry of these tests halts");
     }
 
     /// Runs the internal triggers of sales that are due, as the node does.
     pub fn run_internal(&mut self) {
-        for work in [Purpose::Housekeeping, Purpose::End, Purpose::EndPlace, Purpose::Offer]
+        for work in [Purpose::Housekeeping, Purpose::EndOrderHold, Purpose::EndPlaceInLine, Purpose::ExpireOffers]
             .map(|purpose| self.due(purpose))
             .concat()
         {
-            assert_eq!(work.topic, triggers::INTERNAL);
+            assert_eq!(work.topic, triggers::INTERNAL_TOPIC);
             let command = domain::Command::decode(work.payload.clone()).expect("a command");
             self.done(&work, command.kind);
         }
@@ -164,7 +165,7 @@ impl World {
     }
 
     /// Returns the counters of the only item.
-    pub fn counts(&self) -> Counts {
+    pub fn counts(&self) -> ItemCounts {
         self.stocked()[0].counts.clone().expect("counted")
     }
 
@@ -175,7 +176,7 @@ impl World {
     /// Returns the balances held, in transit, delivered and refunded.
     pub fn money(&self) -> [i64; 4] {
         let report = domain::ledger::report(&self.store, SHOP, Timestamp::from_millis(self.now)).expect("read");
-        assert_eq!(report.difference(), 0);
+        assert_eq!(report.imbalance(), 0);
         [report.held, report.in_transit, report.delivered, report.refunded]
     }
 
@@ -194,18 +195,20 @@ pub fn placed(answered: &CommandOutcome<Answer>) -> &Order {
 pub fn using(order: &Order, request: u8) -> Kind {
     let code = order.vouchers[0].code.as_ref().expect("a code").hash.clone();
     let request = if request == 0 { Bytes::new() } else { Bytes::from(vec![request; 16]) };
-    Kind::UseVoucher(UseVoucher { code, request, shop: "종로점".into(), ..Default::default() })
+    Kind::UseVoucher(UseVoucher {
+        code_hash: code, request_id: request, shop: "종로점".into(), ..Default::default()
+    })
 }
 
 /// Returns the public reason of a rejection, and the value of one of its details.
 pub fn reason<'a>(refusal: &'a Refusal, detail: &str) -> (&'a str, String) {
     let detail = refusal.details.iter().find(|one| one.name == detail);
     let value = detail.map(|one| if one.at == 0 { one.text.clone() } else { one.at.to_string() });
-    (&refusal.name, value.unwrap_or_default())
+    (&refusal.reason_name, value.unwrap_or_default())
 }
 
 /// Returns the public reason of a rejection, or else its field.
 pub fn refused<T: std::fmt::Debug>(answer: Result<T, Refusal>) -> String {
     let refusal = answer.expect_err("refused");
-    if refusal.name.is_empty() { refusal.field } else { refusal.name }
+    if refusal.reason_name.is_empty() { refusal.field } else { refusal.reason_name }
 }

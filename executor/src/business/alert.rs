@@ -25,7 +25,7 @@ struct Alert {
 
 /// The handler of `notify.slack`. It delivers at least once, like [`SendAlert`].
 #[derive(Clone)]
-pub(super) struct SendToChannel(pub(super) Messengers);
+pub(super) struct SendToSlackChannel(pub(super) Messengers);
 
 #[derive(serde::Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -50,7 +50,7 @@ impl SendAlert {
     }
 }
 
-impl SendToChannel {
+impl SendToSlackChannel {
     async fn send(self, delivery: Delivery) -> Outcome {
         let ChannelMessage { channel, text } = match serde_json::from_slice(delivery.payload()) {
             Ok(message) => message,
@@ -105,7 +105,7 @@ impl Handler for SendAlert {
     }
 }
 
-impl Handler for SendToChannel {
+impl Handler for SendToSlackChannel {
     fn handle(&self, delivery: Delivery) -> BoxFuture<'static, Outcome> {
         Box::pin(self.clone().send(delivery))
     }

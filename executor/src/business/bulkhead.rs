@@ -27,7 +27,7 @@ impl Bulkhead {
 
     /// Returns a permit, or `None` if none becomes free within a second. It does not wait at all behind hung calls,
     /// because a waiting handler occupies the pool too.
-    pub(super) async fn enter(&self) -> Option<OwnedSemaphorePermit> {
+    pub(super) async fn acquire_unless_hung(&self) -> Option<OwnedSemaphorePermit> {
         let deadline = *self.last_acquired_at.lock() + HUNG_AFTER;
         let permit = match self.permits.clone().try_acquire_owned() {
             Ok(permit) => permit,
@@ -45,8 +45,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_caller_waits_for_a_busy_holder_but_not_for_a_hung_one() {
         let bulkhead = Bulkhead::new(1);
-        let first = bulkhead.enter().await;
-        let (second, ()) = tokio::join!(bulkhead.enter(), async {
+        let first = bulkhead.acquire_unless_hung().await;
+        let (second, ()) = tokio::join!(bulkhead.acquire_unless_hung(), async {
             tokio::time::sleep(HUNG_AFTER / 2).await;
             drop(first);
         });
@@ -54,10 +54,10 @@ mod tests {
 
         let begun = Instant::now();
         for _ in 0..3 {
-            assert!(bulkhead.enter().await.is_none());
+            assert!(bulkhead.acquire_unless_hung().await.is_none());
             assert_eq!(begun.elapsed(), HUNG_AFTER);
         }
         drop(second);
-        assert!(bulkhead.enter().await.is_some());
+        assert!(bulkhead.acquire_unless_hung().await.is_some());
     }
 }

@@ -37,19 +37,19 @@ impl InterruptGuard {
     }
 
     /// Records that a call with an effect begins.
-    pub(super) fn begin_call(&self) {
+    pub(super) fn mark_call_in_flight(&self) {
         self.0.send_replace(CallState::Calling);
     }
 
     /// Runs a handler's work. After an interruption, it drops the work as soon as no call is in flight, and at the
     /// latest after [`RESPONSE_WAIT`]. `Ok` and `Err` are reported alike; `Err` only lets the work end early with `?`.
-    pub(super) async fn run(
+    pub(super) async fn run_until_interrupted(
         &self,
         delivery: &Delivery,
         work: impl Future<Output = Result<Outcome, Outcome>>,
     ) -> Result<Outcome, Outcome> {
         let stop = async {
-            let Some(mut interruption) = delivery.take_over_interruption() else { return pending().await };
+            let Some(mut interruption) = delivery.opt_into_interrupt_signal() else { return pending().await };
             let _ = interruption.wait_for(|is_interrupted| *is_interrupted).await;
             let mut states = self.0.subscribe();
             let _ =
@@ -65,9 +65,9 @@ impl InterruptGuard {
         // This only takes the state out of the channel. The new value has no meaning.
         match self.0.send_replace(CallState::Calling) {
             CallState::Stoppable(Some(outcome)) => Ok(outcome),
-            CallState::Stoppable(None) | CallState::Calling => {
-                Ok(delivery.interrupted(INTERRUPTED_REASON).unwrap_or_else(|| Outcome::retry(INTERRUPTED_REASON)))
-            }
+            CallState::Stoppable(None) | CallState::Calling => Ok(delivery
+                .outcome_if_interrupted(INTERRUPTED_REASON)
+                .unwrap_or_else(|| Outcome::retry(INTERRUPTED_REASON))),
         }
     }
 }

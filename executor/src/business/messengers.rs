@@ -16,7 +16,7 @@ use crate::providers::address::Address;
 use crate::providers::message::{
     self, DeliveryStatus, FindOutcome, Idempotency, Message, MessageProvider, Search, SendOutcome,
 };
-use crate::providers::pace::RateLimiter;
+use crate::providers::rate_limiter::RateLimiter;
 use crate::providers::slack::Slack;
 
 /// A provider counts as working for this long after it has processed a message.
@@ -37,7 +37,7 @@ pub(super) const ROUTABLE_KINDS: [&str; 3] = [ALERT_KIND, "attention", "terminal
 pub struct Messengers {
     by_channel: Arc<BTreeMap<Channel, Messenger>>,
     /// The further channels for operators, by name.
-    named: Arc<BTreeMap<String, Messenger>>,
+    named_channels: Arc<BTreeMap<String, Messenger>>,
     /// The channel for each of [`ROUTABLE_KINDS`]. Empty without named channels.
     routes: Arc<BTreeMap<&'static str, Messenger>>,
 }
@@ -66,7 +66,9 @@ impl Messengers {
     /// Adds a provider, and replaces any other on the same channel. `rate_per_s` limits the messages and searches per
     /// second of this process; `None` means no limit.
     pub fn with(self, provider: impl MessageProvider, rate_per_s: Option<u32>) -> Self {
-        metrics::register(["begun", "accepted"].map(|result| metrics::sends(provider.channel().as_str(), result)));
+        metrics::export_as_zero(
+            ["begun", "accepted"].map(|result| metrics::sends_counter(provider.channel().as_str(), result)),
+        );
         self.add(provider, rate_per_s, true)
     }
 
@@ -102,16 +104,17 @@ impl Messengers {
             waiting_list: new_waiting_list(),
             ..Messenger::new(slack.body_only(), Some(rate_per_s), true)
         };
-        let named: BTreeMap<_, _> = webhooks.iter().map(|(name, slack)| (name.clone(), messenger(slack))).collect();
+        let named_channels: BTreeMap<_, _> =
+            webhooks.iter().map(|(name, slack)| (name.clone(), messenger(slack))).collect();
         let route = |kind: &'static str| {
-            let operators = self.for_sending(Channel::Operator)?.clone();
+            let default_channel = self.for_sending(Channel::Operator)?.clone();
             let messenger = match routes.get(kind) {
                 Some(name) => Messenger {
                     provider: Arc::new(webhooks.get(name)?.clone()),
-                    fallback: Some(Arc::new(operators)),
-                    ..named.get(name)?.clone()
+                    fallback: Some(Arc::new(default_channel)),
+                    ..named_channels.get(name)?.clone()
                 },
-                None => operators,
+                None => default_channel,
             };
             // Each kind has its own waiting list, so that it does not wait behind the backlog of another. Alerts need
             // none, because they have their own pool of handlers.
@@ -121,12 +124,12 @@ impl Messengers {
             ))
         };
         let routes = Arc::new(ROUTABLE_KINDS.into_iter().filter_map(route).collect());
-        Messengers { named: Arc::new(named), routes, ..self }
+        Messengers { named_channels: Arc::new(named_channels), routes, ..self }
     }
 
     /// Returns the named channels for operators.
     pub(super) fn named_channels(&self) -> &BTreeMap<String, Messenger> {
-        &self.named
+        &self.named_channels
     }
 
     /// Returns the provider for this kind of notification to operators.
@@ -190,16 +193,16 @@ impl Messenger {
 
     /// Sends a message. `on_handover` is called just before the provider can accept it.
     pub(super) async fn send(&self, message: &Message, on_handover: &(dyn Fn() + Sync)) -> SendOutcome {
-        let _permit = match self.waiting_list.as_deref().map(WaitingList::enter).transpose() {
+        let _permit = match self.waiting_list.as_deref().map(WaitingList::acquire_or_postpone).transpose() {
             Ok(permit) => permit,
             Err(after) => return SendOutcome::throttled(Some(after), "earlier messages wait for this channel"),
         };
         self.wait_for_rate_limit().await;
-        match (self.send_now(message, on_handover).await, &self.fallback) {
-            (SendOutcome::Rejected { code, .. }, Some(fallback)) if self.is_about_account(&code) => {
+        match (self.send_without_rate_limit(message, on_handover).await, &self.fallback) {
+            (SendOutcome::Rejected { code, .. }, Some(fallback)) if self.is_account_error(&code) => {
                 tracing::warn!(code, "a channel of slack.routes rejects its messages; using slack.webhook_file");
                 fallback.wait_for_rate_limit().await;
-                fallback.send_now(message, on_handover).await
+                fallback.send_without_rate_limit(message, on_handover).await
             }
             (outcome, _) => outcome,
         }
@@ -211,8 +214,12 @@ impl Messenger {
     }
 
     /// Sends a message that has already waited for the rate limit.
-    pub(super) async fn send_now(&self, message: &Message, on_handover: &(dyn Fn() + Sync)) -> SendOutcome {
-        metrics::sends(self.provider.channel().as_str(), "begun").increment(1);
+    pub(super) async fn send_without_rate_limit(
+        &self,
+        message: &Message,
+        on_handover: &(dyn Fn() + Sync),
+    ) -> SendOutcome {
+        metrics::sends_counter(self.provider.channel().as_str(), "begun").increment(1);
         self.record_outcome(self.provider.send_with_handover(message, on_handover).await)
     }
 
@@ -220,17 +227,17 @@ impl Messenger {
     /// `deadline`.
     pub(super) async fn send_before(&self, message: &Message, deadline: Instant) -> Option<SendOutcome> {
         let outcome = self.provider.send_before(message, deadline).await?;
-        metrics::sends(self.provider.channel().as_str(), "begun").increment(1);
+        metrics::sends_counter(self.provider.channel().as_str(), "begun").increment(1);
         Some(self.record_outcome(outcome))
     }
 
     fn record_outcome(&self, outcome: SendOutcome) -> SendOutcome {
         if matches!(outcome, SendOutcome::Accepted { .. }) {
-            metrics::sends(self.provider.channel().as_str(), "accepted").increment(1);
+            metrics::sends_counter(self.provider.channel().as_str(), "accepted").increment(1);
         }
         let is_healthy = match &outcome {
             SendOutcome::Accepted { .. } | SendOutcome::Unregistered => true,
-            SendOutcome::Rejected { code, .. } => !self.is_about_account(code),
+            SendOutcome::Rejected { code, .. } => !self.is_account_error(code),
             SendOutcome::Later { .. } | SendOutcome::Unknown { .. } => false,
         };
         if is_healthy {
@@ -239,23 +246,28 @@ impl Messenger {
         outcome
     }
 
-    pub(super) async fn query(&self, key: &str, to: &Address, not_before: SystemTime) -> FindOutcome {
+    pub(super) async fn find_message(
+        &self,
+        idempotency_key: &str,
+        to: &Address,
+        not_before: SystemTime,
+    ) -> FindOutcome {
         self.rate_limiter.acquire().await;
-        self.provider.query(key, to, not_before).await
+        self.provider.query(idempotency_key, to, not_before).await
     }
 
     /// Searches for a message that may still be in flight. A provider's search finds a message only some time after it
     /// was sent, so the result is `NotFound` only if the message is still missing after `listing_delay`.
-    pub(super) async fn query_with_listing_delay(
+    pub(super) async fn find_message_with_listing_delay(
         &self,
-        key: &str,
+        idempotency_key: &str,
         to: &Address,
         not_before: SystemTime,
-        pause: Duration,
+        listing_delay: Duration,
     ) -> FindOutcome {
-        let keys = [key.to_owned()];
-        let as_of = Instant::now() + pause;
-        self.search(Search { as_of, listing_delay: pause, ..Search::new(&keys, to, not_before) }).await
+        let keys = [idempotency_key.to_owned()];
+        let as_of = Instant::now() + listing_delay;
+        self.search(Search { as_of, listing_delay, ..Search::new(&keys, to, not_before) }).await
     }
 
     pub(super) async fn search(&self, search: Search<'_>) -> FindOutcome {
@@ -269,7 +281,7 @@ impl Messenger {
     }
 
     /// Returns whether a rejection with this code affects all messages until an operator fixes the account.
-    pub(super) fn is_about_account(&self, code: &str) -> bool {
+    pub(super) fn is_account_error(&self, code: &str) -> bool {
         self.provider.is_about_account(code)
     }
 
@@ -287,7 +299,7 @@ impl Messenger {
     ///
     /// A provider with an HTTP API rejects temporarily only when it is down or overloaded. A mail relay also does so
     /// for a single mailbox that is full or uses greylisting, while it keeps accepting other messages.
-    pub(super) fn is_outage(&self) -> bool {
+    pub(super) fn temporary_failure_means_outage(&self) -> bool {
         let last_success_at = *self.last_success_at.lock();
         let is_healthy = last_success_at.is_some_and(|at| at.elapsed() < HEALTHY_AFTER_SUCCESS);
         self.provider.channel() != message::Channel::Email || !is_healthy

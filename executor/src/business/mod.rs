@@ -59,8 +59,8 @@ pub use texts::{Subject, TEMPLATE_FIELDS, TemplateConfig, Templates};
 
 use crate::builder::Builder;
 use crate::providers::message::Language;
-use alert::SendToChannel;
-use gift::capacity::{MAIL, PHONE};
+use alert::SendToSlackChannel;
+use gift::capacity::{MAIL_CHANNELS, PHONE_CHANNELS};
 
 /// The topics of payments. [`Services::register`] adds `payment.refund-part` to `payment.refund`.
 pub const PAYMENT_TOPICS: [&str; 3] = ["payment.confirm", "payment.query", "payment.refund"];
@@ -78,7 +78,7 @@ const OPERATOR_HANDLERS: usize = 4;
 /// The handlers of a topic that named channels share. They suffice even if all channels hang.
 const NAMED_CHANNEL_HANDLERS: usize = (messengers::NAMED_CHANNELS_MAX + 2) * waiting_list::HANDLERS_PER_LIST;
 /// The handlers of a topic whose channel has no provider. Its notifications go to their next channel.
-const OTHER_HANDLERS: usize = 64;
+const HANDLERS_WITHOUT_PROVIDER: usize = 64;
 
 /// The dependencies and settings of the handlers.
 #[derive(Clone)]
@@ -123,8 +123,8 @@ impl Services {
         // The server asks to run a job alone if it may have crashed an executor. The server's own payloads cannot do
         // that, and after two crashes thousands of gifts would otherwise run one at a time.
         let is_built_in = |topic: &&str| PAYMENT_TOPICS.contains(topic) || MESSAGE_TOPICS.contains(topic);
-        let never_alone = topics.iter().map(AsRef::as_ref).filter(is_built_in).chain(["payment.refund-part"]);
-        let builder = builder.extend_leases(HANDLER_RUN_TIME_MAX).never_alone(never_alone);
+        let exempt_topics = topics.iter().map(AsRef::as_ref).filter(is_built_in).chain(["payment.refund-part"]);
+        let builder = builder.extend_leases(HANDLER_RUN_TIME_MAX).exempt_from_run_alone(exempt_topics);
         topics.iter().fold(builder, |builder, topic| self.add_topic(builder, topic.as_ref(), concurrency))
     }
 
@@ -139,9 +139,9 @@ impl Services {
             return builder;
         }
         builder
-            .handler("notify.slack", SendToChannel(self.messengers.clone()))
+            .handler("notify.slack", SendToSlackChannel(self.messengers.clone()))
             .pool(["notify.slack"], NAMED_CHANNEL_HANDLERS)
-            .never_alone(["notify.slack"])
+            .exempt_from_run_alone(["notify.slack"])
     }
 
     /// Adds the handler and the pool of one topic.
@@ -179,10 +179,11 @@ impl Services {
     }
 
     fn default_concurrency(&self, topic: &str) -> usize {
-        let of = |channels: &[Channel]| self.messengers.concurrency(channels).unwrap_or(OTHER_HANDLERS);
+        let concurrency_of =
+            |channels: &[Channel]| self.messengers.concurrency(channels).unwrap_or(HANDLERS_WITHOUT_PROVIDER);
         match topic {
-            "gift.find" | "notify.kakao" | "notify.sms" => of(PHONE),
-            "notify.email" => of(MAIL),
+            "gift.find" | "notify.kakao" | "notify.sms" => concurrency_of(PHONE_CHANNELS),
+            "notify.email" => concurrency_of(MAIL_CHANNELS),
             "notify.push" => PUSH_HANDLERS,
             "notify.operator" => OPERATOR_HANDLERS,
             _ => self.payments.pool_size(),

@@ -28,9 +28,9 @@ pub(super) fn language(party: &Party) -> Language {
 }
 
 /// Returns the party's time zone, or Korea's if it is missing or unknown.
-pub(super) fn zone(party: &Party) -> TimeZone {
+pub(super) fn time_zone(party: &Party) -> TimeZone {
     let name = if party.time_zone.is_empty() { DEFAULT_ZONE } else { &party.time_zone };
-    input::time::zone(name).or_else(|| input::time::zone(DEFAULT_ZONE)).unwrap_or(TimeZone::UTC)
+    input::time::find_zone(name).or_else(|| input::time::find_zone(DEFAULT_ZONE)).unwrap_or(TimeZone::UTC)
 }
 
 #[cfg(test)]
@@ -62,9 +62,9 @@ mod tests {
             language: language.into(),
             ..Party::default()
         };
-        assert_eq!(zone(&of("America/New_York", "")).iana_name(), Some("America/New_York"));
+        assert_eq!(time_zone(&of("America/New_York", "")).iana_name(), Some("America/New_York"));
         for name in ["", "Mars/Olympus"] {
-            assert_eq!(zone(&of(name, "")).iana_name(), Some(DEFAULT_ZONE), "{name:?}");
+            assert_eq!(time_zone(&of(name, "")).iana_name(), Some(DEFAULT_ZONE), "{name:?}");
         }
         assert_eq!(language(&of("", "en")), Language::English);
         assert_eq!(language(&of("", "fr")), Language::Korean);

@@ -19,7 +19,7 @@ const ERROR_CHARS_MAX: usize = 256;
 pub(super) const ATTEMPTS_WITHOUT_PROVIDER: u32 = 6;
 
 /// The limit of [`shortest_retry_delay`].
-const ESTIMATE_MAX: Duration = Duration::from_secs(600);
+const SHORTEST_RETRY_DELAY_CAP: Duration = Duration::from_secs(600);
 
 /// A message of the business services that an executor can report.
 pub(super) trait Report: Message + Sized {
@@ -59,7 +59,7 @@ pub(super) fn decode_payload<M: Message + Default>(delivery: &Delivery) -> Resul
 }
 
 /// Returns the outcome for a failed call to the cluster.
-pub(super) fn cluster_call_failed(delivery: &Delivery, error: &Error) -> Outcome {
+pub(super) fn outcome_of_cluster_error(delivery: &Delivery, error: &Error) -> Outcome {
     match error.refusal().map(|refusal| refusal.code) {
         // A retry would get the same error. An operator can fix any other error while the trigger waits, including a
         // node of another version or one without the gift settings.
@@ -73,7 +73,7 @@ pub(super) fn cluster_call_failed(delivery: &Delivery, error: &Error) -> Outcome
 /// Only the retry uses an attempt. `after` is the delay that the other system asks for, and can only lengthen the
 /// backoff.
 pub(super) fn retry_or_throttle(delivery: &Delivery, after: Option<Duration>, error: String) -> Outcome {
-    let delay = after.unwrap_or_default().max(backoff_estimate(delivery));
+    let delay = after.unwrap_or_default().max(shortest_retry_delay(delivery));
     match after {
         _ if is_throttled(&error) => delivery.throttled(Some(delay), error),
         Some(_) => delivery.retry_at_least(delay, error),
@@ -83,7 +83,7 @@ pub(super) fn retry_or_throttle(delivery: &Delivery, after: Option<Duration>, er
 
 /// Returns the outcome for work that waits until a provider works again. Like a throttle, that uses no attempt.
 pub(super) fn snooze_for_provider(delivery: &Delivery, after: Option<Duration>, error: &str) -> Outcome {
-    delivery.throttled(Some(after.unwrap_or_default().max(backoff_estimate(delivery))), error)
+    delivery.throttled(Some(after.unwrap_or_default().max(shortest_retry_delay(delivery))), error)
 }
 
 /// Returns the shortest delay that a retry or a throttle may request.
@@ -91,8 +91,8 @@ pub(super) fn snooze_for_provider(delivery: &Delivery, after: Option<Duration>, 
 /// Nodes of release 0.3.0 use a requested delay instead of the trigger's backoff, and count every throttle as an
 /// attempt. Short delays would use up the attempts in seconds there. So this one grows with the attempts, though more
 /// slowly than the backoff.
-pub(super) fn backoff_estimate(delivery: &Delivery) -> Duration {
-    Duration::from_secs(u64::from(delivery.attempt().saturating_sub(1)).pow(2).max(1)).min(ESTIMATE_MAX)
+pub(super) fn shortest_retry_delay(delivery: &Delivery) -> Duration {
+    Duration::from_secs(u64::from(delivery.attempt().saturating_sub(1)).pow(2).max(1)).min(SHORTEST_RETRY_DELAY_CAP)
 }
 
 /// Shortens an error to the length that the server stores.

@@ -17,7 +17,7 @@ const DELAY_MAX: Duration = Duration::from_secs(3_600);
 pub(super) struct WaitingList {
     permits: Semaphore,
     interval: Duration,
-    last_assigned_time: Mutex<Instant>,
+    last_postponed_until: Mutex<Instant>,
 }
 
 impl WaitingList {
@@ -25,17 +25,17 @@ impl WaitingList {
         WaitingList {
             permits: Semaphore::new(HANDLERS_PER_LIST),
             interval,
-            last_assigned_time: Mutex::new(Instant::now()),
+            last_postponed_until: Mutex::new(Instant::now()),
         }
     }
 
     /// Returns a permit to send now, or the delay by which to postpone the message.
-    pub(super) fn enter(&self) -> Result<SemaphorePermit<'_>, Duration> {
+    pub(super) fn acquire_or_postpone(&self) -> Result<SemaphorePermit<'_>, Duration> {
         self.permits.try_acquire().map_err(|_| {
             let now = Instant::now();
-            let mut last_assigned_time = self.last_assigned_time.lock();
-            let delay = (last_assigned_time.saturating_duration_since(now) + self.interval).min(DELAY_MAX);
-            *last_assigned_time = now + delay;
+            let mut last_postponed_until = self.last_postponed_until.lock();
+            let delay = (last_postponed_until.saturating_duration_since(now) + self.interval).min(DELAY_MAX);
+            *last_postponed_until = now + delay;
             delay
         })
     }
@@ -48,13 +48,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_backlog_returns_at_the_rate_of_the_channel() {
         let list = WaitingList::new(Duration::from_secs(1));
-        let mut permits: Vec<_> = (0..HANDLERS_PER_LIST).map(|_| list.enter().expect("a place")).collect();
-        let delay_s = || list.enter().expect_err("no place").as_secs();
+        let mut permits: Vec<_> =
+            (0..HANDLERS_PER_LIST).map(|_| list.acquire_or_postpone().expect("a place")).collect();
+        let delay_s = || list.acquire_or_postpone().expect_err("no place").as_secs();
         assert_eq!([delay_s(), delay_s(), delay_s()], [1, 2, 3]);
         tokio::time::advance(Duration::from_secs(2)).await;
         assert_eq!(delay_s(), 2);
         assert_eq!((0..5_000).map(|_| delay_s()).max(), Some(DELAY_MAX.as_secs()));
         permits.pop();
-        assert!(list.enter().is_ok());
+        assert!(list.acquire_or_postpone().is_ok());
     }
 }

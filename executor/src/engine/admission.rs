@@ -9,18 +9,18 @@ use std::time::Duration;
 
 use proto::v1::Delivery;
 
+use super::held_work::Work;
 use super::prefetch::HANDLER_WAIT_MAX;
 use super::stopping::interruption_report;
-use super::works::Work;
 use super::{Action, Engine, WorkId};
 
 /// The longest time that a job which runs alone waits for the results of earlier reports. A partition without a leader
 /// must not stop the whole executor.
-const RESULTS_WAIT_MAX: Duration = Duration::from_secs(2);
+const REPORT_RESULTS_WAIT_MAX: Duration = Duration::from_secs(2);
 
 impl Engine {
     /// Returns whether a new delivery must be released at once, because it would overtake released work of its shard.
-    pub(super) fn would_overtake(&self, delivery: &Delivery) -> bool {
+    pub(super) fn would_overtake_released_work(&self, delivery: &Delivery) -> bool {
         let partition = &self.partitions[&delivery.partition];
         partition.accepts_release && partition.outbox.has_earlier_release(delivery)
     }
@@ -29,34 +29,35 @@ impl Engine {
     ///
     /// Work from a server that accepts no release waits and starts even during a drain: it would lose an attempt
     /// otherwise.
-    pub(super) fn admit(&mut self, now: Duration, actions: &mut Vec<Action>) {
-        if self.draining {
+    pub(super) fn start_or_release_work(&mut self, now: Duration, actions: &mut Vec<Action>) {
+        if self.is_draining {
             self.release_unstarted(|_| true);
         }
-        if self.interrupted {
-            self.alone_starts_at = None;
-            for Work { delivery, .. } in self.works.take_unstarted(|_| true) {
+        if self.is_interrupted {
+            self.run_alone_starts_by = None;
+            for Work { delivery, .. } in self.held_work.take_unstarted(|_| true) {
                 let report = interruption_report();
                 self.record_incident_of_report(&delivery, &report);
-                self.partitions.entry(delivery.partition).or_default().report(delivery, report);
+                self.partitions.entry(delivery.partition).or_default().queue_report(delivery, report);
             }
             return;
         }
-        for work in self.works.granted_claims() {
+        for work in self.held_work.granted_claims() {
             self.start(now, work, actions);
         }
-        self.works.drain_for_overdue_suspect(now);
+        self.held_work.drain_for_overdue_suspect(now);
         // The report of an offer occupies its handler until the result arrives. A partition without a leader sends no
         // results, and would block the other partitions, so only connected ones count.
-        let connected = self.partitions.values().filter(|partition| partition.link.open_stream().is_some());
-        let occupied: usize = connected.map(|partition| partition.outbox.occupied_handlers()).sum();
+        let connected =
+            self.partitions.values().filter(|partition| partition.connection.established_stream().is_some());
+        let occupied: usize = connected.map(|partition| partition.outbox.handlers_awaiting_results()).sum();
         let usable_handlers = self.settings.concurrency.saturating_sub(occupied);
-        while let Some(work) = self.works.next_to_start(usable_handlers, &self.stopping) {
-            if self.works.assign_handler(work) {
+        while let Some(work) = self.held_work.next_to_start(usable_handlers, &self.stopping_handlers) {
+            if self.held_work.assign_handler(work) {
                 self.start(now, work, actions);
             }
         }
-        if self.works.is_reserved_for_one_job() || self.next_release_at().is_some_and(|at| at <= now) {
+        if self.held_work.is_reserved_for_one_job() || self.next_release_at().is_some_and(|at| at <= now) {
             self.release_waiting();
         }
         self.start_job_that_runs_alone(now, actions);
@@ -64,15 +65,16 @@ impl Engine {
 
     /// Starts the job that must run alone, once all other handlers have ended and their reports have results.
     fn start_job_that_runs_alone(&mut self, now: Duration, actions: &mut Vec<Action>) {
-        let ready = self.works.ready_to_run_alone().filter(|_| self.stopping.is_empty());
-        self.alone_starts_at = ready.map(|_| self.alone_starts_at.unwrap_or(now.saturating_add(RESULTS_WAIT_MAX)));
+        let ready = self.held_work.ready_to_run_alone().filter(|_| self.stopping_handlers.is_empty());
+        self.run_alone_starts_by =
+            ready.map(|_| self.run_alone_starts_by.unwrap_or(now.saturating_add(REPORT_RESULTS_WAIT_MAX)));
         // If the job crashes the process, every report that is not durable costs another job an attempt.
         if let Some(work) = ready
             && (self.partitions.values().all(|partition| partition.outbox.is_empty())
-                || self.alone_starts_at <= Some(now))
+                || self.run_alone_starts_by <= Some(now))
         {
-            self.alone_starts_at = None;
-            if self.works.assign_handler(work) {
+            self.run_alone_starts_by = None;
+            if self.held_work.assign_handler(work) {
                 self.start(now, work, actions);
             }
         }
@@ -83,7 +85,7 @@ impl Engine {
         if !self.partitions.values().any(|partition| partition.accepts_release) {
             return None;
         }
-        let mut waiting = self.works.waiting();
+        let mut waiting = self.held_work.waiting();
         let (_, oldest) = waiting.find(|(_, work)| self.partitions[&work.delivery.partition].accepts_release)?;
         Some(oldest.lease.received_at().saturating_add(HANDLER_WAIT_MAX))
     }
@@ -91,34 +93,36 @@ impl Engine {
     /// Decides how much of the credit of finished work goes back to the servers, and how much extra credit is lent to
     /// busy streams.
     pub(super) fn grant_credit(&mut self, now: Duration, actions: &mut Vec<Action>) {
-        self.partitions.values_mut().for_each(|partition| partition.window.expire_loan(now, partition.accepts_release));
-        if self.draining || self.works.is_reserved_for_one_job() {
-            return self.prefetch.suspend();
+        self.partitions
+            .values_mut()
+            .for_each(|partition| partition.credit_window.expire_loan(now, partition.accepts_release));
+        if self.is_draining || self.held_work.is_reserved_for_one_job() {
+            return self.prefetch.clear_timers();
         }
         for (partition_id, partition) in
             self.partitions.iter_mut().filter(|(_, partition)| partition.has_adjustable_credit())
         {
-            let suspects = self.works.suspects().filter(|partition| partition == partition_id).count();
-            partition.window.set_suspects(suspects as u32, self.settings.max_in_flight);
+            let suspects = self.held_work.suspect_partitions().filter(|partition| partition == partition_id).count();
+            partition.credit_window.set_waiting_to_run_alone(suspects as u32, self.settings.max_in_flight);
         }
         let mut loan_budget = usize::MAX;
         if self.prefetch.is_throttled() {
-            let held = self.handler_demand();
+            let handler_demand = self.handler_demand();
             let open = self.partitions.iter_mut().filter(|(_, partition)| partition.has_adjustable_credit());
             let mut windows: Vec<_> =
-                open.map(|(partition_id, partition)| (*partition_id, &mut partition.window)).collect();
-            loan_budget = self.prefetch.distribute_credit(now, held, &self.settings, &mut windows);
+                open.map(|(partition_id, partition)| (*partition_id, &mut partition.credit_window)).collect();
+            loan_budget = self.prefetch.distribute_credit(now, handler_demand, &self.settings, &mut windows);
         }
         for partition in self.partitions.values_mut().filter(|partition| partition.can_grant_credit()) {
             if !self.prefetch.is_throttled() || !partition.accepts_release {
-                partition.window.grant(now, partition.window.withheld_credit());
+                partition.credit_window.grant(now, partition.credit_window.withheld_credit());
             }
         }
-        self.lend(now, loan_budget, actions);
+        self.lend_credit(now, loan_budget, actions);
     }
 
     fn start(&mut self, now: Duration, work: WorkId, actions: &mut Vec<Action>) {
-        if let Some((delivery, deadline)) = self.works.start(now, work) {
+        if let Some((delivery, deadline)) = self.held_work.start(now, work) {
             actions.push(Action::Start { work, delivery, deadline });
         }
     }
@@ -126,25 +130,25 @@ impl Engine {
     /// Releases the offers of a stream that has ended, and the work that would overtake them. They cannot be claimed
     /// now, and a new leader would count them as started.
     pub(super) fn release_offers(&mut self, partition: u32) {
-        let is_offer = |id| self.works.get(id).is_some_and(|work| work.delivery.offer && !work.is_running());
-        if self.works.ids_in_partition(partition).into_iter().any(is_offer) {
+        let is_offer = |id| self.held_work.get(id).is_some_and(|work| work.delivery.offer && !work.is_running());
+        if self.held_work.ids_in_partition(partition).into_iter().any(is_offer) {
             self.release_unstarted(|delivery| delivery.partition == partition);
         }
     }
 
     fn release_unstarted(&mut self, is_selected: impl Fn(&Delivery) -> bool) {
         let can_release = |work: &Work| self.partitions[&work.delivery.partition].accepts_release;
-        for work in self.works.take_unstarted(|work| can_release(work) && is_selected(&work.delivery)) {
-            self.partitions.entry(work.delivery.partition).or_default().release(work.delivery);
+        for work in self.held_work.take_unstarted(|work| can_release(work) && is_selected(&work.delivery)) {
+            self.partitions.entry(work.delivery.partition).or_default().queue_release(work.delivery);
         }
     }
 
     /// Releases all waiting work, not only the oldest: a later job of a shard must not start before an earlier one.
     fn release_waiting(&mut self) {
         let can_release = |work: &Work| self.partitions[&work.delivery.partition].accepts_release;
-        for work in self.works.take_waiting(can_release) {
+        for work in self.held_work.take_waiting(can_release) {
             self.prefetch.throttle();
-            self.partitions.entry(work.delivery.partition).or_default().release(work.delivery);
+            self.partitions.entry(work.delivery.partition).or_default().queue_release(work.delivery);
         }
     }
 }

@@ -25,7 +25,7 @@ pub(crate) enum Incident {
 
 impl Engine {
     /// Makes the engine record incidents until [`Engine::take_incidents`] takes them.
-    pub(crate) fn with_incidents(self) -> Self {
+    pub(crate) fn with_incident_recording(self) -> Self {
         Engine { incidents: Some(Vec::new()), ..self }
     }
 

@@ -40,7 +40,7 @@ pub(super) struct Lease {
     start_unreported: bool,
     progress_unsent: bool,
     /// The delivery is an offer, which may start only with the server's consent. The next extension asks for that.
-    is_claiming: bool,
+    is_claiming_offer: bool,
     pending_extension: Option<Extension>,
 }
 
@@ -56,7 +56,7 @@ enum TimeLimitSource {
 struct Extension {
     requested_at: Duration,
     reports_start: bool,
-    claims: bool,
+    claims_offer: bool,
 }
 
 /// Returns the length of a delivery's lease.
@@ -87,7 +87,7 @@ impl Lease {
             started_at: None,
             start_unreported: false,
             progress_unsent: false,
-            is_claiming: false,
+            is_claiming_offer: false,
             pending_extension: None,
         }
     }
@@ -112,12 +112,12 @@ impl Lease {
         self.needed_until().saturating_sub(self.margin)
     }
 
-    pub fn claim(&mut self) {
-        self.is_claiming = true;
+    pub fn begin_claiming_offer(&mut self) {
+        self.is_claiming_offer = true;
     }
 
-    pub fn is_claiming(&self) -> bool {
-        self.is_claiming
+    pub fn is_claiming_offer(&self) -> bool {
+        self.is_claiming_offer
     }
 
     /// Makes an extension due at once, or after the response to the pending one.
@@ -129,24 +129,27 @@ impl Lease {
     ///
     /// With that flag, the server counts the maximum run time anew.
     pub fn request_extension(&mut self, now: Duration) -> bool {
-        self.pending_extension =
-            Some(Extension { requested_at: now, reports_start: self.start_unreported, claims: self.is_claiming });
+        self.pending_extension = Some(Extension {
+            requested_at: now,
+            reports_start: self.start_unreported,
+            claims_offer: self.is_claiming_offer,
+        });
         self.progress_unsent = false;
-        self.started_at.is_none() && !self.is_claiming || self.start_unreported
+        self.started_at.is_none() && !self.is_claiming_offer || self.start_unreported
     }
 
     /// Records that the server has granted the pending extension.
     pub fn on_extended(&mut self) {
-        if let Some(Extension { requested_at, reports_start, claims }) = self.pending_extension.take() {
+        if let Some(Extension { requested_at, reports_start, claims_offer: claims }) = self.pending_extension.take() {
             // The server counts from some time between the request and the response.
             self.renewed_at = self.renewed_at.max(requested_at);
             self.start_unreported &= !reports_start;
-            self.is_claiming &= !claims;
+            self.is_claiming_offer &= !claims;
         }
     }
 
     /// Forgets the pending extension, when the lease moves to a new stream: the stream that carried it is gone.
-    pub fn on_adopted(&mut self) {
+    pub fn forget_pending_extension(&mut self) {
         self.pending_extension = None;
     }
 
@@ -156,10 +159,10 @@ impl Lease {
     }
 
     /// Returns the time of the next extension, or of the expiry if that comes first.
-    pub fn next_timer(&self) -> Duration {
+    pub fn next_timer_at(&self) -> Duration {
         let extend_at = match self.started_at {
             _ if self.pending_extension.is_some() => Duration::MAX,
-            _ if self.is_claiming => self.received_at,
+            _ if self.is_claiming_offer => self.received_at,
             Some(started_at) if self.start_unreported || self.progress_unsent => started_at,
             _ if self.needed_until() > self.granted_until() => self.renewed_at.saturating_add(self.length / 2),
             _ => Duration::MAX,

@@ -37,18 +37,18 @@
 //! - A *drain* is a graceful shutdown: running work finishes, and waiting work is released.
 
 mod admission;
+mod connection;
+mod credit_loans;
+mod credit_window;
+mod held_work;
 mod incidents;
 mod lease;
-mod link;
 mod outbox;
 mod partition;
-mod pool;
 mod prefetch;
 mod stopping;
 mod streams;
 mod types;
-mod window;
-mod works;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
@@ -61,13 +61,13 @@ use proto::v1::{
 };
 
 use crate::outcome::{self, Outcome};
+use held_work::{HeldWork, LeaseTimer, Work};
 pub(crate) use incidents::Incident;
 use partition::{PartitionState, held_lease};
 use prefetch::PrefetchThrottle;
 pub(crate) use stopping::ABANDON_AFTER;
 use stopping::{StoppingHandlers, interruption_report};
 pub use types::{Action, Event, Settings, Settled, StreamId, WorkId};
-use works::{HeldWork, LeaseTimer, Work};
 
 /// The backoff of a report that got a transient error.
 const REPORT_BACKOFF: Backoff =
@@ -81,34 +81,34 @@ const PROGRESS_CHARS_MAX: usize = 200;
 pub struct Engine {
     settings: Settings,
     partitions: BTreeMap<u32, PartitionState>,
-    works: HeldWork,
-    stopping: StoppingHandlers,
+    held_work: HeldWork,
+    stopping_handlers: StoppingHandlers,
     /// See [`Engine::with_confirmed_aborts`].
     confirms_aborts: bool,
     /// The incidents that the driver has not taken yet. `None` if it does not want any.
     incidents: Option<Vec<(Arc<Delivery>, Incident)>>,
     prefetch: PrefetchThrottle,
     /// The partition that gets the next loan of credit, if it needs one.
-    next_borrower: u32,
+    next_partition_for_loan: u32,
     /// The time at which the job that is ready to run alone stops waiting for the results of earlier reports.
-    alone_starts_at: Option<Duration>,
+    run_alone_starts_by: Option<Duration>,
     /// The topics whose deliveries ignore `run_alone`.
-    never_alone: BTreeSet<String>,
-    next_stream: StreamId,
+    run_alone_exempt_topics: BTreeSet<String>,
+    last_stream_id: StreamId,
     /// The partition of each stream in use.
-    streams: BTreeMap<StreamId, u32>,
+    partition_by_stream: BTreeMap<StreamId, u32>,
     fallback_addresses: Vec<String>,
     /// The highest cluster epoch seen.
     epoch: Option<u64>,
     rejected_epoch: Option<u64>,
-    is_asking_leaders: bool,
-    leaders_asked_at: Option<Duration>,
+    is_leader_lookup_in_flight: bool,
+    last_leader_lookup_at: Option<Duration>,
     /// A partition has no known leader.
-    wants_leader: bool,
-    draining: bool,
+    has_unknown_leader: bool,
+    is_draining: bool,
     /// All running handlers have been aborted, and no further one starts.
-    interrupted: bool,
-    drained: bool,
+    is_interrupted: bool,
+    is_drained: bool,
     random_state: u64,
 }
 
@@ -119,25 +119,25 @@ impl Engine {
             random_state: settings.seed ^ 0x9e37_79b9_7f4a_7c15,
             settings,
             partitions: BTreeMap::new(),
-            works: HeldWork::default(),
-            stopping: StoppingHandlers::default(),
+            held_work: HeldWork::default(),
+            stopping_handlers: StoppingHandlers::default(),
             confirms_aborts: false,
             incidents: None,
             prefetch: PrefetchThrottle::default(),
-            next_borrower: 0,
-            alone_starts_at: None,
-            never_alone: BTreeSet::new(),
-            next_stream: 0,
-            streams: BTreeMap::new(),
+            next_partition_for_loan: 0,
+            run_alone_starts_by: None,
+            run_alone_exempt_topics: BTreeSet::new(),
+            last_stream_id: 0,
+            partition_by_stream: BTreeMap::new(),
             fallback_addresses: Vec::new(),
             epoch: None,
             rejected_epoch: None,
-            is_asking_leaders: false,
-            leaders_asked_at: None,
-            wants_leader: true,
-            draining: false,
-            interrupted: false,
-            drained: false,
+            is_leader_lookup_in_flight: false,
+            last_leader_lookup_at: None,
+            has_unknown_leader: true,
+            is_draining: false,
+            is_interrupted: false,
+            is_drained: false,
         }
     }
 
@@ -145,12 +145,12 @@ impl Engine {
     /// [`Settings::extend_up_to`] is not set.
     #[must_use]
     pub fn with_renewal_to_max_run_time(mut self) -> Self {
-        self.works.renews_to_max_run_time = true;
+        self.held_work.renews_to_max_run_time = true;
         self
     }
 
-    pub(crate) fn with_never_alone(self, topics: BTreeSet<String>) -> Self {
-        Engine { never_alone: topics, ..self }
+    pub(crate) fn with_run_alone_exempt_topics(self, topics: BTreeSet<String>) -> Self {
+        Engine { run_alone_exempt_topics: topics, ..self }
     }
 
     /// Handles an event. Most of its consequences come out of [`Engine::advance`], so that the outcomes, credit and
@@ -158,11 +158,11 @@ impl Engine {
     pub fn handle(&mut self, now: Duration, event: Event, actions: &mut Vec<Action>) {
         match event {
             Event::Leaders(leaders) => self.on_leaders(now, leaders, actions),
-            Event::LeadersFailed => self.is_asking_leaders = false,
+            Event::LeadersFailed => self.is_leader_lookup_in_flight = false,
             Event::Message { stream, message } => self.on_message(now, stream, message, actions),
             Event::Closed { stream, leader } => self.on_stream_closed(now, stream, leader.as_deref()),
             Event::Finished { work, outcome } => self.report(now, work, outcome.into_proto()),
-            Event::Drain => self.drain(now, actions),
+            Event::Drain => self.begin_drain(now, actions),
         }
     }
 
@@ -176,28 +176,28 @@ impl Engine {
     /// Like [`Event::Finished`], for a handler that postpones its work without using an attempt. A server that does not
     /// support this gets a retry with the same delay.
     pub fn snoozed(&mut self, now: Duration, work: WorkId, after: Duration, reason: String) {
-        self.report(now, work, outcome::snooze(after, reason, SnoozeCause::Unspecified));
+        self.report(now, work, outcome::snooze_report(after, reason, SnoozeCause::Unspecified));
     }
 
     /// Records the progress of a running handler. The next [`Engine::advance`] sends it with an extension of the lease,
     /// unless one is in flight. Every later extension and stream repeats it.
     pub fn progress(&mut self, work: WorkId, progress: Progress) {
         let message = outcome::truncate_chars(progress.message, PROGRESS_CHARS_MAX);
-        self.works.on_progress(work, Progress { message, ..progress });
+        self.held_work.on_progress(work, Progress { message, ..progress });
     }
 
     /// Moves to `now` and adds all actions that are due. Call it after events and at [`Engine::wake_at`].
     pub fn advance(&mut self, now: Duration, actions: &mut Vec<Action>) {
-        self.abandon_overdue(now);
+        self.abandon_overdue_handlers(now);
         // Expired work must not start, and work that starts may need an extension at once.
         self.check_leases(now, actions);
-        self.admit(now, actions);
+        self.start_or_release_work(now, actions);
         self.check_leases(now, actions);
-        self.connect(now, actions);
+        self.open_missing_streams(now, actions);
         self.grant_credit(now, actions);
         self.partitions.values_mut().for_each(|partition| partition.flush(now, actions));
-        if self.draining && !self.drained && self.is_idle() {
-            self.drained = true;
+        if self.is_draining && !self.is_drained && self.is_idle() {
+            self.is_drained = true;
             actions.push(Action::Drained);
         }
     }
@@ -206,34 +206,40 @@ impl Engine {
     pub fn wake_at(&self) -> Option<Duration> {
         let partitions = self.partitions.iter().flat_map(|(partition_id, partition)| {
             // A report can be repeated only on an open stream.
-            let report = partition.link.open_stream().and_then(|_| partition.outbox.wake_at());
-            let link = partition.link.wake_at().filter(|_| self.wants_stream(*partition_id));
-            [link, report, partition.drain_unconfirmed_until, partition.window.loan_ends()]
+            let report_retry_at = partition.connection.established_stream().and_then(|_| partition.outbox.wake_at());
+            let connection_timer = partition.connection.wake_at().filter(|_| self.wants_stream(*partition_id));
+            [
+                connection_timer,
+                report_retry_at,
+                partition.drain_unconfirmed_until,
+                partition.credit_window.loan_expires_at(),
+            ]
         });
-        let work = [self.works.wake_at(), self.next_release_at(), self.alone_starts_at, self.prefetch.wake_at()];
-        partitions.chain(work).chain([self.stopping.wake_at(), self.next_leader_lookup_at()]).flatten().min()
+        let work =
+            [self.held_work.wake_at(), self.next_release_at(), self.run_alone_starts_by, self.prefetch.wake_at()];
+        partitions.chain(work).chain([self.stopping_handlers.wake_at(), self.next_leader_lookup_at()]).flatten().min()
     }
 
     /// Returns the partitions that need a stream and have no open one, or `None` until the partitions are known.
     pub fn without_stream(&self) -> Option<Vec<u32>> {
-        if self.partitions.is_empty() && !self.draining {
+        if self.partitions.is_empty() && !self.is_draining {
             return None;
         }
         let missing = self.partitions.iter().filter(|(partition_id, partition)| {
-            partition.link.open_stream().is_none() && self.wants_stream(**partition_id)
+            partition.connection.established_stream().is_none() && self.wants_stream(**partition_id)
         });
         Some(missing.map(|(partition_id, _)| *partition_id).collect())
     }
 
     /// Returns the numbers of running handlers, waiting deliveries, and reports without a result.
     pub fn counts(&self) -> (usize, usize, usize) {
-        let (running, queued) = self.works.counts();
+        let (running, queued) = self.held_work.running_and_waiting_counts();
         (running, queued, self.partitions.values().map(|partition| partition.outbox.len()).sum())
     }
 
-    fn drain(&mut self, now: Duration, actions: &mut Vec<Action>) {
-        if !std::mem::replace(&mut self.draining, true) {
-            self.partitions.values_mut().for_each(|partition| partition.drain(now, actions));
+    fn begin_drain(&mut self, now: Duration, actions: &mut Vec<Action>) {
+        if !std::mem::replace(&mut self.is_draining, true) {
+            self.partitions.values_mut().for_each(|partition| partition.request_drain(now, actions));
         }
     }
 
@@ -260,12 +266,12 @@ impl Engine {
             }
             Some(Message::Results(OutcomeResults { results })) => {
                 for result in results {
-                    self.on_result(now, partition, result, actions);
+                    self.on_report_result(now, partition, result, actions);
                 }
             }
-            Some(Message::Extended(results)) => self.on_extended(now, partition, &results, actions),
+            Some(Message::Extended(results)) => self.on_extension_results(now, partition, &results, actions),
             Some(Message::GoAway(GoAway { leader, .. })) => {
-                self.hang_up(now, partition, (!leader.is_empty()).then_some(&leader), actions);
+                self.close_stream(now, partition, (!leader.is_empty()).then_some(&leader), actions);
             }
             // Assignments are only informative, and messages of a later protocol are ignored.
             Some(Message::Assignment(_)) | None => {}
@@ -275,72 +281,74 @@ impl Engine {
     /// Opens a stream for work. Keeps the work whose leases the leader has adopted, and drops the partition's other
     /// work.
     fn on_welcome(&mut self, now: Duration, partition_id: u32, welcome: &Welcome, actions: &mut Vec<Action>) {
-        let Some(partition) =
-            self.partitions.get_mut(&partition_id).filter(|partition| partition.link.open_stream().is_none())
+        let Some(partition) = self
+            .partitions
+            .get_mut(&partition_id)
+            .filter(|partition| partition.connection.established_stream().is_none())
         else {
             return;
         };
-        partition.link.on_welcome();
+        partition.connection.on_welcome();
         partition.accepts_release = welcome.accepts_release;
         if !welcome.accepts_release {
             // The leadership has moved to a node that is not upgraded yet, so the work has to run here after all.
             for delivery in partition.outbox.take_releases() {
-                self.works.insert(now, delivery, &self.settings);
+                self.held_work.insert(now, delivery, &self.settings);
             }
         }
         let adopted: HashSet<(&str, u64)> =
             welcome.adopted.iter().map(|lease| (lease.id.as_str(), lease.generation)).collect();
         let mut unfinished = 0;
         let mut lost = Vec::new();
-        for id in self.works.ids_in_partition(partition_id) {
+        for id in self.held_work.ids_in_partition(partition_id) {
             let is_adopted = |work: &Work| adopted.contains(&(work.delivery.id.as_str(), work.delivery.generation));
-            if self.works.get(id).is_some_and(is_adopted) {
-                self.works.on_adopted(id);
+            if self.held_work.get(id).is_some_and(is_adopted) {
+                self.held_work.on_adopted(id);
                 unfinished += 1;
-            } else if let Some(work) = self.works.remove(id) {
-                partition.forgotten_deliveries += 1;
+            } else if let Some(work) = self.held_work.remove(id) {
+                partition.unreported_drop_count += 1;
                 lost.push((id, work));
             }
         }
-        partition.window.on_welcome(now, adopted.len(), unfinished);
-        if self.draining {
-            partition.drain(now, actions);
+        partition.credit_window.on_welcome(now, adopted.len(), unfinished);
+        if self.is_draining {
+            partition.request_drain(now, actions);
         }
         for (id, work) in lost {
             // Another executor may have it by now.
-            self.abort_lost(now, id, &work, actions);
+            self.abort_after_lost_lease(now, id, &work, actions);
         }
     }
 
     fn on_delivery(&mut self, now: Duration, partition_id: u32, mut delivery: Delivery, actions: &mut Vec<Action>) {
         delivery.partition = partition_id;
-        delivery.run_alone = delivery.run_alone && !self.never_alone.contains(&delivery.topic);
+        delivery.run_alone = delivery.run_alone && !self.run_alone_exempt_topics.contains(&delivery.topic);
         let delivery = Arc::new(delivery);
         let partition = self.partitions.entry(partition_id).or_default();
-        partition.window.on_delivery(now);
+        partition.credit_window.on_delivery(now);
         if let Some((sequence, report)) = partition.outbox.find(&delivery.id, delivery.generation) {
             if matches!(report.outcome, delivery_outcome::Outcome::Success(_)) {
                 // The work is done, and the report was lost with a leader: repeat the report, not the work.
-                partition.outbox.report_again(sequence, delivery);
-                partition.window.on_delivery_ended();
+                partition.outbox.resend_under_new_lease(sequence, delivery);
+                partition.credit_window.on_delivery_ended();
                 return;
             }
             // The server has moved on from the earlier delivery, so its report no longer matters.
             partition.outbox.remove(sequence);
         }
-        if let Some(older) = self.works.find(&delivery.id, delivery.generation) {
+        if let Some(older) = self.held_work.find(&delivery.id, delivery.generation) {
             // The older delivery has lost its lease, and two handlers must not run the same work.
             self.drop_lost_work(now, older, actions);
         }
-        if self.would_overtake(&delivery) {
-            self.partitions.entry(partition_id).or_default().release(delivery);
+        if self.would_overtake_released_work(&delivery) {
+            self.partitions.entry(partition_id).or_default().queue_release(delivery);
         } else {
-            self.works.insert(now, delivery, &self.settings);
+            self.held_work.insert(now, delivery, &self.settings);
         }
     }
 
     /// Handles the server's verdict on a report: settles the report, or schedules it to be sent again.
-    fn on_result(&mut self, now: Duration, partition_id: u32, result: OutcomeResult, actions: &mut Vec<Action>) {
+    fn on_report_result(&mut self, now: Duration, partition_id: u32, result: OutcomeResult, actions: &mut Vec<Action>) {
         let random = self.next_random();
         let partition = self.partitions.entry(partition_id).or_default();
         let verdict = result.verdict();
@@ -349,14 +357,14 @@ impl Engine {
             && let Some(report) = partition.outbox.success_with_output(result.sequence)
         {
             let delivery = report.delivery.clone();
-            let is_first_failure = report.failures == 0;
+            let is_first_failure = report.transient_errors == 0;
             let error = client::Error::from_item(error);
             if is_transient {
                 // The server takes no output while it is overloaded or being upgraded, which can outlast the lease.
                 let max = REPORT_BACKOFF.max.min(lease::length(&delivery) / 3);
                 partition.outbox.retry_later(now, result.sequence, &Backoff { max, ..REPORT_BACKOFF }, random);
                 // `false` is the flag `not_started`: the handler has run.
-                partition.extend(held_lease(&delivery), false);
+                partition.queue_lease_extension(held_lease(&delivery), false);
                 if is_first_failure && error.reason().is_some_and(|reason| reason.as_str() == "UPGRADE_UNFINISHED") {
                     self.record_incident(&delivery, || Incident::OutputDelayed { error: error.to_string() });
                 }
@@ -370,7 +378,7 @@ impl Engine {
         } else if is_transient {
             partition.outbox.retry_later(now, result.sequence, &REPORT_BACKOFF, random);
         } else if let Some(report) = partition.outbox.remove(result.sequence) {
-            partition.forgotten_deliveries += u64::from(verdict == OutcomeVerdict::Error);
+            partition.unreported_drop_count += u64::from(verdict == OutcomeVerdict::Error);
             let delivery = report.delivery;
             let outcome = report.outcome;
             actions.push(Action::Settled(Settled { delivery, outcome, verdict, result }));
@@ -378,18 +386,24 @@ impl Engine {
     }
 
     /// Handles the response to an extension, and the unrequested message with which the server aborts work.
-    fn on_extended(&mut self, now: Duration, partition_id: u32, results: &ExtendResults, actions: &mut Vec<Action>) {
+    fn on_extension_results(
+        &mut self,
+        now: Duration,
+        partition_id: u32,
+        results: &ExtendResults,
+        actions: &mut Vec<Action>,
+    ) {
         // An empty response confirms a drain: see `PartitionState::request_drain`.
         if results.extended.is_empty() && results.lost.is_empty() {
             self.partitions.entry(partition_id).or_default().drain_unconfirmed_until = None;
         }
         for lease in &results.extended {
-            if let Some(id) = self.works.find_lease(lease) {
-                self.works.on_extended(id);
+            if let Some(id) = self.held_work.find_lease(lease) {
+                self.held_work.on_extended(id);
             }
         }
         for lease in &results.lost {
-            if let Some(id) = self.works.find_lease(lease) {
+            if let Some(id) = self.held_work.find_lease(lease) {
                 self.drop_lost_work(now, id, actions);
             }
         }
@@ -397,16 +411,16 @@ impl Engine {
 
     /// Drops work whose lease the server has taken away. There is nothing to report.
     fn drop_lost_work(&mut self, now: Duration, id: WorkId, actions: &mut Vec<Action>) {
-        let Some(work) = self.works.remove(id) else {
+        let Some(work) = self.held_work.remove(id) else {
             return;
         };
         let partition = self.partitions.entry(work.delivery.partition).or_default();
-        partition.window.on_delivery_ended();
-        partition.forgotten_deliveries += 1;
-        self.abort_lost(now, id, &work, actions);
+        partition.credit_window.on_delivery_ended();
+        partition.unreported_drop_count += 1;
+        self.abort_after_lost_lease(now, id, &work, actions);
     }
 
-    fn abort_lost(&mut self, now: Duration, id: WorkId, work: &Work, actions: &mut Vec<Action>) {
+    fn abort_after_lost_lease(&mut self, now: Duration, id: WorkId, work: &Work, actions: &mut Vec<Action>) {
         if work.is_running() {
             self.record_incident(&work.delivery, || Incident::LeaseLost);
             self.abort(now, id, &work.delivery, actions);
@@ -415,31 +429,33 @@ impl Engine {
 
     fn finish_work(&mut self, now: Duration, id: WorkId, outcome: delivery_outcome::Outcome) {
         // The outcome of a handler that has lost its lease is ignored.
-        let Some(work) = self.works.remove(id) else {
+        let Some(work) = self.held_work.remove(id) else {
             return;
         };
         if let Some(started) = work.lease.started_at() {
-            self.prefetch.handler_ended(now.saturating_sub(started));
+            self.prefetch.record_run_time(now.saturating_sub(started));
         }
         self.record_incident_of_report(&work.delivery, &outcome);
-        self.partitions.entry(work.delivery.partition).or_default().report(work.delivery, outcome);
+        self.partitions.entry(work.delivery.partition).or_default().queue_report(work.delivery, outcome);
     }
 
     /// Requests the lease extensions that are due, and ends the work whose time is up.
     fn check_leases(&mut self, now: Duration, actions: &mut Vec<Action>) {
-        while let Some(due) = self.works.next_due_timer(now) {
+        while let Some(due) = self.held_work.fire_next_due_timer(now) {
             let (LeaseTimer::Extend { work: id, .. } | LeaseTimer::Expired(id)) = due;
-            let Some(work) = self.works.get(id) else {
+            let Some(work) = self.held_work.get(id) else {
                 continue;
             };
             let partition = self.partitions.entry(work.delivery.partition).or_default();
             match due {
-                LeaseTimer::Extend { not_started, .. } => partition.extend(work.held(), not_started),
-                LeaseTimer::Expired(_) if !work.is_running() && partition.accepts_release => {
-                    partition.release(work.delivery.clone());
-                    self.works.remove(id);
+                LeaseTimer::Extend { not_started, .. } => {
+                    partition.queue_lease_extension(work.to_held_lease(), not_started)
                 }
-                LeaseTimer::Expired(_) if self.interrupted => self.finish_work(now, id, interruption_report()),
+                LeaseTimer::Expired(_) if !work.is_running() && partition.accepts_release => {
+                    partition.queue_release(work.delivery.clone());
+                    self.held_work.remove(id);
+                }
+                LeaseTimer::Expired(_) if self.is_interrupted => self.finish_work(now, id, interruption_report()),
                 LeaseTimer::Expired(_) => {
                     let delivery = work.delivery.clone();
                     let error = work.lease.expiry_error();
@@ -454,13 +470,13 @@ impl Engine {
 
     /// Returns the number of deliveries that occupy a handler or need one.
     fn handler_demand(&self) -> usize {
-        self.works.len() - self.works.suspects().len() + self.stopping.len()
+        self.held_work.len() - self.held_work.suspect_partitions().len() + self.stopping_handlers.len()
     }
 
     fn is_idle(&self) -> bool {
         let is_settled =
             |partition: &PartitionState| partition.outbox.is_empty() && partition.drain_unconfirmed_until.is_none();
-        self.works.len() == 0 && self.stopping.is_empty() && self.partitions.values().all(is_settled)
+        self.held_work.len() == 0 && self.stopping_handlers.is_empty() && self.partitions.values().all(is_settled)
     }
 
     /// SplitMix64: good enough for jitter, and the same in every run of a seed.

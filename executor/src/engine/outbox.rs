@@ -23,14 +23,14 @@ pub(super) struct Outbox {
     next_sequence: u64,
     reports: BTreeMap<u64, Report>,
     /// The sequence number for each trigger id and generation.
-    by_trigger: HashMap<(String, u64), u64>,
+    sequence_by_trigger: HashMap<(String, u64), u64>,
     unsent: BTreeSet<u64>,
     /// The reports that got a transient error, by the end of their backoff.
     backing_off: BTreeSet<(Duration, u64)>,
     /// The sequence numbers of the reports that are releases.
     releases: BTreeMap<ShardPosition, u64>,
     /// The reports of offers (deliveries that had to be claimed first) that have run.
-    offers: BTreeSet<u64>,
+    offer_reports: BTreeSet<u64>,
 }
 
 /// The position of a delivery in its shard: topic, shard, due time (seconds and nanoseconds) and generation.
@@ -42,7 +42,7 @@ pub(super) struct Report {
     pub delivery: Arc<Delivery>,
     pub outcome: delivery_outcome::Outcome,
     /// The number of transient errors so far.
-    pub failures: u32,
+    pub transient_errors: u32,
     retry_at: Option<Duration>,
 }
 
@@ -50,13 +50,13 @@ impl Outbox {
     /// Queues a report, and returns its sequence number.
     pub fn push(&mut self, delivery: Arc<Delivery>, outcome: delivery_outcome::Outcome) -> u64 {
         self.next_sequence += 1;
-        self.by_trigger.insert((delivery.id.clone(), delivery.generation), self.next_sequence);
+        self.sequence_by_trigger.insert((delivery.id.clone(), delivery.generation), self.next_sequence);
         if matches!(outcome, delivery_outcome::Outcome::Release(_)) {
             self.releases.insert(position(&delivery), self.next_sequence);
         } else if delivery.offer {
-            self.offers.insert(self.next_sequence);
+            self.offer_reports.insert(self.next_sequence);
         }
-        let report = Report { delivery, outcome, failures: 0, retry_at: None };
+        let report = Report { delivery, outcome, transient_errors: 0, retry_at: None };
         self.reports.insert(self.next_sequence, report);
         self.unsent.insert(self.next_sequence);
         self.next_sequence
@@ -92,7 +92,7 @@ impl Outbox {
             && let Some(sequence) = self.unsent.pop_first()
         {
             if let Some(report) = self.reports.get(&sequence) {
-                let outcome = report.outcome(sequence, accepts_snooze);
+                let outcome = report.to_proto(sequence, accepts_snooze);
                 bytes += outcome.encoded_len();
                 if bytes > MESSAGE_BYTES_MAX && !outcomes.is_empty() {
                     self.unsent.insert(sequence);
@@ -107,9 +107,9 @@ impl Outbox {
     /// Removes a report that has its final result or no longer matters.
     pub fn remove(&mut self, sequence: u64) -> Option<Report> {
         let report = self.reports.remove(&sequence)?;
-        self.by_trigger.remove(&(report.delivery.id.clone(), report.delivery.generation));
+        self.sequence_by_trigger.remove(&(report.delivery.id.clone(), report.delivery.generation));
         self.unsent.remove(&sequence);
-        self.offers.remove(&sequence);
+        self.offer_reports.remove(&sequence);
         if matches!(report.outcome, delivery_outcome::Outcome::Release(_)) {
             self.releases.remove(&position(&report.delivery));
         }
@@ -121,7 +121,7 @@ impl Outbox {
 
     /// Turns the selected successes into interruptions, so that their work is delivered again. It skips successes that
     /// carry a business result.
-    pub fn retract_plain_successes(&mut self, is_selected: impl Fn(&Delivery) -> bool) {
+    pub fn retract_successes_without_result(&mut self, is_selected: impl Fn(&Delivery) -> bool) {
         for report in self.reports.values_mut().filter(|report| is_selected(&report.delivery)) {
             if matches!(&report.outcome, delivery_outcome::Outcome::Success(success) if success.result.is_none()) {
                 report.outcome = super::stopping::interruption_report();
@@ -132,8 +132,8 @@ impl Outbox {
     /// Returns the number of handlers that must stay unused until reports of offers have their results. A job that
     /// started meanwhile could crash the process. The report would then be lost, which could make the finished job a
     /// dead letter.
-    pub fn occupied_handlers(&self) -> usize {
-        self.offers.len()
+    pub fn handlers_awaiting_results(&self) -> usize {
+        self.offer_reports.len()
     }
 
     pub fn has_releases(&self) -> bool {
@@ -163,8 +163,8 @@ impl Outbox {
         if report.retry_at.is_some() || self.unsent.contains(&sequence) {
             return;
         }
-        report.failures += 1;
-        let until = now.saturating_add(backoff.delay(report.failures, random));
+        report.transient_errors += 1;
+        let until = now.saturating_add(backoff.delay(report.transient_errors, random));
         report.retry_at = Some(until);
         self.backing_off.insert((until, sequence));
     }
@@ -176,7 +176,7 @@ impl Outbox {
 
     /// Returns the leases of the reports that have no result yet. It omits released offers, because a new leader would
     /// count them as started.
-    pub fn held(&self) -> impl Iterator<Item = HeldLease> + '_ {
+    pub fn held_leases(&self) -> impl Iterator<Item = HeldLease> + '_ {
         let listed = self.reports.values().filter(|report| !report.is_released_offer());
         listed.map(|report| super::partition::held_lease(&report.delivery))
     }
@@ -187,7 +187,7 @@ impl Outbox {
 
     /// Returns the pending report of a trigger, with its sequence number.
     pub fn find(&self, id: &str, generation: u64) -> Option<(u64, &Report)> {
-        let sequence = *self.by_trigger.get(&(id.to_owned(), generation))?;
+        let sequence = *self.sequence_by_trigger.get(&(id.to_owned(), generation))?;
         self.reports.get(&sequence).map(|report| (sequence, report))
     }
 
@@ -199,7 +199,7 @@ impl Outbox {
     }
 
     /// Resends a report under the newer lease, for work that was delivered again after it had succeeded.
-    pub fn report_again(&mut self, sequence: u64, delivery: Arc<Delivery>) {
+    pub fn resend_under_new_lease(&mut self, sequence: u64, delivery: Arc<Delivery>) {
         if let Some(report) = self.reports.get_mut(&sequence) {
             report.delivery = delivery;
             if let Some(until) = report.retry_at.take() {
@@ -215,7 +215,7 @@ impl Report {
         self.delivery.offer && matches!(self.outcome, delivery_outcome::Outcome::Release(_))
     }
 
-    fn outcome(&self, sequence: u64, accepts_snooze: bool) -> DeliveryOutcome {
+    fn to_proto(&self, sequence: u64, accepts_snooze: bool) -> DeliveryOutcome {
         let outcome = match self.outcome.clone() {
             delivery_outcome::Outcome::Snooze(snooze) if !accepts_snooze => delivery_outcome::Outcome::Retry(Failure {
                 error: snooze.reason,

@@ -12,23 +12,23 @@ use proto::v1::work_request::Message;
 use proto::v1::{Delivery, Drain, Extend, HeldLease, OutcomeReport, Release, WorkRequest, delivery_outcome};
 
 use super::Action;
-use super::link::LeaderLink;
+use super::connection::LeaderConnection;
+use super::credit_window::CreditWindow;
 use super::outbox::{MESSAGE_BYTES_MAX, Outbox};
-use super::window::CreditWindow;
 
 /// The longest wait for the server to confirm a drain.
 const DRAIN_CONFIRMATION_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(super) struct PartitionState {
-    pub link: LeaderLink,
+    pub connection: LeaderConnection,
     pub outbox: Outbox,
-    pub window: CreditWindow,
+    pub credit_window: CreditWindow,
     /// Whether the last server that sent a welcome accepts the outcomes release and snooze.
     pub accepts_release: bool,
     /// The number of deliveries that were dropped without an accepted report. A leader may still count them as held,
     /// for example if a deposed leader declined to adopt them.
-    pub forgotten_deliveries: u64,
+    pub unreported_drop_count: u64,
     /// Set while deliveries that the server sent before it saw the drain may still arrive.
     pub drain_unconfirmed_until: Option<Duration>,
     /// The leases to extend with the next flush. The index is the value of the request's flag `not_started`.
@@ -37,14 +37,14 @@ pub(super) struct PartitionState {
 
 impl PartitionState {
     /// Reports the outcome of a delivery, which frees its credit.
-    pub fn report(&mut self, delivery: Arc<Delivery>, outcome: delivery_outcome::Outcome) {
-        self.window.on_delivery_ended();
+    pub fn queue_report(&mut self, delivery: Arc<Delivery>, outcome: delivery_outcome::Outcome) {
+        self.credit_window.on_delivery_ended();
         self.outbox.push(delivery, outcome);
     }
 
     /// Returns a delivery that has not started to the server. The caller must not start it afterwards.
-    pub fn release(&mut self, delivery: Arc<Delivery>) {
-        self.report(delivery, delivery_outcome::Outcome::Release(Release { no_effect: true }));
+    pub fn queue_release(&mut self, delivery: Arc<Delivery>) {
+        self.queue_report(delivery, delivery_outcome::Outcome::Release(Release { no_effect: true }));
     }
 
     /// Returns whether the server may be given credit for more deliveries.
@@ -52,7 +52,7 @@ impl PartitionState {
     /// A delivery that arrives while a release has no result may have to be released too, to keep the order of its
     /// shard. That could repeat without end, so credit waits until all releases have results.
     pub fn can_grant_credit(&self) -> bool {
-        self.link.open_stream().is_some() && !self.outbox.has_releases()
+        self.connection.established_stream().is_some() && !self.outbox.has_releases()
     }
 
     /// Returns whether credit can be granted now, to a server that can also take work back.
@@ -60,32 +60,32 @@ impl PartitionState {
         self.accepts_release && self.can_grant_credit()
     }
 
-    pub fn extend(&mut self, lease: HeldLease, not_started: bool) {
+    pub fn queue_lease_extension(&mut self, lease: HeldLease, not_started: bool) {
         self.pending_extensions[usize::from(not_started)].push(lease);
     }
 
     /// Asks the server to send no more deliveries. A stream that is still opening does so after its welcome.
-    pub fn drain(&mut self, now: Duration, actions: &mut Vec<Action>) {
+    pub fn request_drain(&mut self, now: Duration, actions: &mut Vec<Action>) {
         let until = now.saturating_add(DRAIN_CONFIRMATION_MAX);
-        let Some(stream) = self.link.open_stream() else {
-            self.drain_unconfirmed_until = self.link.stream().map(|_| until);
+        let Some(stream) = self.connection.established_stream() else {
+            self.drain_unconfirmed_until = self.connection.stream().map(|_| until);
             return;
         };
-        actions.push(Action::Send { stream, request: request(Message::Drain(Drain {})) });
+        actions.push(Action::Send { stream, request: work_request_of(Message::Drain(Drain {})) });
         self.drain_unconfirmed_until = self.accepts_release.then_some(until);
         if self.accepts_release {
             // A drain has no response, but an empty extension has one, and it follows all earlier deliveries.
-            actions.push(Action::Send { stream, request: request(Message::Extend(Extend::default())) });
+            actions.push(Action::Send { stream, request: work_request_of(Message::Extend(Extend::default())) });
         }
     }
 
     /// Sends all reports, credit and extensions that are due, if the stream is open.
     pub fn flush(&mut self, now: Duration, actions: &mut Vec<Action>) {
         self.drain_unconfirmed_until = self.drain_unconfirmed_until.filter(|until| *until > now);
-        let Some(stream) = self.link.open_stream() else {
+        let Some(stream) = self.connection.established_stream() else {
             return;
         };
-        let mut send = |message| actions.push(Action::Send { stream, request: request(message) });
+        let mut send = |message| actions.push(Action::Send { stream, request: work_request_of(message) });
         loop {
             let outcomes = self.outbox.take_unsent(now, self.accepts_release);
             if outcomes.is_empty() {
@@ -93,7 +93,7 @@ impl PartitionState {
             }
             send(Message::Outcomes(OutcomeReport { outcomes }));
         }
-        if let Some(credit) = self.window.take_unsent() {
+        if let Some(credit) = self.credit_window.take_unsent() {
             send(Message::Credit(credit));
         }
         for (unsent, not_started) in std::mem::take(&mut self.pending_extensions).into_iter().zip([false, true]) {
@@ -113,25 +113,25 @@ impl PartitionState {
 
     /// Forgets everything that belonged to the stream. The next hello lists the leases that are held.
     pub fn on_stream_lost(&mut self, now: Duration, leader_hint: Option<&str>, random: u32) {
-        self.link.on_stream_lost(now, leader_hint, random);
+        self.connection.on_stream_lost(now, leader_hint, random);
         self.on_disconnect();
     }
 
     /// Like `on_stream_lost`, for a stream that the executor replaces by another one to the same leader.
     pub fn replace_stream(&mut self) {
-        self.link.reset();
+        self.connection.reset_for_reconnect();
         self.on_disconnect();
     }
 
     fn on_disconnect(&mut self) {
         self.outbox.on_disconnect();
-        self.window = CreditWindow::default();
+        self.credit_window = CreditWindow::default();
         self.pending_extensions = Default::default();
         self.drain_unconfirmed_until = None;
     }
 }
 
-pub(super) fn request(message: Message) -> WorkRequest {
+pub(super) fn work_request_of(message: Message) -> WorkRequest {
     WorkRequest { message: Some(message) }
 }
 

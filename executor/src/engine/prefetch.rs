@@ -10,7 +10,7 @@
 use std::time::Duration;
 
 use super::Settings;
-use super::window::CreditWindow;
+use super::credit_window::CreditWindow;
 
 /// Work that has waited this long for a handler is released.
 pub(super) const HANDLER_WAIT_MAX: Duration = Duration::from_millis(250);
@@ -22,7 +22,7 @@ const IDLE_MAX: Duration = Duration::from_millis(250);
 /// The throttle of one executor.
 #[derive(Debug, Default)]
 pub(super) struct PrefetchThrottle {
-    throttled: bool,
+    is_throttled: bool,
     /// The moving average of the handlers' run times.
     average_run_time: Duration,
     handler_free_since: Option<Duration>,
@@ -33,23 +33,23 @@ pub(super) struct PrefetchThrottle {
 
 impl PrefetchThrottle {
     pub fn is_throttled(&self) -> bool {
-        self.throttled
+        self.is_throttled
     }
 
     /// Starts throttling, because work had to be released.
     pub fn throttle(&mut self) {
-        self.throttled = true;
+        self.is_throttled = true;
         self.handler_free_since = None;
         // Handlers that are stuck report no run time, so the average may be far too low.
         self.average_run_time = self.average_run_time.max(HANDLER_WAIT_MAX);
     }
 
-    pub fn handler_ended(&mut self, run_time: Duration) {
+    pub fn record_run_time(&mut self, run_time: Duration) {
         self.average_run_time = (self.average_run_time - self.average_run_time / 8).saturating_add(run_time / 8);
     }
 
     /// Stops the timers while the executor wants no work at all.
-    pub fn suspend(&mut self) {
+    pub fn clear_timers(&mut self) {
         self.handler_free_since = None;
         self.wake_at = None;
     }
@@ -59,7 +59,7 @@ impl PrefetchThrottle {
     pub fn distribute_credit(
         &mut self,
         now: Duration,
-        held: usize,
+        handler_demand: usize,
         settings: &Settings,
         windows: &mut [(u32, &mut CreditWindow)],
     ) -> usize {
@@ -67,16 +67,19 @@ impl PrefetchThrottle {
         let jobs_per_handler = usize::try_from(PREFETCH_HORIZON.as_micros() / self.average_run_time.as_micros().max(1))
             .unwrap_or(usize::MAX);
         let target = settings.concurrency.saturating_mul(jobs_per_handler.saturating_add(1));
-        self.handler_free_since = (held < settings.concurrency).then(|| self.handler_free_since.unwrap_or(now));
-        let idle_at = self.handler_free_since.map(|since| since.saturating_add(IDLE_MAX));
-        if jobs_per_handler > 0 && target >= settings.max_in_flight as usize || idle_at.is_some_and(|at| at <= now) {
-            self.throttled = false;
-            self.suspend();
+        self.handler_free_since =
+            (handler_demand < settings.concurrency).then(|| self.handler_free_since.unwrap_or(now));
+        let throttle_ends_at = self.handler_free_since.map(|since| since.saturating_add(IDLE_MAX));
+        if jobs_per_handler > 0 && target >= settings.max_in_flight as usize
+            || throttle_ends_at.is_some_and(|at| at <= now)
+        {
+            self.is_throttled = false;
+            self.clear_timers();
             return usize::MAX;
         }
         let expected = windows.iter().filter(|(_, window)| !window.is_idle(now));
         let expected: usize = expected.map(|(_, window)| window.unused_credit() as usize).sum();
-        let mut budget = target.saturating_sub(held + expected);
+        let mut budget = target.saturating_sub(handler_demand + expected);
         let mut index = windows.partition_point(|(partition, _)| *partition < self.next_partition);
         let mut skipped = 0;
         while budget > 0 && skipped < windows.len() {
@@ -91,8 +94,8 @@ impl PrefetchThrottle {
             budget -= 1;
             skipped = 0;
         }
-        let turn_ends = windows.iter().filter_map(|(_, window)| window.idle_at()).filter(|at| *at > now);
-        self.wake_at = turn_ends.chain(idle_at).min();
+        let window_idle_times = windows.iter().filter_map(|(_, window)| window.idle_at()).filter(|at| *at > now);
+        self.wake_at = window_idle_times.chain(throttle_ends_at).min();
         budget
     }
 

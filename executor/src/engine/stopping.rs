@@ -11,7 +11,7 @@ use std::time::Duration;
 use proto::v1::{Delivery, SnoozeCause, delivery_outcome};
 
 use super::{Action, Engine, Incident, WorkId};
-use crate::outcome::{INTERRUPTED_REASON, SNOOZE_MIN, snooze};
+use crate::outcome::{INTERRUPTED_REASON, SNOOZE_MIN, snooze_report};
 
 /// The longest wait for an aborted handler. It exceeds the time that a command has between SIGTERM and SIGKILL.
 pub(crate) const ABANDON_AFTER: Duration = Duration::from_secs(10);
@@ -74,12 +74,12 @@ impl Engine {
     /// reported as interrupted, which uses no attempt. A handler that returns before [`Engine::stopped`] keeps its own
     /// outcome.
     pub fn interrupt(&mut self, now: Duration, actions: &mut Vec<Action>) {
-        self.drain(now, actions);
-        let running = self.works.running();
+        self.begin_drain(now, actions);
+        let running = self.held_work.running();
         for (work, delivery) in &running {
             self.abort(now, *work, delivery, actions);
         }
-        self.interrupted = true;
+        self.is_interrupted = true;
         if !self.confirms_aborts {
             running.into_iter().for_each(|(work, _)| self.finish_work(now, work, interruption_report()));
         }
@@ -87,36 +87,36 @@ impl Engine {
 
     /// Records that a handler has ended after its [`Action::Abort`]. See [`Engine::with_confirmed_aborts`].
     pub fn stopped(&mut self, now: Duration, work: WorkId) {
-        if self.stopping.remove(work).is_some() {
+        if self.stopping_handlers.remove(work).is_some() {
             // Only interrupted work is still held. All other aborted work was reported or lost at its abort.
             self.finish_work(now, work, interruption_report());
-            self.works.unblock();
+            self.held_work.requeue_after_handler_stopped();
         }
     }
 
     /// Returns whether any handler runs or is being stopped.
-    pub(crate) fn has_handlers(&self) -> bool {
-        let (running, _) = self.works.counts();
-        running > 0 || !self.stopping.is_empty()
+    pub(crate) fn has_active_handlers(&self) -> bool {
+        let (running, _) = self.held_work.running_and_waiting_counts();
+        running > 0 || !self.stopping_handlers.is_empty()
     }
 
     /// Aborts a running handler, unless an interruption has already done so.
     pub(super) fn abort(&mut self, now: Duration, work: WorkId, delivery: &Arc<Delivery>, actions: &mut Vec<Action>) {
-        if self.interrupted {
+        if self.is_interrupted {
             return;
         }
         actions.push(Action::Abort { work });
         if self.confirms_aborts {
-            self.stopping.insert(work, delivery.clone(), now.saturating_add(ABANDON_AFTER));
+            self.stopping_handlers.insert(work, delivery.clone(), now.saturating_add(ABANDON_AFTER));
         }
     }
 
     /// Stops waiting for the handlers that have not ended in time.
-    pub(super) fn abandon_overdue(&mut self, now: Duration) {
-        while let Some(&(abandon_at, work)) = self.stopping.deadlines.first()
+    pub(super) fn abandon_overdue_handlers(&mut self, now: Duration) {
+        while let Some(&(abandon_at, work)) = self.stopping_handlers.deadlines.first()
             && abandon_at <= now
         {
-            let (delivery, _) = self.stopping.handlers[&work].clone();
+            let (delivery, _) = self.stopping_handlers.handlers[&work].clone();
             self.record_incident(&delivery, || Incident::Abandoned);
             self.stopped(now, work);
         }
@@ -125,5 +125,5 @@ impl Engine {
 
 /// Returns the report of work that a shutdown has interrupted.
 pub(super) fn interruption_report() -> delivery_outcome::Outcome {
-    snooze(SNOOZE_MIN, INTERRUPTED_REASON.to_owned(), SnoozeCause::Interrupted)
+    snooze_report(SNOOZE_MIN, INTERRUPTED_REASON.to_owned(), SnoozeCause::Interrupted)
 }

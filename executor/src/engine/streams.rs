@@ -9,10 +9,10 @@ use std::time::Duration;
 use prost::Message;
 use proto::v1::{Hello, work_request};
 
+use super::credit_window::CreditWindow;
+use super::held_work::Work;
 use super::outbox::MESSAGE_BYTES_MAX;
-use super::partition::request;
-use super::window::CreditWindow;
-use super::works::Work;
+use super::partition::work_request_of;
 use super::{Action, Engine, StreamId};
 
 /// The interval at which leaders are requested while a partition has no stream.
@@ -35,7 +35,7 @@ impl Engine {
         let accepted = self.accept_epoch(now, epoch, None, actions);
         if !accepted && !self.fallback_addresses.is_empty() {
             // The same node may answer every time, so look for the current cluster at the fallback addresses.
-            self.partitions.values_mut().for_each(|partition| partition.link.search_at_fallback());
+            self.partitions.values_mut().for_each(|partition| partition.connection.allow_fallback_without_leader());
         }
         accepted
     }
@@ -58,34 +58,36 @@ impl Engine {
         if epoch < known_epoch {
             self.rejected_epoch = Some(epoch);
             if let Some(partition_id) = source {
-                self.partitions.entry(partition_id).or_default().link.on_stale_epoch();
-                self.hang_up(now, partition_id, None, actions);
+                self.partitions.entry(partition_id).or_default().connection.on_stale_epoch();
+                self.close_stream(now, partition_id, None, actions);
             }
         } else if epoch > known_epoch {
             self.epoch = Some(epoch);
             for partition_id in self.partitions.keys().copied().collect::<Vec<_>>() {
                 if Some(partition_id) != source {
-                    self.hang_up(now, partition_id, None, actions);
+                    self.close_stream(now, partition_id, None, actions);
                 }
                 // The terms of a restored cluster may be lower than those of the cluster that it replaces.
                 let partition = self.partitions.entry(partition_id).or_default();
-                partition.link.forget_terms();
+                partition.connection.forget_terms();
                 // A built-in handler succeeds without a business result if the cluster responds that its work is no
                 // longer needed. The restored cluster may still need that work, so it must be delivered again. Only
                 // built-in topics are exempt from running alone, so that set identifies them here.
-                partition.outbox.retract_plain_successes(|delivery| self.never_alone.contains(&delivery.topic));
+                partition.outbox.retract_successes_without_result(|delivery| {
+                    self.run_alone_exempt_topics.contains(&delivery.topic)
+                });
             }
         }
         epoch >= known_epoch
     }
 
     pub(super) fn on_leaders(&mut self, now: Duration, leaders: Vec<(u32, String, u64)>, actions: &mut Vec<Action>) {
-        self.is_asking_leaders = false;
+        self.is_leader_lookup_in_flight = false;
         for (partition_id, endpoint, term) in leaders {
-            if self.partitions.entry(partition_id).or_default().link.learn_leader(&endpoint, term) {
-                self.hang_up(now, partition_id, Some(&endpoint), actions);
+            if self.partitions.entry(partition_id).or_default().connection.learn_leader(&endpoint, term) {
+                self.close_stream(now, partition_id, Some(&endpoint), actions);
                 // Closing the stream counted as a failure. Recording the new leader again cancels the backoff.
-                self.partitions.entry(partition_id).or_default().link.learn_leader(&endpoint, term);
+                self.partitions.entry(partition_id).or_default().connection.learn_leader(&endpoint, term);
             }
         }
     }
@@ -95,11 +97,11 @@ impl Engine {
         let Some(partition_id) = self.partition_of(stream) else {
             return;
         };
-        self.streams.remove(&stream);
+        self.partition_by_stream.remove(&stream);
         let random = self.next_random();
         let partition = self.partitions.entry(partition_id).or_default();
         if leader_hint.is_none() {
-            partition.link.on_no_response(now);
+            partition.connection.on_no_response(now);
         }
         partition.on_stream_lost(now, leader_hint, random);
         // Offers are deliveries that need the server's consent to start, which this stream can no longer bring.
@@ -107,7 +109,7 @@ impl Engine {
     }
 
     /// Closes the stream of a partition, if it has one.
-    pub(super) fn hang_up(
+    pub(super) fn close_stream(
         &mut self,
         now: Duration,
         partition_id: u32,
@@ -116,9 +118,9 @@ impl Engine {
     ) {
         let random = self.next_random();
         if let Some(partition) = self.partitions.get_mut(&partition_id)
-            && let Some(stream) = partition.link.stream()
+            && let Some(stream) = partition.connection.stream()
         {
-            self.streams.remove(&stream);
+            self.partition_by_stream.remove(&stream);
             actions.push(Action::HangUp { stream });
             partition.on_stream_lost(now, leader_hint, random);
             self.release_offers(partition_id);
@@ -126,64 +128,72 @@ impl Engine {
     }
 
     /// Opens the streams that are missing, and asks for leaders when that is due.
-    pub(super) fn connect(&mut self, now: Duration, actions: &mut Vec<Action>) {
-        self.wants_leader = self.partitions.is_empty();
-        let disconnected = self.partitions.iter().filter(|(_, partition)| partition.link.open_stream().is_none());
+    pub(super) fn open_missing_streams(&mut self, now: Duration, actions: &mut Vec<Action>) {
+        self.has_unknown_leader = self.partitions.is_empty();
+        let disconnected =
+            self.partitions.iter().filter(|(_, partition)| partition.connection.established_stream().is_none());
         for partition_id in disconnected.map(|(partition_id, _)| *partition_id).collect::<Vec<_>>() {
-            let link = &mut self.partitions.entry(partition_id).or_default().link;
+            let link = &mut self.partitions.entry(partition_id).or_default().connection;
             if link.is_welcome_overdue(now) {
                 link.on_no_response(now);
-                self.hang_up(now, partition_id, None, actions);
+                self.close_stream(now, partition_id, None, actions);
             }
             if self.wants_stream(partition_id) {
-                self.dial(now, partition_id, self.share(), actions);
+                self.dial(now, partition_id, self.base_credit_per_stream(), actions);
             }
         }
         if self.next_leader_lookup_at().is_some_and(|at| at <= now) {
-            self.is_asking_leaders = true;
-            self.leaders_asked_at = Some(now);
+            self.is_leader_lookup_in_flight = true;
+            self.last_leader_lookup_at = Some(now);
             actions.push(Action::AskLeaders);
         }
     }
 
     /// Replaces the open stream of a partition by one that may hold `max_in_flight` deliveries.
-    pub(super) fn reopen(&mut self, now: Duration, partition_id: u32, size: u32, actions: &mut Vec<Action>) {
+    pub(super) fn reopen_stream(
+        &mut self,
+        now: Duration,
+        partition_id: u32,
+        max_in_flight: u32,
+        actions: &mut Vec<Action>,
+    ) {
         let partition = self.partitions.entry(partition_id).or_default();
-        let Some(stream) = partition.link.open_stream() else { return };
+        let Some(stream) = partition.connection.established_stream() else { return };
         partition.replace_stream();
-        self.streams.remove(&stream);
+        self.partition_by_stream.remove(&stream);
         actions.push(Action::HangUp { stream });
-        self.dial(now, partition_id, size, actions);
+        self.dial(now, partition_id, max_in_flight, actions);
     }
 
-    fn dial(&mut self, now: Duration, partition_id: u32, size: u32, actions: &mut Vec<Action>) {
-        let stream = self.next_stream + 1;
-        let share = self.share();
+    fn dial(&mut self, now: Duration, partition_id: u32, max_in_flight: u32, actions: &mut Vec<Action>) {
+        let stream = self.last_stream_id + 1;
+        let base_credit = self.base_credit_per_stream();
         let partition = self.partitions.entry(partition_id).or_default();
-        let Some(endpoint) = partition.link.dial(now, stream, &self.fallback_addresses) else {
-            self.wants_leader |= partition.link.needs_leader_lookup();
+        let Some(endpoint) = partition.connection.dial(now, stream, &self.fallback_addresses) else {
+            self.has_unknown_leader |= partition.connection.needs_leader_lookup();
             return;
         };
-        partition.window = CreditWindow::new(share, size);
-        self.next_stream = stream;
-        self.streams.insert(stream, partition_id);
-        let hello = request(work_request::Message::Hello(self.hello(partition_id)));
+        partition.credit_window = CreditWindow::new(base_credit, max_in_flight);
+        self.last_stream_id = stream;
+        self.partition_by_stream.insert(stream, partition_id);
+        let hello = work_request_of(work_request::Message::Hello(self.build_hello(partition_id)));
         actions.push(Action::Dial { stream, endpoint, hello });
     }
 
     /// Returns the time of the next request for leaders.
     pub(super) fn next_leader_lookup_at(&self) -> Option<Duration> {
-        if self.is_asking_leaders || self.drained {
+        if self.is_leader_lookup_in_flight || self.is_drained {
             return None;
         }
-        let pause = if self.wants_leader { LOOKUP_INTERVAL_WHEN_DOWN } else { timeouts::LEADER_LOOKUP_INTERVAL };
-        Some(self.leaders_asked_at.map_or(Duration::ZERO, |asked_at| asked_at.saturating_add(pause)))
+        let pause = if self.has_unknown_leader { LOOKUP_INTERVAL_WHEN_DOWN } else { timeouts::LEADER_LOOKUP_INTERVAL };
+        Some(self.last_leader_lookup_at.map_or(Duration::ZERO, |asked_at| asked_at.saturating_add(pause)))
     }
 
-    pub(super) fn hello(&self, partition_id: u32) -> Hello {
+    pub(super) fn build_hello(&self, partition_id: u32) -> Hello {
         let partition = &self.partitions[&partition_id];
-        let unfinished = self.works.ids_in_partition(partition_id).into_iter().filter_map(|id| self.works.get(id));
-        let mut held: Vec<_> = unfinished.map(Work::held).chain(partition.outbox.held()).collect();
+        let unfinished =
+            self.held_work.ids_in_partition(partition_id).into_iter().filter_map(|id| self.held_work.get(id));
+        let mut held: Vec<_> = unfinished.map(Work::to_held_lease).chain(partition.outbox.held_leases()).collect();
         // Progress must not make the hello too large. The extensions after the welcome repeat it.
         if held.iter().map(Message::encoded_len).sum::<usize>() > MESSAGE_BYTES_MAX {
             held.iter_mut().for_each(|lease| lease.progress = None);
@@ -191,7 +201,7 @@ impl Engine {
         // `instance` identifies this process. If it is unchanged, the server concludes that work which is missing from
         // `held` has never run. A delivery that was dropped without a report may have run, so each one changes the
         // instance. The multiplier avoids the instance of a process with a neighbouring seed.
-        let instance = self.settings.seed ^ partition.forgotten_deliveries.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let instance = self.settings.seed ^ partition.unreported_drop_count.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         // 0 identifies no process, so the server concludes nothing from an incomplete list.
         let instance = if held.len() <= HELLO_LEASES_MAX { instance } else { 0 };
         held.truncate(HELLO_LEASES_MAX);
@@ -202,8 +212,8 @@ impl Engine {
             partition: partition_id,
             held,
             client: concat!("bosingak-rust/", env!("CARGO_PKG_VERSION")).to_owned(),
-            max_in_flight: partition.window.size(),
-            direct: partition.link.is_direct(),
+            max_in_flight: partition.credit_window.max_in_flight(),
+            direct: partition.connection.is_direct(),
             polled: None,
             credit: 0,
             instance,
@@ -213,20 +223,20 @@ impl Engine {
     }
 
     /// Returns the number of deliveries that one partition may have here without borrowing credit.
-    pub(super) fn share(&self) -> u32 {
+    pub(super) fn base_credit_per_stream(&self) -> u32 {
         let partitions = u32::try_from(self.partitions.len()).unwrap_or(1).max(1);
         self.settings.max_in_flight.div_ceil(partitions).max(1)
     }
 
     pub(super) fn partition_of(&self, stream: StreamId) -> Option<u32> {
-        let partition_id = *self.streams.get(&stream)?;
+        let partition_id = *self.partition_by_stream.get(&stream)?;
         let partition = self.partitions.get(&partition_id)?;
-        (partition.link.stream() == Some(stream)).then_some(partition_id)
+        (partition.connection.stream() == Some(stream)).then_some(partition_id)
     }
 
     /// A draining executor connects only to partitions where it has work or reports.
     pub(super) fn wants_stream(&self, partition_id: u32) -> bool {
         let has_reports = self.partitions.get(&partition_id).is_some_and(|partition| !partition.outbox.is_empty());
-        !self.draining || has_reports || self.works.has_partition(partition_id)
+        !self.is_draining || has_reports || self.held_work.has_partition(partition_id)
     }
 }

@@ -9,7 +9,7 @@ use crate::delivery::Delivery;
 
 /// Returns the list of dependencies, unless there is none. An output is marked as omitted if it would take the text
 /// beyond `bytes_max`.
-pub(super) fn dependencies(delivery: &Delivery, bytes_max: usize) -> Option<String> {
+pub(super) fn dependencies_json(delivery: &Delivery, bytes_max: usize) -> Option<String> {
     let dependencies = Some(delivery.dependencies()).filter(|dependencies| !dependencies.is_empty())?;
     let entry = |dependency: &Dependency, output: &str, omitted: bool| {
         let state = dependency.state().as_str_name();
@@ -27,7 +27,7 @@ pub(super) fn dependencies(delivery: &Delivery, bytes_max: usize) -> Option<Stri
 }
 
 /// Returns the counts of a parent's children.
-pub(super) fn child_counts(delivery: &Delivery) -> Option<String> {
+pub(super) fn child_counts_json(delivery: &Delivery) -> Option<String> {
     let ChildCounts { total, completed, failed, cancelled, .. } = delivery.child_counts()?;
     Some(json!({ "total": total, "completed": completed, "failed": failed, "cancelled": cancelled }).to_string())
 }

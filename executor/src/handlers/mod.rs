@@ -6,7 +6,7 @@ mod links;
 
 pub use exec::Exec;
 pub use http::{HeaderError, Http, StatusError, UrlError};
-pub(crate) use http::{Statuses, signing_keys};
+pub(crate) use http::{Statuses, parse_signing_keys};
 
 /// Formats a fencing token as `epoch.term.counter`. Tokens compare as tuples of these three numbers.
 pub(crate) fn format_fencing_token(token: proto::v1::FencingToken) -> String {
@@ -15,7 +15,7 @@ pub(crate) fn format_fencing_token(token: proto::v1::FencingToken) -> String {
 
 /// Describes the report that the server gets for an outcome.
 #[cfg(test)]
-fn describe(delivery: &crate::Delivery, outcome: crate::Outcome) -> String {
+fn describe_report(delivery: &crate::Delivery, outcome: crate::Outcome) -> String {
     use proto::v1::delivery_outcome::Outcome as Report;
     use proto::v1::{Failure, SnoozeCause};
 

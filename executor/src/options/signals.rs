@@ -9,7 +9,7 @@ const EXIT_CODE_INTERRUPTED: i32 = 130;
 pub async fn shutdown_signal() {
     let mut signals = StopSignals::install();
     signals.next().await;
-    tokio::spawn(signals.exit_at_next());
+    tokio::spawn(signals.exit_at_next_signal());
 }
 
 /// A listener for SIGINT and SIGTERM.
@@ -31,7 +31,7 @@ impl StopSignals {
         }
     }
 
-    pub async fn exit_at_next(mut self) -> ! {
+    pub async fn exit_at_next_signal(mut self) -> ! {
         self.next().await;
         std::process::exit(EXIT_CODE_INTERRUPTED)
     }

@@ -92,7 +92,7 @@ impl Address {
 
     /// Wraps a phone number from a provider's response without validating it. Use it only for redaction: providers list
     /// a number as it is dialled in its own country, so the country code is missing.
-    pub(crate) fn listed_phone(text: &str) -> Self {
+    pub(crate) fn phone_for_redaction(text: &str) -> Self {
         Address(AddressKind::Phone(text.chars().filter(char::is_ascii_digit).collect()))
     }
 
@@ -122,7 +122,7 @@ impl Address {
     }
 
     /// Describes the kind of the address, for error texts.
-    pub(crate) fn kind(&self) -> &'static str {
+    pub(crate) fn describe_kind(&self) -> &'static str {
         match self.0 {
             AddressKind::Phone(_) => "a phone number",
             AddressKind::Email(_) => "an e-mail address",

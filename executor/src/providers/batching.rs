@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 
-use crate::providers::pace::RateLimiter;
+use crate::providers::rate_limiter::RateLimiter;
 
 /// The time for which a batch grows after a call.
 const BATCH_INTERVAL: Duration = Duration::from_millis(20);
@@ -39,19 +39,19 @@ struct QueueState<Item, Reply> {
     /// The earliest time of the next call.
     next_call_at: Option<Instant>,
     /// Whether a task is serving the queue.
-    has_task: bool,
+    has_sender_task: bool,
 }
 
 impl<Item, Reply> Default for Batcher<Item, Reply> {
     fn default() -> Self {
-        Batcher::paced(RateLimiter::default(), BATCH_MAX)
+        Batcher::with_rate_limiter(RateLimiter::default(), BATCH_MAX)
     }
 }
 
 impl<Item, Reply> Batcher<Item, Reply> {
     /// Creates a queue whose calls also wait for `rate_limiter`. A batch keeps growing during that wait.
-    pub(crate) fn paced(rate_limiter: RateLimiter, batch_max: usize) -> Self {
-        let state = QueueState { waiting: Vec::new(), next_call_at: None, has_task: false };
+    pub(crate) fn with_rate_limiter(rate_limiter: RateLimiter, batch_max: usize) -> Self {
+        let state = QueueState { waiting: Vec::new(), next_call_at: None, has_sender_task: false };
         Batcher { state: Arc::new(Mutex::new(state)), rate_limiter, batch_max }
     }
 }
@@ -65,25 +65,25 @@ impl<Item, Reply> Clone for Batcher<Item, Reply> {
 impl<Item: Send + 'static, Reply: Send + 'static> Batcher<Item, Reply> {
     /// Adds an item to the next batch, and waits for its reply. `send_batch` makes one call and replies to the batch's
     /// items; it is never cancelled, so it needs its own timeout. Returns `None` if it gave this item no reply.
-    pub(crate) async fn submit<C, F>(&self, item: Item, call: C) -> Option<Reply>
+    pub(crate) async fn submit<C, F>(&self, item: Item, send_batch: C) -> Option<Reply>
     where
         C: Fn(Vec<QueuedItem<Item, Reply>>) -> F + Send + 'static,
         F: Future<Output = ()> + Send + 'static,
     {
         let (reply, result) = oneshot::channel();
-        let has_task = {
+        let had_sender_task = {
             let mut state = self.state.lock();
             state.waiting.push(QueuedItem { item, reply });
-            std::mem::replace(&mut state.has_task, true)
+            std::mem::replace(&mut state.has_sender_task, true)
         };
-        if !has_task {
-            tokio::spawn(self.clone().serve(call));
+        if !had_sender_task {
+            tokio::spawn(self.clone().send_queued_batches(send_batch));
         }
         result.await.ok()
     }
 
     /// Makes calls until the queue is empty.
-    async fn serve<C, F>(self, call: C)
+    async fn send_queued_batches<C, F>(self, send_batch: C)
     where
         C: Fn(Vec<QueuedItem<Item, Reply>>) -> F,
         F: Future<Output = ()> + Send + 'static,
@@ -96,7 +96,7 @@ impl<Item: Send + 'static, Reply: Send + 'static> Batcher<Item, Reply> {
             if let Some(at) = next_call_at.filter(|at| *at > Instant::now()) {
                 sleep_until(at).await;
             }
-            if !self.keeps_serving() {
+            if !self.keep_task_if_items_wait() {
                 return;
             }
             self.rate_limiter.acquire().await;
@@ -109,16 +109,16 @@ impl<Item: Send + 'static, Reply: Send + 'static> Batcher<Item, Reply> {
                 state.waiting.drain(..batch_size).collect()
             };
             if !batch.is_empty() {
-                tokio::spawn(call(batch));
+                tokio::spawn(send_batch(batch));
             }
         }
     }
 
     /// Returns whether an item waits. If none does, the next one starts a new task.
-    fn keeps_serving(&self) -> bool {
+    fn keep_task_if_items_wait(&self) -> bool {
         let mut state = self.state.lock();
-        state.has_task = !state.waiting.is_empty();
-        state.has_task
+        state.has_sender_task = !state.waiting.is_empty();
+        state.has_sender_task
     }
 }
 
@@ -160,7 +160,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_batch_grows_while_it_waits_for_the_pace() {
-        let (queue, began) = (Batcher::paced(RateLimiter::new(Some(1)), 500), Instant::now());
+        let (queue, began) = (Batcher::with_rate_limiter(RateLimiter::new(Some(1)), 500), Instant::now());
         assert_eq!(queue.submit(1, count).await, Some(1));
         let spread = (1..=200).map(async |number| {
             tokio::time::sleep(Duration::from_millis(4 * number)).await;

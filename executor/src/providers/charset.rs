@@ -59,11 +59,14 @@ fn is_supported(c: char) -> bool {
     if matches!(c, '€' | '®') {
         return false;
     }
-    let mut letter = [0; 4];
-    let mut bytes = [0; 8];
-    let (result, _, length) =
-        EUC_KR.new_encoder().encode_from_utf8_without_replacement(c.encode_utf8(&mut letter), &mut bytes, true);
-    result == EncoderResult::InputEmpty && bytes[..length].iter().all(|byte| *byte >= KS_X_1001_BYTE_MIN)
+    let mut utf8_buffer = [0; 4];
+    let mut euc_kr_bytes = [0; 8];
+    let (result, _, length) = EUC_KR.new_encoder().encode_from_utf8_without_replacement(
+        c.encode_utf8(&mut utf8_buffer),
+        &mut euc_kr_bytes,
+        true,
+    );
+    result == EncoderResult::InputEmpty && euc_kr_bytes[..length].iter().all(|byte| *byte >= KS_X_1001_BYTE_MIN)
 }
 
 /// Looks up a syllable in a table, which is faster than the encoder's search.

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use reqwest::{Client, RequestBuilder, Response, Url};
 
-use crate::outbound::{self, Roots, innermost_cause, retry_after};
+use crate::outbound::{self, RootCertificates, innermost_cause, parse_retry_after};
 use crate::outcome::RETRY_AFTER_MAX;
 use crate::providers::Error;
 
@@ -43,7 +43,7 @@ impl EndpointConfig {
 #[derive(Clone, Debug)]
 pub(crate) struct Endpoint {
     client: Client,
-    base: Url,
+    base_url: Url,
     timeout: Duration,
 }
 
@@ -72,18 +72,18 @@ impl Endpoint {
             return Err(Error::new("timeout", message));
         }
         let roots = match (&config.ca_file, base.scheme()) {
-            (Some(path), _) => Roots::File(path.clone()),
-            (None, "https") => Roots::System,
-            (None, _) => Roots::Empty,
+            (Some(path), _) => RootCertificates::File(path.clone()),
+            (None, "https") => RootCertificates::System,
+            (None, _) => RootCertificates::Empty,
         };
-        let client = outbound::client(roots, &base).map_err(|message| Error::new("ca_file", message))?;
+        let client = outbound::client_builder(roots, &base).map_err(|message| Error::new("ca_file", message))?;
         let client = client
             .connect_timeout(connect_timeout(config.timeout))
             .timeout(config.timeout)
             .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX)
             .build()
             .map_err(|error| Error::new("base_url", innermost_cause(&error)))?;
-        Ok(Endpoint { client, base, timeout: config.timeout })
+        Ok(Endpoint { client, base_url: base, timeout: config.timeout })
     }
 
     pub(crate) fn get(&self, segments: &[&str]) -> RequestBuilder {
@@ -97,7 +97,7 @@ impl Endpoint {
     /// Sends a request and reads the whole response.
     pub(crate) async fn send(&self, request: RequestBuilder) -> Result<HttpResponse, NoResponse> {
         match request.send().await {
-            Ok(response) => self.read(response).await,
+            Ok(response) => self.read_response(response).await,
             // A builder error means that the request could not even be constructed.
             Err(error) if error.is_connect() || error.is_builder() => {
                 Err(NoResponse::NotReached(self.describe_error(&error)))
@@ -106,9 +106,9 @@ impl Endpoint {
         }
     }
 
-    async fn read(&self, mut response: Response) -> Result<HttpResponse, NoResponse> {
+    async fn read_response(&self, mut response: Response) -> Result<HttpResponse, NoResponse> {
         let status = response.status().as_u16();
-        let retry_after = retry_after(response.headers(), SystemTime::now()).or_else(|| x_retry_after(&response));
+        let retry_after = parse_retry_after(response.headers(), SystemTime::now()).or_else(|| x_retry_after(&response));
         let mut body = Vec::new();
         loop {
             match response.chunk().await {
@@ -129,7 +129,7 @@ impl Endpoint {
 
     /// Appends segments to the base URL. Each is escaped, so a key that contains a slash cannot select another path.
     fn url(&self, segments: &[&str]) -> Url {
-        let mut url = self.base.clone();
+        let mut url = self.base_url.clone();
         // This always succeeds, because `parse_base_url` accepts only URLs with a path.
         if let Ok(mut path) = url.path_segments_mut() {
             path.pop_if_empty().extend(segments);
@@ -165,7 +165,7 @@ fn parse_base_url(text: &str) -> Result<Url, Error> {
     }
     match url.scheme() {
         "https" => {}
-        "http" if outbound::is_local(&url) => {}
+        "http" if outbound::is_loopback(&url) => {}
         "http" => return Err(invalid("http:// is for loopback addresses only; https:// expected")),
         _ => return Err(invalid("https:// expected")),
     }

@@ -422,11 +422,11 @@ pub fn tag(idempotency_key: &str) -> String {
     hex::encode(&digest.as_ref()[..16])
 }
 
-/// The number of characters of a provider's text that [`sanitize`] keeps.
+/// The number of characters of a provider's text that [`sanitize_provider_text`] keeps.
 const PROVIDER_TEXT_CHARS_MAX: usize = 300;
 
 /// Makes a provider's text safe for logs and records: one line of limited length, without the recipient's address.
-pub(crate) fn sanitize(text: &str, to: &Address) -> String {
+pub(crate) fn sanitize_provider_text(text: &str, to: &Address) -> String {
     let line: String = text.trim().chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
     let line = to.redact(&line);
     match line.char_indices().nth(PROVIDER_TEXT_CHARS_MAX) {
@@ -496,8 +496,11 @@ mod tests {
     #[test]
     fn provider_texts_are_shortened_and_redacted() {
         let to = Address::email("kim@example.com").expect("an address");
-        assert_eq!(sanitize(" 550 <Kim@Example.com>:\r\nno such user ", &to), "550 <(address)>:  no such user");
-        assert_eq!(sanitize(&"가".repeat(1_000), &to).chars().count(), PROVIDER_TEXT_CHARS_MAX + 1);
+        assert_eq!(
+            sanitize_provider_text(" 550 <Kim@Example.com>:\r\nno such user ", &to),
+            "550 <(address)>:  no such user"
+        );
+        assert_eq!(sanitize_provider_text(&"가".repeat(1_000), &to).chars().count(), PROVIDER_TEXT_CHARS_MAX + 1);
     }
 
     proptest! {

@@ -16,8 +16,8 @@ pub(crate) mod charset;
 mod endpoint;
 pub mod fcm;
 pub mod message;
-pub(crate) mod pace;
 pub mod payment;
+pub(crate) mod rate_limiter;
 mod secret;
 pub mod slack;
 pub mod smtp;
@@ -44,10 +44,10 @@ impl Error {
     }
 }
 
-/// The number of characters of a provider's text that [`truncate`] keeps.
+/// The number of characters of a provider's text that [`truncate_for_error`] keeps.
 const TEXT_CHARS_MAX: usize = 512;
 
 /// Shortens a provider's text for use in an error.
-pub(crate) fn truncate(text: &str) -> String {
+pub(crate) fn truncate_for_error(text: &str) -> String {
     text.chars().take(TEXT_CHARS_MAX).collect()
 }

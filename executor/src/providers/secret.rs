@@ -23,7 +23,7 @@ impl Secret {
         if size > SECRET_BYTES_MAX {
             return Err(invalid(&format!("the file has {size} bytes; a secret may have at most {SECRET_BYTES_MAX}")));
         }
-        let text = input::file::read(path).map_err(|error| invalid(&error.to_string()))?;
+        let text = input::file::read_text(path).map_err(|error| invalid(&error.to_string()))?;
         let text = text.trim();
         if text.is_empty() {
             return Err(invalid("the file is empty; expected a secret"));

@@ -23,10 +23,11 @@ use serde_json::{Value, json};
 use super::address::Address;
 use super::endpoint::{Endpoint, EndpointConfig, HttpResponse, NoResponse};
 use super::message::{
-    Channel, FindOutcome, Idempotency, InvalidMessage, Message, MessageProvider, SendOutcome, sanitize, tag,
+    Channel, FindOutcome, Idempotency, InvalidMessage, Message, MessageProvider, SendOutcome, sanitize_provider_text,
+    tag,
 };
 use super::{Error, Secret};
-use crate::providers::pace::RateLimiter;
+use crate::providers::rate_limiter::RateLimiter;
 
 /// The rate at which Slack accepts messages.
 pub const MESSAGES_PER_S: u32 = 1;
@@ -81,7 +82,11 @@ impl Slack {
             _ => error,
         })?;
         Ok(Slack {
-            webhook: Arc::new(Webhook { endpoint, secret_url, rate_limiter: RateLimiter::every(Duration::ZERO) }),
+            webhook: Arc::new(Webhook {
+                endpoint,
+                secret_url,
+                rate_limiter: RateLimiter::one_call_per(Duration::ZERO),
+            }),
             posts_body_only: false,
         })
     }
@@ -150,7 +155,7 @@ impl MessageProvider for Slack {
 fn request_body(message: &Message) -> Result<Value, InvalidMessage> {
     message.validate()?;
     if !message.to.is_operators() {
-        let expected = format!("the operators' address is expected, not {}", message.to.kind());
+        let expected = format!("the operators' address is expected, not {}", message.to.describe_kind());
         return Err(InvalidMessage::new("to", expected));
     }
     let mut text = format!("*{}*\n{}", escape(&message.title), escape(&message.body));
@@ -168,7 +173,7 @@ fn escape(text: &str) -> String {
 fn interpret_response(response: &HttpResponse, message: &Message) -> SendOutcome {
     let status = response.status;
     let after = response.retry_after;
-    let text = sanitize(&String::from_utf8_lossy(&response.body), &message.to);
+    let text = sanitize_provider_text(&String::from_utf8_lossy(&response.body), &message.to);
     let error = format!("HTTP {status}: {text}");
     let is_error_code =
         (1..=40).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');

@@ -17,10 +17,10 @@ use crate::rejected_outcomes::verdicts_from_error;
 
 /// The pause after a node has rejected the executor's credentials, so that it is not asked many times a second. It is
 /// below the 4 s that the engine waits for a leader's `Welcome` message on a new stream.
-const DENIED_PAUSE: Duration = Duration::from_secs(3);
+const PAUSE_AFTER_AUTH_FAILURE: Duration = Duration::from_secs(3);
 
 /// The retry policy for looking up leaders. If a node does not respond quickly, the next one is tried.
-const LEADERS_POLICY: Policy = Policy {
+const LEADER_LOOKUP_POLICY: Policy = Policy {
     total: Duration::from_secs(3),
     attempt: Duration::from_millis(700),
     attempts_max: 8,
@@ -59,8 +59,8 @@ impl Connections {
         Connections { client, events, tasks: JoinSet::new(), streams: HashMap::new() }
     }
 
-    pub fn ask_leaders(&mut self) {
-        let client = self.client.with_policy(LEADERS_POLICY);
+    pub fn start_leader_lookup(&mut self) {
+        let client = self.client.with_policy(LEADER_LOOKUP_POLICY);
         let events = self.events.clone();
         self.spawn(async move {
             let response = client.leaders().await;
@@ -68,15 +68,15 @@ impl Connections {
             let _ = events.send(NodeEvent::LeaderLookupEnded(response.as_ref().err().cloned())).await;
             if let Err(error) = &response {
                 tracing::debug!(%error, "could not look up the leaders");
-                if is_denied(error) {
-                    tokio::time::sleep(DENIED_PAUSE).await;
+                if is_auth_failure(error) {
+                    tokio::time::sleep(PAUSE_AFTER_AUTH_FAILURE).await;
                 }
             }
             let _ = events.send(NodeEvent::Leaders(response.ok())).await;
         });
     }
 
-    pub fn dial(&mut self, pool: PoolId, stream: StreamId, endpoint: String, hello: WorkRequest) {
+    pub fn open_stream(&mut self, pool: PoolId, stream: StreamId, endpoint: String, hello: WorkRequest) {
         let partition = match &hello.message {
             Some(work_request::Message::Hello(hello)) => hello.partition,
             _ => 0,
@@ -97,8 +97,8 @@ impl Connections {
                 Some(message) => drop(events.send(NodeEvent::Stream(pool, Event::Message { stream, message })).await),
                 None => drop(events.send(NodeEvent::StreamEnded(partition, error.clone())).await),
             }
-            if error.as_ref().is_some_and(is_denied) {
-                tokio::time::sleep(DENIED_PAUSE).await;
+            if error.as_ref().is_some_and(is_auth_failure) {
+                tokio::time::sleep(PAUSE_AFTER_AUTH_FAILURE).await;
             }
             let leader = error.as_ref().and_then(client::Error::leader_endpoint).map(str::to_owned);
             let _ = events.send(NodeEvent::Stream(pool, Event::Closed { stream, leader })).await;
@@ -148,6 +148,6 @@ async fn read_stream(
 }
 
 /// Returns whether a node rejected the executor's credentials or permissions.
-fn is_denied(error: &client::Error) -> bool {
+fn is_auth_failure(error: &client::Error) -> bool {
     matches!(error.reason(), Some(Reason::Unauthenticated | Reason::PermissionDenied))
 }

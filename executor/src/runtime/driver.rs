@@ -38,7 +38,7 @@ pub(super) struct Driver {
     connections: Connections,
     jobs: Jobs,
     /// The time at which the collected progress goes to the engines.
-    progress_at: Option<Duration>,
+    flush_progress_at: Option<Duration>,
     log: JobLog,
     observers: Observers,
     monitor: ConnectionMonitor,
@@ -59,7 +59,7 @@ struct PoolEngine {
     /// due are skipped, so idle pools cost nothing.
     wake_at: Option<Duration>,
     /// The result of [`Engine::without_stream`] after the last advance.
-    without_stream: Option<Vec<u32>>,
+    partitions_without_stream: Option<Vec<u32>>,
     awaits_leaders: bool,
     is_drained: bool,
 }
@@ -71,7 +71,7 @@ impl PoolEngine {
             engine,
             actions: Vec::new(),
             wake_at,
-            without_stream: None,
+            partitions_without_stream: None,
             awaits_leaders: false,
             is_drained: false,
         }
@@ -107,9 +107,9 @@ impl Driver {
             // The seed identifies this process, and keeps executors from reconnecting in step after a failover.
             let engine = Engine::new(Settings { seed: uuid::Uuid::now_v7().as_u64_pair().1, ..settings })
                 .with_fallback_addresses(client.endpoints().to_vec())
-                .with_never_alone(never_alone.clone())
+                .with_run_alone_exempt_topics(never_alone.clone())
                 .with_confirmed_aborts()
-                .with_incidents();
+                .with_incident_recording();
             PoolEngine::new(if renews_to_max_run_time { engine.with_renewal_to_max_run_time() } else { engine })
         };
         Driver {
@@ -117,7 +117,7 @@ impl Driver {
             started_at: Instant::now(),
             connections: Connections::new(client, events),
             jobs: Jobs::new(handlers, job_events),
-            progress_at: None,
+            flush_progress_at: None,
             log: JobLog::default(),
             observers,
             monitor: ConnectionMonitor::default(),
@@ -179,7 +179,7 @@ impl Driver {
     pub fn on_job_event(&mut self, event: JobEvent) {
         match event {
             JobEvent::End(end) => self.on_job_end(end),
-            JobEvent::Progress => self.progress_at = Some(self.started_at.elapsed() + PROGRESS_INTERVAL),
+            JobEvent::Progress => self.flush_progress_at = Some(self.started_at.elapsed() + PROGRESS_INTERVAL),
         }
     }
 
@@ -196,18 +196,18 @@ impl Driver {
     }
 
     /// Begins a graceful shutdown: no further handler starts, and the running ones may finish.
-    pub fn drain(&mut self) {
+    pub fn begin_drain(&mut self) {
         let now = self.started_at.elapsed();
-        self.jobs.drain();
+        self.jobs.signal_drain();
         self.pools.iter_mut().for_each(|pool| pool.handle(now, Event::Drain));
     }
 
     /// Stops the running handlers, because the shutdown cannot wait for them any longer.
     pub fn interrupt(&mut self) {
         // Carry out the pending aborts first: once `is_interrupted` is set, the summary no longer counts aborts.
-        (0..self.pools.len()).for_each(|pool| self.carry_out_all(pool));
+        (0..self.pools.len()).for_each(|pool| self.execute_pending_actions(pool));
         self.is_interrupted = true;
-        self.jobs.interrupt();
+        self.jobs.signal_interrupt();
         for pool in &mut self.pools {
             pool.wake_at = Some(Duration::ZERO);
             pool.engine.interrupt(self.started_at.elapsed(), &mut pool.actions);
@@ -217,8 +217,8 @@ impl Driver {
     /// Advances the engines that have had an event or a timer, and carries out their actions.
     pub fn advance(&mut self) {
         let now = self.started_at.elapsed();
-        self.log.advance(now);
-        if self.progress_at.take_if(|at| *at <= now).is_some() {
+        self.log.rotate_window_if_due(now);
+        if self.flush_progress_at.take_if(|at| *at <= now).is_some() {
             for ((pool, work), progress) in self.jobs.take_progress() {
                 self.pools[pool].engine.progress(work, progress);
                 self.pools[pool].wake_at = Some(Duration::ZERO);
@@ -231,22 +231,22 @@ impl Driver {
             }
             pool.engine.advance(now, &mut pool.actions);
             pool.wake_at = pool.engine.wake_at();
-            pool.without_stream = pool.engine.without_stream();
+            pool.partitions_without_stream = pool.engine.without_stream();
             // A handler is logged as abandoned before its trigger starts again.
             for (delivery, incident) in pool.engine.take_incidents() {
-                self.log.incident(&delivery, &incident);
+                self.log.log_incident(&delivery, &incident);
             }
-            self.carry_out_all(id);
+            self.execute_pending_actions(id);
         }
     }
 
     pub fn wake_at(&self) -> Option<Instant> {
         let pools = self.pools.iter().map(|pool| pool.wake_at);
-        self.started_at.checked_add(pools.chain([self.monitor.wake_at(), self.progress_at]).flatten().min()?)
+        self.started_at.checked_add(pools.chain([self.monitor.wake_at(), self.flush_progress_at]).flatten().min()?)
     }
 
-    pub fn has_handlers(&self) -> bool {
-        self.pools.iter().any(|pool| pool.engine.has_handlers())
+    pub fn has_running_handlers(&self) -> bool {
+        self.pools.iter().any(|pool| pool.engine.has_active_handlers())
     }
 
     pub fn is_drained(&self) -> bool {
@@ -265,7 +265,7 @@ impl Driver {
                  stop the nodes of the old cluster, or restart this executor if it should work for them"
             );
         }
-        let missing = self.without_stream();
+        let missing = self.partitions_without_stream();
         let trouble = match self.monitor.poll(self.started_at.elapsed(), missing.as_deref()) {
             None => return,
             Some(TroubleNotice::Trouble(trouble)) => {
@@ -277,12 +277,12 @@ impl Driver {
                 None
             }
         };
-        if let Some(observer) = &self.observers.trouble {
+        if let Some(observer) = &self.observers.on_trouble {
             observer(trouble.as_ref());
         }
     }
 
-    pub fn summarize(mut self) -> Summary {
+    pub fn into_summary(mut self) -> Summary {
         self.log.flush();
         let counts = self.pools.iter().map(|pool| pool.engine.counts());
         let unconfirmed: usize = counts.map(|(running, queued, reported)| running + queued + reported).sum();
@@ -300,31 +300,31 @@ impl Driver {
     }
 
     /// Returns the partitions to which any pool lacks a stream, or `None` until the partitions are known.
-    fn without_stream(&self) -> Option<Vec<u32>> {
+    fn partitions_without_stream(&self) -> Option<Vec<u32>> {
         let mut missing = BTreeSet::<u32>::new();
         for pool in &self.pools {
-            missing.extend(pool.without_stream.as_ref()?);
+            missing.extend(pool.partitions_without_stream.as_ref()?);
         }
         Some(missing.into_iter().collect())
     }
 
-    fn carry_out_all(&mut self, pool: PoolId) {
+    fn execute_pending_actions(&mut self, pool: PoolId) {
         let mut actions = std::mem::take(&mut self.pools[pool].actions);
-        actions.drain(..).for_each(|action| self.carry_out(pool, action));
+        actions.drain(..).for_each(|action| self.execute_action(pool, action));
         self.pools[pool].actions = actions;
     }
 
-    fn carry_out(&mut self, pool: PoolId, action: Action) {
+    fn execute_action(&mut self, pool: PoolId, action: Action) {
         match action {
             Action::AskLeaders => {
                 if !self.pools.iter().any(|pool| pool.awaits_leaders) {
-                    self.connections.ask_leaders();
+                    self.connections.start_leader_lookup();
                 }
                 self.pools[pool].awaits_leaders = true;
             }
             Action::Dial { stream, endpoint, hello } => {
                 self.summary.streams += 1;
-                self.connections.dial(pool, stream, endpoint, hello);
+                self.connections.open_stream(pool, stream, endpoint, hello);
             }
             Action::HangUp { stream } => self.connections.close(pool, stream),
             Action::Send { stream, request } => self.connections.send(pool, stream, request),
@@ -373,7 +373,7 @@ impl Driver {
                 );
             }
         }
-        if let Some(observer) = &self.observers.settled {
+        if let Some(observer) = &self.observers.on_settled {
             observer(settled);
         }
     }

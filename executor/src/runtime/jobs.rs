@@ -84,18 +84,18 @@ impl Jobs {
     }
 
     /// Tells the handlers that the executor is shutting down.
-    pub fn drain(&self) {
+    pub fn signal_drain(&self) {
         self.shared.is_draining.store(true, Ordering::Relaxed);
     }
 
     /// Signals the interruption to the handlers that have asked for that. Call it before the aborts that it causes.
-    pub fn interrupt(&self) {
-        self.drain();
+    pub fn signal_interrupt(&self) {
+        self.signal_drain();
         self.shared.is_interrupted.send_replace(true);
     }
 
     pub fn start(&mut self, pool: PoolId, work: WorkId, delivery: Delivery) {
-        self.reap();
+        self.reap_finished_tasks();
         let end_sender = Arc::new(JobEndSender {
             pool,
             work,
@@ -133,7 +133,7 @@ impl Jobs {
     }
 
     /// Frees the tasks that have ended. A task has panicked if its handler did so while it was dropped.
-    fn reap(&mut self) {
+    fn reap_finished_tasks(&mut self) {
         while let Some(result) = self.tasks.try_join_next() {
             if let Err(Ok(panic)) = result.map_err(JoinError::try_into_panic) {
                 drop_panic_payload(panic);
@@ -156,12 +156,12 @@ impl JobHandle for JobEndSender {
         self.shared.is_draining.load(Ordering::Relaxed)
     }
 
-    fn take_over_interruption(&self) -> Option<watch::Receiver<bool>> {
+    fn opt_into_interrupt_signal(&self) -> Option<watch::Receiver<bool>> {
         self.handles_interruption.store(true, Ordering::Relaxed);
         Some(self.shared.is_interrupted.subscribe())
     }
 
-    fn progress(&self, progress: Progress) {
+    fn report_progress(&self, progress: Progress) {
         let mut by_job = self.shared.progress.lock();
         if by_job.is_empty() {
             let _ = self.shared.events.send(JobEvent::Progress);

@@ -20,7 +20,7 @@ pub(super) struct JobLog {
 
 impl JobLog {
     /// Begins a new window if the current one is over.
-    pub fn advance(&mut self, now: Duration) {
+    pub fn rotate_window_if_due(&mut self, now: Duration) {
         if now >= self.window_began + WINDOW {
             self.flush();
             self.window_began = now;
@@ -35,7 +35,7 @@ impl JobLog {
         }
     }
 
-    pub fn incident(&mut self, delivery: &Delivery, incident: &Incident) {
+    pub fn log_incident(&mut self, delivery: &Delivery, incident: &Incident) {
         // As strings, the fields are quoted and escaped, so that a handler's error stays on one line.
         let id = delivery.id.as_str();
         let topic = delivery.topic.as_str();
@@ -89,8 +89,8 @@ mod tests {
     #[test]
     fn a_failure_is_one_warning_and_a_snooze_is_none() {
         let lines = lines(|log, delivery| {
-            log.incident(delivery, &failure());
-            log.incident(delivery, &Incident::Postponed { reason: "later".into() });
+            log.log_incident(delivery, &failure());
+            log.log_incident(delivery, &Incident::Postponed { reason: "later".into() });
         });
         assert_eq!(lines, [r#"WARN job failed id="x" topic="t" attempt=2 error="exit code 1\nno disk""#]);
     }
@@ -98,10 +98,10 @@ mod tests {
     #[test]
     fn a_flood_of_failures_is_counted_and_hides_no_abandoned_handler() {
         let lines = lines(|log, delivery| {
-            (0..WARNINGS_MAX + 7).for_each(|_| log.incident(delivery, &failure()));
-            log.incident(delivery, &Incident::Abandoned);
-            log.advance(WINDOW);
-            log.incident(delivery, &failure());
+            (0..WARNINGS_MAX + 7).for_each(|_| log.log_incident(delivery, &failure()));
+            log.log_incident(delivery, &Incident::Abandoned);
+            log.rotate_window_if_due(WINDOW);
+            log.log_incident(delivery, &failure());
         });
         let [abandoned, count, next] = &lines[WARNINGS_MAX as usize..] else { panic!("{} lines", lines.len()) };
         assert!(abandoned.starts_with("ERROR abandoned"), "{abandoned}");

@@ -58,9 +58,9 @@ type OnTrouble = dyn Fn(Option<&Trouble>) + Send + Sync;
 #[derive(Clone, Default)]
 pub(crate) struct Observers {
     /// Called with the server's final answer to each outcome that a handler reported.
-    pub settled: Option<Arc<OnSettled>>,
+    pub on_settled: Option<Arc<OnSettled>>,
     /// Called when a problem keeps the executor from getting work, and with `None` when the problem is over.
-    pub trouble: Option<Arc<OnTrouble>>,
+    pub on_trouble: Option<Arc<OnTrouble>>,
 }
 
 /// The totals of one run of an executor.
@@ -121,33 +121,34 @@ impl Executor {
         let drain_timeout = self.drain_timeout;
         let mut driver = Driver::new(self, node_events, job_events);
         tokio::pin!(shutdown, interrupt);
-        let mut deadline: Option<ShutdownDeadlines> = None;
+        let mut shutdown_deadlines: Option<ShutdownDeadlines> = None;
         let mut is_interrupted = false;
         let mut node_batch = Vec::new();
         let mut job_batch = Vec::new();
         loop {
-            if deadline.as_mut().is_some_and(|deadline| deadline.take_interrupt(Instant::now())) {
+            if shutdown_deadlines.as_mut().is_some_and(|deadline| deadline.take_due_interrupt(Instant::now())) {
                 driver.interrupt();
             }
             driver.advance();
-            let give_up_at =
-                deadline.as_mut().and_then(|deadline| deadline.give_up_at(Instant::now(), driver.has_handlers()));
+            let give_up_at = shutdown_deadlines
+                .as_mut()
+                .and_then(|deadline| deadline.give_up_at(Instant::now(), driver.has_running_handlers()));
             if driver.is_drained() || give_up_at.is_some_and(|at| Instant::now() >= at) {
-                return driver.summarize();
+                return driver.into_summary();
             }
             driver.report_problems();
             let wake_times =
-                [driver.wake_at(), deadline.as_ref().and_then(ShutdownDeadlines::interrupt_at), give_up_at];
+                [driver.wake_at(), shutdown_deadlines.as_ref().and_then(ShutdownDeadlines::interrupt_at), give_up_at];
             tokio::select! {
                 // The shutdown comes first, so that no handler starts after it.
                 biased;
-                () = &mut shutdown, if deadline.is_none() => {
-                    deadline = Some(ShutdownDeadlines::new(Instant::now(), drain_timeout));
-                    driver.drain();
+                () = &mut shutdown, if shutdown_deadlines.is_none() => {
+                    shutdown_deadlines = Some(ShutdownDeadlines::new(Instant::now(), drain_timeout));
+                    driver.begin_drain();
                 }
                 () = &mut interrupt, if !is_interrupted => {
                     is_interrupted = true;
-                    deadline.get_or_insert_with(|| ShutdownDeadlines::new(Instant::now(), None)).expire();
+                    shutdown_deadlines.get_or_insert_with(|| ShutdownDeadlines::new(Instant::now(), None)).expire_timeout_now();
                 }
                 _ = node_inbox.recv_many(&mut node_batch, EVENT_BATCH) => {}
                 _ = job_inbox.recv_many(&mut job_batch, EVENT_BATCH) => {}

@@ -48,7 +48,7 @@ pub enum ProposeError {
 
 impl ProposeError {
     /// Returns whether the entry will certainly never be applied, so that a retry cannot apply it twice.
-    pub fn is_definite(&self) -> bool {
+    pub fn is_definitely_not_applied(&self) -> bool {
         match self {
             ProposeError::NotLeader { .. }
             | ProposeError::NoQuorum
@@ -138,13 +138,13 @@ pub enum Error {
     /// The data directory cannot be used: for example, it belongs to another node or a newer version, is locked, or is
     /// damaged.
     #[error("data directory {}: {reason}", dir.display())]
-    Foreign { dir: PathBuf, reason: String },
+    UnusableDirectory { dir: PathBuf, reason: String },
     /// Part of the data directory is missing. Starting without it would lose the node's votes and acknowledged entries.
     #[error(
         "data directory {}: {missing} is missing or empty, but this node has used the directory before. Check that every volume is mounted. If the data is lost, remove this node from the cluster and add a new one with an empty directory",
         dir.display()
     )]
-    Incomplete {
+    IncompleteDirectory {
         dir: PathBuf,
         /// The missing path, relative to `dir`.
         missing: String,
@@ -156,7 +156,7 @@ pub enum Error {
          lost. Start it with cluster.join = true instead of cluster.members, and run \
          `bosingak cluster replace-node {node} --endpoint HOST:PORT --peer-endpoint HOST:PORT`"
     )]
-    Amnesia {
+    DataLost {
         node: u64,
         /// The peer that remembers this node's replica.
         peer: u64,
@@ -172,7 +172,7 @@ pub enum Error {
          node again",
         dir = dir.display()
     )]
-    Conflict {
+    MemberOfEarlierCluster {
         dir: PathBuf,
         node: u64,
         /// The node that called.
@@ -230,8 +230,8 @@ pub(crate) enum LeaderRejection {
 }
 
 impl From<LeaderRejection> for ProposeError {
-    fn from(forwarded: LeaderRejection) -> Self {
-        match forwarded {
+    fn from(rejection: LeaderRejection) -> Self {
+        match rejection {
             LeaderRejection::NotLeader(leader) => ProposeError::NotLeader { leader },
             LeaderRejection::NoQuorum => ProposeError::NoQuorum,
         }
@@ -239,8 +239,8 @@ impl From<LeaderRejection> for ProposeError {
 }
 
 impl From<LeaderRejection> for ReadError {
-    fn from(forwarded: LeaderRejection) -> Self {
-        match forwarded {
+    fn from(rejection: LeaderRejection) -> Self {
+        match rejection {
             LeaderRejection::NotLeader(leader) => ReadError::NotLeader { leader },
             LeaderRejection::NoQuorum => ReadError::NoQuorum,
         }
@@ -248,7 +248,7 @@ impl From<LeaderRejection> for ReadError {
 }
 
 /// Translates openraft's rejection, which comes before anything enters the log.
-pub(crate) fn forwarded(forward: ForwardToLeader<TypeConfig>) -> LeaderRejection {
+pub(crate) fn leader_rejection_from(forward: ForwardToLeader<TypeConfig>) -> LeaderRejection {
     match forward.reason {
         ForwardReason::NotLeader => LeaderRejection::NotLeader(forward.leader_node.map(Leader::from)),
         ForwardReason::LeadershipTransfer | ForwardReason::LeaseExpired => LeaderRejection::NoQuorum,

@@ -12,16 +12,16 @@ use crate::crash;
 
 /// Writes a small file so that a crash leaves the old content or the new.
 pub fn write_atomically(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
-    blocking(|| write_and_rename(dir, name, content))
+    run_blocking_io(|| write_and_rename(dir, name, content))
 }
 
 /// The name of the threads that run heartbeats and probes.
-pub(crate) const RAFT_THREAD: &str = "raft";
+pub(crate) const RAFT_THREAD_NAME: &str = "raft";
 
 /// Runs a call that waits for the disk. If a hung disk blocked Raft's few threads, the node could send no messages, not
 /// even to hand over its leaderships. So such a thread first passes its other tasks to another thread.
-pub(crate) fn blocking<T>(call: impl FnOnce() -> T) -> T {
-    if std::thread::current().name() == Some(RAFT_THREAD) { tokio::task::block_in_place(call) } else { call() }
+pub(crate) fn run_blocking_io<T>(call: impl FnOnce() -> T) -> T {
+    if std::thread::current().name() == Some(RAFT_THREAD_NAME) { tokio::task::block_in_place(call) } else { call() }
 }
 
 fn write_and_rename(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
@@ -43,7 +43,7 @@ fn write_and_rename(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
 }
 
 /// Creates a directory and its missing parents, durably.
-pub(crate) fn make_dir(dir: &Path) -> io::Result<()> {
+pub(crate) fn create_dir_durably(dir: &Path) -> io::Result<()> {
     let created = missing_ancestors(dir);
     fs::create_dir_all(dir)?;
     // A directory's name is stored in its parent, so sync that.
@@ -66,7 +66,7 @@ pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
 
 /// Reads a text file, or returns `None` if it does not exist. Invalid UTF-8 is replaced and then fails like any other
 /// bad content.
-pub(crate) fn read_text(path: &Path) -> io::Result<Option<String>> {
+pub(crate) fn read_text_if_exists(path: &Path) -> io::Result<Option<String>> {
     match fs::read(path) {
         Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -84,7 +84,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let at = |name: &str| dir.path().join(name);
         assert_eq!(missing_ancestors(&at("a/b/c")), [at("a"), at("a/b"), at("a/b/c")]);
-        make_dir(&at("a/b/c")).unwrap();
+        create_dir_durably(&at("a/b/c")).unwrap();
         assert!(at("a/b/c").is_dir() && missing_ancestors(&at("a/b/c")).is_empty());
         assert_eq!(missing_ancestors(Path::new("no-such/b")), [Path::new("no-such"), Path::new("no-such/b")]);
     }

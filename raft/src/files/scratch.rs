@@ -3,16 +3,16 @@
 use std::path::{Path, PathBuf};
 
 /// A directory for one input, on tmpfs if available. Deleted on drop.
-pub(crate) struct Scratch(PathBuf);
+pub(crate) struct ScratchDir(PathBuf);
 
-impl Scratch {
+impl ScratchDir {
     /// Creates the directory. `name` separates the targets of one process.
-    pub(crate) fn new(name: &str) -> Scratch {
+    pub(crate) fn new(name: &str) -> ScratchDir {
         let memory = Path::new("/dev/shm");
         let parent = if memory.is_dir() { memory.to_owned() } else { std::env::temp_dir() };
         let dir = parent.join(format!("bosingak-fuzz-{}-{name}", std::process::id()));
         std::fs::create_dir_all(&dir).expect("a directory can be made");
-        Scratch(dir)
+        ScratchDir(dir)
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -20,7 +20,7 @@ impl Scratch {
     }
 }
 
-impl Drop for Scratch {
+impl Drop for ScratchDir {
     fn drop(&mut self) {
         std::fs::remove_dir_all(&self.0).expect("what was made can be removed");
     }

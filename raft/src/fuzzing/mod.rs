@@ -10,7 +10,7 @@ use fuzz::Target;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse};
 use prost::Message;
 
-use crate::files::scratch::Scratch;
+use crate::files::scratch::ScratchDir;
 use crate::files::{checksummed, write_atomically};
 use crate::identity::offline;
 use crate::store::GroupDir;
@@ -31,36 +31,36 @@ pub const TARGETS: &[Target] = &[
 ];
 
 /// Peer messages, except snapshots.
-pub const PEER: Target = Target::new("raft-peer", peer);
+pub const PEER: Target = Target::new("raft-peer", fuzz_peer_message);
 
 /// Memberships, as encoded in the log, in a store and on the wire.
-pub const MEMBERS: Target = Target::new("raft-members", members);
+pub const MEMBERS: Target = Target::new("raft-members", fuzz_membership);
 
 /// The small files of a data directory. The first byte selects the file.
-pub const SMALL_FILES: Target = Target::new("raft-small-files", small_files).rounds(4_000);
+pub const SMALL_FILES: Target = Target::new("raft-small-files", fuzz_small_file).rounds(4_000);
 
 /// Asserts that a valid message survives a round trip. Returns whether it is valid.
-fn meant<M, T>(message: M) -> bool
+fn assert_round_trip<M, T>(message: M) -> bool
 where
     M: Clone + PartialEq + std::fmt::Debug + From<T> + TryInto<T, Error = Malformed>,
 {
-    let Ok(meaning) = message.try_into() else { return false };
-    let written = M::from(meaning);
+    let Ok(decoded) = message.try_into() else { return false };
+    let written = M::from(decoded);
     let again: T = written.clone().try_into().expect("what was written is read");
     assert_eq!(M::from(again), written);
     true
 }
 
-fn peer(bytes: &[u8]) -> bool {
+fn fuzz_peer_message(bytes: &[u8]) -> bool {
     let Ok(frame) = wire::Frame::decode(bytes) else { return false };
     let again = wire::Frame::decode(&frame.encode_to_vec()[..]).expect("what was written is read");
     assert_eq!(again, frame);
     match frame.body {
-        Some(Body::Append(body)) => meant::<_, AppendEntriesRequest<TypeConfig>>(body),
-        Some(Body::Appended(body)) => meant::<_, AppendEntriesResponse<TypeConfig>>(body),
-        Some(Body::Vote(body) | Body::PreVote(body)) => meant::<_, VoteRequest<TypeConfig>>(body),
-        Some(Body::BallotReply(body)) => meant::<_, VoteResponse<TypeConfig>>(body),
-        Some(Body::Transfer(body)) => meant::<_, TransferLeaderRequest<TypeConfig>>(body),
+        Some(Body::Append(body)) => assert_round_trip::<_, AppendEntriesRequest<TypeConfig>>(body),
+        Some(Body::Appended(body)) => assert_round_trip::<_, AppendEntriesResponse<TypeConfig>>(body),
+        Some(Body::Vote(body) | Body::PreVote(body)) => assert_round_trip::<_, VoteRequest<TypeConfig>>(body),
+        Some(Body::BallotReply(body)) => assert_round_trip::<_, VoteResponse<TypeConfig>>(body),
+        Some(Body::Transfer(body)) => assert_round_trip::<_, TransferLeaderRequest<TypeConfig>>(body),
         Some(Body::TransferReply(body)) => {
             let request = TransferLeaderRequest::new(types::Vote::new(1, 1), 1, None);
             // A rejection must never decode as success.
@@ -72,10 +72,10 @@ fn peer(bytes: &[u8]) -> bool {
     }
 }
 
-fn members(bytes: &[u8]) -> bool {
-    let mut read = false;
+fn fuzz_membership(bytes: &[u8]) -> bool {
+    let mut is_valid = false;
     if let Ok(members) = crate::log::membership_of(bytes) {
-        read = true;
+        is_valid = true;
         let mut written = Vec::new();
         crate::log::put_membership(&members, &mut written);
         assert_eq!(crate::log::membership_of(&written).as_ref(), Ok(&members));
@@ -86,49 +86,52 @@ fn members(bytes: &[u8]) -> bool {
     if let Ok(stored) = wire::StoredMembership::decode(bytes)
         && let Ok(stored) = types::StoredMembership::try_from(stored)
     {
-        read = true;
+        is_valid = true;
         let written = wire::StoredMembership::from(&stored).encode_to_vec();
         let again = wire::StoredMembership::decode(&written[..]).expect("what was written is read");
         assert_eq!(types::StoredMembership::try_from(again), Ok(stored));
     }
-    read
+    is_valid
 }
 
-fn small_files(input: &[u8]) -> bool {
-    let Some((which, text)) = input.split_first() else { return false };
-    let scratch = Scratch::new("files");
+fn fuzz_small_file(input: &[u8]) -> bool {
+    let Some((file_selector, text)) = input.split_first() else { return false };
+    let scratch = ScratchDir::new("files");
     let dir = scratch.path();
     let put = |name: &str| std::fs::write(dir.join(name), text).expect("a file can be written");
     if let Ok(line) = std::str::from_utf8(text)
         && let Some(line) = line.strip_suffix('\n')
-        && let Ok(opened) = checksummed::verify(line)
+        && let Ok(verified_text) = checksummed::verify_line(line)
     {
-        assert_eq!(checksummed::verify(checksummed::line(opened).trim_end_matches('\n')), Ok(opened));
+        assert_eq!(
+            checksummed::verify_line(checksummed::encode_line(verified_text).trim_end_matches('\n')),
+            Ok(verified_text)
+        );
     }
-    match which % 3 {
+    match file_selector % 3 {
         0 => {
             put("CURRENT");
-            let place = GroupDir::new(dir.to_owned());
-            let Ok(Some(current)) = place.read() else { return false };
-            place.set(&current).expect("a file can be written");
-            assert_eq!(place.read().expect("what was written is read"), Some(current));
+            let group_dir = GroupDir::new(dir.to_owned());
+            let Ok(Some(current)) = group_dir.read_current_file() else { return false };
+            group_dir.write_current_file(&current).expect("a file can be written");
+            assert_eq!(group_dir.read_current_file().expect("what was written is read"), Some(current));
             true
         }
         1 => {
             put("NODE");
-            let Ok(owner) = offline::owner(dir) else { return false };
-            let offline::Owner { cluster, node, partitions } = &owner;
+            let Ok(owner) = offline::read_owner(dir) else { return false };
+            let offline::DirectoryOwner { cluster, node, partitions } = &owner;
             assert!((1..=crate::types::PARTITIONS_MAX).contains(partitions));
             let text = format!("format 1\nnode {node}\npartitions {partitions}\ncluster {cluster}\n");
             let text = format!("{text}checksum {:08x}\n", crc32fast::hash(text.as_bytes()));
             write_atomically(dir, "NODE", text.as_bytes()).expect("a file can be written");
-            assert_eq!(offline::owner(dir), Ok(owner));
+            assert_eq!(offline::read_owner(dir), Ok(owner));
             true
         }
         _ => {
             // `HEARD` lists the replicas that have contacted the node. A crash can leave its last line torn.
             put("HEARD");
-            let Ok(torn) = offline::torn_heard_bytes(dir) else { return false };
+            let Ok(torn) = offline::check_heard_file(dir) else { return false };
             // An invalid UTF-8 byte becomes a three-byte replacement character.
             assert!(torn <= text.len() * 3);
             true

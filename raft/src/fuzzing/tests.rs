@@ -5,7 +5,7 @@ use std::path::Path;
 use fuzz::allocations::Counted;
 
 use super::*;
-use crate::golden::membership;
+use crate::golden::sample_membership;
 
 #[global_allocator]
 static COUNTED: Counted = Counted;
@@ -25,7 +25,7 @@ fn any_peer_message_is_read_or_refused() {
 #[test]
 fn any_membership_is_read_or_refused() {
     let mut own = Vec::new();
-    crate::log::put_membership(&membership(), &mut own);
+    crate::log::put_membership(&sample_membership(), &mut own);
     fuzz::sweep(&MEMBERS, &[&[own], &golden("store", |name| name.starts_with("membership"))[..]].concat());
 }
 

@@ -14,89 +14,89 @@ use crate::replica::RunningReplica;
 use crate::status::{Health, Leadership};
 
 /// The newest hint about a group. Its membership is committed.
-pub(crate) struct Hint {
+pub(crate) struct LeaderHint {
     view: GroupView,
     received_at: Instant,
 }
 
 impl GroupInner {
     /// Returns the newest hint, however old it is.
-    pub(crate) fn hint(&self) -> Option<GroupView> {
-        self.hint.lock().as_ref().map(|hint| hint.view.clone())
+    pub(crate) fn leader_hint(&self) -> Option<GroupView> {
+        self.leader_hint.lock().as_ref().map(|hint| hint.view.clone())
     }
 
     /// Returns the newest hint, unless its leader has stopped repeating it.
-    pub(crate) fn fresh_hint(&self) -> Option<GroupView> {
-        let hint = self.hint.lock();
+    pub(crate) fn fresh_leader_hint(&self) -> Option<GroupView> {
+        let hint = self.leader_hint.lock();
         let fresh = hint.as_ref().filter(|hint| hint.received_at.elapsed() < self.timing.election_max * 2);
         fresh.map(|hint| hint.view.clone())
     }
 
     /// Returns whether the partition is known to be on other nodes only.
     pub(crate) fn is_remote(&self) -> bool {
-        self.health() == Health::Vacant && self.hint().is_some()
+        self.health() == Health::NoReplica && self.leader_hint().is_some()
     }
 
     /// Stores a hint unless a newer one is known. If it shows that the local replica is no longer a member, marks that
     /// replica as removed.
-    pub(crate) fn record_hint(&self, view: GroupView) {
+    pub(crate) fn record_leader_hint(&self, view: GroupView) {
         {
-            let mut hint = self.hint.lock();
+            let mut hint = self.leader_hint.lock();
             let version = |view: &GroupView| (view.term, *view.membership.log_id());
             if hint.as_ref().is_some_and(|hint| version(&hint.view) > version(&view)) {
                 return;
             }
-            *hint = Some(Hint { view: view.clone(), received_at: Instant::now() });
+            *hint = Some(LeaderHint { view: view.clone(), received_at: Instant::now() });
         }
-        if let Ok(replica) = self.replica() {
-            let applied = *self.applied.borrow();
+        if let Ok(replica) = self.running_replica() {
+            let applied = *self.applied_index.borrow();
             let own_membership_id =
                 *replica.raft.server_metrics().borrow_watched().committed_membership_config.log_id();
             // A new replica is not listed either, until the entry that adds it is committed.
             let is_unlisted =
                 view.membership.get_node(&replica.id).is_none() && *view.membership.log_id() > own_membership_id;
-            if is_unlisted && replica.is_complete(applied) {
+            if is_unlisted && replica.is_filled_member(applied) {
                 replica.is_removed.store(true, Ordering::Relaxed);
             }
         }
-        self.follow_hint();
+        self.publish_hinted_leader();
     }
 
     /// Publishes the hinted leadership, unless a usable replica on this node knows better.
-    pub(crate) fn follow_hint(&self) {
-        let Some(view) = self.hint() else { return };
+    pub(crate) fn publish_hinted_leader(&self) {
+        let Some(view) = self.leader_hint() else { return };
         let health = self.health();
-        let is_fresh = self.fresh_hint().is_some();
-        if self.is_local() {
+        let is_fresh = self.fresh_leader_hint().is_some();
+        if self.has_usable_replica() {
             if !is_fresh {
-                *self.hint.lock() = None;
+                *self.leader_hint.lock() = None;
             }
             return;
         }
         let hinted = Leadership { term: view.term, leader: view.leader().filter(|_| is_fresh), we_lead: false };
-        self.publish_hint(hinted, is_fresh, health);
+        self.publish_leadership_if_applicable(hinted, is_fresh, health);
     }
 
     /// Publishes a new leader as soon as its messages arrive. openraft does that only after it has stored the new term,
     /// so with a hung disk this node would keep its callers waiting for a former leader, or for itself.
-    pub(crate) fn follow_contact(&self, replica: &RunningReplica) {
-        let Some((term, node)) = replica.contact.leader() else { return };
+    pub(crate) fn publish_contacting_leader(&self, replica: &RunningReplica) {
+        let Some((term, node)) = replica.leader_contact.leader_term_and_node() else { return };
         let is_new_leader = {
             let published = self.leadership.borrow();
             term > published.term
                 || (term == published.term && published.leader.as_ref().is_none_or(|leader| leader.node != node))
         };
         if is_new_leader
-            && let Some(membership) = self.membership()
+            && let Some(membership) = self.best_known_membership()
             && let Some((_, member)) = membership.nodes().find(|(_, member)| member.node == node)
         {
             let leadership = Leadership { term, leader: Some(member.clone().into()), we_lead: false };
-            self.publish_hint(leadership, true, Health::Running);
+            self.publish_leadership_if_applicable(leadership, true, Health::Running);
         }
     }
 
     /// Publishes a hinted leadership, if the group still has the `health` for which the caller has chosen it.
-    fn publish_hint(&self, hinted: Leadership, is_fresh: bool, health: Health) {
+    fn publish_leadership_if_applicable(&self, hinted: Leadership, is_fresh: bool, health: Health) {
         self.leadership.send_if_modified(|published| {
             // A replica that has started since then publishes only its own changes, so it would never undo this one.
             if self.health() != health {
@@ -105,7 +105,7 @@ impl GroupInner {
             let applies = match health {
                 // No replica is on this node. The term may fall: a removed replica can have started an election that no
                 // other replica noticed.
-                Health::Vacant => true,
+                Health::NoReplica => true,
                 Health::Running => is_fresh && hinted.term >= published.term,
                 Health::Rebuilding | Health::Halted(_) | Health::Stopped => false,
             };
@@ -130,14 +130,14 @@ mod tests {
         let leader = Leader { node: 1, endpoint: "client:1".into(), peer_endpoint: "peers:1".into() };
         let published = Leadership { term: 2, leader: Some(leader), we_lead: false };
         let expired = Leadership { leader: None, ..published.clone() };
-        group.set(None, Health::Running);
+        group.set_replica_and_health(None, Health::Running);
         group.leadership.send_replace(published.clone());
-        group.publish_hint(expired.clone(), false, Health::Vacant);
+        group.publish_leadership_if_applicable(expired.clone(), false, Health::NoReplica);
         assert_eq!(*group.leadership.borrow(), published);
 
-        group.set(None, Health::Vacant);
+        group.set_replica_and_health(None, Health::NoReplica);
         group.leadership.send_replace(published);
-        group.publish_hint(expired.clone(), false, Health::Vacant);
+        group.publish_leadership_if_applicable(expired.clone(), false, Health::NoReplica);
         assert_eq!(*group.leadership.borrow(), expired);
     }
 }

@@ -23,8 +23,8 @@ use parking_lot::{Mutex, RwLock};
 use raft_tuning::timing::Timing;
 use tokio::sync::{oneshot, watch};
 
-use crate::error::{ChangeError, Halt, ProposeError, ReadError, forwarded};
-use crate::group::hints::Hint;
+use crate::error::{ChangeError, Halt, ProposeError, ReadError, leader_rejection_from};
+use crate::group::hints::LeaderHint;
 use crate::group::placement::Placement;
 use crate::log::skipped::SkippedEntries;
 use crate::machine::StateMachine;
@@ -34,7 +34,7 @@ use crate::replica::copies::CopyStatus;
 use crate::replica::{Lease, RunningReplica};
 use crate::status::{GroupStatus, Health, Leadership};
 use crate::store::{CompactionBacklog, Store};
-use crate::types::{Leader, Payload, TypeConfig, leads, node_of, since_last_reply};
+use crate::types::{Leader, Payload, TypeConfig, is_elected_leader, node_of_replica, since_last_reply};
 
 /// The result of an applied proposal.
 #[derive(Debug)]
@@ -77,14 +77,14 @@ impl<R: Any> PendingProposal<R> {
                 // The reply is missing, or it has the type of another state machine, which is a bug.
                 reply.map(|reply| AppliedProposal { index, reply: *reply }).ok_or(ProposeError::OutcomeUnknown)
             }
-            Ok(Err(ClientWriteError::ForwardToLeader(forward))) => Err(forwarded(forward).into()),
+            Ok(Err(ClientWriteError::ForwardToLeader(forward))) => Err(leader_rejection_from(forward).into()),
             Ok(Err(_)) | Err(_) => Err(ProposeError::OutcomeUnknown),
         };
-        metrics::proposed(
+        metrics::count_proposal(
             self.partition,
             match &outcome {
                 Ok(_) => "applied",
-                Err(e) if e.is_definite() => "refused",
+                Err(e) if e.is_definitely_not_applied() => "refused",
                 Err(_) => "unknown",
             },
         );
@@ -116,7 +116,7 @@ impl<M: StateMachine> Group<M> {
     pub async fn submit(&self, term: u64, payload: Bytes) -> Result<PendingProposal<M::Reply>, ProposeError> {
         let outcome = self.inner.submit(term, payload).await;
         if outcome.is_err() {
-            metrics::proposed(self.inner.partition, "refused");
+            metrics::count_proposal(self.inner.partition, "refused");
         }
         Ok(PendingProposal { partition: self.inner.partition, outcome: outcome?, reply: PhantomData })
     }
@@ -133,13 +133,13 @@ impl<M: StateMachine> Group<M> {
     /// Returns the local store, or `None` if no replica runs here. Installing a snapshot replaces the store, so call
     /// this for every read and do not keep the result.
     pub fn store(&self) -> Option<Store> {
-        self.inner.replica().ok().map(|replica| replica.rows.store())
+        self.inner.running_replica().ok().map(|replica| replica.rows.store())
     }
 
     /// Returns whether this node has a usable replica. One that is still being filled, or that may have been removed,
     /// has a [`store`](Self::store) but is not usable. This can change at any time.
-    pub fn is_local(&self) -> bool {
-        self.inner.is_local()
+    pub fn has_usable_replica(&self) -> bool {
+        self.inner.has_usable_replica()
     }
 
     /// Returns where the replicas are, as far as this node knows, without asking another node. It may lag behind
@@ -158,39 +158,39 @@ impl<M: StateMachine> Group<M> {
     }
 
     /// Returns whether this node has no replica at all, not even one that has halted or is being filled.
-    pub fn is_vacant(&self) -> bool {
-        self.inner.health() == Health::Vacant
+    pub fn has_no_replica(&self) -> bool {
+        self.inner.health() == Health::NoReplica
     }
 
     /// Returns the replicas that this leader is filling from a snapshot, or has failed to fill.
-    pub fn copies(&self) -> Vec<CopyStatus> {
-        self.inner.copies()
+    pub fn snapshot_copies(&self) -> Vec<CopyStatus> {
+        self.inner.snapshot_copies()
     }
 
     /// Watches the last index applied on this node.
-    pub fn applied(&self) -> watch::Receiver<u64> {
-        self.inner.applied.subscribe()
+    pub fn watch_applied_index(&self) -> watch::Receiver<u64> {
+        self.inner.applied_index.subscribe()
     }
 
     /// Returns whether this node leads and a majority acknowledged it so recently that no other node can lead yet.
     ///
     /// Followers grant no votes for half of the longest election timeout. The leader relies on two thirds of that time,
     /// so their clocks may run up to 50% faster than its own.
-    pub fn lease_valid(&self) -> bool {
-        self.inner.replica().is_ok_and(|replica| self.inner.lease(&replica).is_valid())
+    pub fn has_valid_lease(&self) -> bool {
+        self.inner.running_replica().is_ok_and(|replica| self.inner.lease(&replica).is_valid())
     }
 
     /// Returns the time since a majority last acknowledged this leader, measured from when the requests were sent.
     /// Returns `None` if this node does not lead or was never acknowledged.
-    pub fn since_quorum(&self) -> Option<Duration> {
-        let replica = self.inner.replica().ok()?;
-        self.inner.lease(&replica).since_quorum()
+    pub fn time_since_quorum_ack(&self) -> Option<Duration> {
+        let replica = self.inner.running_replica().ok()?;
+        self.inner.lease(&replica).time_since_quorum_ack()
     }
 
     /// Returns whether the group has a live leader: within the longest election timeout, either a majority acknowledged
     /// this node, or another leader contacted it.
-    pub fn is_led(&self) -> bool {
-        self.inner.is_led()
+    pub fn has_live_leader(&self) -> bool {
+        self.inner.has_live_leader()
     }
 
     /// Returns the number of entries that the replica on this node has yet to apply, while it is catching up. It is
@@ -198,8 +198,8 @@ impl<M: StateMachine> Group<M> {
     ///
     /// A replica catches up after it starts, and after it has fallen ten seconds behind. One that is still being filled
     /// does not count, nor does one whose group has no leader.
-    pub fn behind(&self) -> Option<u64> {
-        self.inner.behind()
+    pub fn entries_behind(&self) -> Option<u64> {
+        self.inner.entries_behind()
     }
 
     /// Returns the group's status for operators.
@@ -211,8 +211,8 @@ impl<M: StateMachine> Group<M> {
     ///
     /// This node must be the leader, and the target must be a voter that is at most a few entries behind. During the
     /// transfer, proposals fail with [`ProposeError::NoQuorum`].
-    pub async fn transfer(&self, node: u64) -> Result<(), ChangeError> {
-        self.inner.transfer(node).await
+    pub async fn transfer_leadership(&self, node: u64) -> Result<(), ChangeError> {
+        self.inner.transfer_leadership(node).await
     }
 
     /// Ends `term` by restarting the local replica, for a leader that must leave its term and has no transfer target.
@@ -239,25 +239,25 @@ pub(crate) struct GroupInner {
     pub(crate) timing: Timing,
     /// Largest entry, in bytes.
     pub(crate) entry_bytes_max: usize,
-    slot: RwLock<ReplicaSlot>,
+    local_replica: RwLock<LocalReplicaState>,
     pub(crate) leadership: watch::Sender<Leadership>,
-    pub(crate) applied: watch::Sender<u64>,
+    pub(crate) applied_index: watch::Sender<u64>,
     /// The number of times that the local replica was restarted within this process.
     pub(crate) rebuilds: AtomicU64,
     /// The log entries that an operator has chosen to skip, and the entry on which the replica has halted.
-    pub(crate) skipped: Arc<SkippedEntries>,
+    pub(crate) skipped_entries: Arc<SkippedEntries>,
     /// When this node last became the leader.
     pub(crate) leads_since: Mutex<Instant>,
     /// The newest term in which this node started a leadership transfer. A transfer cannot be cancelled.
-    pub(crate) handing_over: Arc<AtomicU64>,
+    pub(crate) last_transfer_term: Arc<AtomicU64>,
     /// Held during a membership change.
     pub(crate) membership_lock: tokio::sync::Mutex<()>,
     /// Held from the creation of a replica until it is a member.
     pub(crate) admission_lock: tokio::sync::Mutex<()>,
-    pub(crate) hint: Mutex<Option<Hint>>,
+    pub(crate) leader_hint: Mutex<Option<LeaderHint>>,
 }
 
-struct ReplicaSlot {
+struct LocalReplicaState {
     replica: Option<Arc<RunningReplica>>,
     health: Health,
 }
@@ -268,26 +268,26 @@ impl GroupInner {
             partition,
             timing,
             entry_bytes_max,
-            slot: RwLock::new(ReplicaSlot { replica: None, health: Health::Vacant }),
+            local_replica: RwLock::new(LocalReplicaState { replica: None, health: Health::NoReplica }),
             leadership: watch::Sender::default(),
-            applied: watch::Sender::default(),
+            applied_index: watch::Sender::default(),
             rebuilds: AtomicU64::new(0),
-            skipped: Arc::default(),
+            skipped_entries: Arc::default(),
             leads_since: Mutex::new(Instant::now()),
-            handing_over: Arc::default(),
+            last_transfer_term: Arc::default(),
             membership_lock: tokio::sync::Mutex::default(),
             admission_lock: tokio::sync::Mutex::default(),
-            hint: Mutex::default(),
+            leader_hint: Mutex::default(),
         }
     }
 
     /// Returns the running replica, or the reason why there is none.
-    pub(crate) fn replica(&self) -> Result<Arc<RunningReplica>, String> {
-        let slot = self.slot.read();
+    pub(crate) fn running_replica(&self) -> Result<Arc<RunningReplica>, String> {
+        let slot = self.local_replica.read();
         match &slot.replica {
             Some(replica) => Ok(replica.clone()),
             None => Err(match &slot.health {
-                Health::Vacant => format!("partition {} has no replica here", self.partition),
+                Health::NoReplica => format!("partition {} has no replica here", self.partition),
                 Health::Running | Health::Rebuilding => {
                     format!("partition {} is restarting", self.partition)
                 }
@@ -298,17 +298,17 @@ impl GroupInner {
     }
 
     /// See [`Group::has_usable_replica`].
-    pub(crate) fn is_local(&self) -> bool {
-        let Ok(replica) = self.replica() else { return false };
+    pub(crate) fn has_usable_replica(&self) -> bool {
+        let Ok(replica) = self.running_replica() else { return false };
         let we_lead = self.leadership.borrow().we_lead;
-        let applied = *self.applied.borrow();
-        if replica.may_be_removed.load(Ordering::Relaxed) {
-            if !we_lead && !replica.contact.has_had_contact() {
+        let applied = *self.applied_index.borrow();
+        if replica.may_have_been_removed.load(Ordering::Relaxed) {
+            if !we_lead && !replica.leader_contact.has_had_contact() {
                 return false;
             }
-            replica.may_be_removed.store(false, Ordering::Relaxed);
+            replica.may_have_been_removed.store(false, Ordering::Relaxed);
         }
-        !replica.is_removed.load(Ordering::Relaxed) && (we_lead || replica.is_complete(applied))
+        !replica.is_removed.load(Ordering::Relaxed) && (we_lead || replica.is_filled_member(applied))
     }
 
     /// Returns the leader, if this node knows it.
@@ -317,23 +317,23 @@ impl GroupInner {
     }
 
     pub(crate) fn health(&self) -> Health {
-        let slot = self.slot.read();
+        let slot = self.local_replica.read();
         slot.health.clone()
     }
 
     /// Sets the running replica and the health. Without a replica, only a hint can name the leader.
-    pub(crate) fn set(&self, replica: Option<Arc<RunningReplica>>, health: Health) {
+    pub(crate) fn set_replica_and_health(&self, replica: Option<Arc<RunningReplica>>, health: Health) {
         let has_replica = replica.is_some();
         {
-            let mut slot = self.slot.write();
-            *slot = ReplicaSlot { replica, health };
+            let mut slot = self.local_replica.write();
+            *slot = LocalReplicaState { replica, health };
         }
         if !has_replica {
             self.leadership.send_modify(|leadership| {
                 leadership.leader = None;
                 leadership.we_lead = false;
             });
-            self.follow_hint();
+            self.publish_hinted_leader();
         }
     }
 
@@ -354,7 +354,7 @@ impl GroupInner {
         if payload.len() > self.entry_bytes_max {
             return Err(ProposeError::TooLarge { bytes: payload.len(), limit: self.entry_bytes_max });
         }
-        let replica = match self.replica() {
+        let replica = match self.running_replica() {
             Ok(replica) => replica,
             Err(_) if self.health() == Health::Stopped => return Err(ProposeError::ShuttingDown),
             Err(_) if self.is_remote() => return Err(ProposeError::NotLeader { leader: self.leader() }),
@@ -368,7 +368,7 @@ impl GroupInner {
         }
         let (responder, outcome) = ProgressResponder::complete_only();
         let write = replica.raft.write(Payload(payload)).with_leader(CommittedLeaderId::new(term)).responder(responder);
-        let sent = replica.gate.call(write.into_future()).await;
+        let sent = replica.core_gate.call(write.into_future()).await;
         sent.map_err(|fatal| ProposeError::Unavailable { reason: fatal.to_string() })?;
         Ok(outcome)
     }
@@ -377,8 +377,8 @@ impl GroupInner {
         self.confirm_leadership().boxed()
     }
 
-    fn transfer(&self, node: u64) -> BoxFuture<'_, Result<(), ChangeError>> {
-        transfer::transfer(self, node).boxed()
+    fn transfer_leadership(&self, node: u64) -> BoxFuture<'_, Result<(), ChangeError>> {
+        transfer::transfer_leadership(self, node).boxed()
     }
 
     fn end_term(&self, term: u64) -> BoxFuture<'_, Result<(), ChangeError>> {
@@ -387,10 +387,10 @@ impl GroupInner {
 
     fn halt<'a>(&'a self, reason: &'a str) -> BoxFuture<'a, ()> {
         async move {
-            let Ok(replica) = self.replica() else { return };
-            let index = *self.applied.borrow();
+            let Ok(replica) = self.running_replica() else { return };
+            let index = *self.applied_index.borrow();
             let reason = reason.to_owned();
-            replica.rows.progress.fail(&ReplicaFailure::Halt(Halt { index, reason }));
+            replica.rows.progress.record_failure(&ReplicaFailure::Halt(Halt { index, reason }));
             // The supervisor notices that the core ended and marks the group as halted.
             replica.stop_core().await;
         }
@@ -399,7 +399,7 @@ impl GroupInner {
 
     /// See [`Group::read_barrier`].
     async fn confirm_leadership(&self) -> Result<u64, ReadError> {
-        let replica = match self.replica() {
+        let replica = match self.running_replica() {
             Ok(replica) => replica,
             Err(_) if self.health() == Health::Stopped => return Err(ReadError::ShuttingDown),
             Err(_) if self.is_remote() => return Err(ReadError::NotLeader { leader: self.leader() }),
@@ -412,38 +412,39 @@ impl GroupInner {
             }
         }
         let deadline = self.timing.election_max * 2;
-        replica.barrier.wait(self.partition, self.lease(&replica), replica.gate.clone(), deadline).await
+        replica.read_barrier.wait(self.partition, self.lease(&replica), replica.core_gate.clone(), deadline).await
     }
 
     /// Returns openraft's metrics, or `None` if no replica runs.
-    pub(crate) fn metrics(&self) -> Option<RaftMetrics<TypeConfig>> {
-        Some(self.replica().ok()?.raft_metrics())
+    pub(crate) fn raft_metrics(&self) -> Option<RaftMetrics<TypeConfig>> {
+        Some(self.running_replica().ok()?.raft_metrics())
     }
 
     /// Returns openraft's metrics if this node leads. While openraft waits for the disk it may not know of a new
     /// leader, so its term is compared with the published one.
-    pub(crate) fn leader_metrics(&self) -> Option<RaftMetrics<TypeConfig>> {
+    pub(crate) fn raft_metrics_if_leader(&self) -> Option<RaftMetrics<TypeConfig>> {
         let term = self.leadership.borrow().term;
-        self.metrics().filter(|raft_metrics| leads(raft_metrics) && raft_metrics.vote.leader_id.term >= term)
+        self.raft_metrics()
+            .filter(|raft_metrics| is_elected_leader(raft_metrics) && raft_metrics.vote.leader_id.term >= term)
     }
 
     pub(crate) fn lease(&self, replica: &RunningReplica) -> Lease {
         Lease {
             raft: replica.raft.clone(),
             acks: replica.acks.clone(),
-            handing_over: self.handing_over.clone(),
+            last_transfer_term: self.last_transfer_term.clone(),
             duration: self.timing.leader_lease(),
         }
     }
 
     /// Returns the compaction backlog of the local store, or zero if there is none.
-    pub(crate) fn backlog(&self) -> CompactionBacklog {
-        self.replica().map(|replica| replica.rows.store().backlog()).unwrap_or_default()
+    pub(crate) fn compaction_backlog(&self) -> CompactionBacklog {
+        self.running_replica().map(|replica| replica.rows.store().compaction_backlog()).unwrap_or_default()
     }
 }
 
 /// Derives the leadership from openraft's metrics.
-pub(crate) fn leadership(metrics: &openraft::metrics::RaftServerMetrics<TypeConfig>) -> Leadership {
+pub(crate) fn leadership_from_metrics(metrics: &openraft::metrics::RaftServerMetrics<TypeConfig>) -> Leadership {
     let leader = metrics.current_leader.and_then(|id| {
         let member = metrics.membership_config.membership().get_node(&id)?;
         Some(Leader::from(member.clone()))
@@ -453,7 +454,7 @@ pub(crate) fn leadership(metrics: &openraft::metrics::RaftServerMetrics<TypeConf
         we_lead: metrics.state.is_leader()
             && metrics.vote.committed
             && metrics.current_leader == Some(metrics.id)
-            && node_of(metrics.id) != 0,
+            && node_of_replica(metrics.id) != 0,
         leader,
     }
 }
@@ -462,13 +463,13 @@ pub(crate) fn leadership(metrics: &openraft::metrics::RaftServerMetrics<TypeConf
 pub(crate) fn require_leader(
     group: &GroupInner,
 ) -> Result<(Arc<RunningReplica>, RaftMetrics<TypeConfig>), ChangeError> {
-    let replica = match group.replica() {
+    let replica = match group.running_replica() {
         Ok(replica) => replica,
         Err(_) if group.is_remote() => return Err(ChangeError::NotLeader { leader: group.leader() }),
         Err(reason) => return Err(ChangeError::Unavailable(reason)),
     };
     let raft_metrics = replica.raft_metrics();
-    if leads(&raft_metrics) {
+    if is_elected_leader(&raft_metrics) {
         return Ok((replica, raft_metrics));
     }
     let membership = raft_metrics.membership_config.membership();
@@ -478,7 +479,7 @@ pub(crate) fn require_leader(
 }
 
 /// Returns whether a replica replied to its leader within the last two election timeouts.
-pub(crate) fn is_alive(group: &GroupInner, raft_metrics: &RaftMetrics<TypeConfig>, id: u64) -> bool {
+pub(crate) fn has_replied_recently(group: &GroupInner, raft_metrics: &RaftMetrics<TypeConfig>, id: u64) -> bool {
     id == raft_metrics.id
         || since_last_reply(raft_metrics, id).is_some_and(|silence| silence < group.timing.election_max * 2)
 }

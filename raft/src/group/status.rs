@@ -6,39 +6,40 @@ use std::time::{Duration, Instant};
 use crate::group::GroupInner;
 use crate::replica::copies::CopyStatus;
 use crate::status::{GroupStatus, Health, Leadership, ReplicaStatus};
-use crate::types::{has_caught_up, leads, matched_index, node_of, since_last_reply};
+use crate::types::{has_caught_up, is_elected_leader, matched_index, node_of_replica, since_last_reply};
 
 impl GroupInner {
     /// Returns how long this leader has been without a majority's acknowledgement, or `None` if this node does not
     /// lead.
     pub(crate) fn time_without_quorum(&self) -> Option<Duration> {
-        let replica = self.replica().ok().filter(|_| self.leadership.borrow().we_lead)?;
+        let replica = self.running_replica().ok().filter(|_| self.leadership.borrow().we_lead)?;
         let led_for = self.leads_since.lock().elapsed();
-        Some(self.lease(&replica).since_quorum().map_or(led_for, |since| since.min(led_for)))
+        Some(self.lease(&replica).time_since_quorum_ack().map_or(led_for, |since| since.min(led_for)))
     }
 
     /// See [`Group::has_live_leader`](crate::Group::has_live_leader).
-    pub(crate) fn is_led(&self) -> bool {
+    pub(crate) fn has_live_leader(&self) -> bool {
         // A node without a usable replica relies on hints, the announcements that leaders send to all nodes.
-        let follows_hints = || matches!(self.health(), Health::Vacant | Health::Running) && !self.is_local();
-        self.has_contact() || (self.fresh_hint().is_some() && follows_hints())
+        let follows_hints =
+            || matches!(self.health(), Health::NoReplica | Health::Running) && !self.has_usable_replica();
+        self.has_quorum_or_leader_contact() || (self.fresh_leader_hint().is_some() && follows_hints())
     }
 
     /// See [`Group::entries_behind`](crate::Group::entries_behind).
-    pub(crate) fn behind(&self) -> Option<u64> {
-        let applied = *self.applied.borrow();
-        self.replica().ok()?.behind(applied, self.is_led(), &self.timing)
+    pub(crate) fn entries_behind(&self) -> Option<u64> {
+        let applied = *self.applied_index.borrow();
+        self.running_replica().ok()?.entries_behind(applied, self.has_live_leader(), &self.timing)
     }
 
     /// Returns whether the replica on this node leads with a majority, or has recent contact with a leader.
-    fn has_contact(&self) -> bool {
-        let Ok(replica) = self.replica() else { return false };
+    fn has_quorum_or_leader_contact(&self) -> bool {
+        let Ok(replica) = self.running_replica() else { return false };
         let leadership = self.leadership.borrow().clone();
         let silence = match leadership {
-            Leadership { we_lead: true, .. } => self.lease(&replica).since_quorum(),
+            Leadership { we_lead: true, .. } => self.lease(&replica).time_since_quorum_ack(),
             // A candidate reports itself as the leader.
-            Leadership { leader: Some(leader), term, .. } if leader.node != node_of(replica.id) => {
-                replica.contact.silence(term)
+            Leadership { leader: Some(leader), term, .. } if leader.node != node_of_replica(replica.id) => {
+                replica.leader_contact.time_since_last_message(term)
             }
             _ => None,
         };
@@ -49,23 +50,23 @@ impl GroupInner {
         // A `borrow()` is a read lock until the end of its statement. Inside the struct expression it would still be
         // held when `has_live_leader` takes it again, and a writer that arrives in between would deadlock the node.
         let leadership = self.leadership.borrow().clone();
-        let applied_index = *self.applied.borrow();
+        let applied_index = *self.applied_index.borrow();
         let mut status = GroupStatus {
             partition: self.partition,
             health: self.health(),
             leadership,
-            led: self.is_led(),
+            has_live_leader: self.has_live_leader(),
             last_index: 0,
             committed_index: 0,
             applied_index,
-            behind: self.behind(),
+            entries_behind: self.entries_behind(),
             checkpoint_index: 0,
             checkpoint_age: None,
             purged_index: 0,
             replicas: Vec::new(),
             rebuilds: self.rebuilds.load(Ordering::Relaxed),
         };
-        let Ok(replica) = self.replica() else {
+        let Ok(replica) = self.running_replica() else {
             return status;
         };
         let raft_metrics = replica.raft_metrics();
@@ -73,9 +74,9 @@ impl GroupInner {
         status.committed_index = raft_metrics.cluster_committed.map_or(0, |id| id.index);
         status.purged_index = raft_metrics.purged.map_or(0, |id| id.index);
         status.checkpoint_index = replica.rows.progress.checkpoint_index();
-        status.checkpoint_age = Some(replica.rows.progress.since_checkpoint().1);
+        status.checkpoint_age = Some(replica.rows.progress.bytes_and_time_since_checkpoint().1);
         let membership = raft_metrics.membership_config.membership();
-        let is_leader = leads(&raft_metrics);
+        let is_leader = is_elected_leader(&raft_metrics);
         for (id, member) in membership.nodes() {
             let is_local = *id == raft_metrics.id;
 
@@ -84,9 +85,9 @@ impl GroupInner {
                 node: member.node,
                 endpoint: member.endpoint.clone(),
                 peer_endpoint: member.peer_endpoint.clone(),
-                voter: membership.voter_ids().any(|voter| voter == *id),
-                matched: if is_local { raft_metrics.last_log_index } else { matched_index(&raft_metrics, *id) },
-                silent: if is_local { Some(Duration::ZERO) } else { is_leader.then_some(silence) },
+                is_voter: membership.voter_ids().any(|voter| voter == *id),
+                matched_index: if is_local { raft_metrics.last_log_index } else { matched_index(&raft_metrics, *id) },
+                time_since_last_reply: if is_local { Some(Duration::ZERO) } else { is_leader.then_some(silence) },
             });
         }
         status.replicas.sort_by_key(|replica| replica.node);
@@ -94,12 +95,12 @@ impl GroupInner {
     }
 
     /// See [`Group::snapshot_copies`](crate::Group::snapshot_copies).
-    pub(crate) fn copies(&self) -> Vec<CopyStatus> {
-        let Ok(replica) = self.replica() else { return Vec::new() };
+    pub(crate) fn snapshot_copies(&self) -> Vec<CopyStatus> {
+        let Ok(replica) = self.running_replica() else { return Vec::new() };
         let raft_metrics = replica.raft_metrics();
-        let mut copies = replica.copies.status(Instant::now(), |id| has_caught_up(&raft_metrics, id));
-        let is_member = |node: u64| raft_metrics.membership_config.nodes().any(|(id, _)| node_of(*id) == node);
-        copies.retain(|copy| leads(&raft_metrics) && is_member(copy.node));
+        let mut copies = replica.outgoing_copies.status(Instant::now(), |id| has_caught_up(&raft_metrics, id));
+        let is_member = |node: u64| raft_metrics.membership_config.nodes().any(|(id, _)| node_of_replica(*id) == node);
+        copies.retain(|copy| is_elected_leader(&raft_metrics) && is_member(copy.node));
         copies
     }
 }

@@ -5,9 +5,9 @@ use std::sync::atomic::Ordering;
 use openraft::RaftMetrics;
 
 use crate::error::ChangeError;
-use crate::group::{GroupInner, is_alive, require_leader};
+use crate::group::{GroupInner, has_replied_recently, require_leader};
 use crate::metrics;
-use crate::types::{Member, TypeConfig, leads, matched_index};
+use crate::types::{Member, TypeConfig, is_elected_leader, matched_index};
 
 /// Most entries that a transfer target may lag behind. The group has no leader while the target catches up.
 const LAG_MAX: u64 = 16;
@@ -23,7 +23,7 @@ pub(crate) fn transfer_candidates(group: &GroupInner, raft_metrics: &RaftMetrics
     let lag = |id: &u64| last.saturating_sub(matched_index(raft_metrics, *id).unwrap_or(0));
     let mut candidates: Vec<(u64, Member)> = membership
         .voter_ids()
-        .filter(|id| *id != raft_metrics.id && is_alive(group, raft_metrics, *id) && lag(id) <= LAG_MAX)
+        .filter(|id| *id != raft_metrics.id && has_replied_recently(group, raft_metrics, *id) && lag(id) <= LAG_MAX)
         .filter_map(|id| Some((lag(&id), membership.get_node(&id)?.clone())))
         .collect();
     candidates.sort_by_key(|(lag, member)| (*lag, member.node));
@@ -31,7 +31,7 @@ pub(crate) fn transfer_candidates(group: &GroupInner, raft_metrics: &RaftMetrics
 }
 
 /// Transfers leadership to the replica on node `to` and waits until it leads.
-pub(crate) async fn transfer(group: &GroupInner, to: u64) -> Result<(), ChangeError> {
+pub(crate) async fn transfer_leadership(group: &GroupInner, to: u64) -> Result<(), ChangeError> {
     let (replica, raft_metrics) = require_leader(group)?;
     let membership = raft_metrics.membership_config.membership();
     let target = membership.voter_ids().find(|id| {
@@ -47,14 +47,14 @@ pub(crate) async fn transfer(group: &GroupInner, to: u64) -> Result<(), ChangeEr
             "node {to} is not ready to lead: it is more than {LAG_MAX} entries behind, does not respond, or is still becoming a voter"
         )));
     }
-    group.handing_over.fetch_max(raft_metrics.vote.leader_id.term, Ordering::SeqCst);
-    let started = replica.gate.call(replica.raft.trigger().transfer_leader(target)).await;
+    group.last_transfer_term.fetch_max(raft_metrics.vote.leader_id.term, Ordering::SeqCst);
+    let started = replica.core_gate.call(replica.raft.trigger().transfer_leader(target)).await;
     started.map_err(|e| ChangeError::Unavailable(e.to_string()))?;
     let mut leadership = group.leadership.subscribe();
     let limit = group.timing.election_max * 2;
     let target_leads = leadership.wait_for(|current| current.leader.as_ref().is_some_and(|leader| leader.node == to));
     let has_succeeded = tokio::time::timeout(limit, target_leads).await.is_ok_and(|outcome| outcome.is_ok());
-    metrics::transferred(group.partition, has_succeeded);
+    metrics::count_leadership_transfer(group.partition, has_succeeded);
     if !has_succeeded {
         // openraft cannot cancel a transfer. The old leader accepts no writes and sends no heartbeats until the other
         // replicas elect a leader, which takes one election timeout.
@@ -66,9 +66,9 @@ pub(crate) async fn transfer(group: &GroupInner, to: u64) -> Result<(), ChangeEr
 
 /// Restarts the replica if it leads in `term`. openraft cannot step down, but a restarted replica is never the leader.
 pub(crate) async fn end_term(group: &GroupInner, term: u64) -> Result<(), ChangeError> {
-    let replica = group.replica().map_err(ChangeError::Unavailable)?;
+    let replica = group.running_replica().map_err(ChangeError::Unavailable)?;
     let raft_metrics = replica.raft_metrics();
-    if leads(&raft_metrics) && raft_metrics.vote.leader_id.term == term {
+    if is_elected_leader(&raft_metrics) && raft_metrics.vote.leader_id.term == term {
         tracing::warn!(partition = group.partition, term, "restarting the replica to end its term");
         // The replica's supervisor task notices that openraft has stopped, and reopens the replica.
         replica.stop_core().await;

@@ -15,25 +15,25 @@ use prost::Message;
 use tonic::metadata::{MetadataMap, MetadataValue};
 
 use crate::files::write_atomically;
-use crate::types::node_of;
+use crate::types::node_of_replica;
 use crate::wire::Counters;
 
 pub(crate) const FILE: &str = "COUNTERS";
 const HEADER: &str = "bosingak-counters-bin";
 
-pub(crate) const OUTDATED: &str = "this node was started on an older copy of its data, and may have lost acknowledged \
+pub(crate) const OUTDATED_COPY_ERROR: &str = "this node was started on an older copy of its data, and may have lost acknowledged \
     writes. Move the directory aside, start the node with cluster.join = true, and run `bosingak cluster replace-node`";
 
 /// This node's knowledge of the counters of all data directories.
 #[derive(Debug, Default)]
-pub(crate) struct KnownCounters {
+pub(crate) struct DirectoryCounters {
     /// The id under which `latest` has the counter of this node's directory, or 0 while the node belongs to no cluster.
     /// Its upper 32 bits are the node's id.
-    pub(crate) own_key: AtomicU64,
+    pub(crate) own_directory_id: AtomicU64,
     pub(crate) latest: Mutex<Counters>,
 }
 
-impl KnownCounters {
+impl DirectoryCounters {
     /// Takes the higher values of a peer. If the peer knows a higher value for this node's directory, marks the
     /// directory as outdated.
     pub(crate) fn merge(&self, theirs: Counters) {
@@ -42,7 +42,7 @@ impl KnownCounters {
             let known = latest.values.entry(key).or_default();
             if value > *known {
                 *known = value;
-                latest.is_outdated |= key == self.own_key.load(Ordering::SeqCst);
+                latest.is_outdated |= key == self.own_directory_id.load(Ordering::SeqCst);
             }
         }
     }
@@ -50,7 +50,7 @@ impl KnownCounters {
     /// Adds the counters of `peer` to the headers of a stream. Those of all nodes could exceed the size limit.
     pub(crate) fn write_header(&self, peer: u64, headers: &mut MetadataMap) {
         let mut counters = self.latest.lock().clone();
-        counters.values.retain(|key, _| node_of(*key) == peer);
+        counters.values.retain(|key, _| node_of_replica(*key) == peer);
         headers.insert_bin(HEADER, MetadataValue::from_bytes(&counters.encode_to_vec()));
     }
 
@@ -70,7 +70,7 @@ pub(crate) fn read(dir: &Path) -> Result<Counters, String> {
     };
     let intact = bytes.split_last_chunk().filter(|(body, checksum)| crc32fast::hash(body).to_le_bytes() == **checksum);
     match intact.and_then(|(body, _)| Counters::decode(body).ok()) {
-        Some(counters) if counters.is_outdated => Err(OUTDATED.into()),
+        Some(counters) if counters.is_outdated => Err(OUTDATED_COPY_ERROR.into()),
         Some(counters) => Ok(counters),
         None => Err(format!("its file {FILE} is damaged")),
     }
@@ -102,8 +102,8 @@ mod tests {
             ("an older copy", counters(own_key, 6), true),
         ] {
             let mut headers = MetadataMap::new();
-            KnownCounters { latest: theirs.into(), ..Default::default() }.write_header(2, &mut headers);
-            let known = KnownCounters { own_key: own_key.into(), latest: counters(own_key, 5).into() };
+            DirectoryCounters { latest: theirs.into(), ..Default::default() }.write_header(2, &mut headers);
+            let known = DirectoryCounters { own_directory_id: own_key.into(), latest: counters(own_key, 5).into() };
             known.read_header(&headers);
             assert_eq!(known.latest.lock().is_outdated, is_outdated, "{what}");
         }

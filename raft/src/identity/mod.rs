@@ -1,8 +1,9 @@
 //! The identity of a data directory: its owner (the cluster and node that it was created for), whether it is complete,
-//! and the replicas from which this node has received messages, which the file `HEARD` lists.
+//! and the replicas from which this node has received messages, which the file `HEARD_FILE` lists.
 //!
-//! `NODE` names the owner and is written last. If it exists, everything else existed too, so a missing part was lost or
-//! is on an unmounted volume. A node that started without that part would forget its votes and acknowledged entries.
+//! `NODE_FILE` names the owner and is written last. If it exists, everything else existed too, so a missing part was
+//! lost or is on an unmounted volume. A node that started without that part would forget its votes and acknowledged
+//! entries.
 
 pub(crate) mod cluster_id;
 pub(crate) mod counters;
@@ -16,112 +17,118 @@ use std::time::Duration;
 use parking_lot::{Mutex, RwLock};
 
 use crate::error::Error;
-use crate::files::{checksummed, make_dir, read_text, sync_dir, write_atomically};
+use crate::files::{checksummed, create_dir_durably, read_text_if_exists, sync_dir, write_atomically};
 use crate::store::GroupDir;
-use crate::types::partition_of;
+use crate::types::partition_of_log_group;
 
 /// Format version of the whole directory. A newer one is rejected. An older one would be converted here.
 const FORMAT: u32 = 1;
 
-pub(crate) const NODE: &str = "NODE";
-const HEARD: &str = "HEARD";
-/// How long a message waits for an earlier write of `HEARD`. The wait is short because it occupies a thread, and the
-/// sender repeats a rejected message.
+pub(crate) const NODE_FILE: &str = "NODE";
+const HEARD_FILE: &str = "HEARD";
+/// How long a message waits for an earlier write of `HEARD_FILE`. The wait is short because it occupies a thread, and
+/// the sender repeats a rejected message.
 const HEARD_WAIT_MAX: Duration = Duration::from_millis(200);
 /// The folder of a backup that holds the rows of its partitions. No node starts on a directory that has it.
-pub const PARTITIONS: &str = "partitions";
+pub const BACKUP_PARTITIONS_DIR: &str = "partitions";
 /// Present while a restore writes the directory.
-pub(crate) const RESTORING: &str = "RESTORING";
+pub(crate) const RESTORING_MARKER_FILE: &str = "RESTORING";
 
-/// Prefix of the last line of `NODE`, which holds the checksum of the other lines. Older files have no such line.
-const CHECKSUM: &str = "checksum ";
+/// Prefix of the last line of `NODE_FILE`, which holds the checksum of the other lines. Older files have no such line.
+const CHECKSUM_PREFIX: &str = "checksum ";
 
 /// The data directory, locked by this process.
-pub(crate) struct Identity {
+pub(crate) struct DataDirectory {
     dir: PathBuf,
     partitions: u32,
-    /// The content to write to `NODE`, if that file does not exist yet.
+    /// The content to write to `NODE_FILE`, if that file does not exist yet.
     unwritten_node_file: Option<String>,
     /// The ids of the replicas from which this node has ever received a message.
-    heard: RwLock<HashSet<u64>>,
-    /// The file `HEARD`, which stores those ids.
+    known_senders: RwLock<HashSet<u64>>,
+    /// The file `HEARD_FILE`, which stores those ids.
     heard_file: Mutex<File>,
     _lock: File,
 }
 
-impl Identity {
-    /// Opens the directory. Rejects it if the cluster, node, format or partition count differs, or if `HEARD` or the
-    /// log is missing. Call [`finish_opening`](Self::finish_opening) once the log is open.
+impl DataDirectory {
+    /// Opens the directory. Rejects it if the cluster, node, format or partition count differs, or if `HEARD_FILE` or
+    /// the log is missing. Call [`finish_opening`](Self::finish_opening) once the log is open.
     pub(crate) fn open(dir: &Path, cluster: &str, node: u64, partitions: u32) -> Result<Self, Error> {
         match reason_not_to_start(dir) {
-            Some(reason) => Err(Error::Foreign { dir: dir.to_owned(), reason: reason.into() }),
-            None => Self::open_unchecked(dir, cluster, node, partitions),
+            Some(reason) => Err(Error::UnusableDirectory { dir: dir.to_owned(), reason: reason.into() }),
+            None => Self::open_allowing_restore(dir, cluster, node, partitions),
         }
     }
 
     /// Like [`open`](Self::open), but also accepts a directory that is being restored.
-    pub(crate) fn open_unchecked(dir: &Path, cluster: &str, node: u64, partitions: u32) -> Result<Self, Error> {
+    pub(crate) fn open_allowing_restore(dir: &Path, cluster: &str, node: u64, partitions: u32) -> Result<Self, Error> {
         let io = |what: &str| {
             let what = format!("{what} in {}", dir.display());
             move |e| Error::io(what, e)
         };
-        let foreign = |reason: String| Error::Foreign { dir: dir.to_owned(), reason };
-        make_dir(dir).map_err(io("create the data directory"))?;
+        let unusable = |reason: String| Error::UnusableDirectory { dir: dir.to_owned(), reason };
+        create_dir_durably(dir).map_err(io("create the data directory"))?;
         let lock = File::create(dir.join("LOCK")).map_err(io("create LOCK"))?;
         match lock.try_lock() {
             Ok(()) => {}
-            Err(TryLockError::WouldBlock) => return Err(foreign("another process has it open".into())),
+            Err(TryLockError::WouldBlock) => return Err(unusable("another process has it open".into())),
             Err(TryLockError::Error(e)) => return Err(io("lock LOCK")(e)),
         }
         let ours = format!("format {FORMAT}\nnode {node}\npartitions {partitions}\ncluster {cluster}\n");
-        let unwritten_node_file = match read_text(&dir.join(NODE)).map_err(io("read NODE"))? {
+        let unwritten_node_file = match read_text_if_exists(&dir.join(NODE_FILE)).map_err(io("read NODE"))? {
             Some(content) => {
-                check_same_owner(&content, &ours).map_err(foreign)?;
-                check_node_file(&content).map_err(foreign)?;
+                check_same_owner(&content, &ours).map_err(unusable)?;
+                check_node_file(&content).map_err(unusable)?;
                 None
             }
-            None => Some(format!("{ours}{CHECKSUM}{:08x}\n", crc32fast::hash(ours.as_bytes()))),
+            None => Some(format!("{ours}{CHECKSUM_PREFIX}{:08x}\n", crc32fast::hash(ours.as_bytes()))),
         };
 
-        let path = dir.join(HEARD);
-        let text = match read_text(&path).map_err(io("read HEARD"))? {
+        let path = dir.join(HEARD_FILE);
+        let text = match read_text_if_exists(&path).map_err(io("read HEARD"))? {
             Some(text) => text,
-            None if unwritten_node_file.is_none() => return Err(incomplete(dir, HEARD)),
+            None if unwritten_node_file.is_none() => return Err(incomplete_directory_error(dir, HEARD_FILE)),
             None => String::new(),
         };
-        let (heard, complete_bytes) = parse_heard(&text).map_err(foreign)?;
+        let (heard, complete_bytes) = parse_heard(&text).map_err(unusable)?;
         let heard_file = OpenOptions::new().create(true).append(true).open(&path).map_err(io("open HEARD"))?;
         heard_file.set_len(complete_bytes as u64).map_err(io("truncate HEARD"))?;
         sync_dir(dir).map_err(io("sync the data directory"))?;
         let heard = RwLock::new(heard);
         let heard_file = Mutex::new(heard_file);
-        let identity =
-            Identity { dir: dir.to_owned(), partitions, unwritten_node_file, heard, heard_file, _lock: lock };
+        let identity = DataDirectory {
+            dir: dir.to_owned(),
+            partitions,
+            unwritten_node_file,
+            known_senders: heard,
+            heard_file,
+            _lock: lock,
+        };
         if identity.unwritten_node_file.is_none()
             && !crate::log::has_segments(&identity.log_dir()).map_err(io("list the log"))?
         {
-            return Err(incomplete(dir, "log"));
+            return Err(incomplete_directory_error(dir, "log"));
         }
         Ok(identity)
     }
 
-    /// Checks that every group in the log has its replica. In a new directory, writes `NODE` instead.
-    pub(crate) fn complete(&mut self, groups: &[u32]) -> Result<(), Error> {
+    /// Checks that every group in the log has its replica. In a new directory, writes `NODE_FILE` instead.
+    pub(crate) fn finish_opening(&mut self, groups: &[u32]) -> Result<(), Error> {
         let Some(text) = &self.unwritten_node_file else {
-            return match missing_state(&self.dir, self.partitions, groups)? {
-                Some(missing) => Err(incomplete(&self.dir, missing)),
+            return match first_missing_state_path(&self.dir, self.partitions, groups)? {
+                Some(missing) => Err(incomplete_directory_error(&self.dir, missing)),
                 None => Ok(()),
             };
         };
         if !groups.is_empty() {
             let reason = "it has a log, but the file NODE that names its owner is missing".into();
-            return Err(Error::Foreign { dir: self.dir.clone(), reason });
+            return Err(Error::UnusableDirectory { dir: self.dir.clone(), reason });
         }
         let io = |what: &'static str| move |e| Error::io(what, e);
         for partition in 0..self.partitions {
-            make_dir(&self.state_dir(partition)).map_err(io("create the directory of a partition"))?;
+            create_dir_durably(&self.state_dir(partition)).map_err(io("create the directory of a partition"))?;
         }
-        write_atomically(&self.dir, NODE, text.as_bytes()).map_err(io("write NODE"))?;
+        write_atomically(&self.dir, NODE_FILE, text.as_bytes()).map_err(io("write NODE"))?;
         self.unwritten_node_file = None;
         Ok(())
     }
@@ -139,65 +146,65 @@ impl Identity {
     ///
     /// A replica that lost its disk has forgotten its votes and acknowledged entries. This record lets its peers
     /// distinguish it from a new one.
-    pub(crate) fn knows_replica(&self, replica: u64) -> bool {
-        self.heard.read().contains(&replica)
+    pub(crate) fn has_heard_from_replica(&self, replica: u64) -> bool {
+        self.known_senders.read().contains(&replica)
     }
 
     /// Returns whether this node has ever received a message from any replica of `node`.
-    pub(crate) fn knows_node(&self, node: u64) -> bool {
-        let heard = self.heard.read();
-        heard.iter().any(|replica| crate::types::node_of(*replica) == node)
+    pub(crate) fn has_heard_from_node(&self, node: u64) -> bool {
+        let heard = self.known_senders.read();
+        heard.iter().any(|replica| crate::types::node_of_replica(*replica) == node)
     }
 
     /// Records durably that `replica` sent a message. Only the first call for a replica syncs. Fails with `WouldBlock`
     /// while an earlier record waits for the disk.
     pub(crate) fn record_sender(&self, replica: u64) -> io::Result<()> {
-        if self.knows_replica(replica) {
+        if self.has_heard_from_replica(replica) {
             return Ok(());
         }
-        crate::files::blocking(|| self.append_heard(replica))
+        crate::files::run_blocking_io(|| self.append_heard(replica))
     }
 
     fn append_heard(&self, replica: u64) -> io::Result<()> {
         let mut heard_file = self.heard_file.try_lock_for(HEARD_WAIT_MAX).ok_or(io::ErrorKind::WouldBlock)?;
-        if self.knows_replica(replica) {
+        if self.has_heard_from_replica(replica) {
             return Ok(());
         }
-        heard_file.write_all(checksummed::line(&replica.to_string()).as_bytes())?;
+        heard_file.write_all(checksummed::encode_line(&replica.to_string()).as_bytes())?;
         heard_file.sync_data()?;
-        self.heard.write().insert(replica);
+        self.known_senders.write().insert(replica);
         Ok(())
     }
 }
 
 /// Returns the first missing path under `state` of a data directory. Every partition needs a directory, and every group
 /// in the log needs the file `CURRENT`, which names its replica and store.
-pub(crate) fn missing_state(data: &Path, partitions: u32, groups: &[u32]) -> Result<Option<String>, Error> {
+pub(crate) fn first_missing_state_path(data: &Path, partitions: u32, groups: &[u32]) -> Result<Option<String>, Error> {
     for partition in 0..partitions {
         let name = format!("state/{partition}");
         let dir = data.join(&name);
         if !dir.is_dir() {
             return Ok(Some(name));
         }
-        let in_log = groups.iter().any(|group| partition_of(*group) == partition);
-        if in_log && GroupDir::new(dir).read()?.is_none() {
+        let in_log = groups.iter().any(|group| partition_of_log_group(*group) == partition);
+        if in_log && GroupDir::new(dir).read_current_file()?.is_none() {
             return Ok(Some(format!("{name}/CURRENT")));
         }
     }
     Ok(None)
 }
 
-fn incomplete(dir: &Path, missing: impl Into<String>) -> Error {
-    Error::Incomplete { dir: dir.to_owned(), missing: missing.into() }
+fn incomplete_directory_error(dir: &Path, missing: impl Into<String>) -> Error {
+    Error::IncompleteDirectory { dir: dir.to_owned(), missing: missing.into() }
 }
 
-/// Checks the last line break and the checksum of `NODE`.
+/// Checks the last line break and the checksum of `NODE_FILE`.
 fn check_node_file(content: &str) -> Result<(), String> {
     let Some(lines) = content.strip_suffix('\n') else {
         return Err("its file NODE ends in the middle of a line".into());
     };
     let last = lines.rfind('\n').map_or(0, |at| at + 1);
-    let Some(stored) = lines[last..].strip_prefix(CHECKSUM) else { return Ok(()) };
+    let Some(stored) = lines[last..].strip_prefix(CHECKSUM_PREFIX) else { return Ok(()) };
     let computed = format!("{:08x}", crc32fast::hash(&content.as_bytes()[..last]));
     if computed == stored {
         Ok(())
@@ -206,12 +213,12 @@ fn check_node_file(content: &str) -> Result<(), String> {
     }
 }
 
-/// Parses `HEARD`. Returns the replicas and the length of the complete lines. A partly written last line can be
+/// Parses `HEARD_FILE`. Returns the replicas and the length of the complete lines. A partly written last line can be
 /// ignored, because a message is accepted only after its sender's line is synced.
 fn parse_heard(text: &str) -> Result<(HashSet<u64>, usize), String> {
     let complete_bytes = text.rfind('\n').map_or(0, |end| end + 1);
     let replica = |line: &str| {
-        let number = checksummed::verify(line)?.parse().map_err(|_| format!("an invalid line {line:?}"))?;
+        let number = checksummed::verify_line(line)?.parse().map_err(|_| format!("an invalid line {line:?}"))?;
         Ok::<u64, String>(number)
     };
     let heard = text[..complete_bytes].lines().map(replica).collect::<Result<_, _>>();
@@ -224,7 +231,7 @@ pub(crate) mod offline {
 
     /// The owner of a data directory.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub(crate) struct Owner {
+    pub(crate) struct DirectoryOwner {
         pub(crate) cluster: String,
         pub(crate) node: u64,
         pub(crate) partitions: u32,
@@ -232,7 +239,7 @@ pub(crate) mod offline {
 
     /// Locks the directory like a node, without writing to it. Returns `None` if a node holds the lock, and
     /// `Some(None)` if there is no `LOCK` file because no node ever used the directory.
-    pub(crate) fn lock(dir: &Path) -> io::Result<Option<Option<File>>> {
+    pub(crate) fn try_lock_directory(dir: &Path) -> io::Result<Option<Option<File>>> {
         let file = match File::open(dir.join("LOCK")) {
             Ok(file) => file,
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Some(None)),
@@ -245,9 +252,10 @@ pub(crate) mod offline {
         }
     }
 
-    /// Parses `NODE`.
-    pub(crate) fn owner(dir: &Path) -> Result<Owner, String> {
-        let text = read_text(&dir.join(NODE)).map_err(|e| e.to_string())?.ok_or("there is no file NODE")?;
+    /// Parses `NODE_FILE`.
+    pub(crate) fn read_owner(dir: &Path) -> Result<DirectoryOwner, String> {
+        let text =
+            read_text_if_exists(&dir.join(NODE_FILE)).map_err(|e| e.to_string())?.ok_or("there is no file NODE")?;
         check_node_file(&text)?;
         let field = |name: &str| {
             let content = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
@@ -261,12 +269,12 @@ pub(crate) mod offline {
         let partitions =
             u32::try_from(number("partitions")?).ok().filter(|n| (1..=crate::types::PARTITIONS_MAX).contains(n));
         let partitions = partitions.ok_or("its file NODE has an invalid number of partitions")?;
-        Ok(Owner { cluster: field("cluster")?.to_owned(), node: number("node")?, partitions })
+        Ok(DirectoryOwner { cluster: field("cluster")?.to_owned(), node: number("node")?, partitions })
     }
 
-    /// Checks `HEARD`. Returns the length of its torn last line in bytes, or 0.
-    pub(crate) fn torn_heard_bytes(dir: &Path) -> Result<usize, String> {
-        let text = read_text(&dir.join(HEARD)).map_err(|e| e.to_string())?.unwrap_or_default();
+    /// Checks `HEARD_FILE`. Returns the length of its torn last line in bytes, or 0.
+    pub(crate) fn check_heard_file(dir: &Path) -> Result<usize, String> {
+        let text = read_text_if_exists(&dir.join(HEARD_FILE)).map_err(|e| e.to_string())?.unwrap_or_default();
         parse_heard(&text).map(|(_, complete_bytes)| text.len() - complete_bytes)
     }
 }
@@ -290,9 +298,9 @@ fn check_same_owner(content: &str, ours: &str) -> Result<(), String> {
 /// Returns the reason why a node must not start on `dir`, if it holds a backup or an unfinished restore. The node would
 /// treat it as empty or serve incomplete data.
 pub(crate) fn reason_not_to_start(dir: &Path) -> Option<&'static str> {
-    if dir.join(RESTORING).exists() {
+    if dir.join(RESTORING_MARKER_FILE).exists() {
         Some("a restore into it has not finished: run `bosingakd restore` again")
-    } else if dir.join(PARTITIONS).exists() && !dir.join("NODE").exists() {
+    } else if dir.join(BACKUP_PARTITIONS_DIR).exists() && !dir.join("NODE").exists() {
         Some("it holds a backup: `bosingakd restore` makes a data directory from it")
     } else {
         None
@@ -310,14 +318,14 @@ pub(crate) mod tests {
         dir: &Path,
         (cluster, node, partitions): (&str, u64, u32),
         groups: &[u32],
-    ) -> Result<Identity, Error> {
+    ) -> Result<DataDirectory, Error> {
         fs::create_dir_all(dir.join("log")).unwrap();
         fs::write(dir.join("log/segment-0000000001.log"), "").unwrap();
         for partition in 0..partitions {
             fs::create_dir_all(dir.join("state").join(partition.to_string())).unwrap();
         }
-        let mut identity = Identity::open(dir, cluster, node, partitions)?;
-        identity.complete(groups)?;
+        let mut identity = DataDirectory::open(dir, cluster, node, partitions)?;
+        identity.finish_opening(groups)?;
         Ok(identity)
     }
 
@@ -337,18 +345,18 @@ pub(crate) mod tests {
         assert!(refused(dir, "paris", 1, 4).contains(r#"cluster "berlin""#));
         assert!(refused(dir, "berlin", 2, 4).contains(r#"node "1""#));
         assert!(refused(dir, "berlin", 1, 8).contains(r#"partitions "4""#));
-        let newer = fs::read_to_string(dir.join(NODE)).unwrap().replace("format 1", "format 2");
-        fs::write(dir.join(NODE), newer).unwrap();
+        let newer = fs::read_to_string(dir.join(NODE_FILE)).unwrap().replace("format 1", "format 2");
+        fs::write(dir.join(NODE_FILE), newer).unwrap();
         assert!(refused(dir, "berlin", 1, 4).contains("newer version"));
     }
 
-    /// Fails if `NODE` or `HEARD` is read without checking its checksums.
+    /// Fails if `NODE_FILE` or `HEARD_FILE` is read without checking its checksums.
     #[test]
     fn every_flipped_bit_is_detected() {
         let dir = tempfile::tempdir().unwrap();
         let open = || open(dir.path(), ("berlin", 1, 4), &[]).map(drop);
         self::open(dir.path(), ("berlin", 1, 4), &[]).unwrap().record_sender(12).unwrap();
-        for name in [NODE, HEARD] {
+        for name in [NODE_FILE, HEARD_FILE] {
             let path = dir.path().join(name);
             let original = fs::read(&path).unwrap();
             for at in 0..original.len() {
@@ -359,10 +367,13 @@ pub(crate) mod tests {
                     // A flip that destroys a line break or the checksum prefix must be rejected or leave the values
                     // unchanged.
                     if open().is_ok() {
-                        let node = offline::owner(dir.path());
-                        assert_eq!(node.unwrap(), offline::Owner { cluster: "berlin".into(), node: 1, partitions: 4 });
-                        let torn = name == HEARD && at == original.len() - 1;
-                        let heard = Identity::open(dir.path(), "berlin", 1, 4).unwrap().knows_replica(12);
+                        let node = offline::read_owner(dir.path());
+                        assert_eq!(
+                            node.unwrap(),
+                            offline::DirectoryOwner { cluster: "berlin".into(), node: 1, partitions: 4 }
+                        );
+                        let torn = name == HEARD_FILE && at == original.len() - 1;
+                        let heard = DataDirectory::open(dir.path(), "berlin", 1, 4).unwrap().has_heard_from_replica(12);
                         assert!(heard || torn, "{name}, byte {at}, bit {bit}");
                     }
                     fs::write(&path, &original).unwrap();
@@ -376,14 +387,14 @@ pub(crate) mod tests {
     fn files_without_checksums_are_read_and_a_directory_without_its_owner_is_not() {
         let dir = tempfile::tempdir().unwrap();
         let at = |name: &str| dir.path().join(name);
-        fs::write(at(NODE), "format 1\nnode 1\npartitions 4\ncluster berlin\n").unwrap();
-        fs::write(at(HEARD), "12\n").unwrap();
+        fs::write(at(NODE_FILE), "format 1\nnode 1\npartitions 4\ncluster berlin\n").unwrap();
+        fs::write(at(HEARD_FILE), "12\n").unwrap();
         let identity = open(dir.path(), ("berlin", 1, 4), &[]).unwrap();
-        assert!(identity.knows_replica(12));
+        assert!(identity.has_heard_from_replica(12));
         drop(identity);
-        fs::write(at(NODE), "format 1\nnode 1\npartitions 4\ncluster berlin").unwrap();
+        fs::write(at(NODE_FILE), "format 1\nnode 1\npartitions 4\ncluster berlin").unwrap();
         assert!(refused(dir.path(), "berlin", 1, 4).contains("middle of a line"));
-        fs::remove_file(at(NODE)).unwrap();
+        fs::remove_file(at(NODE_FILE)).unwrap();
         let unowned = open(dir.path(), ("berlin", 1, 4), &[1 << 10]).map(drop).unwrap_err();
         assert!(unowned.to_string().contains("names its owner"), "{unowned}");
         // An interrupted first start leaves an empty log.
@@ -400,13 +411,17 @@ pub(crate) mod tests {
     #[test]
     fn known_replicas_survive_a_restart_and_a_torn_line_is_dropped() {
         let dir = tempfile::tempdir().unwrap();
-        let open = || Identity::open(dir.path(), "berlin", 1, 4).unwrap();
+        let open = || DataDirectory::open(dir.path(), "berlin", 1, 4).unwrap();
         open().record_sender(12).unwrap();
-        fs::write(dir.path().join(HEARD), "12\n34").unwrap();
+        fs::write(dir.path().join(HEARD_FILE), "12\n34").unwrap();
         let identity = open();
-        assert!(identity.knows_replica(12) && !identity.knows_replica(3) && !identity.knows_replica(34));
+        assert!(
+            identity.has_heard_from_replica(12)
+                && !identity.has_heard_from_replica(3)
+                && !identity.has_heard_from_replica(34)
+        );
         identity.record_sender(56).unwrap();
         drop(identity);
-        assert!(open().knows_replica(56));
+        assert!(open().has_heard_from_replica(56));
     }
 }

@@ -75,7 +75,7 @@ impl Frame<'_> {
 }
 
 /// Appends a record to `buf`; `body` writes what follows the head.
-pub fn put(buf: &mut Vec<u8>, seed: &Hasher, gid: u32, kind: RecordKind, body: impl FnOnce(&mut Vec<u8>)) {
+pub fn append_record(buf: &mut Vec<u8>, seed: &Hasher, gid: u32, kind: RecordKind, body: impl FnOnce(&mut Vec<u8>)) {
     let start = buf.len();
     buf.extend_from_slice(&[0; 8]);
     buf.extend_from_slice(&gid.to_le_bytes());
@@ -114,7 +114,7 @@ pub fn parse<'a>(bytes: &'a [u8], seed: &Hasher) -> Result<Frame<'a>, &'static s
 ///
 /// This distinguishes corruption from a torn last write. A batch record is written only after the sync that it reports
 /// has returned, so no such record can follow a torn write.
-pub fn durable_beyond(bytes: &[u8], from: usize, seed: &Hasher) -> bool {
+pub fn was_durable_beyond(bytes: &[u8], from: usize, seed: &Hasher) -> bool {
     let mut pattern = [0; 9];
     pattern[..4].copy_from_slice(&BATCH_BODY_BYTES.to_le_bytes());
     pattern[4..8].copy_from_slice(&NO_GROUP.to_le_bytes());
@@ -164,12 +164,12 @@ impl Record {
         let record = match kind {
             RecordKind::Batch => body.try_into().ok().map(|b| Record::Batch(u64::from_le_bytes(b))),
             RecordKind::Header => return Ok(Record::Header(MarksRecord::decode_all(body)?)),
-            RecordKind::Entry => log_id(body).map(Record::Entry),
-            RecordKind::Rewrite => log_id(body).map(Record::Rewrite),
-            RecordKind::Vote => vote(body).map(Record::Vote),
-            RecordKind::Truncate => optional_log_id(body).map(Record::Truncate),
-            RecordKind::Purge => log_id(body).map(Record::Purge),
-            RecordKind::Committed => optional_log_id(body).map(Record::Committed),
+            RecordKind::Entry => decode_log_id(body).map(Record::Entry),
+            RecordKind::Rewrite => decode_log_id(body).map(Record::Rewrite),
+            RecordKind::Vote => decode_vote(body).map(Record::Vote),
+            RecordKind::Truncate => decode_optional_log_id(body).map(Record::Truncate),
+            RecordKind::Purge => decode_log_id(body).map(Record::Purge),
+            RecordKind::Committed => decode_optional_log_id(body).map(Record::Committed),
             RecordKind::Forget => Some(Record::Forget),
         };
         record.ok_or_else(|| format!("{kind:?} record of {} bytes", body.len()))
@@ -201,7 +201,7 @@ pub fn put_entry(buf: &mut Vec<u8>, entry: &Entry) {
 
 /// Reads the body of an entry; its payload shares `body`'s memory.
 pub fn decode_entry(body: Bytes) -> Result<Entry, String> {
-    let log_id = log_id(&body).ok_or("entry too short")?;
+    let log_id = decode_log_id(&body).ok_or("entry too short")?;
     let kind = *body.get(LOG_ID_BYTES).ok_or("entry too short")?;
     let rest = body.slice(LOG_ID_BYTES + 1..);
     let payload = match kind {
@@ -231,18 +231,18 @@ pub fn put_vote(buf: &mut Vec<u8>, vote: &Vote) {
 }
 
 /// Decodes a log id. Rejects the index `u64::MAX`, because the next index would overflow.
-fn log_id(body: &[u8]) -> Option<LogId> {
+fn decode_log_id(body: &[u8]) -> Option<LogId> {
     let body = body.get(..LOG_ID_BYTES)?;
     let index = Some(u64_at(body, 8)).filter(|index| *index != u64::MAX)?;
     Some(types::log_id(u64_at(body, 0), index))
 }
 
 /// Returns `None` if `body` is neither empty nor a log id.
-fn optional_log_id(body: &[u8]) -> Option<Option<LogId>> {
-    if body.is_empty() { Some(None) } else { log_id(body).map(Some) }
+fn decode_optional_log_id(body: &[u8]) -> Option<Option<LogId>> {
+    if body.is_empty() { Some(None) } else { decode_log_id(body).map(Some) }
 }
 
-fn vote(body: &[u8]) -> Option<Vote> {
+fn decode_vote(body: &[u8]) -> Option<Vote> {
     let body: &[u8; 17] = body.try_into().ok()?;
     let leader_id = LeaderId { term: u64_at(body, 0), voted_for: u64_at(body, 8) };
     (body[16] <= 1).then_some(Vote { leader_id, committed: body[16] == 1 })

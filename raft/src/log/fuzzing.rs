@@ -20,17 +20,17 @@ use super::recover::{self, RecoveredLog, Replay};
 use super::segment::{self, PREAMBLE_BYTES, Segment};
 
 /// Record bodies. The first byte is the kind.
-pub const RECORDS: Target = Target::new("raft-log-records", records);
+pub const RECORDS: Target = Target::new("raft-log-records", fuzz_record);
 
 /// A log of several segments, with arbitrary records that have valid checksums, and a torn tail.
-pub const SEGMENTS: Target = Target::new("raft-log-segments", segments).rounds(3_000).allocates(4 << 20);
+pub const SEGMENTS: Target = Target::new("raft-log-segments", fuzz_segments).rounds(3_000).allocates(4 << 20);
 
 /// One segment of arbitrary bytes. Only the checksum and the size in its preamble are made valid.
-pub const FILE: Target = Target::new("raft-log-file", file).rounds(5_000).allocates(1 << 20);
+pub const FILE: Target = Target::new("raft-log-file", fuzz_segment_file).rounds(5_000).allocates(1 << 20);
 
 const SEGMENT_BYTES: u64 = 8 << 10;
 
-fn records(input: &[u8]) -> bool {
+fn fuzz_record(input: &[u8]) -> bool {
     let Some((kind, body)) = input.split_first() else { return false };
     let record = Record::decode(&Frame { gid: 5, kind: *kind, body });
     if let Ok(Record::Header(groups)) = &record {
@@ -82,18 +82,18 @@ pub(crate) struct ScriptRecord {
 }
 
 /// Appends a record with any kind byte and a valid checksum.
-fn put(buf: &mut Vec<u8>, seed: &Hasher, gid: u32, kind: u8, body: &[u8]) {
+fn append_raw_record(buf: &mut Vec<u8>, seed: &Hasher, gid: u32, kind: u8, body: &[u8]) {
     let start = buf.len();
-    frame::put(buf, seed, gid, RecordKind::Forget, |buf| buf.extend_from_slice(body));
+    frame::append_record(buf, seed, gid, RecordKind::Forget, |buf| buf.extend_from_slice(body));
     buf[start + 12] = kind;
     let mut crc = seed.clone();
     crc.update(&buf[start + 4..]);
     buf[start..start + 4].copy_from_slice(&crc.finalize().to_le_bytes());
 }
 
-fn segments(input: &[u8]) -> bool {
+fn fuzz_segments(input: &[u8]) -> bool {
     let Ok(script) = Script::decode(input) else { return false };
-    let disk = Disk::default();
+    let disk = MemoryDisk::default();
     let dir = Path::new("log");
     let mut replay = Replay::new(4 * SEGMENT_BYTES);
     let mut end = 0;
@@ -113,11 +113,11 @@ fn segments(input: &[u8]) -> bool {
         let mut at = begin;
         if let Some(header) = &script_segment.header {
             at = PREAMBLE_BYTES;
-            put(&mut buf, &segment.seed, frame::NO_GROUP, RecordKind::Header as u8, header);
+            append_raw_record(&mut buf, &segment.checksum_seed, frame::NO_GROUP, RecordKind::Header as u8, header);
         }
         for record in &script_segment.records {
             let before = buf.len();
-            put(&mut buf, &segment.seed, record.gid, record.kind as u8, &record.body);
+            append_raw_record(&mut buf, &segment.checksum_seed, record.gid, record.kind as u8, &record.body);
             if at + buf.len() as u64 > SEGMENT_BYTES {
                 buf.truncate(before);
                 break;
@@ -132,23 +132,23 @@ fn segments(input: &[u8]) -> bool {
             break;
         }
     }
-    if let Some(last) = disk.last() {
+    if let Some(last) = disk.last_path() {
         let tail = &script.tail[..script.tail.len().min((SEGMENT_BYTES - end) as usize)];
         let file = disk.open(&last).expect("it is there");
         file.write_all_at(tail, end).expect("memory");
     }
-    settled(&disk, dir)
+    check_recovery(&disk, dir)
 }
 
 /// Returns whether recovery accepts the log. If so, asserts that every entry is readable and that a second recovery
 /// finds the same.
-fn settled(disk: &Disk, dir: &Path) -> bool {
+fn check_recovery(disk: &MemoryDisk, dir: &Path) -> bool {
     let Ok(first) = recover::recover(disk, dir, SEGMENT_BYTES) else { return false };
     for (gid, (marks, locations)) in &first.groups {
-        for index in marks.first..marks.next() {
+        for index in marks.first_index..marks.next_index() {
             let location = locations.get(index).expect("no entry is missing");
             let segment = first.segments.iter().find(|segment| segment.seq == location.seq).expect("its segment");
-            let body = segment.read(*gid, location).expect("an entry that was read once");
+            let body = segment.read_record_body(*gid, location).expect("an entry that was read once");
             if let Ok(entry) = frame::decode_entry(body) {
                 assert_eq!(entry.log_id.index, index);
             }
@@ -158,16 +158,16 @@ fn settled(disk: &Disk, dir: &Path) -> bool {
     let marks = |of: &RecoveredLog| -> BTreeMap<u32, GroupMarks> {
         of.groups.iter().map(|(gid, (marks, _))| (*gid, marks.clone())).collect()
     };
-    assert_eq!((marks(&first), first.end), (marks(&second), second.end));
+    assert_eq!((marks(&first), first.end_offset), (marks(&second), second.end_offset));
     let Some(last) = first.segments.last() else { return false };
-    let mut bytes = vec![0; (last.bytes - first.end) as usize];
-    last.file.read_exact_at(&mut bytes, first.end).expect("memory");
+    let mut bytes = vec![0; (last.file_bytes - first.end_offset) as usize];
+    last.file.read_exact_at(&mut bytes, first.end_offset).expect("memory");
     assert!(bytes.iter().all(|byte| *byte == 0), "nothing is left behind the end");
     true
 }
 
-fn file(input: &[u8]) -> bool {
-    let disk = Disk::default();
+fn fuzz_segment_file(input: &[u8]) -> bool {
+    let disk = MemoryDisk::default();
     let dir = Path::new("log");
     let mut bytes = input[..input.len().min(SEGMENT_BYTES as usize)].to_vec();
     if bytes.len() < PREAMBLE_BYTES as usize {
@@ -188,57 +188,57 @@ fn file(input: &[u8]) -> bool {
     let mut bytes = vec![0; SEGMENT_BYTES as usize];
     segment.file.read_exact_at(&mut bytes, 0).expect("memory");
     let mut at = PREAMBLE_BYTES as usize;
-    while at < found.end as usize {
-        let frame = frame::parse(&bytes[at..found.end as usize], &segment.seed).expect("a whole frame");
+    while at < found.end_offset as usize {
+        let frame = frame::parse(&bytes[at..found.end_offset as usize], &segment.checksum_seed).expect("a whole frame");
         at += FRAME_HEAD_BYTES + frame.body.len();
     }
-    assert!(at == found.end as usize && at <= written);
-    settled(&disk, dir)
+    assert!(at == found.end_offset as usize && at <= written);
+    check_recovery(&disk, dir)
 }
 
 type Contents = Arc<Mutex<Vec<u8>>>;
 
 /// A disk in memory.
 #[derive(Clone, Debug, Default)]
-struct Disk(Arc<Mutex<BTreeMap<PathBuf, Contents>>>);
+struct MemoryDisk(Arc<Mutex<BTreeMap<PathBuf, Contents>>>);
 
 #[derive(Debug)]
 struct MemoryFile(Arc<Mutex<Vec<u8>>>);
 
-impl Disk {
+impl MemoryDisk {
     fn put(&self, path: &Path, bytes: Vec<u8>) {
         self.0.lock().insert(path.to_owned(), Arc::new(Mutex::new(bytes)));
     }
 
-    fn last(&self) -> Option<PathBuf> {
+    fn last_path(&self) -> Option<PathBuf> {
         self.0.lock().keys().next_back().cloned()
     }
 }
 
-fn missing() -> io::Error {
+fn not_found_error() -> io::Error {
     io::ErrorKind::NotFound.into()
 }
 
-impl LogIo for Disk {
+impl LogIo for MemoryDisk {
     fn create(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn LogFile>> {
         self.put(path, vec![0; bytes as usize]);
         self.open(path)
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn LogFile>> {
-        let file = self.0.lock().get(path).cloned().ok_or_else(missing)?;
+        let file = self.0.lock().get(path).cloned().ok_or_else(not_found_error)?;
         Ok(Box::new(MemoryFile(file)))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let mut files = self.0.lock();
-        let file = files.remove(from).ok_or_else(missing)?;
+        let file = files.remove(from).ok_or_else(not_found_error)?;
         files.insert(to.to_owned(), file);
         Ok(())
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        self.0.lock().remove(path).map(drop).ok_or_else(missing)
+        self.0.lock().remove(path).map(drop).ok_or_else(not_found_error)
     }
 
     fn sync_dir(&self, _: &Path) -> io::Result<()> {
@@ -359,7 +359,7 @@ mod tests {
     #[test]
     fn a_header_size_beyond_the_log_is_rejected() {
         let mut header = Vec::new();
-        let marks = GroupMarks { last: Some(log_id(1, 1 << 40)), ..GroupMarks::default() };
+        let marks = GroupMarks { last_log_id: Some(log_id(1, 1 << 40)), ..GroupMarks::default() };
         MarksRecord::encode_all([(1, &marks)].into_iter(), &mut header);
         let far = ScriptSegment { header: Some(header), ..ScriptSegment::default() };
         let early = ScriptSegment { previous_end: Some(7), ..ScriptSegment::default() };
@@ -372,7 +372,7 @@ mod tests {
     /// Fails if garbage is accepted as a record, or if damage to durable bytes is taken for the end of the log.
     #[test]
     fn any_file_is_read_or_refused() {
-        let disk = Disk::default();
+        let disk = MemoryDisk::default();
         let dir = Path::new("log");
         let spare = dir.join("spare");
         let space = disk.create(&spare, SEGMENT_BYTES).unwrap();
@@ -387,9 +387,9 @@ mod tests {
         let crc = crc.finalize();
         let seed = Hasher::new_with_initial(crc);
         bytes.truncate(PREAMBLE_BYTES as usize);
-        put(&mut bytes, &seed, frame::NO_GROUP, RecordKind::Header as u8, &[]);
+        append_raw_record(&mut bytes, &seed, frame::NO_GROUP, RecordKind::Header as u8, &[]);
         for one in [entry(1, 0), entry(1, 1), entry(2, 0)] {
-            put(&mut bytes, &seed, one.gid, one.kind as u8, &one.body);
+            append_raw_record(&mut bytes, &seed, one.gid, one.kind as u8, &one.body);
         }
         fuzz::sweep(&FILE, &[bytes]);
     }

@@ -10,21 +10,21 @@ use super::io::{FileIo, LogIo};
 use super::marks::{GroupMarks, MarksRecord};
 use super::segment::{PREAMBLE_BYTES, Segment, file_name};
 use super::{Entry, Vote};
-use crate::golden::{area, membership};
+use crate::golden::{golden_folder, sample_membership};
 use crate::types::{Payload, log_id};
 
-fn vote() -> Vote {
+fn sample_vote() -> Vote {
     Vote { leader_id: LeaderId { term: 7, voted_for: 9 << 32 | 1 }, committed: true }
 }
 
-fn marks() -> GroupMarks {
+fn sample_marks() -> GroupMarks {
     let committed = Some(log_id(7, 40));
     let purged = Some(log_id(6, 30));
     let last = Some(log_id(7, 41));
-    GroupMarks { vote: Some(vote()), committed, purged, last, first: 31 }
+    GroupMarks { vote: Some(sample_vote()), committed, purged, last_log_id: last, first_index: 31 }
 }
 
-fn entries() -> [(&'static str, Entry); 3] {
+fn sample_entries() -> [(&'static str, Entry); 3] {
     [
         ("entry-blank", Entry { log_id: log_id(7, 41), payload: EntryPayload::Blank }),
         (
@@ -34,45 +34,45 @@ fn entries() -> [(&'static str, Entry); 3] {
                 payload: EntryPayload::Normal(Payload(Bytes::from_static(b"\x00\xffbytes"))),
             },
         ),
-        ("entry-membership", Entry { log_id: log_id(7, 43), payload: EntryPayload::Membership(membership()) }),
+        ("entry-membership", Entry { log_id: log_id(7, 43), payload: EntryPayload::Membership(sample_membership()) }),
     ]
 }
 
 /// Fails if the number or body of a record kind changes, or the range that the checksum covers.
 #[test]
 fn records_are_read_and_written_the_same() {
-    let mut golden = area("log");
+    let mut golden = golden_folder("log");
     let seed = Hasher::new_with_initial(0x0123_4567);
     let mut check = |name: &str, gid: u32, kind: RecordKind, record: Option<Record>, body: &dyn Fn(&mut Vec<u8>)| {
-        let mut today = Vec::new();
-        frame::put(&mut today, &seed, gid, kind, body);
-        let kept = golden.bytes(name, &today);
-        let frame = frame::parse(&kept, &seed).unwrap();
-        assert_eq!((frame.gid, frame.kind, frame.size()), (gid, kind as u8, kept.len()), "{name}");
+        let mut current_bytes = Vec::new();
+        frame::append_record(&mut current_bytes, &seed, gid, kind, body);
+        let golden_bytes = golden.bytes(name, &current_bytes);
+        let frame = frame::parse(&golden_bytes, &seed).unwrap();
+        assert_eq!((frame.gid, frame.kind, frame.size()), (gid, kind as u8, golden_bytes.len()), "{name}");
         if let Some(record) = record {
             assert_eq!(Record::decode(&frame).unwrap(), record, "{name}");
         }
-        kept
+        golden_bytes
     };
-    for (name, entry) in entries() {
+    for (name, entry) in sample_entries() {
         for (kind, record) in
             [(RecordKind::Entry, Record::Entry(entry.log_id)), (RecordKind::Rewrite, Record::Rewrite(entry.log_id))]
         {
             let name = if kind == RecordKind::Entry { name.to_owned() } else { format!("rewrite-{name}") };
-            let kept = check(&name, 5, kind, Some(record), &|buf| frame::put_entry(buf, &entry));
-            let back = frame::decode_entry(Bytes::from(kept).slice(FRAME_HEAD_BYTES..)).unwrap();
-            assert_eq!(back, entry, "{name}");
+            let golden_bytes = check(&name, 5, kind, Some(record), &|buf| frame::put_entry(buf, &entry));
+            let decoded = frame::decode_entry(Bytes::from(golden_bytes).slice(FRAME_HEAD_BYTES..)).unwrap();
+            assert_eq!(decoded, entry, "{name}");
         }
     }
     let id = log_id(7, 41);
     let body = |buf: &mut Vec<u8>| buf.extend_from_slice(&0x1234u64.to_le_bytes());
     check("batch", NO_GROUP, RecordKind::Batch, Some(Record::Batch(0x1234)), &body);
-    let groups = vec![(5, marks()), (6, GroupMarks::default())];
+    let groups = vec![(5, sample_marks()), (6, GroupMarks::default())];
     let all = groups.clone();
     check("header", NO_GROUP, RecordKind::Header, Some(Record::Header(groups)), &|buf| {
         MarksRecord::encode_all(all.iter().map(|(gid, marks)| (*gid, marks)), buf);
     });
-    check("vote", 5, RecordKind::Vote, Some(Record::Vote(vote())), &|buf| frame::put_vote(buf, &vote()));
+    check("vote", 5, RecordKind::Vote, Some(Record::Vote(sample_vote())), &|buf| frame::put_vote(buf, &sample_vote()));
     check("truncate", 5, RecordKind::Truncate, Some(Record::Truncate(Some(id))), &|buf| {
         frame::put_optional_log_id(buf, Some(&id));
     });
@@ -90,28 +90,28 @@ fn records_are_read_and_written_the_same() {
 /// Fails if the segment preamble changes. The random nonce and the checksums that depend on it are masked.
 #[test]
 fn the_beginning_of_a_segment_is_read_and_written_the_same() {
-    let mut golden = area("segment");
+    let mut golden = golden_folder("segment");
     let dir = tempfile::tempdir().unwrap();
     let spare = dir.path().join("spare-1");
     let file = FileIo.create(&spare, 4_096).unwrap();
-    let groups = [(5, marks())];
+    let groups = [(5, sample_marks())];
     let groups = groups.iter().map(|(gid, marks)| (*gid, marks));
     let (segment, end) = Segment::create(&FileIo, dir.path(), (spare, file), 3, 0x1234, groups).unwrap();
-    let today = std::fs::read(&segment.path).unwrap();
-    let kept = golden.kept("begin", &today[..end as usize]);
-    let but_drawn = |bytes: &[u8]| {
+    let current_bytes = std::fs::read(&segment.path).unwrap();
+    let golden_bytes = golden.kept("begin", &current_bytes[..end as usize]);
+    let mask_random_bytes = |bytes: &[u8]| {
         let mut bytes = bytes[..end as usize].to_vec();
         [16..24, 40..44, 64..68].into_iter().for_each(|range: std::ops::Range<usize>| bytes[range].fill(0));
         bytes
     };
-    assert_eq!(but_drawn(&today), but_drawn(&kept));
+    assert_eq!(mask_random_bytes(&current_bytes), mask_random_bytes(&golden_bytes));
 
-    let mut whole = kept.clone();
+    let mut whole = golden_bytes.clone();
     whole.resize(4_096, 0);
     std::fs::write(dir.path().join(file_name(3)), &whole).unwrap();
     let segment = Segment::open(&FileIo, dir.path(), 3).unwrap();
-    assert_eq!((segment.seq, segment.bytes, segment.previous_end), (3, 4_096, 0x1234));
-    let frame = frame::parse(&kept[PREAMBLE_BYTES as usize..], &segment.seed).unwrap();
-    assert_eq!(Record::decode(&frame).unwrap(), Record::Header(vec![(5, marks())]));
+    assert_eq!((segment.seq, segment.file_bytes, segment.previous_end), (3, 4_096, 0x1234));
+    let frame = frame::parse(&golden_bytes[PREAMBLE_BYTES as usize..], &segment.checksum_seed).unwrap();
+    assert_eq!(Record::decode(&frame).unwrap(), Record::Header(vec![(5, sample_marks())]));
     golden.done();
 }

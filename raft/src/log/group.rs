@@ -20,7 +20,7 @@ pub struct SegmentUsage {
 /// The locations of a group's live entries, by index. Each takes twelve bytes.
 #[derive(Debug, Default)]
 pub struct EntryLocations {
-    first: u64,
+    first_index: u64,
     by_index: VecDeque<RecordLocation>,
     usage_by_segment: BTreeMap<u32, SegmentUsage>,
 }
@@ -30,56 +30,57 @@ impl EntryLocations {
     pub fn unwritten(first: u64, next: u64) -> EntryLocations {
         let count = usize::try_from(next.saturating_sub(first)).unwrap_or(usize::MAX);
         EntryLocations {
-            first,
+            first_index: first,
             by_index: std::iter::repeat_n(RecordLocation::UNWRITTEN, count).collect(),
             usage_by_segment: BTreeMap::new(),
         }
     }
 
     /// Returns the index after the last entry.
-    pub fn next(&self) -> u64 {
-        self.first + self.by_index.len() as u64
+    pub fn next_index(&self) -> u64 {
+        self.first_index + self.by_index.len() as u64
     }
 
     /// Returns the location of entry `index`, or `None` if there is no such entry.
     pub fn get(&self, index: u64) -> Option<RecordLocation> {
-        self.by_index.get(usize::try_from(index.checked_sub(self.first)?).ok()?).copied()
+        self.by_index.get(usize::try_from(index.checked_sub(self.first_index)?).ok()?).copied()
     }
 
     /// Appends an entry at `location`. The first entry may have any index.
     pub fn push(&mut self, index: u64, location: RecordLocation) {
         if self.by_index.is_empty() {
-            self.first = index;
+            self.first_index = index;
         }
-        assert_eq!(index, self.next(), "entries are consecutive");
+        assert_eq!(index, self.next_index(), "entries are consecutive");
         self.by_index.push_back(location);
-        self.pin(location);
+        self.add_segment_usage(location);
     }
 
     /// Moves entry `index` to `location`.
     pub fn set(&mut self, index: u64, location: RecordLocation) {
-        let Some(position) = index.checked_sub(self.first).and_then(|position| usize::try_from(position).ok()) else {
+        let Some(position) = index.checked_sub(self.first_index).and_then(|position| usize::try_from(position).ok())
+        else {
             return;
         };
         let Some(stored) = self.by_index.get_mut(position) else { return };
         let old = std::mem::replace(stored, location);
-        self.unpin(old);
-        self.pin(location);
+        self.subtract_segment_usage(old);
+        self.add_segment_usage(location);
     }
 
     /// Keeps only the entries `first..next`.
     pub fn trim(&mut self, first: u64, next: u64) {
-        while self.first < first {
+        while self.first_index < first {
             let Some(location) = self.by_index.pop_front() else { break };
-            self.first += 1;
-            self.unpin(location);
+            self.first_index += 1;
+            self.subtract_segment_usage(location);
         }
-        while self.next() > next {
+        while self.next_index() > next {
             let Some(location) = self.by_index.pop_back() else { break };
-            self.unpin(location);
+            self.subtract_segment_usage(location);
         }
         if self.by_index.is_empty() {
-            self.first = first;
+            self.first_index = first;
         }
     }
 
@@ -91,11 +92,11 @@ impl EntryLocations {
     /// Returns the live entries in segment `seq`.
     pub fn in_segment(&self, seq: u32) -> Vec<(u64, RecordLocation)> {
         let count = self.usage_by_segment.get(&seq).map_or(0, |usage| usage.entries);
-        let all = (self.first..).zip(self.by_index.iter().copied());
+        let all = (self.first_index..).zip(self.by_index.iter().copied());
         all.filter(|(_, location)| location.seq == seq).take(usize::try_from(count).unwrap_or(usize::MAX)).collect()
     }
 
-    fn pin(&mut self, location: RecordLocation) {
+    fn add_segment_usage(&mut self, location: RecordLocation) {
         if location != RecordLocation::UNWRITTEN {
             let usage = self.usage_by_segment.entry(location.seq).or_default();
             usage.entries += 1;
@@ -103,7 +104,7 @@ impl EntryLocations {
         }
     }
 
-    fn unpin(&mut self, location: RecordLocation) {
+    fn subtract_segment_usage(&mut self, location: RecordLocation) {
         if location != RecordLocation::UNWRITTEN
             && let Some(usage) = self.usage_by_segment.get_mut(&location.seq)
         {
@@ -125,14 +126,14 @@ pub struct GroupState {
     cache: VecDeque<Entry>,
     cache_bytes: usize,
     /// One past the last entry known to be durable.
-    durable_next: u64,
+    first_non_durable_index: u64,
 }
 
 impl GroupState {
     /// Creates the state after recovery: every entry is durable and the cache is empty.
     pub fn recovered(marks: GroupMarks, locations: EntryLocations) -> GroupState {
-        let durable_next = locations.next();
-        GroupState { marks, locations, durable_next, ..GroupState::default() }
+        let first_non_durable_index = locations.next_index();
+        GroupState { marks, locations, first_non_durable_index, ..GroupState::default() }
     }
 
     /// Appends entries, which the caller has checked with [`GroupMarks::append`].
@@ -146,9 +147,9 @@ impl GroupState {
     }
 
     /// Drops the entries that a truncation or purge has removed from the marks.
-    pub fn trim(&mut self) {
-        let first = self.marks.first;
-        let next = self.marks.next();
+    pub fn drop_removed_entries(&mut self) {
+        let first = self.marks.first_index;
+        let next = self.marks.next_index();
         self.locations.trim(first, next);
         while self.cache.front().is_some_and(|entry| entry.log_id.index < first) {
             self.evict_front();
@@ -157,27 +158,27 @@ impl GroupState {
             let entry = self.cache.pop_back().expect("looked at");
             self.cache_bytes -= entry_bytes(&entry);
         }
-        self.durable_next = self.durable_next.min(next);
+        self.first_non_durable_index = self.first_non_durable_index.min(next);
     }
 
     /// Records that entry `id` is durable at `location`.
     ///
     /// Does nothing if another entry replaced it during the write. That entry gets its own record.
     pub fn record_written(&mut self, id: LogId, location: RecordLocation) {
-        if self.cached(id.index).is_some_and(|entry| entry.log_id == id) {
+        if self.cached_entry(id.index).is_some_and(|entry| entry.log_id == id) {
             self.locations.set(id.index, location);
-            self.durable_next = self.durable_next.max(id.index + 1);
+            self.first_non_durable_index = self.first_non_durable_index.max(id.index + 1);
         }
     }
 
     /// Returns the first cached index. All later entries are cached too.
-    pub fn cache_first(&self) -> u64 {
-        self.cache.front().map_or(self.marks.next(), |entry| entry.log_id.index)
+    pub fn first_cached_index(&self) -> u64 {
+        self.cache.front().map_or(self.marks.next_index(), |entry| entry.log_id.index)
     }
 
     /// Returns the entry if it is cached.
-    pub fn cached(&self, index: u64) -> Option<&Entry> {
-        self.cache.get(usize::try_from(index.checked_sub(self.cache_first())?).ok()?)
+    pub fn cached_entry(&self, index: u64) -> Option<&Entry> {
+        self.cache.get(usize::try_from(index.checked_sub(self.first_cached_index())?).ok()?)
     }
 
     pub fn cache_bytes(&self) -> usize {
@@ -189,8 +190,12 @@ impl GroupState {
     /// Uncommitted entries stay unless `even_uncommitted` is set, because the state machine and the followers are about
     /// to read them.
     pub fn evict(&mut self, bytes: usize, even_uncommitted: bool) -> usize {
-        let committed_next = self.marks.committed.map_or(0, |id| id.index + 1);
-        let limit = if even_uncommitted { self.durable_next } else { self.durable_next.min(committed_next) };
+        let first_uncommitted_index = self.marks.committed.map_or(0, |id| id.index + 1);
+        let limit = if even_uncommitted {
+            self.first_non_durable_index
+        } else {
+            self.first_non_durable_index.min(first_uncommitted_index)
+        };
         let before = self.cache_bytes;
         while before - self.cache_bytes < bytes && self.cache.front().is_some_and(|entry| entry.log_id.index < limit) {
             self.evict_front();
@@ -200,21 +205,21 @@ impl GroupState {
 
     /// Panics unless the first four [invariants](super#invariants) of the log hold.
     pub fn check_invariants(&self) {
-        let live = self.marks.first..self.marks.next();
-        assert_eq!(self.locations.first..self.locations.next(), live, "indexes with a location");
+        let live = self.marks.first_index..self.marks.next_index();
+        assert_eq!(self.locations.first_index..self.locations.next_index(), live, "indexes with a location");
 
         let mut recounted = EntryLocations::default();
         for (index, location) in live.clone().zip(&self.locations.by_index) {
             assert!(
-                *location != RecordLocation::UNWRITTEN || self.cached(index).is_some(),
+                *location != RecordLocation::UNWRITTEN || self.cached_entry(index).is_some(),
                 "entry {index} is unreadable"
             );
-            recounted.pin(*location);
+            recounted.add_segment_usage(*location);
         }
         assert_eq!(self.locations.usage_by_segment, recounted.usage_by_segment, "usage of segments");
 
         let cached = self.cache.iter().map(|entry| entry.log_id.index);
-        assert!(cached.eq(self.cache_first().max(live.start)..live.end), "the cache is not the end of {live:?}");
+        assert!(cached.eq(self.first_cached_index().max(live.start)..live.end), "the cache is not the end of {live:?}");
         assert_eq!(self.cache_bytes, self.cache.iter().map(entry_bytes).sum::<usize>(), "size of the cache");
     }
 
@@ -247,7 +252,7 @@ mod tests {
     /// Returns a group with the cached entries 1 to 3, of which only the first is written.
     fn three_entries() -> GroupState {
         let mut state = GroupState::default();
-        let marks = GroupMarks { first: 1, last: Some(log_id(1, 3)), ..GroupMarks::default() };
+        let marks = GroupMarks { first_index: 1, last_log_id: Some(log_id(1, 3)), ..GroupMarks::default() };
         state.append(marks, (1..=3).map(|index| Entry { log_id: log_id(1, index), payload: EntryPayload::Blank }));
         state.record_written(log_id(1, 1), RecordLocation { seq: 1, offset: 100, bytes: 30 });
         state
@@ -263,7 +268,7 @@ mod tests {
             let message = panic.downcast_ref::<String>().expect("a formatted message");
             assert!(message.contains(expected), "{message}");
         };
-        assert_found("indexes with a location", |state| state.marks.first = 2);
+        assert_found("indexes with a location", |state| state.marks.first_index = 2);
         assert_found("usage of segments", |state| state.locations.usage_by_segment.clear());
         assert_found("not the end of 1..4", |state| state.cache.swap(1, 2));
         assert_found("size of the cache", |state| state.cache_bytes += 1);

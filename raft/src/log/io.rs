@@ -87,7 +87,7 @@ impl LogIo for FileIo {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<PathBuf>> {
-        crate::files::make_dir(dir)?;
+        crate::files::create_dir_durably(dir)?;
         std::fs::read_dir(dir)?.map(|entry| entry.map(|e| e.file_name().into())).collect()
     }
 

@@ -18,25 +18,25 @@ pub struct GroupMarks {
     /// The last purged entry.
     pub purged: Option<LogId>,
     /// The last entry, or `purged` when there is none after it.
-    pub last: Option<LogId>,
+    pub last_log_id: Option<LogId>,
     /// Index of the first entry in the log, or of the next one if the log is empty.
-    pub first: u64,
+    pub first_index: u64,
 }
 
 impl GroupMarks {
     /// Returns the index after the last entry.
-    pub fn next(&self) -> u64 {
-        self.last.map_or(self.first, |id| id.index + 1)
+    pub fn next_index(&self) -> u64 {
+        self.last_log_id.map_or(self.first_index, |id| id.index + 1)
     }
 
     /// Appends an entry. The first entry of a log may have any index.
     pub fn append(&mut self, id: LogId) -> Result<(), String> {
-        match self.last {
-            None => self.first = id.index,
+        match self.last_log_id {
+            None => self.first_index = id.index,
             Some(last) if id.index == last.index + 1 => {}
             Some(last) => return Err(format!("entry {} after entry {}", id.index, last.index)),
         }
-        self.last = Some(id);
+        self.last_log_id = Some(id);
         Ok(())
     }
 
@@ -44,9 +44,9 @@ impl GroupMarks {
     pub fn truncate(&mut self, after: Option<LogId>) {
         let index = |id: Option<LogId>| id.map(|id| id.index);
         let after = if index(after) < index(self.purged) { self.purged } else { after };
-        if index(after) < index(self.last) {
-            self.last = after;
-            self.first = self.first.min(self.next());
+        if index(after) < index(self.last_log_id) {
+            self.last_log_id = after;
+            self.first_index = self.first_index.min(self.next_index());
         }
     }
 
@@ -56,11 +56,11 @@ impl GroupMarks {
             return;
         }
         self.purged = Some(upto);
-        if self.last.is_none_or(|last| last.index <= upto.index) {
-            self.last = Some(upto);
-            self.first = upto.index + 1;
+        if self.last_log_id.is_none_or(|last| last.index <= upto.index) {
+            self.last_log_id = Some(upto);
+            self.first_index = upto.index + 1;
         } else {
-            self.first = self.first.max(upto.index + 1);
+            self.first_index = self.first_index.max(upto.index + 1);
         }
     }
 }
@@ -77,9 +77,9 @@ pub struct MarksRecord {
     #[prost(message, optional, tag = "4")]
     purged: Option<LogIdRecord>,
     #[prost(message, optional, tag = "5")]
-    last: Option<LogIdRecord>,
+    last_log_id: Option<LogIdRecord>,
     #[prost(uint64, tag = "6")]
-    first: u64,
+    first_index: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
@@ -87,7 +87,7 @@ struct VoteRecord {
     #[prost(uint64, tag = "1")]
     term: u64,
     #[prost(uint64, tag = "2")]
-    node: u64,
+    voted_for: u64,
     #[prost(bool, tag = "3")]
     committed: bool,
 }
@@ -114,13 +114,13 @@ impl MarksRecord {
             gid,
             vote: marks.vote.map(|vote| VoteRecord {
                 term: vote.leader_id.term,
-                node: vote.leader_id.voted_for,
+                voted_for: vote.leader_id.voted_for,
                 committed: vote.committed,
             }),
             committed: marks.committed.map(log_id),
             purged: marks.purged.map(log_id),
-            last: marks.last.map(log_id),
-            first: marks.first,
+            last_log_id: marks.last_log_id.map(log_id),
+            first_index: marks.first_index,
         });
         HeaderRecord { groups: groups.collect() }.encode_raw(buf);
     }
@@ -129,21 +129,22 @@ impl MarksRecord {
     pub fn decode_all(bytes: &[u8]) -> Result<Vec<(u32, GroupMarks)>, String> {
         let log_id = |id: LogIdRecord| crate::types::log_id(id.term, id.index);
         let header = HeaderRecord::decode(bytes).map_err(|e| format!("header: {e}"))?;
-        let mut ids = header.groups.iter().flat_map(|group| [group.committed, group.purged, group.last]).flatten();
+        let mut ids =
+            header.groups.iter().flat_map(|group| [group.committed, group.purged, group.last_log_id]).flatten();
         if ids.any(|id| id.index == u64::MAX) {
             return Err("header: an index is out of range".to_owned());
         }
         let groups = header.groups.into_iter().map(|group| {
             let vote = group.vote.map(|vote| Vote {
-                leader_id: LeaderId { term: vote.term, voted_for: vote.node },
+                leader_id: LeaderId { term: vote.term, voted_for: vote.voted_for },
                 committed: vote.committed,
             });
             let marks = GroupMarks {
                 vote,
                 committed: group.committed.map(log_id),
                 purged: group.purged.map(log_id),
-                last: group.last.map(log_id),
-                first: group.first,
+                last_log_id: group.last_log_id.map(log_id),
+                first_index: group.first_index,
             };
             (group.gid, marks)
         });
@@ -163,10 +164,10 @@ mod tests {
     fn a_hole_is_refused_and_a_start_anywhere_is_not() {
         let mut marks = GroupMarks::default();
         marks.append(id(1, 5)).expect("first entry");
-        assert_eq!(marks.first, 5);
+        assert_eq!(marks.first_index, 5);
         assert!(marks.append(id(1, 7)).is_err());
         marks.append(id(1, 6)).expect("next entry");
-        assert_eq!(marks.next(), 7);
+        assert_eq!(marks.next_index(), 7);
     }
 
     #[test]
@@ -174,7 +175,7 @@ mod tests {
         let mut marks = GroupMarks::default();
         marks.append(id(1, 1)).expect("entry");
         marks.purge(id(2, 9));
-        assert_eq!((marks.first, marks.last, marks.purged), (10, Some(id(2, 9)), Some(id(2, 9))));
+        assert_eq!((marks.first_index, marks.last_log_id, marks.purged), (10, Some(id(2, 9)), Some(id(2, 9))));
         marks.purge(id(2, 4));
         assert_eq!(marks.purged, Some(id(2, 9)), "a purge never goes back");
         assert!(marks.append(id(2, 9)).is_err());
@@ -189,11 +190,11 @@ mod tests {
         }
         marks.purge(id(1, 4));
         marks.truncate(Some(id(1, 12)));
-        assert_eq!(marks.last, Some(id(1, 9)), "after the end: nothing to do");
+        assert_eq!(marks.last_log_id, Some(id(1, 9)), "after the end: nothing to do");
         marks.truncate(Some(id(1, 6)));
-        assert_eq!((marks.first, marks.last), (5, Some(id(1, 6))));
+        assert_eq!((marks.first_index, marks.last_log_id), (5, Some(id(1, 6))));
         marks.truncate(None);
-        assert_eq!((marks.first, marks.last), (5, Some(id(1, 4))));
+        assert_eq!((marks.first_index, marks.last_log_id), (5, Some(id(1, 4))));
     }
 
     #[test]
@@ -214,7 +215,7 @@ mod tests {
     /// Fails if an index is accepted whose successor overflows.
     #[test]
     fn no_entry_has_the_maximum_index() {
-        let marks = GroupMarks { last: Some(id(1, u64::MAX)), ..GroupMarks::default() };
+        let marks = GroupMarks { last_log_id: Some(id(1, u64::MAX)), ..GroupMarks::default() };
         let mut buf = Vec::new();
         MarksRecord::encode_all([(9, &marks)].into_iter(), &mut buf);
         assert!(MarksRecord::decode_all(&buf).is_err());

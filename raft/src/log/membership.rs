@@ -13,7 +13,7 @@ pub type Membership = openraft::Membership<u64, Member>;
 struct MembershipRecord {
     /// One set of voters, or two during a membership change.
     #[prost(message, repeated, tag = "1")]
-    configs: Vec<Voters>,
+    voter_sets: Vec<Voters>,
     #[prost(message, repeated, tag = "2")]
     replicas: Vec<StoredReplica>,
 }
@@ -46,7 +46,7 @@ pub fn encode(membership: &Membership, buf: &mut Vec<u8>) {
         endpoint: member.endpoint.clone(),
         peer_endpoint: member.peer_endpoint.clone(),
     });
-    let record = MembershipRecord { configs, replicas: replicas.collect() };
+    let record = MembershipRecord { voter_sets: configs, replicas: replicas.collect() };
     // Writing to a Vec cannot run out of room.
     record.encode_raw(buf);
 }
@@ -55,7 +55,7 @@ pub fn encode(membership: &Membership, buf: &mut Vec<u8>) {
 pub fn decode(bytes: &[u8]) -> Result<Membership, String> {
     let record = MembershipRecord::decode(bytes).map_err(|e| format!("membership: {e}"))?;
     let configs: Vec<BTreeSet<u64>> =
-        record.configs.into_iter().map(|voters| voters.ids.into_iter().collect()).collect();
+        record.voter_sets.into_iter().map(|voters| voters.ids.into_iter().collect()).collect();
     let members = record.replicas.into_iter().map(|replica| {
         (replica.id, Member { node: replica.node, endpoint: replica.endpoint, peer_endpoint: replica.peer_endpoint })
     });
@@ -87,7 +87,7 @@ mod tests {
 
     #[test]
     fn a_voter_without_address_is_refused() {
-        let record = MembershipRecord { configs: vec![Voters { ids: vec![7] }], replicas: vec![] };
+        let record = MembershipRecord { voter_sets: vec![Voters { ids: vec![7] }], replicas: vec![] };
         assert!(decode(&record.encode_to_vec()).is_err());
     }
 }

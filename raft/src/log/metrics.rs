@@ -45,28 +45,28 @@ impl WriteMetrics {
         }
     }
 
-    pub(super) fn wrote(&self, bytes: usize) {
+    pub(super) fn record_write(&self, bytes: usize) {
         self.batch_bytes.record(bytes as f64);
         self.bytes.increment(bytes as u64);
     }
 
-    pub(super) fn batch(&self, requests: usize) {
+    pub(super) fn record_batch_requests(&self, requests: usize) {
         self.batch_requests.record(requests as f64);
     }
 
-    pub(super) fn synced(&self, took: Duration) {
+    pub(super) fn record_sync(&self, took: Duration) {
         self.sync_seconds.record(took.as_secs_f64());
     }
 }
 
-pub(super) fn rewrote(bytes: u64) {
+pub(super) fn count_rewritten_bytes(bytes: u64) {
     counter!(REWRITTEN).increment(bytes);
 }
 
-pub(super) fn segments(count: usize) {
+pub(super) fn set_segment_count(count: usize) {
     gauge!(SEGMENTS).set(count as f64);
 }
 
-pub(super) fn cached(bytes: usize) {
+pub(super) fn set_cache_bytes(bytes: usize) {
     gauge!(CACHE_BYTES).set(bytes as f64);
 }

@@ -194,14 +194,14 @@ impl Log {
         let recovered = recover::recover(&*io, dir, config.segment_bytes)?;
         let mut spares = SpareFiles::new(io.clone(), dir, config.segment_bytes, recovered.spare);
         let mut segments = recovered.segments;
-        let mut end = recovered.end;
+        let mut end = recovered.end_offset;
         if segments.is_empty() {
             // The first segment has the number 1, no predecessor whose end it records, and no groups in its header.
-            let (first, header_end) = Segment::create(&*io, dir, spares.take()?, 1, 0, std::iter::empty())?;
+            let (first, header_end) = Segment::create(&*io, dir, spares.take_or_create()?, 1, 0, std::iter::empty())?;
             segments.push(first);
             end = header_end;
         }
-        metrics::segments(segments.len());
+        metrics::set_segment_count(segments.len());
         let marks = recovered.groups.iter().map(|(gid, (marks, _))| (*gid, marks.clone())).collect();
         let groups = recovered.groups.into_iter().map(|(gid, (marks, locations))| {
             (gid, Arc::new(LockedGroup { state: GroupState::recovered(marks, locations).into() }))
@@ -213,10 +213,10 @@ impl Log {
             config,
             groups: Mutex::new(groups.collect()),
             segments: Mutex::new(segments.into_iter().map(|segment| (segment.seq, Arc::new(segment))).collect()),
-            first_scrubbed_seq: AtomicU32::new(0),
+            first_recyclable_seq: AtomicU32::new(0),
             cached_bytes: AtomicUsize::new(0),
             write_latency: Mutex::default(),
-            failed: watch::Sender::new(None),
+            failure: watch::Sender::new(None),
         });
         let writer = Writer::new(shared.clone(), spares, end, marks);
         let guard = WriterGuard(shared.clone());
@@ -233,7 +233,7 @@ impl Log {
     /// Returns the log of one group, which is empty for a new group. Panics if `gid` is `u32::MAX`, which is reserved.
     pub fn group(&self, gid: u32) -> GroupLog {
         assert_ne!(gid, frame::NO_GROUP, "not a group");
-        GroupLog::new(gid, self.shared.group(gid), self.shared.clone())
+        GroupLog::new(gid, self.shared.get_or_create_group(gid), self.shared.clone())
     }
 
     /// Returns the groups that have any state in the log, in ascending order.
@@ -243,15 +243,15 @@ impl Log {
     }
 
     /// Returns the vote and the last entry of each group that has a vote.
-    pub(crate) fn votes_and_ends(&self) -> Vec<(Vote, Option<LogId>)> {
+    pub(crate) fn votes_and_last_log_ids(&self) -> Vec<(Vote, Option<LogId>)> {
         let marks = self.shared.groups().into_values().map(|group| group.lock().marks.clone());
-        marks.filter_map(|marks| Some((marks.vote?, marks.last))).collect()
+        marks.filter_map(|marks| Some((marks.vote?, marks.last_log_id))).collect()
     }
 
     pub fn stats(&self) -> Stats {
         let (segments, bytes) = {
             let segments = self.shared.segments.lock();
-            (segments.len(), segments.values().map(|segment| segment.bytes).sum())
+            (segments.len(), segments.values().map(|segment| segment.file_bytes).sum())
         };
         let pinned =
             |group: &LockedGroup| group.lock().locations.usage_by_segment().values().map(|usage| usage.bytes).sum();
@@ -260,7 +260,7 @@ impl Log {
             bytes,
             pinned_bytes: self.shared.groups().into_iter().map(|(gid, group)| (gid, pinned(&group))).collect(),
             cached_bytes: self.shared.cached_bytes.load(Ordering::Relaxed),
-            queued_bytes: self.shared.queue.bytes(),
+            queued_bytes: self.shared.queue.queued_bytes(),
         }
     }
 
@@ -270,8 +270,8 @@ impl Log {
     }
 
     /// Watches for a failed write or sync. After one the node must exit, because it can acknowledge nothing more.
-    pub fn failed(&self) -> watch::Receiver<Option<Arc<Error>>> {
-        self.shared.failed.subscribe()
+    pub fn watch_failure(&self) -> watch::Receiver<Option<Arc<Error>>> {
+        self.shared.failure.subscribe()
     }
 }
 
@@ -301,14 +301,14 @@ struct SharedLog {
     groups: Mutex<BTreeMap<u32, Arc<LockedGroup>>>,
     segments: Mutex<BTreeMap<u32, Arc<Segment>>>,
     /// The segment that the last scrub began, or 0. Earlier ones may hold erased data, so they are never recycled.
-    first_scrubbed_seq: AtomicU32,
+    first_recyclable_seq: AtomicU32,
     cached_bytes: AtomicUsize,
     write_latency: Mutex<WriteLatency>,
-    failed: watch::Sender<Option<Arc<Error>>>,
+    failure: watch::Sender<Option<Arc<Error>>>,
 }
 
 impl SharedLog {
-    fn group(&self, gid: u32) -> Arc<LockedGroup> {
+    fn get_or_create_group(&self, gid: u32) -> Arc<LockedGroup> {
         let mut groups = self.groups.lock();
         groups.entry(gid).or_insert_with(|| Arc::new(LockedGroup { state: Default::default() })).clone()
     }
@@ -339,9 +339,9 @@ impl Drop for WriterGuard {
         if std::thread::panicking() {
             let error = Arc::new(Error::Closed);
             self.0.queue.close(error.clone());
-            self.0.failed.send_replace(Some(error));
+            self.0.failure.send_replace(Some(error));
             // Dropping a request wakes its waiter.
-            self.0.queue.take(usize::MAX, &mut Vec::new());
+            self.0.queue.wait_and_take_batch(usize::MAX, &mut Vec::new());
         }
     }
 }

@@ -91,7 +91,7 @@ pub struct WriteQueue {
 struct QueueState {
     requests: VecDeque<WriteRequest>,
     bytes: usize,
-    pushed: u64,
+    total_pushed: u64,
     /// Whether the writer has a reason to take the requests. See [`WriteOp::is_urgent`].
     has_urgent_request: bool,
     close_reason: Option<Arc<Error>>,
@@ -138,7 +138,7 @@ impl WriteQueue {
             return Err(error.clone());
         }
         state.bytes += op.bytes();
-        state.pushed += 1;
+        state.total_pushed += 1;
         let wake = op.is_urgent() && !state.has_urgent_request;
         state.has_urgent_request |= wake;
         state.requests.push_back(WriteRequest { gid, op });
@@ -157,18 +157,18 @@ impl WriteQueue {
     }
 
     /// Returns the total number of requests added so far.
-    pub fn pushed(&self) -> u64 {
-        self.state.lock().pushed
+    pub fn total_pushed(&self) -> u64 {
+        self.state.lock().total_pushed
     }
 
     /// Returns the size of the queued requests.
-    pub fn bytes(&self) -> usize {
+    pub fn queued_bytes(&self) -> usize {
         self.state.lock().bytes
     }
 
     /// Waits for an urgent request, then moves about `bytes_max` bytes into `batch`, at least one request. Moves
     /// nothing if the queue is closed and empty.
-    pub fn take(&self, bytes_max: usize, batch: &mut Vec<WriteRequest>) {
+    pub fn wait_and_take_batch(&self, bytes_max: usize, batch: &mut Vec<WriteRequest>) {
         let mut state = self.state.lock();
         while !state.has_urgent_request && state.close_reason.is_none() {
             self.work_ready.wait(&mut state);

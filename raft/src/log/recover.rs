@@ -34,7 +34,7 @@ pub struct RecoveredLog {
     /// Oldest first; empty in a new directory.
     pub segments: Vec<Segment>,
     /// The offset in the last segment at which writing continues. Everything before it is durable.
-    pub end: u64,
+    pub end_offset: u64,
     /// The marks and entry locations of every group.
     pub groups: BTreeMap<u32, (GroupMarks, EntryLocations)>,
     /// A file of the right size that may become a segment.
@@ -45,7 +45,7 @@ pub struct RecoveredLog {
 pub fn recover(io: &dyn LogIo, dir: &Path, segment_bytes: u64) -> Result<RecoveredLog, Error> {
     let names = io.list(dir).map_err(Error::io("list", dir))?;
     let segments = open_segments(io, dir, &names)?;
-    let mut replay = Replay::new(segments.iter().map(|segment| segment.bytes).sum());
+    let mut replay = Replay::new(segments.iter().map(|segment| segment.file_bytes).sum());
     let mut end = 0;
     for (at, segment) in segments.iter().enumerate() {
         let sealed_end = segments.get(at + 1).map(|next| next.previous_end);
@@ -53,11 +53,11 @@ pub fn recover(io: &dyn LogIo, dir: &Path, segment_bytes: u64) -> Result<Recover
         if sealed_end.is_none() {
             repair_tail(segment, &content)?;
         }
-        end = content.end as u64;
+        end = content.end_offset as u64;
     }
     replay.check_complete()?;
     let spare = reuse_spares(io, dir, &names, segment_bytes)?;
-    Ok(RecoveredLog { segments, end, groups: replay.groups, spare })
+    Ok(RecoveredLog { segments, end_offset: end, groups: replay.groups, spare })
 }
 
 /// Opens every segment among `names`, oldest first. Fails if their sequence has a gap.
@@ -99,9 +99,9 @@ pub struct SegmentContent {
     /// The content, up to the end that the next segment records, if there is one.
     pub bytes: Vec<u8>,
     /// The highest offset that a batch record reports as durable.
-    pub durable: usize,
+    pub durable_offset: usize,
     /// The offset after the last valid record.
-    pub end: usize,
+    pub end_offset: usize,
 }
 
 impl SegmentContent {
@@ -109,7 +109,7 @@ impl SegmentContent {
     pub fn torn_bytes(&self) -> usize {
         const ZEROS: [u8; 4096] = [0; 4096];
         // Most of the last segment is preallocated zeros. Comparing whole blocks is fast in every build profile.
-        let mut rest = &self.bytes[self.end..];
+        let mut rest = &self.bytes[self.end_offset..];
         while let Some(before) = rest.strip_suffix(&ZEROS) {
             rest = before;
         }
@@ -127,10 +127,10 @@ impl Replay {
     pub fn check_complete(&self) -> Result<(), Error> {
         for (gid, (marks, locations)) in &self.groups {
             let missing = |i: &u64| locations.get(*i).is_none_or(|location| location == RecordLocation::UNWRITTEN);
-            if let Some(index) = (marks.first..marks.next()).find(missing) {
+            if let Some(index) = (marks.first_index..marks.next_index()).find(missing) {
                 let purged = marks.purged.map(|id| id.index);
-                let last = marks.last.map(|id| id.index);
-                return Err(Error::Missing { gid: *gid, index, purged, last });
+                let last = marks.last_log_id.map(|id| id.index);
+                return Err(Error::MissingEntry { gid: *gid, index, purged, last });
             }
         }
         Ok(())
@@ -141,19 +141,19 @@ impl Replay {
         let corrupt = |offset: usize, reason: String| {
             Err(Error::Corrupt { path: segment.path.clone(), offset: offset as u64, reason })
         };
-        if sealed_end.is_some_and(|end| end > segment.bytes) {
+        if sealed_end.is_some_and(|end| end > segment.file_bytes) {
             return corrupt(0, "the file is shorter than the end recorded in the next segment".to_owned());
         }
         if sealed_end.is_some_and(|end| end <= PREAMBLE_BYTES) {
             return corrupt(0, "the end recorded in the next segment lies before this one's header".to_owned());
         }
-        let mut bytes = vec![0; sealed_end.unwrap_or(segment.bytes) as usize];
+        let mut bytes = vec![0; sealed_end.unwrap_or(segment.file_bytes) as usize];
         segment.file.read_exact_at(&mut bytes, 0).map_err(Error::io("read", &segment.path))?;
 
         let mut at = PREAMBLE_BYTES as usize;
         let mut durable = PREAMBLE_BYTES;
         while at < bytes.len() {
-            let frame = match frame::parse(&bytes[at..], &segment.seed) {
+            let frame = match frame::parse(&bytes[at..], &segment.checksum_seed) {
                 Ok(frame) => frame,
                 Err(_) if self.is_torn_end(segment, sealed_end, &bytes, at) => break,
                 Err(reason) => return corrupt(at, reason.to_owned()),
@@ -169,11 +169,13 @@ impl Replay {
             at += frame.size();
         }
         self.has_first_header = true;
-        Ok(SegmentContent { bytes, durable: durable as usize, end: at })
+        Ok(SegmentContent { bytes, durable_offset: durable as usize, end_offset: at })
     }
 
     fn is_torn_end(&self, segment: &Segment, sealed_end: Option<u64>, bytes: &[u8], at: usize) -> bool {
-        sealed_end.is_none() && at as u64 > PREAMBLE_BYTES && !frame::durable_beyond(bytes, at, &segment.seed)
+        sealed_end.is_none()
+            && at as u64 > PREAMBLE_BYTES
+            && !frame::was_durable_beyond(bytes, at, &segment.checksum_seed)
     }
 
     fn replay_record(
@@ -212,7 +214,7 @@ impl Replay {
             Record::Committed(id) => marks.committed = id,
             Record::Batch(_) | Record::Header(_) | Record::Forget => unreachable!("answered above"),
         }
-        locations.trim(marks.first, marks.next());
+        locations.trim(marks.first_index, marks.next_index());
         Ok(())
     }
 
@@ -220,7 +222,7 @@ impl Replay {
     fn replay_header(&mut self, groups: Vec<(u32, GroupMarks)>) -> Result<(), String> {
         if !self.has_first_header {
             // Memory is allocated up front for every entry that the header claims, so limit their number.
-            let claimed = |marks: &GroupMarks| marks.next().saturating_sub(marks.first);
+            let claimed = |marks: &GroupMarks| marks.next_index().saturating_sub(marks.first_index);
             let claimed = groups.iter().map(|(_, marks)| claimed(marks)).fold(0, u64::saturating_add);
             if claimed > self.entries_max {
                 return Err(format!(
@@ -229,7 +231,7 @@ impl Replay {
                 ));
             }
             let with_locations = |marks: GroupMarks| {
-                let locations = EntryLocations::unwritten(marks.first, marks.next());
+                let locations = EntryLocations::unwritten(marks.first_index, marks.next_index());
                 (marks, locations)
             };
             self.groups = groups.into_iter().map(|(gid, marks)| (gid, with_locations(marks))).collect();
@@ -249,7 +251,7 @@ impl Replay {
 /// although they never reached the disk. The rest is zeroed, because a torn write may have left whole records there.
 /// They would become valid again if a later write ended exactly where they begin.
 fn repair_tail(segment: &Segment, content: &SegmentContent) -> Result<(), Error> {
-    let SegmentContent { bytes, durable, end } = content;
+    let SegmentContent { bytes, durable_offset: durable, end_offset: end } = content;
     let durable = *durable;
     let end = *end;
     let write =

@@ -38,11 +38,11 @@ async fn scrub(shared: Arc<SharedLog>) -> io::Result<()> {
         }
     };
     let path = tokio::task::spawn_blocking(create).await.map_err(io::Error::other)??;
-    shared.request(NO_GROUP, |done| WriteOp::BeginScrub(path, done)).await?;
-    while shared.segments.lock().keys().any(|seq| *seq < shared.first_scrubbed_seq.load(Ordering::Relaxed)) {
-        shared.request(NO_GROUP, WriteOp::CopyForScrub).await?;
+    shared.queue_and_wait(NO_GROUP, |done| WriteOp::BeginScrub(path, done)).await?;
+    while shared.segments.lock().keys().any(|seq| *seq < shared.first_recyclable_seq.load(Ordering::Relaxed)) {
+        shared.queue_and_wait(NO_GROUP, WriteOp::CopyForScrub).await?;
         tokio::time::sleep(COPY_PAUSE).await;
     }
     // The writer removes a segment from the list before it deletes the file, so wait for the last deletion.
-    shared.request(NO_GROUP, WriteOp::Barrier).await
+    shared.queue_and_wait(NO_GROUP, WriteOp::Barrier).await
 }

@@ -53,9 +53,9 @@ pub struct Segment {
     pub path: PathBuf,
     pub file: Box<dyn LogFile>,
     /// The seed of its records' checksums.
-    pub seed: Hasher,
+    pub checksum_seed: Hasher,
     /// Size of the file, which never grows.
-    pub bytes: u64,
+    pub file_bytes: u64,
     /// Offset at which the previous segment ends.
     pub previous_end: u64,
 }
@@ -95,7 +95,7 @@ impl Segment {
         buf.extend_from_slice(&crc.to_le_bytes());
         buf.resize(PREAMBLE_BYTES as usize, 0);
         let seed = Hasher::new_with_initial(crc);
-        frame::put(&mut buf, &seed, NO_GROUP, RecordKind::Header, |buf| MarksRecord::encode_all(groups, buf));
+        frame::append_record(&mut buf, &seed, NO_GROUP, RecordKind::Header, |buf| MarksRecord::encode_all(groups, buf));
 
         if buf.len() as u64 > bytes {
             let source = io::Error::new(io::ErrorKind::FileTooLarge, "the header does not fit");
@@ -105,7 +105,7 @@ impl Segment {
         file.sync().map_err(Error::io("sync", &spare))?;
         io.rename(&spare, &path).map_err(Error::io("rename", &spare))?;
         io.sync_dir(dir).map_err(Error::io("sync", dir))?;
-        Ok((Segment { seq, path, file, seed, bytes, previous_end }, buf.len() as u64))
+        Ok((Segment { seq, path, file, checksum_seed: seed, file_bytes: bytes, previous_end }, buf.len() as u64))
     }
 
     /// Opens segment `seq` and checks its preamble.
@@ -140,14 +140,14 @@ impl Segment {
         }
         let seed = Hasher::new_with_initial(u32_at(40));
         let previous_end = u64_at(24);
-        Ok(Segment { seq, path, file, seed, bytes, previous_end })
+        Ok(Segment { seq, path, file, checksum_seed: seed, file_bytes: bytes, previous_end })
     }
 
     /// Reads the body of the record at `location`, checking its checksum.
-    pub fn read(&self, gid: u32, location: RecordLocation) -> io::Result<Bytes> {
+    pub fn read_record_body(&self, gid: u32, location: RecordLocation) -> io::Result<Bytes> {
         let mut buf = vec![0; location.bytes as usize];
         self.file.read_exact_at(&mut buf, u64::from(location.offset))?;
-        let parsed = frame::parse(&buf, &self.seed).map(|f| (f.gid, f.size()));
+        let parsed = frame::parse(&buf, &self.checksum_seed).map(|f| (f.gid, f.size()));
         if parsed != Ok((gid, buf.len())) {
             let reason = parsed.err().unwrap_or("found a different record");
             let message = format!("{} is damaged at offset {}: {reason}", self.path.display(), location.offset);

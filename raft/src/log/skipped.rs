@@ -23,7 +23,7 @@ pub(crate) struct SkippedEntries(Mutex<SkipState>);
 #[derive(Default)]
 struct SkipState {
     /// The payload digests of the skipped entries.
-    entries: BTreeMap<u64, u32>,
+    digests_by_index: BTreeMap<u64, u32>,
     /// The last index that is applied or being applied.
     applying_index: u64,
     halting_entry: Option<HaltingEntry>,
@@ -39,7 +39,7 @@ pub(crate) struct HaltingEntry {
 }
 
 /// Returns the digest of an entry's payload. A skip must name it, so that a mistyped index skips nothing.
-pub(crate) fn digest(payload: &[u8]) -> u32 {
+pub(crate) fn payload_digest(payload: &[u8]) -> u32 {
     crc32fast::hash(payload)
 }
 
@@ -52,24 +52,27 @@ impl SkippedEntries {
             read => read.map_err(|error| Error::io(format!("read {}", path.display()), error))?,
         };
         let entry = |line| {
-            let (index, digest) = checksummed::verify(line).ok()?.split_once(' ')?;
+            let (index, digest) = checksummed::verify_line(line).ok()?.split_once(' ')?;
             Some((index.parse().ok()?, u32::from_str_radix(digest, 16).ok()?))
         };
         let entries = text.lines().map(entry).collect::<Option<_>>();
-        let entries = entries.ok_or(Error::Foreign { dir: path, reason: "it is damaged".into() })?;
-        *self.0.lock() = SkipState { entries, ..SkipState::default() };
+        let entries = entries.ok_or(Error::UnusableDirectory { dir: path, reason: "it is damaged".into() })?;
+        *self.0.lock() = SkipState { digests_by_index: entries, ..SkipState::default() };
         Ok(())
     }
 
     /// Replaces the skipped entries among these with empty ones.
     pub(crate) fn blank_skipped<'a>(&self, entries: impl IntoIterator<Item = &'a mut Entry>) {
         let state = self.0.lock();
-        if state.entries.is_empty() {
+        if state.digests_by_index.is_empty() {
             return;
         }
         for entry in entries {
             if let EntryPayload::Normal(payload) = &entry.payload
-                && state.entries.get(&entry.log_id.index).is_some_and(|skipped| *skipped == digest(&payload.0))
+                && state
+                    .digests_by_index
+                    .get(&entry.log_id.index)
+                    .is_some_and(|skipped| *skipped == payload_digest(&payload.0))
             {
                 entry.payload = EntryPayload::Blank;
             }
@@ -82,7 +85,7 @@ impl SkippedEntries {
     }
 
     /// Records that the state machine could not apply an entry.
-    pub(crate) fn halt(&self, halting_entry: HaltingEntry) {
+    pub(crate) fn record_halting_entry(&self, halting_entry: HaltingEntry) {
         let mut state = self.0.lock();
         state.applying_index = halting_entry.index.saturating_sub(1);
         state.halting_entry = Some(halting_entry);
@@ -93,34 +96,34 @@ impl SkippedEntries {
     }
 
     pub(crate) fn contains(&self, index: u64, digest: u32) -> bool {
-        self.0.lock().entries.get(&index) == Some(&digest)
+        self.0.lock().digests_by_index.get(&index) == Some(&digest)
     }
 
     /// Returns `true` if the replica has halted at this entry or skipped it, and `false` if it has not reached it.
     /// Fails if the entry must not be skipped.
-    pub(crate) fn check(&self, index: u64, digest: u32) -> Result<bool, String> {
-        self.0.lock().check(index, digest)
+    pub(crate) fn check_skippable(&self, index: u64, digest: u32) -> Result<bool, String> {
+        self.0.lock().check_skippable(index, digest)
     }
 
     /// Records a skip durably, unless [`check_skippable`](Self::check_skippable) fails. No entry is applied between the
     /// check and the write.
-    pub(crate) fn add(&self, dir: &Path, index: u64, digest: u32) -> Result<(), String> {
+    pub(crate) fn record_skip(&self, dir: &Path, index: u64, digest: u32) -> Result<(), String> {
         let mut state = self.0.lock();
-        state.check(index, digest)?;
-        let mut entries = state.entries.clone();
+        state.check_skippable(index, digest)?;
+        let mut entries = state.digests_by_index.clone();
         entries.insert(index, digest);
         let text: String =
-            entries.iter().map(|(index, digest)| checksummed::line(&format!("{index} {digest:08x}"))).collect();
+            entries.iter().map(|(index, digest)| checksummed::encode_line(&format!("{index} {digest:08x}"))).collect();
         write_atomically(dir, FILE, text.as_bytes()).map_err(|error| format!("cannot write {FILE}: {error}"))?;
-        state.entries = entries;
+        state.digests_by_index = entries;
         Ok(())
     }
 }
 
 impl SkipState {
-    fn check(&self, index: u64, digest: u32) -> Result<bool, String> {
+    fn check_skippable(&self, index: u64, digest: u32) -> Result<bool, String> {
         let halting_digest = self.halting_entry.as_ref().filter(|entry| entry.index == index).map(|entry| entry.digest);
-        match halting_digest.or(self.entries.get(&index).copied()) {
+        match halting_digest.or(self.digests_by_index.get(&index).copied()) {
             Some(actual) if actual == digest => Ok(true),
             Some(_) => Err(format!("has another digest than {digest:08x} for entry {index}: copy it from the alarm")),
             None if self.applying_index >= index => Err(format!("has applied entry {index}, so it cannot be skipped")),
@@ -137,7 +140,7 @@ mod tests {
     fn the_file_keeps_its_format_and_damage_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         let skipped = SkippedEntries::default();
-        skipped.add(dir.path(), 12, 0xab).unwrap();
+        skipped.record_skip(dir.path(), 12, 0xab).unwrap();
         assert_eq!(fs::read_to_string(dir.path().join(FILE)).unwrap(), "12 000000ab crc=ef7bfb31\n");
         fs::write(dir.path().join(FILE), "13 000000ab crc=ef7bfb31\n").unwrap();
         assert!(skipped.load(dir.path()).is_err());

@@ -27,7 +27,7 @@ pub type SpareFile = (PathBuf, Box<dyn LogFile>);
 pub struct SpareFiles {
     io: Arc<dyn LogIo>,
     dir: PathBuf,
-    bytes: u64,
+    file_bytes: u64,
     ready: Option<SpareFile>,
     task: Option<SpareFileTask>,
     /// The number in the name of the newest spare file.
@@ -38,36 +38,36 @@ pub struct SpareFiles {
 struct SpareFileTask {
     thread: JoinHandle<io::Result<SpareFile>>,
     /// The used bytes of the current segment.
-    used: Arc<AtomicU64>,
+    segment_used_bytes: Arc<AtomicU64>,
     /// Ends the thread's wait. Dropping it cancels a creation that has not begun.
-    hurry: SyncSender<()>,
+    create_now: SyncSender<()>,
 }
 
 impl SpareFiles {
     /// Creates a supply of files of `bytes` bytes. `ready` is a file found during recovery.
     pub fn new(io: Arc<dyn LogIo>, dir: &Path, bytes: u64, ready: Option<SpareFile>) -> SpareFiles {
-        SpareFiles { io, dir: dir.to_owned(), bytes, ready, task: None, last_file_number: 0 }
+        SpareFiles { io, dir: dir.to_owned(), file_bytes: bytes, ready, task: None, last_file_number: 0 }
     }
 
     /// Starts to create the next file when a quarter of the segment is used, and stops waiting for a quiet log at half.
     /// Call it after each write.
-    pub fn prepare(&mut self, used: u64, size: u64) {
+    pub fn prepare_next_if_due(&mut self, used: u64, size: u64) {
         if used > size / 4 && self.ready.is_none() && self.task.is_none() {
             // If the thread cannot start, `take_or_create` creates the file.
-            self.task = self.start().ok();
+            self.task = self.spawn_creation_thread().ok();
         }
         if let Some(task) = &self.task {
-            task.used.store(used, Ordering::Relaxed);
+            task.segment_used_bytes.store(used, Ordering::Relaxed);
             if used > size / 2 {
-                let _ = task.hurry.try_send(());
+                let _ = task.create_now.try_send(());
             }
         }
     }
 
-    fn start(&mut self) -> io::Result<SpareFileTask> {
+    fn spawn_creation_thread(&mut self) -> io::Result<SpareFileTask> {
         let io = self.io.clone();
         let path = self.unused_path();
-        let bytes = self.bytes;
+        let bytes = self.file_bytes;
         let used = Arc::new(AtomicU64::new(0));
         let (hurry, hurry_signal) = mpsc::sync_channel(1);
         let used_bytes = used.clone();
@@ -76,30 +76,30 @@ impl SpareFiles {
             io.create(&path, bytes).map(|file| (path, file))
         };
         let thread = std::thread::Builder::new().name("log-spare".to_owned()).spawn(create_file)?;
-        Ok(SpareFileTask { thread, used, hurry })
+        Ok(SpareFileTask { thread, segment_used_bytes: used, create_now: hurry })
     }
 
     /// Returns a spare file, and creates one if necessary.
-    pub fn take(&mut self) -> Result<SpareFile, Error> {
+    pub fn take_or_create(&mut self) -> Result<SpareFile, Error> {
         if let Some(spare) = self.ready.take() {
             return Ok(spare);
         }
-        if let Some(SpareFileTask { thread, hurry, .. }) = self.task.take() {
+        if let Some(SpareFileTask { thread, create_now: hurry, .. }) = self.task.take() {
             let _ = hurry.try_send(());
             if let Ok(Ok(spare)) = thread.join() {
                 return Ok(spare);
             }
         }
         let path = self.unused_path();
-        let file = self.io.create(&path, self.bytes).map_err(Error::io("create", &path))?;
+        let file = self.io.create(&path, self.file_bytes).map_err(Error::io("create", &path))?;
         Ok((path, file))
     }
 
     /// Removes a segment from the log and keeps its file as a spare. Its old records cannot pass as valid, because each
     /// segment has its own checksum seed.
     pub fn recycle(&mut self, segment: Segment) -> Result<(), Error> {
-        if self.ready.is_some() || segment.bytes != self.bytes {
-            return self.remove(&segment.path);
+        if self.ready.is_some() || segment.file_bytes != self.file_bytes {
+            return self.delete_file(&segment.path);
         }
         let path = self.unused_path();
         self.io.rename(&segment.path, &path).map_err(Error::io("rename", &segment.path))?;
@@ -109,16 +109,16 @@ impl SpareFiles {
     }
 
     /// Makes `new_file` the next file, and deletes the ready one, which may hold old records.
-    pub fn replace(&mut self, new_file: &Path) -> Result<(), Error> {
+    pub fn replace_ready_file(&mut self, new_file: &Path) -> Result<(), Error> {
         let file = self.io.open(new_file).map_err(Error::io("open", new_file))?;
         match self.ready.replace((new_file.to_owned(), file)) {
-            Some((path, _)) => self.remove(&path),
+            Some((path, _)) => self.delete_file(&path),
             None => Ok(()),
         }
     }
 
     /// Deletes a segment and syncs the directory, because segments must disappear in order.
-    pub fn remove(&self, path: &Path) -> Result<(), Error> {
+    pub fn delete_file(&self, path: &Path) -> Result<(), Error> {
         self.io.remove(path).map_err(Error::io("remove", path))?;
         self.io.sync_dir(&self.dir).map_err(Error::io("sync", &self.dir))
     }
@@ -137,7 +137,7 @@ impl SpareFiles {
 impl Drop for SpareFiles {
     fn drop(&mut self) {
         // Finish creating the file before another process can lock the directory.
-        if let Some(SpareFileTask { thread, hurry, .. }) = self.task.take() {
+        if let Some(SpareFileTask { thread, create_now: hurry, .. }) = self.task.take() {
             drop(hurry);
             drop(thread.join());
         }
@@ -170,10 +170,10 @@ mod tests {
     fn a_quiet_log_gets_its_next_file_after_a_quarter_of_the_segment() {
         let dir = tempfile::tempdir().unwrap();
         let mut spares = SpareFiles::new(Arc::new(FileIo), dir.path(), 4_096, None);
-        spares.prepare(1_024, 4_096);
+        spares.prepare_next_if_due(1_024, 4_096);
         assert!(spares.task.is_none());
-        spares.prepare(1_025, 4_096);
-        let SpareFileTask { thread, hurry: _hurry, .. } = spares.task.take().unwrap();
+        spares.prepare_next_if_due(1_025, 4_096);
+        let SpareFileTask { thread, create_now: _hurry, .. } = spares.task.take().unwrap();
         let (path, _) = thread.join().unwrap().unwrap();
         assert_eq!(path.metadata().unwrap().len(), 4_096);
     }

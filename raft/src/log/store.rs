@@ -42,7 +42,7 @@ impl GroupLog {
     }
 
     /// Returns the same log, but replication reads the entries that an operator has `skipped` as blank ones.
-    pub(crate) fn with_skipped(self, skipped: Arc<SkippedEntries>) -> GroupLog {
+    pub(crate) fn with_skipped_entries(self, skipped: Arc<SkippedEntries>) -> GroupLog {
         GroupLog { skipped, ..self }
     }
 
@@ -70,23 +70,23 @@ impl GroupLog {
     ///
     /// Call it between stopping a group and opening it again.
     pub async fn flush(&self) -> io::Result<()> {
-        self.shared.request(self.gid, WriteOp::Barrier).await
+        self.shared.queue_and_wait(self.gid, WriteOp::Barrier).await
     }
 
     /// Durably deletes the group's entries and its vote. Use it only for a replica that has left this node permanently.
     /// One that is still a member could vote twice and lose acknowledged entries.
-    pub async fn forget(&self) -> io::Result<()> {
+    pub async fn delete_entries_and_vote(&self) -> io::Result<()> {
         let (done, reply) = oneshot::channel();
         {
             let mut state = self.group.lock();
-            self.push(WriteOp::Forget(done))?;
+            self.queue_write(WriteOp::Forget(done))?;
             *state = GroupState::default();
         }
         writer_result(reply.await)
     }
 
     /// Queues a request. Hold the group's lock if the request changes the group.
-    fn push(&self, op: WriteOp) -> io::Result<()> {
+    fn queue_write(&self, op: WriteOp) -> io::Result<()> {
         self.shared.queue.push(self.gid, op).map_err(io::Error::other)
     }
 
@@ -94,9 +94,9 @@ impl GroupLog {
     /// Stops before exceeding `bytes_max`, but always includes the first entry.
     fn plan_read(&self, start: u64, end: u64, bytes_max: usize) -> ReadPlan {
         let state = self.group.lock();
-        let start = start.max(state.marks.first);
-        let end = end.min(state.marks.next());
-        let first_cached = state.cache_first().max(start);
+        let start = start.max(state.marks.first_index);
+        let end = end.min(state.marks.next_index());
+        let first_cached = state.first_cached_index().max(start);
         let mut plan =
             ReadPlan { gid: self.gid, start, locations: Vec::new(), segments: BTreeMap::new(), cached: Vec::new() };
         let mut bytes = 0;
@@ -114,7 +114,7 @@ impl GroupLog {
             plan.segments.entry(location.seq).or_insert_with(|| self.shared.segments.lock()[&location.seq].clone());
         }
         for index in first_cached..end {
-            let entry = state.cached(index).expect("in memory from here on");
+            let entry = state.cached_entry(index).expect("in memory from here on");
             if !fits(entry_bytes(entry)) {
                 break;
             }
@@ -181,7 +181,7 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
 
     async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
         let state = self.group.lock();
-        Ok(LogState { last_purged_log_id: state.marks.purged, last_log_id: state.marks.last })
+        Ok(LogState { last_purged_log_id: state.marks.purged, last_log_id: state.marks.last_log_id })
     }
 
     async fn get_log_reader(&mut self) -> GroupLog {
@@ -192,7 +192,7 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
         let (done, reply) = oneshot::channel();
         {
             let mut state = self.group.lock();
-            self.push(WriteOp::Vote(*vote, done))?;
+            self.queue_write(WriteOp::Vote(*vote, done))?;
             state.marks.vote = Some(*vote);
         }
         writer_result(reply.await)
@@ -200,7 +200,7 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         let mut state = self.group.lock();
-        self.push(WriteOp::Committed(committed))?;
+        self.queue_write(WriteOp::Committed(committed))?;
         state.marks.committed = committed;
         Ok(())
     }
@@ -229,24 +229,24 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
             marks.append(entry.log_id).map_err(|message| io::Error::new(io::ErrorKind::InvalidInput, message))?;
         }
         let copies = entries.clone();
-        self.push(WriteOp::Append(entries, callback))?;
+        self.queue_write(WriteOp::Append(entries, callback))?;
         state.append(marks, copies.into_iter());
         Ok(())
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
         let mut state = self.group.lock();
-        self.push(WriteOp::Truncate(last_log_id))?;
+        self.queue_write(WriteOp::Truncate(last_log_id))?;
         state.marks.truncate(last_log_id);
-        state.trim();
+        state.drop_removed_entries();
         Ok(())
     }
 
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
         let mut state = self.group.lock();
-        self.push(WriteOp::Purge(upto))?;
+        self.queue_write(WriteOp::Purge(upto))?;
         state.marks.purge(upto);
-        state.trim();
+        state.drop_removed_entries();
         Ok(())
     }
 }
@@ -274,7 +274,7 @@ impl ReadPlan {
                     let message = format!("{} at offset {}: {message}", segment.path.display(), location.offset);
                     io::Error::new(io::ErrorKind::InvalidData, message)
                 };
-                let entry = frame::decode_entry(segment.read(gid, location)?).map_err(damaged)?;
+                let entry = frame::decode_entry(segment.read_record_body(gid, location)?).map_err(damaged)?;
                 match entry.log_id.index == index {
                     true => Ok(entry),
                     false => Err(damaged(format!("entry {} instead of {index}", entry.log_id.index))),
@@ -309,7 +309,7 @@ impl ReadPlan {
 
 impl SharedLog {
     /// Queues a request that changes no group's state, and waits for the writer's reply.
-    pub(super) async fn request(&self, gid: u32, op: impl FnOnce(ReplySender) -> WriteOp) -> io::Result<()> {
+    pub(super) async fn queue_and_wait(&self, gid: u32, op: impl FnOnce(ReplySender) -> WriteOp) -> io::Result<()> {
         let (done, reply) = oneshot::channel();
         self.queue.push(gid, op(done)).map_err(io::Error::other)?;
         writer_result(reply.await)

@@ -24,7 +24,7 @@ pub struct LogReport {
     /// The state of every group, or `None` if the log is damaged.
     pub groups: Option<BTreeMap<u32, GroupSummary>>,
     /// The file, offset and length of a torn last write, which recovery would cut off.
-    pub torn: Option<(PathBuf, u64, u64)>,
+    pub torn_write: Option<(PathBuf, u64, u64)>,
     /// The first damage in each segment. Record boundaries after it are unknown.
     pub damage: Vec<Error>,
 }
@@ -33,7 +33,7 @@ pub struct LogReport {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupSummary {
     /// The last purged index, or 0.
-    pub purged: u64,
+    pub purged_index: u64,
 }
 
 /// Reads entries from the log of a stopped node.
@@ -45,28 +45,28 @@ pub struct OfflineLogReader {
 impl OfflineLogReader {
     /// Reads the log in `dir`; fails at the first damage.
     pub fn open(dir: &Path) -> Result<OfflineLogReader, Error> {
-        replay(dir, &ReadOnly.list(dir).map_err(Error::io("list", dir))?, &mut LogReport::default())
+        replay(dir, &ReadOnlyIo.list(dir).map_err(Error::io("list", dir))?, &mut LogReport::default())
     }
 
     /// Returns the id of a group's last entry.
-    pub fn last(&self, gid: u32) -> Option<LogId> {
-        self.replay.groups.get(&gid)?.0.last
+    pub fn last_log_id(&self, gid: u32) -> Option<LogId> {
+        self.replay.groups.get(&gid)?.0.last_log_id
     }
 
     /// Reads one entry of a group.
-    pub fn entry(&self, gid: u32, index: u64) -> io::Result<Entry> {
+    pub fn read_entry(&self, gid: u32, index: u64) -> io::Result<Entry> {
         let missing = || io::Error::other("the entry is not in the log");
         let location =
             self.replay.groups.get(&gid).and_then(|(_, locations)| locations.get(index)).ok_or_else(missing)?;
         let segment = self.segments.iter().find(|segment| segment.seq == location.seq).ok_or_else(missing)?;
-        frame::decode_entry(segment.read(gid, location)?).map_err(io::Error::other)
+        frame::decode_entry(segment.read_record_body(gid, location)?).map_err(io::Error::other)
     }
 }
 
 /// Checks every segment in `dir`. An unreadable segment counts as damaged.
 pub fn check_log(dir: &Path) -> io::Result<LogReport> {
     let mut report = LogReport::default();
-    let names = ReadOnly.list(dir)?;
+    let names = ReadOnlyIo.list(dir)?;
     let mut seqs: Vec<u32> = names.iter().filter_map(|name| segment::parse_file_name(name)).collect();
     seqs.sort_unstable();
     report.segments = seqs.len();
@@ -75,10 +75,10 @@ pub fn check_log(dir: &Path) -> io::Result<LogReport> {
             let purged = |marks: &GroupMarks| marks.purged.map_or(0, |id| id.index);
             let groups = replay.groups.iter().filter(|(_, (marks, _))| *marks != GroupMarks::default());
             report.groups =
-                Some(groups.map(|(gid, (marks, _))| (*gid, GroupSummary { purged: purged(marks) })).collect());
+                Some(groups.map(|(gid, (marks, _))| (*gid, GroupSummary { purged_index: purged(marks) })).collect());
         }
         Err(first) => {
-            let reported_path = path_of(&first).map(Path::to_owned);
+            let reported_path = error_path(&first).map(Path::to_owned);
             report.damage.push(first);
             // Look for damage in the other segments, although checks across segments are no longer possible.
             check_segments_separately(dir, &seqs, reported_path.as_deref(), &mut report);
@@ -88,15 +88,15 @@ pub fn check_log(dir: &Path) -> io::Result<LogReport> {
 }
 
 fn replay(dir: &Path, names: &[PathBuf], report: &mut LogReport) -> Result<OfflineLogReader, Error> {
-    let segments = recover::open_segments(&ReadOnly, dir, names)?;
-    let mut replay = Replay::new(segments.iter().map(|segment| segment.bytes).sum());
+    let segments = recover::open_segments(&ReadOnlyIo, dir, names)?;
+    let mut replay = Replay::new(segments.iter().map(|segment| segment.file_bytes).sum());
     for (at, segment) in segments.iter().enumerate() {
         // The next segment records where this one ends. `None` means that this is the last segment.
         let sealed_end = segments.get(at + 1).map(|next| next.previous_end);
         let content = replay.replay_segment(segment, sealed_end)?;
-        report.records += check_records(segment, &content.bytes[..content.end])?;
+        report.records += check_records(segment, &content.bytes[..content.end_offset])?;
         if sealed_end.is_none() && content.torn_bytes() > 0 {
-            report.torn = Some((segment.path.clone(), content.end as u64, content.torn_bytes() as u64));
+            report.torn_write = Some((segment.path.clone(), content.end_offset as u64, content.torn_bytes() as u64));
         }
     }
     replay.check_complete()?;
@@ -109,7 +109,7 @@ fn check_records(segment: &Segment, bytes: &[u8]) -> Result<u64, Error> {
     let mut at = PREAMBLE_BYTES as usize;
     while at < bytes.len() {
         let corrupt = |reason: String| Error::Corrupt { path: segment.path.clone(), offset: at as u64, reason };
-        let frame = frame::parse(&bytes[at..], &segment.seed).map_err(|reason| corrupt(reason.to_owned()))?;
+        let frame = frame::parse(&bytes[at..], &segment.checksum_seed).map_err(|reason| corrupt(reason.to_owned()))?;
         if frame.kind == RecordKind::Entry as u8 || frame.kind == RecordKind::Rewrite as u8 {
             frame::decode_entry(Bytes::copy_from_slice(frame.body)).map_err(corrupt)?;
         }
@@ -121,15 +121,15 @@ fn check_records(segment: &Segment, bytes: &[u8]) -> Result<u64, Error> {
 
 /// Checks each segment separately, except the one that was already reported.
 fn check_segments_separately(dir: &Path, seqs: &[u32], reported_path: Option<&Path>, report: &mut LogReport) {
-    let mut next: Option<u64> = None;
-    let opened: Vec<_> = seqs.iter().map(|seq| Segment::open(&ReadOnly, dir, *seq)).collect();
-    let bytes = opened.iter().flatten().map(|segment| segment.bytes).sum();
+    let mut end_recorded_by_next: Option<u64> = None;
+    let opened: Vec<_> = seqs.iter().map(|seq| Segment::open(&ReadOnlyIo, dir, *seq)).collect();
+    let bytes = opened.iter().flatten().map(|segment| segment.file_bytes).sum();
     for (position, segment) in opened.into_iter().enumerate().rev() {
-        let sealed_end = next.take();
+        let sealed_end = end_recorded_by_next.take();
         let is_last = position + 1 == seqs.len();
         match segment {
             Ok(segment) => {
-                next = Some(segment.previous_end);
+                end_recorded_by_next = Some(segment.previous_end);
                 if reported_path == Some(&segment.path) || (sealed_end.is_none() && !is_last) {
                     continue;
                 }
@@ -138,30 +138,30 @@ fn check_segments_separately(dir: &Path, seqs: &[u32], reported_path: Option<&Pa
                     report.damage.push(error);
                 }
             }
-            Err(error) if path_of(&error) != reported_path => report.damage.push(error),
+            Err(error) if error_path(&error) != reported_path => report.damage.push(error),
             Err(_) => {}
         }
     }
 }
 
 /// Returns the path that an error refers to.
-pub fn path_of(error: &Error) -> Option<&Path> {
+pub fn error_path(error: &Error) -> Option<&Path> {
     match error {
         Error::Io { path, .. } | Error::Corrupt { path, .. } | Error::NewerFormat { path, .. } => Some(path),
         Error::MissingSegment { dir, .. } | Error::InUse { dir } => Some(dir),
-        Error::Missing { .. } | Error::Config { .. } | Error::Closed => None,
+        Error::MissingEntry { .. } | Error::Config { .. } | Error::Closed => None,
     }
 }
 
 /// A [`LogIo`] that rejects writes.
 #[derive(Clone, Copy, Debug)]
-struct ReadOnly;
+struct ReadOnlyIo;
 
 fn read_only_error<T>() -> io::Result<T> {
     Err(io::ErrorKind::ReadOnlyFilesystem.into())
 }
 
-impl LogIo for ReadOnly {
+impl LogIo for ReadOnlyIo {
     fn create(&self, _: &Path, _: u64) -> io::Result<Box<dyn LogFile>> {
         read_only_error()
     }

@@ -42,11 +42,11 @@ pub struct Writer {
     /// The segment being written.
     segment: Arc<Segment>,
     /// Offset of the next write.
-    end: u64,
+    write_offset: u64,
     /// Offset up to which the segment is durable.
-    synced_end: u64,
+    synced_offset: u64,
     /// The sequence numbers of the segments before the current one, oldest first.
-    sealed: VecDeque<u32>,
+    full_segments: VecDeque<u32>,
     /// The marks of every group after the last encoded record, for the next segment's header.
     marks: BTreeMap<u32, GroupMarks>,
     /// Records that are encoded but not yet written.
@@ -60,7 +60,7 @@ pub struct Writer {
     /// The oldest segment, if it is unused, and the value of `handled_requests` from which it can be deleted.
     pending_deletion: Option<(u32, u64)>,
     /// Bytes written since the size of the entry cache was checked.
-    unchecked_bytes: usize,
+    bytes_since_cache_check: usize,
     metrics: metrics::WriteMetrics,
 }
 
@@ -81,16 +81,16 @@ impl Writer {
             shared,
             spares,
             segment,
-            end,
-            synced_end: end,
-            sealed,
+            write_offset: end,
+            synced_offset: end,
+            full_segments: sealed,
             marks,
             buf: Vec::new(),
             batch_locations: Vec::new(),
             has_unsynced_vote: false,
             handled_requests: 0,
             pending_deletion: None,
-            unchecked_bytes: 0,
+            bytes_since_cache_check: 0,
             metrics: metrics::WriteMetrics::new(),
         }
     }
@@ -99,7 +99,7 @@ impl Writer {
     pub fn run(mut self) {
         let mut batch = Vec::new();
         loop {
-            self.shared.queue.take(BATCH_BYTES_MAX, &mut batch);
+            self.shared.queue.wait_and_take_batch(BATCH_BYTES_MAX, &mut batch);
             let closed = batch.is_empty();
             self.shared.write_latency.lock().busy_since = Some(Instant::now());
             let result = if closed { self.close() } else { self.handle_batch(&mut batch) };
@@ -120,11 +120,11 @@ impl Writer {
             needs_sync |= self.encode(request)?;
         }
         self.flush(if needs_sync { Durability::Synced } else { Durability::Unsynced })?;
-        self.metrics.batch(batch.len());
+        self.metrics.record_batch_requests(batch.len());
         self.handled_requests += batch.len() as u64;
         for entries in self.batch_locations.chunk_by(|(gid, ..), (next_gid, ..)| gid == next_gid) {
             let (gid, ..) = entries[0];
-            let group = self.shared.group(gid);
+            let group = self.shared.get_or_create_group(gid);
             let mut state = group.lock();
             entries.iter().for_each(|(_, id, location)| state.record_written(*id, *location));
         }
@@ -135,20 +135,20 @@ impl Writer {
         let drops_entries = batch
             .iter()
             .any(|request| matches!(request.op, WriteOp::Purge(_) | WriteOp::Truncate(_) | WriteOp::Forget(_)));
-        let copies_for_scrub = batch.iter().any(|request| matches!(request.op, WriteOp::CopyForScrub(_)));
+        let should_copy_for_scrub = batch.iter().any(|request| matches!(request.op, WriteOp::CopyForScrub(_)));
         reply_to_batch(batch);
         crash::point("log-told");
         // The check locks every group, so most small writes skip it.
-        if drops_entries || self.unchecked_bytes >= self.shared.config.cache_bytes / CACHE_CHECK_DIVISOR {
-            self.unchecked_bytes = 0;
+        if drops_entries || self.bytes_since_cache_check >= self.shared.config.cache_bytes / CACHE_CHECK_DIVISOR {
+            self.bytes_since_cache_check = 0;
             self.shrink_cache();
         }
         if drops_entries
-            || copies_for_scrub
+            || should_copy_for_scrub
             || self.pending_deletion.is_some()
-            || self.sealed.len() > self.shared.config.segments_max
+            || self.full_segments.len() > self.shared.config.segments_max
         {
-            self.reclaim_segments(copies_for_scrub)?;
+            self.reclaim_segments(should_copy_for_scrub)?;
         }
         Ok(())
     }
@@ -188,9 +188,9 @@ impl Writer {
             }
             WriteOp::BeginScrub(path, _) => {
                 self.flush(Durability::Synced)?;
-                self.spares.replace(path)?;
+                self.spares.replace_ready_file(path)?;
                 self.start_segment()?;
-                self.shared.first_scrubbed_seq.store(self.segment.seq, Ordering::Relaxed);
+                self.shared.first_recyclable_seq.store(self.segment.seq, Ordering::Relaxed);
             }
             WriteOp::Barrier(_) | WriteOp::CopyForScrub(_) => {}
         }
@@ -211,9 +211,9 @@ impl Writer {
                 self.encode_batch_start();
             }
             let record_start = self.buf.len();
-            frame::put(&mut self.buf, &self.segment.seed, gid, kind, body);
-            if self.end + self.buf.len() as u64 <= self.segment.bytes {
-                let offset = self.end as usize + record_start;
+            frame::append_record(&mut self.buf, &self.segment.checksum_seed, gid, kind, body);
+            if self.write_offset + self.buf.len() as u64 <= self.segment.file_bytes {
+                let offset = self.write_offset as usize + record_start;
                 let bytes = self.buf.len() - record_start;
                 return Ok(RecordLocation { seq: self.segment.seq, offset: offset as u32, bytes: bytes as u32 });
             }
@@ -227,8 +227,8 @@ impl Writer {
 
     /// Encodes the record that begins each write, from which recovery learns how much was durable before it.
     fn encode_batch_start(&mut self) {
-        frame::put(&mut self.buf, &self.segment.seed, NO_GROUP, RecordKind::Batch, |buf| {
-            buf.extend_from_slice(&self.synced_end.to_le_bytes());
+        frame::append_record(&mut self.buf, &self.segment.checksum_seed, NO_GROUP, RecordKind::Batch, |buf| {
+            buf.extend_from_slice(&self.synced_offset.to_le_bytes());
         });
     }
 
@@ -238,17 +238,23 @@ impl Writer {
             crash::point("log-encoded");
             if crash::is_armed("log-half-written") {
                 let half = &self.buf[..self.buf.len() / 2];
-                self.segment.file.write_all_at(half, self.end).map_err(Error::io("write", &self.segment.path))?;
+                self.segment
+                    .file
+                    .write_all_at(half, self.write_offset)
+                    .map_err(Error::io("write", &self.segment.path))?;
                 crash::point("log-half-written");
             }
-            self.segment.file.write_all_at(&self.buf, self.end).map_err(Error::io("write", &self.segment.path))?;
-            self.metrics.wrote(self.buf.len());
-            self.unchecked_bytes += self.buf.len();
-            self.end += self.buf.len() as u64;
+            self.segment
+                .file
+                .write_all_at(&self.buf, self.write_offset)
+                .map_err(Error::io("write", &self.segment.path))?;
+            self.metrics.record_write(self.buf.len());
+            self.bytes_since_cache_check += self.buf.len();
+            self.write_offset += self.buf.len() as u64;
             self.buf.clear();
             self.buf.shrink_to(2 * BATCH_BYTES_MAX);
         }
-        if durability == Durability::Synced && self.synced_end < self.end {
+        if durability == Durability::Synced && self.synced_offset < self.write_offset {
             crash::point("log-written");
             if self.has_unsynced_vote {
                 crash::point("vote-written");
@@ -257,36 +263,36 @@ impl Writer {
             self.segment.file.sync().map_err(Error::io("sync", &self.segment.path))?;
             self.shared.write_latency.lock().record_sync();
             let took = began.elapsed();
-            self.metrics.synced(took);
+            self.metrics.record_sync(took);
             if took > SLOW_SYNC {
                 tracing::warn!(milliseconds = took.as_millis() as u64, "slow sync of the log");
             }
-            self.synced_end = self.end;
+            self.synced_offset = self.write_offset;
             crash::point("log-synced");
             if std::mem::take(&mut self.has_unsynced_vote) {
                 crash::point("vote-synced");
             }
         }
-        self.spares.prepare(self.end, self.segment.bytes);
+        self.spares.prepare_next_if_due(self.write_offset, self.segment.file_bytes);
         Ok(())
     }
 
     /// Starts a new segment. The current one must be fully durable.
     fn start_segment(&mut self) -> Result<(), Error> {
-        let spare = self.spares.take()?;
+        let spare = self.spares.take_or_create()?;
         let seq = self.segment.seq.checked_add(1).expect("2^32 segments");
         let groups = self.marks.iter().map(|(gid, marks)| (*gid, marks));
         let io = &*self.shared.io;
         let dir = &self.shared.dir;
         crash::point("segment-taken");
-        let (segment, end) = Segment::create(io, dir, spare, seq, self.end, groups)?;
+        let (segment, end) = Segment::create(io, dir, spare, seq, self.write_offset, groups)?;
         crash::point("segment-created");
-        self.sealed.push_back(self.segment.seq);
+        self.full_segments.push_back(self.segment.seq);
         self.segment = Arc::new(segment);
-        self.end = end;
-        self.synced_end = end;
+        self.write_offset = end;
+        self.synced_offset = end;
         self.shared.segments.lock().insert(seq, self.segment.clone());
-        metrics::segments(self.sealed.len() + 1);
+        metrics::set_segment_count(self.full_segments.len() + 1);
         Ok(())
     }
 
@@ -307,14 +313,14 @@ impl Writer {
             }
         }
         self.shared.cached_bytes.store(cached, Ordering::Relaxed);
-        metrics::cached(cached);
+        metrics::set_cache_bytes(cached);
     }
 
     /// Deletes the oldest segments while they hold no live entries. If there are too many segments, it first copies the
     /// live entries out of the oldest. With `should_copy_for_scrub`, it also copies some out of a segment that a scrub
     /// waits for.
-    fn reclaim_segments(&mut self, mut copies_for_scrub: bool) -> Result<(), Error> {
-        while let Some(&oldest) = self.sealed.front() {
+    fn reclaim_segments(&mut self, mut should_copy_for_scrub: bool) -> Result<(), Error> {
+        while let Some(&oldest) = self.full_segments.front() {
             if let Some((seq, after)) = self.pending_deletion
                 && seq == oldest
             {
@@ -336,11 +342,12 @@ impl Writer {
                 .collect();
             let bytes: u64 = usages.iter().map(|usage| usage.bytes).sum();
             if usages.is_empty() {
-                self.pending_deletion = Some((oldest, self.shared.queue.pushed()));
-            } else if self.sealed.len() > self.shared.config.segments_max && 4 * bytes <= self.segment.bytes {
+                self.pending_deletion = Some((oldest, self.shared.queue.total_pushed()));
+            } else if self.full_segments.len() > self.shared.config.segments_max && 4 * bytes <= self.segment.file_bytes
+            {
                 self.copy_live_entries(oldest, u64::MAX)?;
-            } else if oldest < self.shared.first_scrubbed_seq.load(Ordering::Relaxed)
-                && std::mem::take(&mut copies_for_scrub)
+            } else if oldest < self.shared.first_recyclable_seq.load(Ordering::Relaxed)
+                && std::mem::take(&mut should_copy_for_scrub)
             {
                 self.copy_live_entries(oldest, SCRUB_COPY_BYTES)?;
             } else {
@@ -361,7 +368,7 @@ impl Writer {
                 if bytes >= bytes_max {
                     break;
                 }
-                let body = segment.read(gid, old).map_err(Error::io("read", &segment.path))?;
+                let body = segment.read_record_body(gid, old).map_err(Error::io("read", &segment.path))?;
                 let new = self.encode_record(gid, RecordKind::Rewrite, &|buf| buf.extend_from_slice(&body))?;
                 bytes += u64::from(new.bytes);
                 moved.push((group.clone(), index, old, new));
@@ -375,24 +382,24 @@ impl Writer {
                 group.locations.set(index, new);
             }
         }
-        metrics::rewrote(bytes);
+        metrics::count_rewritten_bytes(bytes);
         tracing::debug!(segment = seq, bytes, "copied the live entries of an old log segment");
         Ok(())
     }
 
     /// Removes the oldest segment from the log.
     fn drop_segment(&mut self, seq: u32) -> Result<(), Error> {
-        self.sealed.pop_front();
+        self.full_segments.pop_front();
         self.pending_deletion = None;
         let segment = self.shared.segments.lock().remove(&seq);
-        metrics::segments(self.sealed.len() + 1);
+        metrics::set_segment_count(self.full_segments.len() + 1);
         match segment.map(Arc::try_unwrap) {
-            Some(Ok(segment)) if seq < self.shared.first_scrubbed_seq.load(Ordering::Relaxed) => {
-                self.spares.remove(&segment.path)
+            Some(Ok(segment)) if seq < self.shared.first_recyclable_seq.load(Ordering::Relaxed) => {
+                self.spares.delete_file(&segment.path)
             }
             Some(Ok(segment)) => self.spares.recycle(segment),
             // A reader still uses the file, so it can be unlinked but not recycled.
-            Some(Err(segment)) => self.spares.remove(&segment.path),
+            Some(Err(segment)) => self.spares.delete_file(&segment.path),
             None => Ok(()),
         }
     }
@@ -402,7 +409,7 @@ impl Writer {
     fn close(&mut self) -> Result<(), Error> {
         self.flush(Durability::Synced)?;
         // 64 bytes are enough for the batch record. It is left out if the segment is that full.
-        if self.end + 64 <= self.segment.bytes {
+        if self.write_offset + 64 <= self.segment.file_bytes {
             self.encode_batch_start();
             self.flush(Durability::Synced)?;
         }
@@ -414,13 +421,13 @@ impl Writer {
         tracing::error!(%error, "the log has failed and accepts no more writes");
         let error = Arc::new(error);
         self.shared.queue.close(error.clone());
-        self.shared.failed.send_replace(Some(error.clone()));
+        self.shared.failure.send_replace(Some(error.clone()));
         let mut unanswered = batch;
         loop {
             for request in unanswered.drain(..) {
                 request.op.fail(&error);
             }
-            self.shared.queue.take(usize::MAX, &mut unanswered);
+            self.shared.queue.wait_and_take_batch(usize::MAX, &mut unanswered);
             if unanswered.is_empty() {
                 return;
             }

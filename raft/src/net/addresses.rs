@@ -14,7 +14,7 @@ use crate::types::Member;
 #[derive(Default)]
 pub(crate) struct AnnouncedAddresses {
     announced: RwLock<BTreeMap<u64, Announcement>>,
-    changes: AtomicU64,
+    change_count: AtomicU64,
 }
 
 struct Announcement {
@@ -25,14 +25,14 @@ struct Announcement {
 
 impl AnnouncedAddresses {
     /// Records that a node is at `current`. `in_memberships` holds the addresses that the groups store for it.
-    pub(crate) fn record(&self, current: Member, stored: impl IntoIterator<Item = Member>) {
+    pub(crate) fn record(&self, current: Member, in_memberships: impl IntoIterator<Item = Member>) {
         let mut announced = self.announced.write();
         let previous = announced.get(&current.node);
         // Also override addresses from earlier announcements, which may have reached a membership since.
         let earlier =
             previous.into_iter().flat_map(|previous| previous.overridden.iter().chain([&previous.current])).cloned();
         let mut overridden: Vec<Member> = Vec::new();
-        for member in earlier.chain(stored) {
+        for member in earlier.chain(in_memberships) {
             if member != current && !overridden.contains(&member) {
                 overridden.push(member);
             }
@@ -49,7 +49,7 @@ impl AnnouncedAddresses {
             "a node has a new address"
         );
         announced.insert(current.node, Announcement { current, overridden });
-        self.changes.fetch_add(1, Ordering::Release);
+        self.change_count.fetch_add(1, Ordering::Release);
     }
 
     /// Returns the member with its current addresses.
@@ -60,8 +60,8 @@ impl AnnouncedAddresses {
     }
 
     /// Returns a counter that grows with every recorded change.
-    pub(crate) fn changes(&self) -> u64 {
-        self.changes.load(Ordering::Acquire)
+    pub(crate) fn change_count(&self) -> u64 {
+        self.change_count.load(Ordering::Acquire)
     }
 }
 
@@ -82,9 +82,9 @@ mod tests {
         addresses.record(at("b"), [at("a"), at("b")]);
         assert_eq!((addresses.resolve(&at("a")), addresses.resolve(&at("b"))), (at("b"), at("b")));
         assert_eq!(addresses.resolve(&at("c")), at("c"));
-        let changes = addresses.changes();
+        let changes = addresses.change_count();
         addresses.record(at("b"), [at("a"), at("b")]);
-        assert_eq!(addresses.changes(), changes, "nothing new");
+        assert_eq!(addresses.change_count(), changes, "nothing new");
         addresses.record(at("a"), [at("b")]);
         assert_eq!((addresses.resolve(&at("a")), addresses.resolve(&at("b"))), (at("a"), at("a")));
     }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 /// no entry and no request for a vote. For this node it is unreachable.
 pub trait Admission: Debug + Send + Sync + 'static {
     /// Returns the request with which a connection begins.
-    fn request(&self) -> Bytes;
+    fn handshake_request(&self) -> Bytes;
 
     /// Accepts the reply of `node`, or returns the reason for closing the connection.
     fn check_reply(&self, node: u64, reply: &[u8]) -> Result<(), String>;

@@ -21,9 +21,9 @@ use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse};
 use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use tokio::sync::Notify;
 
-use super::link::{Link, Links, OnReply, OpenLink, PendingReply, Unreachable};
+use super::link::{OnReply, PeerConnection, PeerLink, PeerLinks, PendingReply, Unreachable};
 use super::snapshot::SendError;
-use super::{APPEND_DEADLINE, Host, Lane};
+use super::{APPEND_TIMEOUT, Host, TrafficLane};
 use crate::replica::adapter::SnapshotData;
 use crate::replica::copies::OutgoingCopies;
 use crate::replica::gate::CoreGate;
@@ -31,83 +31,83 @@ use crate::types::{CommittedLeaderId, Member, TypeConfig, Vote};
 use crate::wire::frame::Body;
 use crate::wire::{EndSession, Frame, appended};
 use raft_tuning::commits::batch_commits;
-use raft_tuning::leadership::{Acks, LeaseClock, reply_or_earlier};
+use raft_tuning::leadership::{FollowerAcks, LeaseClock, await_reply_or_heartbeat_ack};
 
 type Snapshot = openraft::Snapshot<CommittedLeaderId, u64, Member, SnapshotData>;
 
 /// Most appends of one session in flight. It is below the 64 that openraft's receiver buffers.
-const IN_FLIGHT_MAX: usize = 32;
+const APPENDS_IN_FLIGHT_MAX: usize = 32;
 
 /// The error during the backoff after a failed copy, which is the attempt to fill a replica from a snapshot.
 const COPY_PAUSED: &str = "the copy to this replica has failed, and will start again later";
 
 /// Creates the clients of one replica.
 #[derive(Clone)]
-pub(crate) struct Network {
+pub(crate) struct ClientFactory {
     pub(crate) host: Arc<dyn Host>,
-    pub(crate) links: Arc<Links>,
+    pub(crate) links: Arc<PeerLinks>,
     pub(crate) partition: u32,
-    pub(crate) me: u64,
-    pub(crate) acks: Arc<Acks>,
-    pub(crate) copies: Arc<OutgoingCopies>,
+    pub(crate) own_replica_id: u64,
+    pub(crate) acks: Arc<FollowerAcks>,
+    pub(crate) outgoing_copies: Arc<OutgoingCopies>,
     /// While set, no appends are sent. See [`elections`](crate::node::leaders::elections).
     pub(crate) appends_paused: Arc<AtomicBool>,
-    pub(crate) gate: Arc<CoreGate>,
+    pub(crate) core_gate: Arc<CoreGate>,
 }
 
-impl Network {
-    fn client(&self, target: u64, node: &Member, lane: Lane) -> Client {
-        let address_version = self.links.addresses.changes();
-        let address = self.links.addresses.resolve(node).peer_endpoint;
-        Client {
-            network: self.clone(),
-            target,
-            appends: self.links.get(node.node, &address, lane),
-            control: self.links.get(node.node, &address, Lane::Control),
+impl ClientFactory {
+    fn client(&self, target: u64, node: &Member, lane: TrafficLane) -> ReplicaClient {
+        let address_version = self.links.announced_addresses.change_count();
+        let address = self.links.announced_addresses.resolve(node).peer_endpoint;
+        ReplicaClient {
+            factory: self.clone(),
+            target_replica_id: target,
+            append_link: self.links.get(node.node, &address, lane),
+            control_link: self.links.get(node.node, &address, TrafficLane::Control),
             address,
-            node: node.clone(),
+            target_member: node.clone(),
             lane,
             address_version,
-            heartbeat_accepted: (lane == Lane::Control).then(Arc::default),
+            heartbeat_accepted: (lane == TrafficLane::Control).then(Arc::default),
         }
     }
 }
 
-impl RaftNetworkFactory<TypeConfig> for Network {
-    type Network = Client;
+impl RaftNetworkFactory<TypeConfig> for ClientFactory {
+    type Network = ReplicaClient;
 
-    async fn new_client(&mut self, target: u64, node: &Member) -> Client {
-        self.client(target, node, Lane::Log)
+    async fn new_client(&mut self, target: u64, node: &Member) -> ReplicaClient {
+        self.client(target, node, TrafficLane::Log)
     }
 
-    async fn new_heartbeat_client(&mut self, target: u64, node: &Member) -> Client {
-        self.client(target, node, Lane::Control)
+    async fn new_heartbeat_client(&mut self, target: u64, node: &Member) -> ReplicaClient {
+        self.client(target, node, TrafficLane::Control)
     }
 
-    async fn new_snapshot_client(&mut self, target: u64, node: &Member) -> Client {
+    async fn new_snapshot_client(&mut self, target: u64, node: &Member) -> ReplicaClient {
         // A snapshot transfer opens its own connection.
-        self.client(target, node, Lane::Control)
+        self.client(target, node, TrafficLane::Control)
     }
 }
 
 /// Sends requests to one replica.
-pub(crate) struct Client {
-    pub(super) network: Network,
-    pub(super) target: u64,
+pub(crate) struct ReplicaClient {
+    pub(super) factory: ClientFactory,
+    pub(super) target_replica_id: u64,
     pub(super) address: String,
     /// The target's addresses in the group's membership.
-    node: Member,
-    lane: Lane,
+    target_member: Member,
+    lane: TrafficLane,
     /// The value of `AnnouncedAddresses::change_count` when `address` was resolved.
     address_version: u64,
-    appends: Arc<Link>,
-    control: Arc<Link>,
+    append_link: Arc<PeerLink>,
+    control_link: Arc<PeerLink>,
     /// On the control lane: signals that the follower has accepted a heartbeat, which also ends the wait for the reply
     /// to a later one.
     heartbeat_accepted: Option<Arc<Notify>>,
 }
 
-fn unreachable(e: Unreachable) -> RPCError<TypeConfig> {
+fn unreachable_error(e: Unreachable) -> RPCError<TypeConfig> {
     RPCError::Unreachable(RaftUnreachable::from_string(e.0))
 }
 
@@ -115,29 +115,31 @@ fn network_error(what: impl ToString) -> RPCError<TypeConfig> {
     RPCError::Network(NetworkError::from_string(what))
 }
 
-impl Client {
+impl ReplicaClient {
     /// Switches to the target's new address if it has announced one.
     fn refresh_address(&mut self) {
-        let addresses = &self.network.links.addresses;
-        if addresses.changes() == self.address_version {
+        let addresses = &self.factory.links.announced_addresses;
+        if addresses.change_count() == self.address_version {
             return;
         }
-        self.address_version = addresses.changes();
-        let address = addresses.resolve(&self.node).peer_endpoint;
+        self.address_version = addresses.change_count();
+        let address = addresses.resolve(&self.target_member).peer_endpoint;
         if address != self.address {
-            self.appends = self.network.links.get(self.node.node, &address, self.lane);
-            self.control = self.network.links.get(self.node.node, &address, Lane::Control);
+            self.append_link = self.factory.links.get(self.target_member.node, &address, self.lane);
+            self.control_link = self.factory.links.get(self.target_member.node, &address, TrafficLane::Control);
             self.address = address;
         }
     }
 
     /// Fails while no appends may be sent to the target.
     fn check_not_paused(&self) -> Result<(), Unreachable> {
-        if self.network.appends_paused.load(Ordering::Relaxed) {
+        if self.factory.appends_paused.load(Ordering::Relaxed) {
             return Err(Unreachable("this leader has paused its appends".into()));
         }
         // openraft purges no entry that a running stream needs, so the stream must end.
-        if self.lane == Lane::Log && self.network.copies.is_paused(self.target, Instant::now()) {
+        if self.lane == TrafficLane::Log
+            && self.factory.outgoing_copies.is_paused(self.target_replica_id, Instant::now())
+        {
             return Err(Unreachable(COPY_PAUSED.into()));
         }
         Ok(())
@@ -146,9 +148,9 @@ impl Client {
     /// Builds a frame for the target. `session` is 0 outside a stream of appends. The connection assigns `seq`.
     fn frame(&self, session: u64, body: Body) -> Frame {
         Frame {
-            group: self.network.partition,
-            to: self.target,
-            from: self.network.me,
+            group: self.factory.partition,
+            to: self.target_replica_id,
+            from: self.factory.own_replica_id,
             session,
             seq: 0,
             body: Some(body),
@@ -159,17 +161,17 @@ impl Client {
     /// heartbeat quickly, but a late reply still counts for the lease.
     fn ack_recorder(&self, term: u64) -> OnReply {
         use appended::Result::{Conflict, Partial, Success};
-        let host = self.network.host.clone();
-        let acks = self.network.acks.clone();
-        let target = self.target;
-        let sent = TypeConfig::uptime();
+        let host = self.factory.host.clone();
+        let acks = self.factory.acks.clone();
+        let target = self.target_replica_id;
+        let sent_at = TypeConfig::uptime();
         let heartbeat_accepted = self.heartbeat_accepted.clone();
         Box::new(move |frame| {
             let Some(Body::Appended(response)) = &frame.body else { return };
             let accepts_leader =
                 matches!(appended::Result::try_from(response.result), Ok(Success | Partial | Conflict));
             if accepts_leader && host.record_sender(frame.from).is_ok() {
-                acks.record(target, term, sent);
+                acks.record(target, term, sent_at);
                 if let Some(accepted) = heartbeat_accepted.filter(|_| response.result() != Conflict) {
                     accepted.notify_one();
                 }
@@ -177,25 +179,39 @@ impl Client {
         })
     }
 
-    async fn ask(&mut self, body: Body, kind: RPCTypes, option: &RPCOption) -> Result<Body, RPCError<TypeConfig>> {
+    async fn control_request(
+        &mut self,
+        body: Body,
+        kind: RPCTypes,
+        option: &RPCOption,
+    ) -> Result<Body, RPCError<TypeConfig>> {
         self.refresh_address();
-        let response = self.control.open().and_then(|link| link.ask(self.frame(0, body))).map_err(unreachable)?;
-        let timeout = Timeout { action: kind, id: self.network.me, target: self.target, timeout: option.hard_ttl() };
+        let response = self
+            .control_link
+            .get_or_connect()
+            .and_then(|link| link.send_request(self.frame(0, body)))
+            .map_err(unreachable_error)?;
+        let timeout = Timeout {
+            action: kind,
+            id: self.factory.own_replica_id,
+            target: self.target_replica_id,
+            timeout: option.hard_ttl(),
+        };
         let frame = await_reply(timeout, response).await?;
-        reply_body(&*self.network.host, frame)
+        reply_body(&*self.factory.host, frame)
     }
 }
 
 /// Waits for a reply, or fails with `timeout` after its duration.
 async fn await_reply(timeout: Timeout<TypeConfig>, response: PendingReply) -> Result<Frame, RPCError<TypeConfig>> {
-    let frame = tokio::time::timeout(timeout.timeout, response.get()).await;
-    frame.map_err(|_| RPCError::Timeout(timeout))?.map_err(unreachable)
+    let frame = tokio::time::timeout(timeout.timeout, response.wait()).await;
+    frame.map_err(|_| RPCError::Timeout(timeout))?.map_err(unreachable_error)
 }
 
 /// Records the sender of a reply and returns its body.
 fn reply_body(host: &dyn Host, frame: Frame) -> Result<Body, RPCError<TypeConfig>> {
     match frame.body {
-        Some(Body::Refusal(refusal)) => Err(unreachable(Unreachable(refusal.reason))),
+        Some(Body::Refusal(refusal)) => Err(unreachable_error(Unreachable(refusal.reason))),
         Some(body) => {
             host.record_sender(frame.from).map_err(network_error)?;
             Ok(body)
@@ -206,19 +222,19 @@ fn reply_body(host: &dyn Host, frame: Frame) -> Result<Body, RPCError<TypeConfig
 
 /// Ends the session at the receiver when the stream is dropped.
 struct SessionGuard {
-    link: OpenLink,
-    end: Option<Frame>,
+    link: PeerConnection,
+    end_frame: Option<Frame>,
 }
 
 impl Drop for SessionGuard {
     fn drop(&mut self) {
-        if let Some(end) = self.end.take() {
+        if let Some(end) = self.end_frame.take() {
             self.link.send(end);
         }
     }
 }
 
-impl RaftNetworkV2<TypeConfig> for Client {
+impl RaftNetworkV2<TypeConfig> for ReplicaClient {
     type SnapshotData = SnapshotData;
 
     async fn append_entries(
@@ -226,7 +242,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.ask(Body::Append(request.into()), RPCTypes::AppendEntries, &option).await? {
+        match self.control_request(Body::Append(request.into()), RPCTypes::AppendEntries, &option).await? {
             Body::Appended(response) => response.try_into().map_err(network_error),
             _ => Err(network_error("unexpected reply type")),
         }
@@ -250,18 +266,18 @@ impl RaftNetworkV2<TypeConfig> for Client {
             // Connect on the first request, so that an unreachable peer fails that request and not this call. openraft
             // backs off only before it yields a request, and would otherwise retry in a busy loop.
             let mut session: Option<SessionGuard> = None;
-            let responses = batch_commits(input, self.appends.beat.clone())
+            let responses = batch_commits(input, self.append_link.commit_beat.clone())
                 .map(move |request| {
                     let prev = request.prev_log_id;
                     let term = request.vote.leader_id.term;
                     let last = request.entries.last().map(|e| e.log_id).or(prev);
                     let connection = match &session {
                         Some(session) => Ok(session.link.clone()),
-                        None => self.appends.open().inspect(|link| {
+                        None => self.append_link.get_or_connect().inspect(|link| {
                             // The control lane keeps no state for a session.
-                            let end =
-                                (self.lane == Lane::Log).then(|| self.frame(session_id, Body::End(EndSession {})));
-                            session = Some(SessionGuard { link: link.clone(), end });
+                            let end = (self.lane == TrafficLane::Log)
+                                .then(|| self.frame(session_id, Body::End(EndSession {})));
+                            session = Some(SessionGuard { link: link.clone(), end_frame: end });
                         }),
                     };
                     let connection = self.check_not_paused().and(connection);
@@ -270,20 +286,21 @@ impl RaftNetworkV2<TypeConfig> for Client {
                     let ack_recorder = self.ack_recorder(term);
                     // Queue the request here, to keep the order. Only waiting for replies is concurrent.
                     let request = self.frame(session_id, Body::Append(request.into()));
-                    let response = connection.and_then(|link| link.ask_with(Some(ack_recorder), request));
-                    let host = self.network.host.clone();
-                    let gate = self.network.gate.clone();
-                    let id = self.network.me;
-                    let target = self.target;
-                    let timeout = Timeout { action: RPCTypes::AppendEntries, id, target, timeout: APPEND_DEADLINE };
+                    let response =
+                        connection.and_then(|link| link.send_request_with_callback(Some(ack_recorder), request));
+                    let host = self.factory.host.clone();
+                    let gate = self.factory.core_gate.clone();
+                    let id = self.factory.own_replica_id;
+                    let target = self.target_replica_id;
+                    let timeout = Timeout { action: RPCTypes::AppendEntries, id, target, timeout: APPEND_TIMEOUT };
                     let heartbeat_accepted = self.heartbeat_accepted.clone();
                     async move {
-                        let reply = await_reply(timeout, response.map_err(unreachable)?);
-                        let frame = reply_or_earlier(reply, heartbeat_accepted).await.transpose()?;
+                        let reply = await_reply(timeout, response.map_err(unreachable_error)?);
+                        let frame = await_reply_or_heartbeat_ack(reply, heartbeat_accepted).await.transpose()?;
                         // openraft's heartbeat task outlives its core task, and would pass the reply to the stopped
                         // core.
                         if gate.is_closed() {
-                            return Err(unreachable(Unreachable("this replica is stopping".into())));
+                            return Err(unreachable_error(Unreachable("this replica is stopping".into())));
                         }
                         // `None`: the follower has accepted an earlier heartbeat, which counts as the reply to this
                         // one.
@@ -301,7 +318,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
                         }
                     }
                 })
-                .buffered(IN_FLIGHT_MAX);
+                .buffered(APPENDS_IN_FLIGHT_MAX);
             let responses: BoxStream<'s, _> = Box::pin(responses);
             Ok(responses)
         }
@@ -313,7 +330,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.ask(Body::Vote(request.into()), RPCTypes::Vote, &option).await? {
+        match self.control_request(Body::Vote(request.into()), RPCTypes::Vote, &option).await? {
             Body::BallotReply(reply) => reply.try_into().map_err(network_error),
             _ => Err(network_error("unexpected reply type")),
         }
@@ -324,7 +341,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.ask(Body::PreVote(request.into()), RPCTypes::Vote, &option).await? {
+        match self.control_request(Body::PreVote(request.into()), RPCTypes::Vote, &option).await? {
             Body::BallotReply(reply) => reply.try_into().map_err(network_error),
             _ => Err(network_error("unexpected reply type")),
         }
@@ -338,35 +355,38 @@ impl RaftNetworkV2<TypeConfig> for Client {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         self.refresh_address();
-        let SnapshotData::Own { rows, hold } = snapshot.snapshot else {
+        let SnapshotData::Own { rows, log_hold: hold } = snapshot.snapshot else {
             return Err(StreamingError::Network(NetworkError::from_string("only a replica's own rows can be sent")));
         };
         let failed = |reason: &str| StreamingError::Unreachable(RaftUnreachable::from_string(reason));
-        if self.network.copies.is_paused(self.target, Instant::now()) {
+        if self.factory.outgoing_copies.is_paused(self.target_replica_id, Instant::now()) {
             return Err(failed(COPY_PAUSED));
         }
-        let pacer = self.network.host.pacer(self.network.partition, self.target);
-        let transfer = self.network.copies.begin(self.target, snapshot.meta.last_log_id.map_or(0, |id| id.index));
+        let pacer = self.factory.host.snapshot_bandwidth_limiter(self.factory.partition, self.target_replica_id);
+        let transfer = self
+            .factory
+            .outgoing_copies
+            .begin_attempt(self.target_replica_id, snapshot.meta.last_log_id.map_or(0, |id| id.index));
         // Only the steps have timeouts. One for the whole transfer would restart a large snapshot forever.
         let sent = tokio::select! {
             closed = cancel => return Err(closed.into()),
-            () = transfer.abandoned() => return Err(failed(COPY_PAUSED)),
+            () = transfer.wait_until_abandoned() => return Err(failed(COPY_PAUSED)),
             sent = super::snapshot::send(self, vote, rows, pacer, &transfer) => sent,
         };
         drop(hold);
         let reason = match sent {
             Ok(vote) => {
-                transfer.installed();
+                transfer.record_installed();
                 return Ok(SnapshotResponse::new(vote));
             }
             Err(SendError::NotBegun(reason)) => reason,
-            Err(SendError::Broken(reason)) => {
+            Err(SendError::TransferFailed(reason)) => {
                 transfer.record_broken(&reason, Instant::now());
                 reason
             }
         };
-        crate::metrics::snapshot_failed(self.network.partition);
-        tracing::warn!(partition = self.network.partition, peer = self.address, reason, "cannot send a snapshot");
+        crate::metrics::snapshot_failed(self.factory.partition);
+        tracing::warn!(partition = self.factory.partition, peer = self.address, reason, "cannot send a snapshot");
         Err(failed(&reason))
     }
 
@@ -375,7 +395,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.ask(Body::Transfer(request.clone().into()), RPCTypes::TransferLeader, &option).await? {
+        match self.control_request(Body::Transfer(request.clone().into()), RPCTypes::TransferLeader, &option).await? {
             Body::TransferReply(reply) => Ok(reply.into_result(&request)),
             _ => Err(network_error("unexpected reply type")),
         }
@@ -396,15 +416,15 @@ mod tests {
     struct Offline;
 
     impl Host for Offline {
-        fn cluster(&self) -> &str {
+        fn cluster_name(&self) -> &str {
             "test"
         }
 
-        fn member(&self) -> &Member {
+        fn own_member(&self) -> &Member {
             unreachable!("only the peer server asks")
         }
 
-        fn admit(&self, _: super::super::Caller) -> Result<(), String> {
+        fn admit_caller(&self, _: super::super::Caller) -> Result<(), String> {
             Ok(())
         }
 
@@ -418,23 +438,23 @@ mod tests {
 
         fn record_disconnect(&self, _: u64) {}
 
-        fn pacer(&self, _: u32, _: u64) -> Option<&super::super::pacer::BandwidthLimiter> {
+        fn snapshot_bandwidth_limiter(&self, _: u32, _: u64) -> Option<&super::super::bandwidth::BandwidthLimiter> {
             None
         }
 
-        fn spare_bytes(&self) -> u64 {
+        fn spare_disk_bytes(&self) -> u64 {
             0
         }
 
-        fn call(&self, _: u64, _: bytes::Bytes) -> Result<bytes::Bytes, String> {
+        fn handle_call(&self, _: u64, _: bytes::Bytes) -> Result<bytes::Bytes, String> {
             Err("offline".into())
         }
 
-        fn query(&self, _: bytes::Bytes) -> futures::future::BoxFuture<'static, Result<bytes::Bytes, String>> {
+        fn handle_query(&self, _: bytes::Bytes) -> futures::future::BoxFuture<'static, Result<bytes::Bytes, String>> {
             std::future::ready(Err("offline".into())).boxed()
         }
 
-        fn admin(
+        fn handle_admin_request(
             self: Arc<Self>,
             _: u32,
             _: crate::wire::AdminRequest,
@@ -447,15 +467,15 @@ mod tests {
     #[tokio::test]
     async fn an_unreachable_peer_fails_the_first_request() {
         let dialer = Dialer::new("test", 1, Arc::new(crate::PlainTcp));
-        let mut network = Network {
+        let mut network = ClientFactory {
             host: Arc::new(Offline),
-            links: Arc::new(Links::new(dialer, Default::default())),
+            links: Arc::new(PeerLinks::new(dialer, Default::default())),
             partition: 0,
-            me: 1,
+            own_replica_id: 1,
             acks: Arc::default(),
-            copies: Arc::default(),
+            outgoing_copies: Arc::default(),
             appends_paused: Arc::default(),
-            gate: Arc::default(),
+            core_gate: Arc::default(),
         };
         // Nothing listens on a port that was just released.
         let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();

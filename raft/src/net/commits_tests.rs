@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
 use crate::types::{Entry, TypeConfig, Vote, log_id};
-use raft_tuning::commits::{COMMIT_INTERVAL, CommitBeat, QUIET_FOR, batch_commits};
+use raft_tuning::commits::{COMMIT_INTERVAL, CommitBeat, SEND_AT_ONCE_AFTER_IDLE, batch_commits};
 
 type Append = AppendEntriesRequest<TypeConfig>;
 
@@ -68,10 +68,10 @@ async fn a_commit_does_not_wait_for_the_beat_if_a_read_needs_it_or_its_group_was
     send.send(append(0, 3, 0)).unwrap();
     send.send(append(3, 3, 1)).unwrap();
     assert!(sent.next().now_or_never().is_none());
-    beat.hurry();
+    beat.send_now();
     assert_eq!((sent.next().await.map(seen), begun.elapsed()), (Some((3, 1)), Duration::ZERO));
 
-    tokio::time::advance(QUIET_FOR).await;
+    tokio::time::advance(SEND_AT_ONCE_AFTER_IDLE).await;
     let other = stream::iter([append(0, 1, 0), append(1, 1, 1)]).chain(stream::pending());
     batch_commits(other, beat).skip(1).next().await;
     tokio::time::advance(Duration::from_millis(1)).await;

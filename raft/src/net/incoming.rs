@@ -15,14 +15,14 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::server::Connected;
 
-use super::throttle::LogThrottle;
+use super::log_throttle::LogThrottle;
 use super::transport::{AcceptedConnection, Transport};
 
 /// Most connections from one node, plus one per partition for snapshots.
 const CONNECTIONS_MAX: usize = 8;
 /// Most concurrent handshakes. Another one aborts the oldest, so that idle connections cannot lock out real nodes.
 const HANDSHAKES_MAX: usize = 256;
-const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay after a failed accept. Without a free file descriptor, the next one would fail at once.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
@@ -30,12 +30,12 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 pub(crate) struct Acceptor {
     transport: Arc<dyn Transport>,
     connections_max: usize,
-    permits: Mutex<HashMap<u64, Arc<Semaphore>>>,
+    permits_by_node: Mutex<HashMap<u64, Arc<Semaphore>>>,
     log_throttle: LogThrottle,
 }
 
 /// An accepted connection.
-pub(crate) struct Incoming {
+pub(crate) struct IncomingConnection {
     accepted: AcceptedConnection,
     _permit: Option<OwnedSemaphorePermit>,
 }
@@ -50,7 +50,7 @@ impl Acceptor {
         Arc::new(Acceptor {
             transport,
             connections_max,
-            permits: Mutex::default(),
+            permits_by_node: Mutex::default(),
             log_throttle: LogThrottle::default(),
         })
     }
@@ -59,7 +59,7 @@ impl Acceptor {
     pub(crate) async fn run(
         self: Arc<Self>,
         listener: TcpListener,
-        connections: mpsc::Sender<io::Result<Incoming>>,
+        connections: mpsc::Sender<io::Result<IncomingConnection>>,
         stop: CancellationToken,
     ) {
         let mut handshakes: VecDeque<AbortOnDropHandle<()>> = VecDeque::new();
@@ -67,7 +67,7 @@ impl Acceptor {
             let (stream, from) = match accepted {
                 Ok(accepted) => accepted,
                 Err(error) => {
-                    if self.log_throttle.allows("accept", Instant::now()) {
+                    if self.log_throttle.should_log("accept", Instant::now()) {
                         tracing::warn!(%error, "the peer port cannot accept a connection");
                     }
                     tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
@@ -81,11 +81,11 @@ impl Acceptor {
             let acceptor = self.clone();
             let connections = connections.clone();
             handshakes.push_back(AbortOnDropHandle::new(tokio::spawn(async move {
-                match acceptor.admit(stream).await {
+                match acceptor.handshake(stream).await {
                     Ok(incoming) => drop(connections.send(Ok(incoming)).await),
                     Err(error) => {
                         let refused = error.kind() == io::ErrorKind::InvalidData;
-                        if refused && acceptor.log_throttle.allows(&from.ip().to_string(), Instant::now()) {
+                        if refused && acceptor.log_throttle.should_log(&from.ip().to_string(), Instant::now()) {
                             tracing::warn!(%from, %error, "the peer port rejected a connection");
                         }
                     }
@@ -94,17 +94,18 @@ impl Acceptor {
         }
     }
 
-    async fn admit(&self, stream: TcpStream) -> io::Result<Incoming> {
+    async fn handshake(&self, stream: TcpStream) -> io::Result<IncomingConnection> {
         // Without it, the second of two consecutive replies waits up to 40 ms for the peer's delayed ACK.
         stream.set_nodelay(true)?;
-        let accepted = tokio::time::timeout(HANDSHAKE_DEADLINE, self.transport.accept(stream)).await??;
-        let permit = accepted.node.map(|node| self.permit(node)).transpose()?;
-        Ok(Incoming { accepted, _permit: permit })
+        let accepted = tokio::time::timeout(HANDSHAKE_TIMEOUT, self.transport.accept(stream)).await??;
+        let permit = accepted.authenticated_node.map(|node| self.try_acquire_permit(node)).transpose()?;
+        Ok(IncomingConnection { accepted, _permit: permit })
     }
 
-    fn permit(&self, node: u64) -> io::Result<OwnedSemaphorePermit> {
+    fn try_acquire_permit(&self, node: u64) -> io::Result<OwnedSemaphorePermit> {
         let limit = self.connections_max;
-        let permits = self.permits.lock().entry(node).or_insert_with(|| Arc::new(Semaphore::new(limit))).clone();
+        let permits =
+            self.permits_by_node.lock().entry(node).or_insert_with(|| Arc::new(Semaphore::new(limit))).clone();
         let limit_error = |_| {
             io::Error::new(
                 io::ErrorKind::InvalidData,
@@ -115,21 +116,21 @@ impl Acceptor {
     }
 }
 
-impl Connected for Incoming {
+impl Connected for IncomingConnection {
     type ConnectInfo = AuthenticatedNode;
 
     fn connect_info(&self) -> AuthenticatedNode {
-        AuthenticatedNode(self.accepted.node)
+        AuthenticatedNode(self.accepted.authenticated_node)
     }
 }
 
-impl AsyncRead for Incoming {
+impl AsyncRead for IncomingConnection {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.accepted.stream).poll_read(cx, buffer)
     }
 }
 
-impl AsyncWrite for Incoming {
+impl AsyncWrite for IncomingConnection {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.accepted.stream).poll_write(cx, bytes)
     }

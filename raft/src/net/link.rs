@@ -23,13 +23,13 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request};
 
 use super::admission::Admission;
-use super::gather::gather;
-use super::throttle::LogThrottle;
+use super::coalesce::coalesce_writes;
+use super::log_throttle::LogThrottle;
 use super::transport::{Connection, Transport};
-use super::{Lane, MESSAGE_BYTES_MAX};
+use super::{MESSAGE_BYTES_MAX, TrafficLane};
 use crate::error::CallError;
 use crate::identity::cluster_id::ClusterId;
-use crate::identity::counters::KnownCounters;
+use crate::identity::counters::DirectoryCounters;
 use crate::net::addresses::AnnouncedAddresses;
 use crate::types::{Member, TypeConfig};
 use crate::wire::frame::Body;
@@ -37,13 +37,13 @@ use crate::wire::peer_client::PeerClient;
 use crate::wire::{Call, CallReply, Frame, call_reply};
 
 /// Metadata keys sent at the start of every stream.
-pub(super) const CLUSTER: &str = "bosingak-cluster-bin";
-pub(super) const NODE: &str = "bosingak-node";
-pub(super) const CLUSTER_ID: &str = "bosingak-cluster-id";
+pub(super) const CLUSTER_NAME_HEADER: &str = "bosingak-cluster-bin";
+pub(super) const NODE_ID_HEADER: &str = "bosingak-node";
+pub(super) const CLUSTER_ID_HEADER: &str = "bosingak-cluster-id";
 /// The called node as the caller's membership lists it, if it does. See [`membership_claim`].
-pub(super) const MEMBER: &str = "bosingak-member-bin";
+pub(super) const MEMBERSHIP_CLAIM_HEADER: &str = "bosingak-member-bin";
 
-const CONNECT_DEADLINE: Duration = timeouts::CONNECT;
+const CONNECT_TIMEOUT: Duration = timeouts::CONNECT;
 
 /// How long requests fail at once after a connection failed. Otherwise every group would reconnect.
 const RECONNECT_DELAY: Duration = Duration::from_millis(50);
@@ -51,12 +51,12 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(50);
 /// This node's identity for its peers, and the transport that reaches them.
 #[derive(Clone, Debug)]
 pub(crate) struct Dialer {
-    pub(crate) cluster: String,
+    pub(crate) cluster_name: String,
     pub(crate) node: u64,
     cluster_id: Arc<ClusterId>,
     /// The data directory counters that nodes exchange in headers, to detect a node that runs on an old copy of its
     /// data.
-    pub(crate) counters: Arc<KnownCounters>,
+    pub(crate) counters: Arc<DirectoryCounters>,
     transport: Arc<dyn Transport>,
     admission: Option<Arc<dyn Admission>>,
     log_throttle: Arc<LogThrottle>,
@@ -67,7 +67,7 @@ pub(crate) struct Dialer {
 impl Dialer {
     pub(crate) fn new(cluster: &str, node: u64, transport: Arc<dyn Transport>) -> Self {
         Dialer {
-            cluster: cluster.into(),
+            cluster_name: cluster.into(),
             node,
             cluster_id: Arc::default(),
             counters: Arc::default(),
@@ -83,7 +83,7 @@ impl Dialer {
     }
 
     /// Returns the reason why the latest connection to `peer` was rejected, if it was.
-    pub(crate) fn rejection(&self, peer: u64) -> Option<String> {
+    pub(crate) fn rejection_reason(&self, peer: u64) -> Option<String> {
         self.rejections.lock().get(&peer).cloned()
     }
 
@@ -92,9 +92,13 @@ impl Dialer {
     }
 
     /// Makes the first call on a new connection, and checks the reply. See [`Admission`].
-    async fn admit(&self, peer: u64, client: &mut PeerClient<Channel>) -> Result<(), ConnectError> {
+    async fn check_admission(&self, peer: u64, client: &mut PeerClient<Channel>) -> Result<(), ConnectError> {
         let Some(admission) = &self.admission else { return Ok(()) };
-        let call = Frame { seq: 1, body: Some(Body::Call(Call { request: admission.request() })), ..Frame::default() };
+        let call = Frame {
+            seq: 1,
+            body: Some(Body::Call(Call { request: admission.handshake_request() })),
+            ..Frame::default()
+        };
         // A peer that rejects this node's certificate, or that expects TLS, closes the connection without a status.
         let failed = |status: tonic::Status| match std::error::Error::source(&status) {
             // A peer port rejects a caller only with these codes.
@@ -107,8 +111,11 @@ impl Dialer {
                 error_chain(cause)
             )),
         };
-        let mut replies =
-            client.control(self.request(peer, tokio_stream::once(call))).await.map_err(failed)?.into_inner();
+        let mut replies = client
+            .control(self.request_with_headers(peer, tokio_stream::once(call)))
+            .await
+            .map_err(failed)?
+            .into_inner();
         match replies.message().await.map_err(failed)?.and_then(|frame| frame.body) {
             Some(Body::CallReply(CallReply { outcome: Some(outcome) })) => match outcome {
                 call_reply::Outcome::Reply(reply) => admission.check_reply(peer, &reply).map_err(ConnectError::Refused),
@@ -120,21 +127,22 @@ impl Dialer {
 
     async fn dial(self, peer: u64, address: String) -> io::Result<TokioIo<Box<dyn Connection>>> {
         self.transport.connect(peer, &address).await.map(TokioIo::new).inspect_err(|error| {
-            if error.kind() == io::ErrorKind::InvalidData && self.log_throttle.allows(&address, Instant::now()) {
+            if error.kind() == io::ErrorKind::InvalidData && self.log_throttle.should_log(&address, Instant::now()) {
                 tracing::warn!(peer, address, %error, "cannot connect to a node");
             }
         })
     }
 
-    pub(super) fn request<T>(&self, peer: u64, message: T) -> Request<T> {
+    pub(super) fn request_with_headers<T>(&self, peer: u64, message: T) -> Request<T> {
         let mut request = Request::new(message);
         let metadata = request.metadata_mut();
-        metadata.insert_bin(CLUSTER, MetadataValue::from_bytes(self.cluster.as_bytes()));
-        metadata.insert(NODE, MetadataValue::from(self.node));
-        metadata.insert(CLUSTER_ID, MetadataValue::from(self.cluster_id.get()));
+        metadata.insert_bin(CLUSTER_NAME_HEADER, MetadataValue::from_bytes(self.cluster_name.as_bytes()));
+        metadata.insert(NODE_ID_HEADER, MetadataValue::from(self.node));
+        metadata.insert(CLUSTER_ID_HEADER, MetadataValue::from(self.cluster_id.get()));
         self.counters.write_header(peer, metadata);
-        if let Some(member) = self.cluster_id.member(peer) {
-            metadata.insert_bin(MEMBER, MetadataValue::from_bytes(membership_claim(&member).as_bytes()));
+        if let Some(member) = self.cluster_id.locally_known_member(peer) {
+            metadata
+                .insert_bin(MEMBERSHIP_CLAIM_HEADER, MetadataValue::from_bytes(membership_claim(&member).as_bytes()));
         }
         request
     }
@@ -147,39 +155,39 @@ pub(super) fn membership_claim(member: &Member) -> String {
 }
 
 /// The connections of a node, by peer, address and lane.
-pub(crate) struct Links {
+pub(crate) struct PeerLinks {
     dialer: Dialer,
-    links: Mutex<HashMap<(u64, String, Lane), Arc<Link>>>,
+    links: Mutex<HashMap<(u64, String, TrafficLane), Arc<PeerLink>>>,
     /// The connections of the query lane, by peer and address.
-    queries: Mutex<HashMap<(u64, String), PeerClient<Channel>>>,
-    pub(crate) addresses: AnnouncedAddresses,
+    query_clients: Mutex<HashMap<(u64, String), PeerClient<Channel>>>,
+    pub(crate) announced_addresses: AnnouncedAddresses,
     stop: CancellationToken,
 }
 
-impl Links {
+impl PeerLinks {
     pub(crate) fn new(dialer: Dialer, stop: CancellationToken) -> Self {
-        Links {
+        PeerLinks {
             dialer,
             links: Mutex::default(),
-            queries: Mutex::default(),
-            addresses: AnnouncedAddresses::default(),
+            query_clients: Mutex::default(),
+            announced_addresses: AnnouncedAddresses::default(),
             stop,
         }
     }
 
     /// Returns the link to a node at an address for one lane. It may not be connected.
-    pub(crate) fn get(&self, node: u64, address: &str, lane: Lane) -> Arc<Link> {
+    pub(crate) fn get(&self, node: u64, address: &str, lane: TrafficLane) -> Arc<PeerLink> {
         self.links
             .lock()
             .entry((node, address.to_owned(), lane))
             .or_insert_with(|| {
-                Arc::new(Link {
+                Arc::new(PeerLink {
                     node,
                     address: address.to_owned(),
                     lane,
                     dialer: self.dialer.clone(),
                     state: Mutex::default(),
-                    beat: CommitBeat::default(),
+                    commit_beat: CommitBeat::default(),
                     last_reply_at: Arc::new(Mutex::new(Instant::now())),
                     stop: self.stop.clone(),
                 })
@@ -188,20 +196,20 @@ impl Links {
     }
 
     /// Returns the time since the node last replied on any lane, or since the first request if it never did.
-    pub(crate) fn silence(&self, node: u64, address: &str) -> Duration {
+    pub(crate) fn time_since_last_reply(&self, node: u64, address: &str) -> Duration {
         let links = self.links.lock();
-        let lanes = [Lane::Log, Lane::Control].map(|lane| links.get(&(node, address.to_owned(), lane)));
+        let lanes = [TrafficLane::Log, TrafficLane::Control].map(|lane| links.get(&(node, address.to_owned(), lane)));
         lanes.into_iter().flatten().map(|link| link.last_reply_at.lock().elapsed()).min().unwrap_or_default()
     }
 
     /// Makes all groups send their commit indexes now, instead of at the next beat.
-    pub(crate) fn send_commits(&self) {
-        self.links.lock().values().for_each(|link| link.beat.hurry());
+    pub(crate) fn send_commits_now(&self) {
+        self.links.lock().values().for_each(|link| link.commit_beat.send_now());
     }
 
     /// Returns the query lane to a node at an address. It connects on demand.
     pub(super) fn query_client(&self, node: u64, address: &str) -> Result<PeerClient<Channel>, String> {
-        let mut queries = self.queries.lock();
+        let mut queries = self.query_clients.lock();
         let key = (node, address.to_owned());
         if let Some(client) = queries.get(&key) {
             return Ok(client.clone());
@@ -219,21 +227,21 @@ impl Links {
     }
 
     /// Closes the connections to addresses that no member has any more.
-    pub(crate) fn retain(&self, is_in_use: impl Fn(&str) -> bool) {
+    pub(crate) fn retain_addresses(&self, is_in_use: impl Fn(&str) -> bool) {
         self.links.lock().retain(|(_, address, _), _| is_in_use(address));
-        self.queries.lock().retain(|(_, address), _| is_in_use(address));
+        self.query_clients.lock().retain(|(_, address), _| is_in_use(address));
     }
 }
 
 /// One lane to one peer. It reconnects on demand.
-pub(crate) struct Link {
+pub(crate) struct PeerLink {
     node: u64,
     address: String,
-    lane: Lane,
+    lane: TrafficLane,
     dialer: Dialer,
     state: Mutex<LinkState>,
     /// The shared timer on which all groups send their commit indexes to this peer.
-    pub(super) beat: CommitBeat<TypeConfig>,
+    pub(super) commit_beat: CommitBeat<TypeConfig>,
     /// When the last reply arrived, or the link was created.
     last_reply_at: Arc<Mutex<Instant>>,
     stop: CancellationToken,
@@ -241,10 +249,10 @@ pub(crate) struct Link {
 
 #[derive(Default)]
 struct LinkState {
-    connection: Option<OpenLink>,
+    connection: Option<PeerConnection>,
     /// The id that the cluster had when `connection` was opened.
     cluster_id: u64,
-    failed: Option<(Instant, String)>,
+    last_failure: Option<(Instant, String)>,
 }
 
 /// Why a request got no reply.
@@ -254,14 +262,14 @@ pub(crate) struct Unreachable(pub(crate) String);
 
 /// One connection. Frames sent on it arrive in order or not at all.
 #[derive(Clone)]
-pub(crate) struct OpenLink {
+pub(crate) struct PeerConnection {
     out: mpsc::UnboundedSender<Frame>,
     in_flight: Arc<InFlightRequests>,
 }
 
 #[derive(Default)]
 struct InFlightRequests {
-    next: AtomicU64,
+    last_seq: AtomicU64,
     /// The waiters by sequence number, or the reason why the connection ended.
     waiters: Mutex<Waiters>,
 }
@@ -283,7 +291,7 @@ impl Default for Waiters {
 }
 
 impl InFlightRequests {
-    fn end(&self, reason: String) {
+    fn fail_all(&self, reason: String) {
         let mut waiters = self.waiters.lock();
         if waiters.0.is_ok() {
             // Dropping the senders wakes the waiters.
@@ -303,22 +311,26 @@ pub(crate) struct PendingReply {
 }
 
 impl PendingReply {
-    pub(crate) async fn get(self) -> Result<Frame, Unreachable> {
+    pub(crate) async fn wait(self) -> Result<Frame, Unreachable> {
         self.frame.await.map_err(|_| Unreachable(self.in_flight.end_reason().unwrap_or_else(|| "no answer".to_owned())))
     }
 }
 
-impl OpenLink {
+impl PeerConnection {
     /// Sends a request. It is queued when this returns.
-    pub(crate) fn ask(&self, frame: Frame) -> Result<PendingReply, Unreachable> {
-        self.ask_with(None, frame)
+    pub(crate) fn send_request(&self, frame: Frame) -> Result<PendingReply, Unreachable> {
+        self.send_request_with_callback(None, frame)
     }
 
     /// Like [`send_request`](Self::send_request), and passes the reply to `on_reply` when it arrives.
-    pub(crate) fn ask_with(&self, on_reply: Option<OnReply>, mut frame: Frame) -> Result<PendingReply, Unreachable> {
+    pub(crate) fn send_request_with_callback(
+        &self,
+        on_reply: Option<OnReply>,
+        mut frame: Frame,
+    ) -> Result<PendingReply, Unreachable> {
         let (reply_sender, rx) = oneshot::channel();
         // Start at 1. Frames that expect no reply have the number 0, and a rejection of one must not reach a waiter.
-        frame.seq = self.in_flight.next.fetch_add(1, Ordering::Relaxed) + 1;
+        frame.seq = self.in_flight.last_seq.fetch_add(1, Ordering::Relaxed) + 1;
         {
             let mut waiters = self.in_flight.waiters.lock();
             let waiters = waiters.0.as_mut().map_err(|e| Unreachable(e.clone()))?;
@@ -339,9 +351,9 @@ impl OpenLink {
     }
 }
 
-impl Link {
+impl PeerLink {
     /// Returns the current connection, or starts a new one. Frames are queued until it is established.
-    pub(crate) fn open(self: &Arc<Self>) -> Result<OpenLink, Unreachable> {
+    pub(crate) fn get_or_connect(self: &Arc<Self>) -> Result<PeerConnection, Unreachable> {
         let mut state = self.state.lock();
         let cluster_id = self.dialer.cluster_id.get();
         if std::mem::replace(&mut state.cluster_id, cluster_id) != cluster_id {
@@ -353,11 +365,11 @@ impl Link {
                 None => return Ok(connection.clone()),
                 Some(reason) => {
                     state.connection = None;
-                    state.failed = Some((Instant::now(), reason));
+                    state.last_failure = Some((Instant::now(), reason));
                 }
             }
         }
-        if let Some((at, reason)) = &state.failed
+        if let Some((at, reason)) = &state.last_failure
             && at.elapsed() < RECONNECT_DELAY
         {
             return Err(Unreachable(reason.clone()));
@@ -366,7 +378,7 @@ impl Link {
             return Err(Unreachable("shutting down".into()));
         }
         let (out, frames) = mpsc::unbounded_channel();
-        let connection = OpenLink { out, in_flight: Arc::default() };
+        let connection = PeerConnection { out, in_flight: Arc::default() };
         state.connection = Some(connection.clone());
         let node = self.node;
         let address = self.address.clone();
@@ -382,17 +394,17 @@ impl Link {
             };
             let reason = outcome.err().unwrap_or_else(|| "the peer closed the connection".into());
             tracing::debug!(peer = address, ?lane, reason, "peer connection ended");
-            in_flight.end(reason);
+            in_flight.fail_all(reason);
         });
         Ok(connection)
     }
 
     /// Sends a request and waits up to `timeout` for the reply. A rejection by the peer is an error too.
-    pub(crate) async fn ask(self: &Arc<Self>, frame: Frame, deadline: Duration) -> Result<Frame, Unreachable> {
-        let answer = self.open()?.ask(frame)?;
-        let frame = tokio::time::timeout(deadline, answer.get())
+    pub(crate) async fn send_and_wait(self: &Arc<Self>, frame: Frame, timeout: Duration) -> Result<Frame, Unreachable> {
+        let answer = self.get_or_connect()?.send_request(frame)?;
+        let frame = tokio::time::timeout(timeout, answer.wait())
             .await
-            .map_err(|_| Unreachable(format!("no answer within {deadline:?}")))??;
+            .map_err(|_| Unreachable(format!("no answer within {timeout:?}")))??;
         match frame.body {
             Some(Body::Refusal(refusal)) => Err(Unreachable(refusal.reason)),
             _ => Ok(frame),
@@ -455,14 +467,14 @@ pub(super) async fn connect(dialer: &Dialer, node: u64, address: &str) -> Result
             false => ConnectError::Unreachable(reason),
         }
     })?;
-    dialer.admit(node, &mut client).await?;
+    dialer.check_admission(node, &mut client).await?;
     Ok(client)
 }
 
 fn endpoint(address: &str) -> Result<Endpoint, String> {
     Ok(Endpoint::from_shared(format!("http://{address}"))
         .map_err(|e| format!("address {address:?}: {e}"))?
-        .connect_timeout(CONNECT_DEADLINE)
+        .connect_timeout(CONNECT_TIMEOUT)
         .http2_keep_alive_interval(timeouts::PING_INTERVAL)
         .keep_alive_timeout(timeouts::PING_TIMEOUT)
         .keep_alive_while_idle(true)
@@ -488,7 +500,7 @@ fn error_chain(error: &dyn std::error::Error) -> String {
 async fn run_connection(
     node: u64,
     address: &str,
-    lane: Lane,
+    lane: TrafficLane,
     dialer: &Dialer,
     frames: mpsc::UnboundedReceiver<Frame>,
     (in_flight, last_reply_at): (&InFlightRequests, &Mutex<Instant>),
@@ -499,10 +511,10 @@ async fn run_connection(
         _ => dialer.rejections.lock().remove(&node),
     };
     let mut client = connected?;
-    let request = dialer.request(node, gather(UnboundedReceiverStream::new(frames)));
+    let request = dialer.request_with_headers(node, coalesce_writes(UnboundedReceiverStream::new(frames)));
     let response = match lane {
-        Lane::Log => client.log(request).await,
-        Lane::Control => client.control(request).await,
+        TrafficLane::Log => client.log(request).await,
+        TrafficLane::Control => client.control(request).await,
     };
     let response = response.map_err(|e| e.message().to_owned())?;
     dialer.counters.read_header(response.metadata());

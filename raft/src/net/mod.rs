@@ -5,17 +5,17 @@
 
 mod addresses;
 pub(crate) mod admission;
+pub(crate) mod bandwidth;
 pub(crate) mod client;
+mod coalesce;
 #[cfg(test)]
 mod commits_tests;
-mod gather;
 pub(crate) mod incoming;
 pub(crate) mod link;
-pub(crate) mod pacer;
+mod log_throttle;
 pub(crate) mod query;
 pub(crate) mod server;
 pub(crate) mod snapshot;
-mod throttle;
 pub(crate) mod transport;
 
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 
-use self::pacer::BandwidthLimiter;
+use self::bandwidth::BandwidthLimiter;
 use crate::replica::RunningReplica;
 use crate::wire;
 
@@ -32,11 +32,11 @@ use crate::wire;
 pub(crate) const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
 /// Timeout of a reply on the log lane. It is long enough for a stalled disk. Keep-alive detects a dead connection.
-pub(crate) const APPEND_DEADLINE: Duration = Duration::from_secs(5);
+pub(crate) const APPEND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The kind of traffic on a long-lived connection. A snapshot opens a connection per transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Lane {
+pub(crate) enum TrafficLane {
     /// Appends in bulk.
     Log,
     /// Heartbeats, votes, and other small, urgent messages.
@@ -56,21 +56,24 @@ pub(crate) struct Caller {
 impl Caller {
     /// Returns the caller as the sender of `frame`. Only a member's replica gets Raft messages, so these prove the
     /// membership even if the caller knows this node by another address.
-    fn as_sender_of(self, frame: &wire::Frame, me: u64) -> Caller {
-        Caller { counts_us_as_member: self.counts_us_as_member || crate::types::node_of(frame.to) == me, ..self }
+    fn as_sender_of(self, frame: &wire::Frame, own_node_id: u64) -> Caller {
+        Caller {
+            counts_us_as_member: self.counts_us_as_member || crate::types::node_of_replica(frame.to) == own_node_id,
+            ..self
+        }
     }
 }
 
 /// The node's interface to the network code.
 pub(crate) trait Host: Send + Sync + 'static {
     /// Returns the cluster name.
-    fn cluster(&self) -> &str;
+    fn cluster_name(&self) -> &str;
 
     /// Returns this node's id and addresses.
-    fn member(&self) -> &crate::types::Member;
+    fn own_member(&self) -> &crate::types::Member;
 
     /// Accepts the messages of a caller, or returns the reason for closing its connections.
-    fn admit(&self, caller: Caller) -> Result<(), String>;
+    fn admit_caller(&self, caller: Caller) -> Result<(), String>;
 
     /// Returns the local replica of a partition if its id is `to`, or the reason why it is unavailable.
     fn replica(&self, partition: u32, to: u64) -> Result<Arc<RunningReplica>, String>;
@@ -82,24 +85,28 @@ pub(crate) trait Host: Send + Sync + 'static {
     fn record_disconnect(&self, node: u64);
 
     /// Returns the bandwidth limit for a snapshot to the replica `to`, if it has one.
-    fn pacer(&self, partition: u32, to: u64) -> Option<&BandwidthLimiter>;
+    fn snapshot_bandwidth_limiter(&self, partition: u32, to: u64) -> Option<&BandwidthLimiter>;
 
     /// Returns how much more disk space this node may use.
-    fn spare_bytes(&self) -> u64;
+    fn spare_disk_bytes(&self) -> u64;
 
     /// Passes a request to the call handler.
-    fn call(&self, from: u64, request: Bytes) -> Result<Bytes, String>;
+    fn handle_call(&self, from: u64, request: Bytes) -> Result<Bytes, String>;
 
     /// Passes a query to the call handler.
-    fn query(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>>;
+    fn handle_query(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>>;
 
     /// Handles an admin request from another node.
-    fn admin(self: Arc<Self>, partition: u32, request: wire::AdminRequest) -> BoxFuture<'static, wire::AdminReply>;
+    fn handle_admin_request(
+        self: Arc<Self>,
+        partition: u32,
+        request: wire::AdminRequest,
+    ) -> BoxFuture<'static, wire::AdminReply>;
 }
 
 /// Checks that `replica` belongs to the sending node.
 fn check_sender(node: u64, replica: u64) -> Result<(), String> {
-    match crate::types::node_of(replica) {
+    match crate::types::node_of_replica(replica) {
         owner if owner == node => Ok(()),
         owner => Err(format!("node {node} sent a message for a replica of node {owner}")),
     }

@@ -13,17 +13,17 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use openraft::errors::Fatal;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError};
-use raft_tuning::leadership::Contact;
+use raft_tuning::leadership::LeaderContact;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::gather::gather;
+use super::coalesce::coalesce_writes;
 use super::incoming::AuthenticatedNode;
-use super::throttle::LogThrottle;
+use super::log_throttle::LogThrottle;
 use super::{Caller, Host, MESSAGE_BYTES_MAX, check_sender, link};
-use crate::identity::counters::KnownCounters;
+use crate::identity::counters::DirectoryCounters;
 use crate::replica::lag::ReplicaLag;
 use crate::types::TypeConfig;
 use crate::wire::admin_request::Action;
@@ -40,13 +40,13 @@ const CONTROL_CONCURRENCY: usize = 256;
 /// The gRPC service for peers.
 pub(crate) struct Server<H> {
     host: Arc<H>,
-    counters: Arc<KnownCounters>,
+    counters: Arc<DirectoryCounters>,
     stop: CancellationToken,
     log_throttle: LogThrottle,
 }
 
 impl<H: Host> Server<H> {
-    pub(crate) fn service(host: Arc<H>, counters: Arc<KnownCounters>, stop: CancellationToken) -> PeerServer<Self> {
+    pub(crate) fn service(host: Arc<H>, counters: Arc<DirectoryCounters>, stop: CancellationToken) -> PeerServer<Self> {
         PeerServer::new(Server { host, counters, stop, log_throttle: LogThrottle::default() })
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
@@ -54,31 +54,35 @@ impl<H: Host> Server<H> {
 
     /// Returns the caller. Rejects a caller from another cluster, one whose certificate names another node,
     /// and one that the host does not admit.
-    fn admit<T>(&self, request: &Request<T>) -> Result<Caller, Status> {
-        let cluster = request.metadata().get_bin(link::CLUSTER).and_then(|v| v.to_bytes().ok()).unwrap_or_default();
-        if cluster != self.host.cluster().as_bytes() {
+    fn admit_caller<T>(&self, request: &Request<T>) -> Result<Caller, Status> {
+        let cluster =
+            request.metadata().get_bin(link::CLUSTER_NAME_HEADER).and_then(|v| v.to_bytes().ok()).unwrap_or_default();
+        if cluster != self.host.cluster_name().as_bytes() {
             return Err(Status::failed_precondition(format!(
                 "this node belongs to cluster {:?}, but the caller to cluster {:?}",
-                self.host.cluster(),
+                self.host.cluster_name(),
                 String::from_utf8_lossy(&cluster)
             )));
         }
         let numeric_header = |key: &str| request.metadata().get(key).and_then(|v| v.to_str().ok()?.parse::<u64>().ok());
-        let node = numeric_header(link::NODE).ok_or_else(|| Status::invalid_argument("the caller sent no node id"))?;
-        let claimed = request.metadata().get_bin(link::MEMBER).and_then(|v| v.to_bytes().ok());
-        let counts_us_as_member = claimed.is_some_and(|claimed| claimed == link::membership_claim(self.host.member()));
-        let caller = Caller { node, cluster_id: numeric_header(link::CLUSTER_ID).unwrap_or(0), counts_us_as_member };
+        let node = numeric_header(link::NODE_ID_HEADER)
+            .ok_or_else(|| Status::invalid_argument("the caller sent no node id"))?;
+        let claimed = request.metadata().get_bin(link::MEMBERSHIP_CLAIM_HEADER).and_then(|v| v.to_bytes().ok());
+        let counts_us_as_member =
+            claimed.is_some_and(|claimed| claimed == link::membership_claim(self.host.own_member()));
+        let caller =
+            Caller { node, cluster_id: numeric_header(link::CLUSTER_ID_HEADER).unwrap_or(0), counts_us_as_member };
         match request.extensions().get() {
             Some(&AuthenticatedNode(Some(authenticated))) if authenticated != node => {
                 let reason =
                     format!("the caller has the certificate of node {authenticated} but claims to be node {node}");
-                if self.log_throttle.allows(&reason, Instant::now()) {
+                if self.log_throttle.should_log(&reason, Instant::now()) {
                     tracing::warn!(reason, "rejected a peer");
                 }
                 Err(Status::permission_denied(reason))
             }
             _ => {
-                self.host.admit(caller).map_err(Status::failed_precondition)?;
+                self.host.admit_caller(caller).map_err(Status::failed_precondition)?;
                 self.counters.read_header(request.metadata());
                 Ok(caller)
             }
@@ -132,24 +136,24 @@ impl<H: Host> Peer for Server<H> {
     type SnapshotStream = BoxStream<'static, Result<SnapshotFrame, Status>>;
 
     async fn log(&self, request: Request<Streaming<Frame>>) -> Result<Response<Self::LogStream>, Status> {
-        let caller = self.admit(&request)?;
+        let caller = self.admit_caller(&request)?;
         let (out, outgoing) = mpsc::channel(256);
-        let work = log(self.host.clone(), caller, request.into_inner(), out, self.stop.clone());
-        Ok(self.spawn_stream(caller.node, outgoing, work).map(|replies| gather(replies).boxed()))
+        let work = serve_log_lane(self.host.clone(), caller, request.into_inner(), out, self.stop.clone());
+        Ok(self.spawn_stream(caller.node, outgoing, work).map(|replies| coalesce_writes(replies).boxed()))
     }
 
     async fn control(&self, request: Request<Streaming<Frame>>) -> Result<Response<Self::ControlStream>, Status> {
-        let caller = self.admit(&request)?;
+        let caller = self.admit_caller(&request)?;
         let (out, outgoing) = mpsc::channel(256);
-        let work = control(self.host.clone(), caller, request.into_inner(), out);
-        Ok(self.spawn_stream(caller.node, outgoing, work).map(|replies| gather(replies).boxed()))
+        let work = serve_control_lane(self.host.clone(), caller, request.into_inner(), out);
+        Ok(self.spawn_stream(caller.node, outgoing, work).map(|replies| coalesce_writes(replies).boxed()))
     }
 
     async fn snapshot(
         &self,
         request: Request<Streaming<SnapshotFrame>>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
-        let node = self.admit(&request)?.node;
+        let node = self.admit_caller(&request)?.node;
         let (out, outgoing) = mpsc::channel(4);
         let host = self.host.clone();
         let work = super::snapshot::receive(host, node, request.into_inner(), out);
@@ -157,8 +161,8 @@ impl<H: Host> Peer for Server<H> {
     }
 
     async fn query(&self, request: Request<wire::QueryBody>) -> Result<Response<wire::QueryBody>, Status> {
-        self.admit(&request)?;
-        let answer = self.stop.run_until_cancelled(self.host.query(request.into_inner().body)).await;
+        self.admit_caller(&request)?;
+        let answer = self.stop.run_until_cancelled(self.host.handle_query(request.into_inner().body)).await;
         let body = answer.unwrap_or_else(|| Err("shutting down".into())).map_err(Status::unavailable)?;
         Ok(Response::new(wire::QueryBody { body }))
     }
@@ -166,15 +170,15 @@ impl<H: Host> Peer for Server<H> {
 
 /// The receiving end of one stream of appends from a leader to one replica.
 struct Session {
-    contact: Arc<Contact>,
+    leader_contact: Arc<LeaderContact>,
     lag: Arc<ReplicaLag>,
     requests: mpsc::Sender<AppendEntriesRequest<TypeConfig>>,
     /// The frame of each request without its body, from which the reply gets its addresses.
-    frames: mpsc::UnboundedSender<Frame>,
+    request_headers: mpsc::UnboundedSender<Frame>,
 }
 
 /// Serves the log lane. The requests of a session reach the core in order, and sessions do not block each other.
-async fn log<H: Host>(
+async fn serve_log_lane<H: Host>(
     host: Arc<H>,
     caller: Caller,
     mut frames: Streaming<Frame>,
@@ -184,7 +188,7 @@ async fn log<H: Host>(
     let node = caller.node;
     let mut sessions: HashMap<(u32, u64, u64), Session> = HashMap::new();
     while let Some(Ok(mut frame)) = frames.next().await
-        && host.admit(caller.as_sender_of(&frame, host.member().node)).is_ok()
+        && host.admit_caller(caller.as_sender_of(&frame, host.own_member().node)).is_ok()
     {
         if let Err(reason) = check_sender(node, frame.from) {
             reject(&out, &frame, reason).await;
@@ -224,10 +228,10 @@ async fn log<H: Host>(
                 }
             },
         };
-        session.contact.record_message(request.vote.leader_id.term, node);
+        session.leader_contact.record_message(request.vote.leader_id.term, node);
         let ended_reply = reply_frame(&frame, refusal("the session has ended"));
         // Send the frame first. The session's task pairs frames and results in order.
-        if session.frames.send(frame).is_err() {
+        if session.request_headers.send(frame).is_err() {
             sessions.remove(&key);
             let _ = out.send(Ok(ended_reply)).await;
             continue;
@@ -256,7 +260,7 @@ fn start_session<H: Host>(
 ) -> Result<Session, String> {
     let replica = host.replica(frame.group, frame.to)?;
     host.record_sender(frame.from)?;
-    let contact = replica.contact.clone();
+    let contact = replica.leader_contact.clone();
     let lag = replica.lag.clone();
     let (requests, inbox) = mpsc::channel(SESSION_BACKLOG);
     let (frames, mut unanswered) = mpsc::unbounded_channel::<Frame>();
@@ -266,7 +270,7 @@ fn start_session<H: Host>(
         // Returns `true` if the session ended with a final reply or with its connection, and `false` if requests may be
         // left without a reply.
         let serve = async {
-            let requests = replica.gate.feed(ReceiverStream::new(inbox));
+            let requests = replica.core_gate.stream_until_closed(ReceiverStream::new(inbox));
             let results = replica.raft.stream_append(requests).take_until(stop.cancelled_owned());
             let mut results = pin!(results);
             while let Some(result) = results.next().await {
@@ -290,7 +294,7 @@ fn start_session<H: Host>(
             }
             Ok::<_, Fatal<TypeConfig>>(false)
         };
-        if matches!(replica.gate.call(serve).await, Ok(true)) {
+        if matches!(replica.core_gate.call(serve).await, Ok(true)) {
             return;
         }
         // The core has stopped. Reject the remaining requests now, so that they do not wait for a timeout.
@@ -301,15 +305,15 @@ fn start_session<H: Host>(
             }
         }
     });
-    Ok(Session { contact, lag, requests, frames })
+    Ok(Session { leader_contact: contact, lag, requests, request_headers: frames })
 }
 
 /// Serves the control lane, with one task per request.
-async fn control<H: Host>(host: Arc<H>, caller: Caller, mut frames: Streaming<Frame>, out: Outgoing) {
+async fn serve_control_lane<H: Host>(host: Arc<H>, caller: Caller, mut frames: Streaming<Frame>, out: Outgoing) {
     let node = caller.node;
     let permits = Arc::new(Semaphore::new(CONTROL_CONCURRENCY));
     while let Some(Ok(mut frame)) = frames.next().await
-        && host.admit(caller.as_sender_of(&frame, host.member().node)).is_ok()
+        && host.admit_caller(caller.as_sender_of(&frame, host.own_member().node)).is_ok()
     {
         let Ok(mut permit) = permits.clone().acquire_owned().await else {
             return;
@@ -346,7 +350,7 @@ async fn handle_control_request<H: Host>(
     };
     let mut responsive_replica = || {
         let replica = replica()?;
-        *permit = replica.control_permit()?;
+        *permit = replica.try_acquire_control_permit()?;
         Ok::<_, String>(replica)
     };
     let malformed_text = |e: wire::Malformed| e.to_string();
@@ -355,9 +359,9 @@ async fn handle_control_request<H: Host>(
             let request: AppendEntriesRequest<TypeConfig> = append.try_into().map_err(malformed_text)?;
             let replica = replica()?;
             replica.lag.record_heartbeat(&request);
-            replica.contact.record_message(request.vote.leader_id.term, node);
-            *permit = replica.control_permit()?;
-            let response = replica.gate.call(replica.raft.append_entries(request)).await;
+            replica.leader_contact.record_message(request.vote.leader_id.term, node);
+            *permit = replica.try_acquire_control_permit()?;
+            let response = replica.core_gate.call(replica.raft.append_entries(request)).await;
             let response = response.map_err(|e| e.to_string())?;
             Ok(Body::Appended(Appended::from(response)))
         }
@@ -372,11 +376,11 @@ async fn handle_control_request<H: Host>(
         Some(Body::Transfer(transfer)) => {
             let request = transfer.try_into().map_err(malformed_text)?;
             let replica = responsive_replica()?;
-            let reply = replica.gate.call(replica.raft.handle_transfer_leader(request)).await;
+            let reply = replica.core_gate.call(replica.raft.handle_transfer_leader(request)).await;
             Ok(Body::TransferReply(reply.map_err(|e| e.to_string())?.into()))
         }
         Some(Body::Call(call)) => {
-            let outcome = match host.call(node, call.request) {
+            let outcome = match host.handle_call(node, call.request) {
                 Ok(reply) => wire::call_reply::Outcome::Reply(reply),
                 Err(reason) => wire::call_reply::Outcome::Refused(reason),
             };
@@ -394,7 +398,7 @@ async fn handle_control_request<H: Host>(
             Err(format!("node {node} announces the leadership of another node"))
         }
         Some(Body::AdminRequest(request)) if request.action.is_some() => {
-            Ok(Body::AdminReply(host.admin(frame.group, request).await))
+            Ok(Body::AdminReply(host.handle_admin_request(frame.group, request).await))
         }
         _ => Err("not for the control lane".into()),
     }

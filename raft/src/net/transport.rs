@@ -25,7 +25,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Connection for T {}
 pub struct AcceptedConnection {
     pub stream: Box<dyn Connection>,
     /// The authenticated node id of the caller. If it is `None`, the id that the caller claims is trusted.
-    pub node: Option<u64>,
+    pub authenticated_node: Option<u64>,
     /// Dropped when the connection ends.
     pub guard: Option<Box<dyn Send>>,
 }
@@ -44,6 +44,8 @@ impl Transport for PlainTcp {
     }
 
     fn accept(&self, stream: TcpStream) -> BoxFuture<'_, io::Result<AcceptedConnection>> {
-        Box::pin(async move { Ok(AcceptedConnection { stream: Box::new(stream), node: None, guard: None }) })
+        Box::pin(
+            async move { Ok(AcceptedConnection { stream: Box::new(stream), authenticated_node: None, guard: None }) },
+        )
     }
 }

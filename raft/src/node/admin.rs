@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::error::{CallError, ChangeError};
-use crate::group::transfer::transfer;
+use crate::group::transfer::transfer_leadership;
 use crate::node::cluster::{addresses, founding, membership, moves, placement, stale};
 use crate::node::host::NodeInner;
 use crate::node::leaders::hints;
@@ -33,54 +33,57 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
     let yes_no = |yes: bool| reply(if yes { Kind::Ok } else { Kind::No }, "");
     match action {
         // Asks whether this node has ever received a message from a replica of that node.
-        Action::Heard(replica) => yes_no(node.identity.knows_node(crate::types::node_of(replica))),
+        Action::Heard(replica) => yes_no(node.identity.has_heard_from_node(crate::types::node_of_replica(replica))),
         Action::MayLead(_) => {
             // A leader serves nothing until it has applied its backlog.
-            let is_fit = !node.avoids_leadership() && group.behind().is_none_or(|entries| entries == 0);
-            yes_no(is_fit && group.replica().is_ok_and(|replica| replica.contact.may_be_elected()))
+            let is_fit = !node.avoids_leadership() && group.entries_behind().is_none_or(|entries| entries == 0);
+            yes_no(is_fit && group.running_replica().is_ok_and(|replica| replica.leader_contact.may_be_elected()))
         }
-        Action::Create(replica) => match node.create_for(request.cluster_id, &group, replica, request.term).await {
+        Action::Create(replica) => {
+            match node.create_replica_for_cluster(request.cluster_id, &group, replica, request.term).await {
+                Ok(()) => reply(Kind::Ok, ""),
+                Err(error) => reply(Kind::Refused, error),
+            }
+        }
+        Action::Destroy(replica) => match node.delete_replica(&group, replica).await {
             Ok(()) => reply(Kind::Ok, ""),
             Err(error) => reply(Kind::Refused, error),
         },
-        Action::Destroy(replica) => match node.destroy(&group, replica).await {
-            Ok(()) => reply(Kind::Ok, ""),
-            Err(error) => reply(Kind::Refused, error),
-        },
-        Action::Add(member) => into_reply(membership::add(&node, &group, member.into()).await),
-        Action::Remove(id) => into_reply(membership::remove(&node, &group, id).await),
+        Action::Add(member) => into_reply(membership::add_voter(&node, &group, member.into()).await),
+        Action::Remove(id) => into_reply(membership::remove_node(&node, &group, id).await),
         // The sender announces its addresses. The reply carries those of this node in its `leader` field.
         Action::Here(member) => {
-            node.record_address(member.into());
-            let here = node.config.announce.then(|| node.config.member.clone().into());
-            AdminReply { leader: here, ..reply(Kind::Ok, "") }
+            node.record_announced_address(member.into());
+            let own_member = node.config.announce_addresses.then(|| node.config.member.clone().into());
+            AdminReply { leader: own_member, ..reply(Kind::Ok, "") }
         }
         // An operator corrects the addresses of a member.
         Action::Readdress(member) => into_reply(addresses::handle_readdress(&node, &group, member.into()).await),
         // These three check, record and look up an operator's decision to skip a log entry that halts replicas.
-        Action::MaySkip(entry) => {
-            group.skipped.check(entry.index, entry.digest).map_or_else(|reason| reply(Kind::Refused, reason), yes_no)
-        }
+        Action::MaySkip(entry) => group
+            .skipped_entries
+            .check_skippable(entry.index, entry.digest)
+            .map_or_else(|reason| reply(Kind::Refused, reason), yes_no),
         Action::Skip(entry) => {
-            into_reply(crate::node::skip::record(&node, &group, entry).map_err(ChangeError::Refused))
+            into_reply(crate::node::skip::record_local_skip(&node, &group, entry).map_err(ChangeError::Refused))
         }
-        Action::HasSkipped(entry) => yes_no(group.skipped.contains(entry.index, entry.digest)),
-        Action::Transfer(to) => into_reply(transfer(&group, to).await),
+        Action::HasSkipped(entry) => yes_no(group.skipped_entries.contains(entry.index, entry.digest)),
+        Action::Transfer(to) => into_reply(transfer_leadership(&group, to).await),
         // The sender announces the groups that it leads, and their members.
         Action::Hints(hints) => into_reply(hints::receive(&node, hints).map_err(ChangeError::Refused)),
         // Moves the partition to these voters.
         Action::Place(voters) => {
             let voters: Vec<Member> = voters.members.into_iter().map(Member::from).collect();
-            into_reply(moves::place(&node, &group, &voters).await)
+            into_reply(moves::set_voters(&node, &group, &voters).await)
         }
-        Action::Join(member) => into_reply(moves::join(&node, &group, member.into()).await),
+        Action::Join(member) => into_reply(moves::join_as_learner(&node, &group, member.into()).await),
         Action::Describe(_) => {
             let (view, confirmed) = placement::describe(&group).await;
             AdminReply { group: view.map(|view| view.to_wire(partition)), ..into_reply(confirmed) }
         }
-        Action::HasReplica(id) => {
-            yes_no(group.replica().map_or_else(|_| group.health() == Health::Rebuilding, |replica| replica.id == id))
-        }
+        Action::HasReplica(id) => yes_no(
+            group.running_replica().map_or_else(|_| group.health() == Health::Rebuilding, |replica| replica.id == id),
+        ),
         Action::IsMember(id) => stale::is_member(&group, id).await.map_or_else(|error| into_reply(Err(error)), yes_no),
         // The counters with which nodes detect a data directory that was replaced with an older copy.
         Action::Counters(theirs) => {

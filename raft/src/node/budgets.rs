@@ -10,16 +10,16 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl NodeInner {
     /// Returns the number of partitions that have a replica on this node.
-    pub(crate) fn local_replicas(&self) -> usize {
-        self.groups.iter().filter(|group| group.health() != Health::Vacant).count()
+    pub(crate) fn local_replica_count(&self) -> usize {
+        self.groups.iter().filter(|group| group.health() != Health::NoReplica).count()
     }
 }
 
 /// Gives each store its share whenever the number of replicas has changed, until the node stops.
 pub(crate) async fn run(node: Arc<NodeInner>) {
     let mut has_warned = false;
-    while node.stop.run_until_cancelled(node.ticker.tick(CHECK_INTERVAL)).await.is_some() {
-        let replicas = node.local_replicas();
+    while node.stop.run_until_cancelled(node.ticker.wait_for_tick(CHECK_INTERVAL)).await.is_some() {
+        let replicas = node.local_replica_count();
         if replicas == 0 {
             continue;
         }
@@ -35,9 +35,9 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
         has_warned = wanted.is_some();
         let budget = node.store_resources.set_store_count(replicas);
         for group in &node.groups {
-            let store = group.replica().ok().map(|replica| replica.rows.store());
+            let store = group.running_replica().ok().map(|replica| replica.rows.store());
             let Some(store) = store.filter(|store| store.budget() != Some(budget)) else { continue };
-            if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store.resize(budget)).await {
+            if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store.set_budget(budget)).await {
                 tracing::warn!(partition = group.partition, %error, "cannot change the budgets of a store");
             }
         }

@@ -25,7 +25,7 @@ pub struct Config {
     pub member: Member,
     /// Whether to announce the addresses in `member`, so that they replace those in the groups' memberships. Default
     /// true.
-    pub announce: bool,
+    pub announce_addresses: bool,
     /// The data directory, created if absent. Only one process can use it at a time.
     pub dir: PathBuf,
     /// The number of groups, fixed when the directory is first used. Default 4; 1 to 1,024.
@@ -38,13 +38,13 @@ pub struct Config {
     pub store: StoreConfig,
     /// Whether to spread leaders over the nodes: partition p prefers the (p mod n)-th voter, unless another choice
     /// is more even. Default true.
-    pub balance: bool,
+    pub balance_leaders: bool,
     /// The most bytes per second of all snapshots that this node sends to learners, such as the new replicas of a move.
     /// Default 0, which means no limit; otherwise at least 64 KiB.
     pub snapshot_bytes_per_second: u64,
     /// How long an initial member with an empty directory waits for a call from a cluster that counts it as a member
     /// already, before it bootstraps. Default 0.
-    pub founder_wait: Duration,
+    pub wait_before_bootstrap: Duration,
     /// The transport for peer connections. Default: plain TCP.
     pub transport: Arc<dyn Transport>,
     /// The check of peers. Default: none, so every node of the cluster is accepted.
@@ -57,7 +57,7 @@ impl Config {
         Config {
             cluster: cluster.into(),
             member,
-            announce: true,
+            announce_addresses: true,
             dir: dir.into(),
             partitions: 4,
             timing: Timing::default(),
@@ -65,17 +65,17 @@ impl Config {
             log: LogConfig::default(),
             sync_delay: Duration::ZERO,
             store: StoreConfig::default(),
-            balance: true,
+            balance_leaders: true,
             snapshot_bytes_per_second: 0,
-            founder_wait: Duration::ZERO,
+            wait_before_bootstrap: Duration::ZERO,
             transport: Arc::new(PlainTcp),
             admission: None,
         }
     }
 
     /// Returns whether a node has used this data directory before.
-    pub fn is_used(dir: &std::path::Path) -> bool {
-        dir.join(crate::identity::NODE).exists()
+    pub fn is_data_dir_used(dir: &std::path::Path) -> bool {
+        dir.join(crate::identity::NODE_FILE).exists()
     }
 
     pub(crate) fn check(&self) -> Result<(), Error> {
@@ -110,10 +110,10 @@ fn check_timing(timing: &Timing) -> Result<(), Error> {
         let reason = format!("{:?} is not between {min:?} and {max:?}", timing.heartbeat);
         return refuse("timing.heartbeat", reason);
     }
-    let election_floor = timing.lease() + timing.heartbeat * 5 / 2;
-    if timing.election_min < election_floor {
+    let lowest_election_min = timing.follower_lease() + timing.heartbeat * 5 / 2;
+    if timing.election_min < lowest_election_min {
         let reason = format!(
-            "{:?} is below {election_floor:?}, which is half of timing.election_max plus 2.5 heartbeats",
+            "{:?} is below {lowest_election_min:?}, which is half of timing.election_max plus 2.5 heartbeats",
             timing.election_min
         );
         return refuse("timing.election_min", reason);
@@ -141,7 +141,7 @@ pub struct CheckpointConfig {
     /// follower is catching up from a snapshot. Default 1 GiB.
     pub log_bytes_max: u64,
     /// How long the log is kept for a follower that does not respond. Default 10 min.
-    pub follower_patience: Duration,
+    pub silent_follower_timeout: Duration,
     /// How often these limits are checked. Default 5 s; 10 ms to 60 s.
     pub interval: Duration,
 }
@@ -152,7 +152,7 @@ impl Default for CheckpointConfig {
             log_bytes: 64 << 20,
             age: Duration::from_secs(300),
             log_bytes_max: 1 << 30,
-            follower_patience: Duration::from_secs(600),
+            silent_follower_timeout: Duration::from_secs(600),
             interval: Duration::from_secs(5),
         }
     }

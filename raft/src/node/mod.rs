@@ -65,7 +65,7 @@ impl<M: StateMachine> Clone for Node<M> {
     }
 }
 
-// The methods delegate to non-generic code in `lifecycle` and `host`, so that dependent crates do not compile it again.
+// The methods delegate to non-generic code in `running` and `host`, so that dependent crates do not compile it again.
 impl<M: StateMachine> Node<M> {
     /// Opens the data directory, the log and the groups in it, and serves peers on `listener`.
     ///
@@ -95,15 +95,15 @@ impl<M: StateMachine> Node<M> {
     ///
     /// Every member must be called with the same arguments, and waits until it has compared them with all others. After
     /// the bootstrap they have no effect, so they may become outdated.
-    pub async fn init_placed(&self, members: &[Member], voters: &[Vec<u64>]) -> Result<(), Error> {
+    pub async fn init_with_placement(&self, members: &[Member], voters: &[Vec<u64>]) -> Result<(), Error> {
         self.on_own_runtime(self.inner.clone().bootstrap(members.to_vec(), Some(voters.to_vec()))).await
     }
 
     /// Fails if this initial member has lost its data, as soon as one of the other members knows that, even if the rest
     /// are down. This is the first check of [`init`](Self::init), for a caller that must wait for the other members
     /// before it can call `init`.
-    pub async fn check_founder(&self, members: &[Member]) -> Result<(), Error> {
-        self.on_own_runtime(cluster::founding::check_founder(self.inner.clone(), members.to_vec())).await
+    pub async fn check_initial_member_data(&self, members: &[Member]) -> Result<(), Error> {
+        self.on_own_runtime(cluster::founding::check_initial_member_data(self.inner.clone(), members.to_vec())).await
     }
 
     pub fn id(&self) -> u64 {
@@ -113,7 +113,7 @@ impl<M: StateMachine> Node<M> {
     /// Returns the random id of the cluster. It is `None` on a node without replicas, and until all members of a
     /// restored or upgraded cluster have agreed on one.
     pub fn cluster_id(&self) -> Option<u64> {
-        Some(self.inner.cluster_id.get()).filter(|id| *id != 0 && !self.inner.is_unattached())
+        Some(self.inner.cluster_id.get()).filter(|id| *id != 0 && !self.inner.belongs_to_no_cluster())
     }
 
     /// Returns the group of a partition, or `None` if there is no such partition.
@@ -133,8 +133,8 @@ impl<M: StateMachine> Node<M> {
 
     /// Returns whether, as far as this node knows, some member does not vote in some partition. That also holds while
     /// [`add_node`](Self::add_node) is unfinished.
-    pub fn is_placed(&self) -> bool {
-        self.inner.is_placed()
+    pub fn has_partial_placement(&self) -> bool {
+        self.inner.has_partial_placement()
     }
 
     /// Returns whether this node has learned that it was removed from the cluster, although it still has replicas.
@@ -150,47 +150,51 @@ impl<M: StateMachine> Node<M> {
 
     /// Returns how many files the local replicas may keep open: at least a quarter of the process's limit.
     pub fn store_files_max(&self) -> u64 {
-        self.inner.store_resources.files_max_for(self.inner.local_replicas())
+        self.inner.store_resources.files_max_for(self.inner.local_replica_count())
     }
 
     /// Asks the leaders of all partitions where their replicas are. The result is indexed by partition, and has an
     /// error for each partition whose leader does not respond within a few election timeouts.
-    pub async fn placement(&self) -> Vec<Result<Placement, ChangeError>> {
-        self.on_own_runtime(self.inner.placement()).await
+    pub async fn fetch_placements(&self) -> Vec<Result<Placement, ChangeError>> {
+        self.on_own_runtime(self.inner.fetch_placements()).await
     }
 
     /// Returns, for each other member, the time since its last reply to any request, or since the first request if it
     /// never replied.
-    pub fn silences(&self) -> BTreeMap<u64, Duration> {
+    pub fn times_since_last_reply(&self) -> BTreeMap<u64, Duration> {
         let others = self.members().into_iter().filter(|member| member.node != self.id());
-        others.map(|member| (member.node, self.inner.links.silence(member.node, &member.peer_endpoint))).collect()
+        others
+            .map(|member| {
+                (member.node, self.inner.peer_links.time_since_last_reply(member.node, &member.peer_endpoint))
+            })
+            .collect()
     }
 
     /// Returns the reason why the latest connection to a member was rejected, such as another cluster or certificate.
-    pub fn rejection(&self, node: u64) -> Option<String> {
-        self.inner.links.dialer().rejection(node)
+    pub fn connection_rejection_reason(&self, node: u64) -> Option<String> {
+        self.inner.peer_links.dialer().rejection_reason(node)
     }
 
     /// Sets the handler of other nodes' [`call`](Self::call)s. Until then, calls are rejected.
     pub fn set_call_handler(&self, handler: Arc<dyn CallHandler>) {
-        let mut slot = self.inner.handler.write();
+        let mut slot = self.inner.call_handler.write();
         *slot = Some(handler);
     }
 
     /// Sends a request to the [`CallHandler`] of another node. Keep it small: it shares a connection with heartbeats.
-    pub async fn call(&self, node: u64, request: Bytes, deadline: Duration) -> Result<Bytes, CallError> {
-        self.on_own_runtime(self.inner.send_call(node, request, deadline)).await
+    pub async fn call(&self, node: u64, request: Bytes, timeout: Duration) -> Result<Bytes, CallError> {
+        self.on_own_runtime(self.inner.send_call(node, request, timeout)).await
     }
 
     /// Like [`call`](Self::call), to another node that need not be a member yet.
-    pub async fn call_at(&self, to: &Member, request: Bytes, deadline: Duration) -> Result<Bytes, CallError> {
-        self.on_own_runtime(self.inner.call_at(to, request, deadline)).await
+    pub async fn call_at_address(&self, to: &Member, request: Bytes, timeout: Duration) -> Result<Bytes, CallError> {
+        self.on_own_runtime(self.inner.call_at_address(to, request, timeout)).await
     }
 
     /// Opens a new connection to a node that need not be a member yet, and runs the [`Config::admission`] on it. Fails
     /// with [`CallError::Refused`] if one side rejects the other, which a retry would not change.
-    pub async fn probe(&self, to: &Member, deadline: Duration) -> Result<(), CallError> {
-        self.on_own_runtime(crate::net::link::probe(self.inner.links.dialer(), to, deadline)).await
+    pub async fn probe_connection(&self, to: &Member, timeout: Duration) -> Result<(), CallError> {
+        self.on_own_runtime(crate::net::link::probe(self.inner.peer_links.dialer(), to, timeout)).await
     }
 
     /// Sends a request to [`CallHandler::query`] of another node, over a connection that heartbeats do not use. The
@@ -198,7 +202,7 @@ impl<M: StateMachine> Node<M> {
     pub async fn query(&self, node: u64, request: Bytes) -> Result<Bytes, CallError> {
         let member = self.members().into_iter().find(|member| member.node == node);
         let member = member.ok_or(CallError::UnknownNode(node))?;
-        self.on_own_runtime(crate::net::query::send(&self.inner.links, member, request)).await
+        self.on_own_runtime(crate::net::query::send(&self.inner.peer_links, member, request)).await
     }
 
     /// Returns the status of all groups.
@@ -212,13 +216,13 @@ impl<M: StateMachine> Node<M> {
     }
 
     /// Watches for a reason why the process must exit: the log failed, or a group cannot be kept running.
-    pub fn fatal(&self) -> watch::Receiver<Option<String>> {
-        self.inner.fatal.subscribe()
+    pub fn watch_fatal_error(&self) -> watch::Receiver<Option<String>> {
+        self.inner.fatal_error.subscribe()
     }
 
     /// Reports a reason of the application why the process must exit, through
     /// [`watch_fatal_error`](Self::watch_fatal_error).
-    pub fn fail(&self, reason: String) {
+    pub fn report_fatal(&self, reason: String) {
         self.inner.report_fatal(reason);
     }
 
@@ -233,8 +237,8 @@ impl<M: StateMachine> Node<M> {
 
     /// Like [`drain`](Self::drain), for a node that is about to stop. It waits only while another voter may still take
     /// over, but without a timeout. Returns the partitions that this node still leads.
-    pub async fn hand_over(&self) -> Vec<u32> {
-        self.on_own_runtime(leaders::balance::hand_over(&self.inner)).await
+    pub async fn drain_before_shutdown(&self) -> Vec<u32> {
+        self.on_own_runtime(leaders::balance::drain_before_shutdown(&self.inner)).await
     }
 
     /// Starts a [`drain`](Self::drain) without waiting for it, or ends one.
@@ -258,22 +262,22 @@ impl<M: StateMachine> Node<M> {
 
     /// Makes the balancer prefer a node for a partition, or its own choice again with `None`. Every node needs the
     /// same pins, because the leader balances. The pin is not durable.
-    pub fn set_pinned(&self, partition: u32, node: Option<u64>) {
-        if let Some(pinned) = self.inner.pinned.get(partition as usize) {
+    pub fn set_pinned_leader(&self, partition: u32, node: Option<u64>) {
+        if let Some(pinned) = self.inner.pinned_leaders.get(partition as usize) {
             pinned.store(node.unwrap_or(0), Ordering::Relaxed);
         }
     }
 
     /// Marks this node's disk as full or not. A full node would reject every proposal, so it leads only if no other
     /// node can.
-    pub fn set_full(&self, full: bool) {
+    pub fn set_disk_full(&self, full: bool) {
         self.inner.is_disk_full.store(full, Ordering::Relaxed);
     }
 
     /// Reports how much more disk space this node may use. That limits the log that it keeps for a replica that is
     /// being filled from a snapshot, and the snapshots that it accepts for a new replica. Default: no limit.
-    pub fn set_spare_bytes(&self, bytes: u64) {
-        self.inner.spare_bytes.store(bytes, Ordering::Relaxed);
+    pub fn set_spare_disk_bytes(&self, bytes: u64) {
+        self.inner.spare_disk_bytes.store(bytes, Ordering::Relaxed);
     }
 
     /// Adds a node to every group, first as a learner and, once it has caught up, as a voter. Works on any node. After
@@ -284,8 +288,8 @@ impl<M: StateMachine> Node<M> {
 
     /// Adds a node only as a learner of partition 0, and waits until it has caught up. It can then be given replicas
     /// with [`move_partition`](Self::move_partition). Works on any node. After an error, call it again to continue.
-    pub async fn join(&self, member: Member) -> Result<(), ChangeError> {
-        self.on_own_runtime(self.inner.join(member)).await
+    pub async fn add_node_as_learner(&self, member: Member) -> Result<(), ChangeError> {
+        self.on_own_runtime(self.inner.add_node_as_learner(member)).await
     }
 
     /// Makes exactly these members the voters of a partition. New replicas catch up before the former ones are removed
@@ -294,14 +298,14 @@ impl<M: StateMachine> Node<M> {
     /// Works on any node, and needs a majority of both the present and the new voters. After an error, call it again to
     /// continue, or with other voters to undo what it began. A copy that takes more than 10 minutes is reported as
     /// [`ChangeError::TimedOut`] and goes on.
-    pub async fn place(&self, partition: u32, voters: &[u64]) -> Result<(), ChangeError> {
-        self.on_own_runtime(self.inner.place_voters(partition, voters)).await
+    pub async fn move_partition(&self, partition: u32, voters: &[u64]) -> Result<(), ChangeError> {
+        self.on_own_runtime(self.inner.move_partition(partition, voters)).await
     }
 
     /// Changes the addresses of a member in every group. The member must respond at the new ones. Fails with
     /// [`ChangeError::Permanent`] if the member announces other addresses. Works on any node.
-    pub async fn readdress(&self, member: Member) -> Result<(), ChangeError> {
-        self.on_own_runtime(self.inner.readdress(member)).await
+    pub async fn change_member_address(&self, member: Member) -> Result<(), ChangeError> {
+        self.on_own_runtime(self.inner.change_member_address(member)).await
     }
 
     /// Removes a node from every group. Works on any node. After an error, call it again to continue.
@@ -323,13 +327,19 @@ impl<M: StateMachine> Node<M> {
         partition: u32,
         index: u64,
         digest: u32,
-        without: &[u64],
+        excluded_nodes: &[u64],
     ) -> Result<Vec<u64>, ChangeError> {
-        self.on_own_runtime(skip::skip(&self.inner, partition, crate::wire::EntryName { index, digest }, without)).await
+        self.on_own_runtime(skip::skip_on_all_members(
+            &self.inner,
+            partition,
+            crate::wire::EntryName { index, digest },
+            excluded_nodes,
+        ))
+        .await
     }
 
     /// Transfers leadership of a partition to `node`. Works on any node.
-    pub async fn transfer(&self, partition: u32, node: u64) -> Result<(), ChangeError> {
+    pub async fn transfer_leadership(&self, partition: u32, node: u64) -> Result<(), ChangeError> {
         self.on_own_runtime(self.inner.send_to_leader(partition, Action::Transfer(node))).await
     }
 
@@ -343,8 +353,8 @@ impl<M: StateMachine> Node<M> {
 
     /// Tells the followers at once what this node has committed. Otherwise a busy leader tells them up to
     /// [`COMMIT_INTERVAL`](raft_tuning::commits::COMMIT_INTERVAL) later.
-    pub fn send_commits(&self) {
-        self.inner.links.send_commits();
+    pub fn send_commits_now(&self) {
+        self.inner.peer_links.send_commits_now();
     }
 
     /// Returns the runtime of the Raft cores, for tasks that propose entries. A slow task there delays heartbeats.
@@ -354,6 +364,6 @@ impl<M: StateMachine> Node<M> {
 
     /// Makes the tasks and sockets that `call` creates belong to the node's own runtime.
     fn on_own_runtime<F: Future>(&self, call: F) -> impl Future<Output = F::Output> {
-        self.inner.threads.within(call)
+        self.inner.threads.on_runtime(call)
     }
 }

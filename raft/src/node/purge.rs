@@ -16,22 +16,24 @@ use std::time::{Duration, Instant};
 
 use openraft::RaftMetrics;
 
-use crate::group::{GroupInner, is_alive};
+use crate::group::{GroupInner, has_replied_recently};
 use crate::net::Host;
 use crate::node::CheckpointConfig;
 use crate::node::host::NodeInner;
 use crate::replica::RunningReplica;
 use crate::replica::progress::ReplicaProgress;
-use crate::types::{TypeConfig, has_caught_up, leads, log_group, matched_index, node_of, since_last_reply};
+use crate::types::{
+    TypeConfig, has_caught_up, is_elected_leader, log_group_id, matched_index, node_of_replica, since_last_reply,
+};
 
 /// The most log that a group keeps for a copy, however large the disk is. A restart reads all of it.
 const COPY_LOG_BYTES_MAX: u64 = 16 << 30;
 
 /// How long the log is kept for the receiver of a copy that has stopped responding.
-const COPY_PATIENCE: Duration = Duration::from_secs(30);
+const COPY_SILENCE_MAX: Duration = Duration::from_secs(30);
 
 /// How long an urgent [scrub](crate::node::scrub) waits for a follower that has stopped responding.
-const SCRUB_PATIENCE: Duration = Duration::from_secs(10);
+const URGENT_SCRUB_SILENCE_MAX: Duration = Duration::from_secs(10);
 
 /// Triggers checkpoints and purges until the node stops.
 pub(crate) async fn run(node: Arc<NodeInner>) {
@@ -48,49 +50,58 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
 /// Starts a group's checkpoint if one is due, and purges its log. `leading_since` has the term that this node leads,
 /// and the time when this task first saw it.
 async fn checkpoint_and_purge(node: &NodeInner, group: &GroupInner, leading_since: &mut Option<(u64, Instant)>) {
-    let Ok(replica) = group.replica() else { return };
+    let Ok(replica) = group.running_replica() else { return };
     let raft_metrics = replica.raft_metrics();
     let progress = &replica.rows.progress;
     let limits = &node.config.checkpoints;
 
     let term = raft_metrics.vote.leader_id.term;
-    if !leads(&raft_metrics) {
+    if !is_elected_leader(&raft_metrics) {
         *leading_since = None;
     } else if leading_since.is_none_or(|(led_term, _)| led_term != term) {
         *leading_since = Some((term, Instant::now()));
     }
 
-    let (bytes, age) = progress.since_checkpoint();
+    let (bytes, age) = progress.bytes_and_time_since_checkpoint();
     let scrub_needs_checkpoint = progress.scrub_purge_index.load(Ordering::Relaxed) > progress.checkpoint_index();
     if (scrub_needs_checkpoint || bytes >= limits.log_bytes || (bytes > 0 && age >= limits.age))
-        && replica.gate.call(replica.raft.trigger().snapshot()).await.is_err()
+        && replica.core_gate.call(replica.raft.trigger().snapshot()).await.is_err()
     {
         return;
     }
-    let incarnation = replica.rows.current.lock().incarnation;
+    let incarnation = replica.rows.current_file.lock().incarnation;
     let Ok(stats) = node.log().map(|log| log.stats()) else { return };
-    let pinned = stats.pinned_bytes.get(&log_group(group.partition, incarnation)).copied().unwrap_or(0);
+    let pinned_bytes = stats.pinned_bytes.get(&log_group_id(group.partition, incarnation)).copied().unwrap_or(0);
     let led_for = leading_since.map(|(_, since)| since.elapsed());
     let checkpoint_index = progress.checkpoint_index();
-    replica.copies.forget(|id| {
+    replica.outgoing_copies.remove_ended(|id| {
         let is_member = raft_metrics.membership_config.get_node(&id).is_some();
-        let is_active = led_for.is_some_and(|led_for| silence(&raft_metrics, id, led_for) < COPY_PATIENCE);
-        !is_member || !is_active || (matched(&raft_metrics, id) >= checkpoint_index && has_caught_up(&raft_metrics, id))
+        let is_active = led_for.is_some_and(|led_for| follower_silence(&raft_metrics, id, led_for) < COPY_SILENCE_MAX);
+        !is_member
+            || !is_active
+            || (matched_index_or_zero(&raft_metrics, id) >= checkpoint_index && has_caught_up(&raft_metrics, id))
     });
-    if led_for.is_some() && is_too_long(limits, pinned, stats.bytes, node.spare_bytes()) {
-        fail_slow_copies(node, group, &replica, checkpoint_index, pinned);
+    if led_for.is_some() && is_log_too_large(limits, pinned_bytes, stats.bytes, node.spare_disk_bytes()) {
+        fail_slow_copies(node, group, &replica, checkpoint_index, pinned_bytes);
     }
-    let upto = purge_limit(&raft_metrics, progress, limits, pinned, led_for, &replica.copies.indexes());
+    let upto = last_purgeable_index(
+        &raft_metrics,
+        progress,
+        limits,
+        pinned_bytes,
+        led_for,
+        &replica.outgoing_copies.snapshot_indexes(),
+    );
     if upto > raft_metrics.purged.map_or(0, |id| id.index) {
         // This fails only if the core is stopping or has died, which the supervisor handles.
-        let _ = replica.gate.call(replica.raft.trigger().purge_log(upto)).await;
+        let _ = replica.core_gate.call(replica.raft.trigger().purge_log(upto)).await;
     }
 }
 
 /// Returns whether a group must purge its log even during a copy. `pinned_bytes` is the part of the log that this group
 /// keeps from being deleted. `log_bytes` is the size of the log of all groups, because one group's entries keep whole
 /// segments. The log may grow until it is as large as the remaining spare disk space.
-fn is_too_long(limits: &CheckpointConfig, pinned_bytes: u64, log_bytes: u64, spare_bytes: u64) -> bool {
+fn is_log_too_large(limits: &CheckpointConfig, pinned_bytes: u64, log_bytes: u64, spare_bytes: u64) -> bool {
     pinned_bytes > limits.log_bytes_max && (log_bytes > spare_bytes || pinned_bytes > COPY_LOG_BYTES_MAX)
 }
 
@@ -104,45 +115,45 @@ fn fail_slow_copies(
     pinned_bytes: u64,
 ) {
     let raft_metrics = replica.raft_metrics();
-    let copies = replica.copies.indexes();
+    let copies = replica.outgoing_copies.snapshot_indexes();
     let now = Instant::now();
     for id in raft_metrics.membership_config.nodes().map(|(id, _)| *id).filter(|id| *id != raft_metrics.id) {
         // A follower that lacks purged entries waits for a snapshot, and reads no log.
-        let reads_log = matched(&raft_metrics, id) >= raft_metrics.purged.map_or(1, |id| id.index)
-            && is_alive(group, &raft_metrics, id)
+        let reads_log = matched_index_or_zero(&raft_metrics, id) >= raft_metrics.purged.map_or(1, |id| id.index)
+            && has_replied_recently(group, &raft_metrics, id)
             && !has_caught_up(&raft_metrics, id)
-            && !replica.copies.is_paused(id, now);
-        if (reads_log || copies.contains_key(&id)) && needed_after(&raft_metrics, &copies, id) < checkpoint_index {
+            && !replica.outgoing_copies.is_paused(id, now);
+        if (reads_log || copies.contains_key(&id)) && needs_log_after(&raft_metrics, &copies, id) < checkpoint_index {
             let reason = format!(
                 "writes outran the copy, and node {} cannot keep more than {} MiB of log for it. Free disk space \
                  there, raise rebalance.bandwidth, or wait for fewer writes",
                 node.id(),
                 pinned_bytes.div_ceil(1 << 20)
             );
-            tracing::warn!(partition = group.partition, node = node_of(id), reason, "a copy has failed");
-            replica.copies.fail(id, reason, now);
+            tracing::warn!(partition = group.partition, node = node_of_replica(id), reason, "a copy has failed");
+            replica.outgoing_copies.fail(id, reason, now);
         }
     }
 }
 
 /// Returns the last index that a follower is known to have.
-fn matched(raft_metrics: &RaftMetrics<TypeConfig>, id: u64) -> u64 {
+fn matched_index_or_zero(raft_metrics: &RaftMetrics<TypeConfig>, id: u64) -> u64 {
     matched_index(raft_metrics, id).unwrap_or(0)
 }
 
 /// Returns the index after which a follower needs the log. `copies` has the index of each snapshot.
-fn needed_after(raft_metrics: &RaftMetrics<TypeConfig>, copies: &BTreeMap<u64, u64>, id: u64) -> u64 {
-    matched(raft_metrics, id).max(copies.get(&id).copied().unwrap_or(0))
+fn needs_log_after(raft_metrics: &RaftMetrics<TypeConfig>, copies: &BTreeMap<u64, u64>, id: u64) -> u64 {
+    matched_index_or_zero(raft_metrics, id).max(copies.get(&id).copied().unwrap_or(0))
 }
 
 /// Returns the time since a follower's last reply. If it never replied to this leader, it may have been active until
 /// just before this term.
-fn silence(raft_metrics: &RaftMetrics<TypeConfig>, id: u64, led_for: Duration) -> Duration {
+fn follower_silence(raft_metrics: &RaftMetrics<TypeConfig>, id: u64, led_for: Duration) -> Duration {
     since_last_reply(raft_metrics, id).unwrap_or(led_for)
 }
 
 /// Returns the last index that may be purged. `led_for` is how long this replica has been the leader, if it is.
-fn purge_limit(
+fn last_purgeable_index(
     raft_metrics: &RaftMetrics<TypeConfig>,
     progress: &ReplicaProgress,
     limits: &CheckpointConfig,
@@ -151,25 +162,25 @@ fn purge_limit(
     copies: &BTreeMap<u64, u64>,
 ) -> u64 {
     let checkpoint_index = progress.checkpoint_index();
-    let mut upto = copies.keys().map(|id| needed_after(raft_metrics, copies, *id)).fold(checkpoint_index, u64::min);
+    let mut upto = copies.keys().map(|id| needs_log_after(raft_metrics, copies, *id)).fold(checkpoint_index, u64::min);
     if pinned_bytes > limits.log_bytes_max {
         // A follower that needs older entries gets a snapshot. A full disk would stop every group.
         return upto;
     }
     if let Some(led_for) = led_for {
         for (id, _) in raft_metrics.membership_config.membership().nodes() {
-            let silence = silence(raft_metrics, *id, led_for);
-            if *id != raft_metrics.id && silence < limits.follower_patience {
+            let silence = follower_silence(raft_metrics, *id, led_for);
+            if *id != raft_metrics.id && silence < limits.silent_follower_timeout {
                 let urgent = progress.urgent_scrub_purge_index.load(Ordering::Relaxed);
-                let forced_index = if silence < SCRUB_PATIENCE { 0 } else { urgent };
-                upto = upto.min(needed_after(raft_metrics, copies, *id).max(forced_index));
+                let forced_index = if silence < URGENT_SCRUB_SILENCE_MAX { 0 } else { urgent };
+                upto = upto.min(needs_log_after(raft_metrics, copies, *id).max(forced_index));
             }
         }
     } else {
         // A follower does not know what the others need. It may become the leader, so it keeps as much as a leader
         // keeps for an unresponsive follower. During a scrub, only the leader keeps that.
         let scrub_purge_index = progress.scrub_purge_index.load(Ordering::Relaxed);
-        upto = upto.min(progress.checkpoint_before(limits.follower_patience).max(scrub_purge_index));
+        upto = upto.min(progress.checkpoint_index_older_than(limits.silent_follower_timeout).max(scrub_purge_index));
     }
     match progress.lowest_held_index() {
         Some(held) => upto.min(held),
@@ -189,7 +200,7 @@ mod tests {
     const NO_COPIES: &BTreeMap<u64, u64> = &BTreeMap::new();
 
     fn limits() -> CheckpointConfig {
-        CheckpointConfig { follower_patience: PATIENCE, ..CheckpointConfig::default() }
+        CheckpointConfig { silent_follower_timeout: PATIENCE, ..CheckpointConfig::default() }
     }
 
     /// Builds metrics in which replica 1 leads, 2 has every entry and 3 has those up to 40. If `alive`, both just
@@ -206,39 +217,42 @@ mod tests {
     }
 
     fn progress() -> Arc<ReplicaProgress> {
-        Arc::new(ReplicaProgress::opened(AppliedState { applied: Some(log_id(1, 90)), ..AppliedState::default() }))
+        Arc::new(ReplicaProgress::for_opened_store(AppliedState {
+            last_applied: Some(log_id(1, 90)),
+            ..AppliedState::default()
+        }))
     }
 
-    /// Fails if `purge_limit` uses the most advanced follower, or ignores followers.
+    /// Fails if `last_purgeable_index` uses the most advanced follower, or ignores followers.
     #[test]
     fn a_leader_keeps_the_entries_that_a_live_follower_lacks() {
         let led_for = Some(Duration::from_secs(600));
-        assert_eq!(purge_limit(&raft_metrics(true), &progress(), &limits(), 0, led_for, NO_COPIES), 40);
+        assert_eq!(last_purgeable_index(&raft_metrics(true), &progress(), &limits(), 0, led_for, NO_COPIES), 40);
     }
 
     #[test]
     fn a_follower_that_was_silent_for_too_long_holds_nothing() {
         let led_for = Some(Duration::from_secs(600));
-        assert_eq!(purge_limit(&raft_metrics(false), &progress(), &limits(), 0, led_for, NO_COPIES), 90);
+        assert_eq!(last_purgeable_index(&raft_metrics(false), &progress(), &limits(), 0, led_for, NO_COPIES), 90);
         // A new leader cannot know how long a follower has been silent.
         let led_for = Some(Duration::from_secs(1));
-        assert_eq!(purge_limit(&raft_metrics(false), &progress(), &limits(), 0, led_for, NO_COPIES), 40);
+        assert_eq!(last_purgeable_index(&raft_metrics(false), &progress(), &limits(), 0, led_for, NO_COPIES), 40);
     }
 
     #[test]
     fn a_follower_keeps_recent_entries() {
-        assert_eq!(purge_limit(&raft_metrics(true), &progress(), &limits(), 0, None, NO_COPIES), 0);
-        let hasty = CheckpointConfig { follower_patience: Duration::ZERO, ..limits() };
-        assert_eq!(purge_limit(&raft_metrics(true), &progress(), &hasty, 0, None, NO_COPIES), 90);
+        assert_eq!(last_purgeable_index(&raft_metrics(true), &progress(), &limits(), 0, None, NO_COPIES), 0);
+        let hasty = CheckpointConfig { silent_follower_timeout: Duration::ZERO, ..limits() };
+        assert_eq!(last_purgeable_index(&raft_metrics(true), &progress(), &hasty, 0, None, NO_COPIES), 90);
     }
 
     #[test]
     fn a_scrub_hurries_a_follower_but_not_a_leader() {
         let progress = progress();
         progress.scrub_purge_index.store(70, Ordering::Relaxed);
-        assert_eq!(purge_limit(&raft_metrics(true), &progress, &limits(), 0, None, NO_COPIES), 70);
+        assert_eq!(last_purgeable_index(&raft_metrics(true), &progress, &limits(), 0, None, NO_COPIES), 70);
         let led_for = Some(Duration::from_secs(600));
-        assert_eq!(purge_limit(&raft_metrics(true), &progress, &limits(), 0, led_for, NO_COPIES), 40);
+        assert_eq!(last_purgeable_index(&raft_metrics(true), &progress, &limits(), 0, led_for, NO_COPIES), 40);
     }
 
     #[test]
@@ -248,16 +262,19 @@ mod tests {
             progress.scrub_purge_index.store(70, Ordering::Relaxed);
             progress.urgent_scrub_purge_index.store(urgent, Ordering::Relaxed);
             let led_for = Some(PATIENCE / 2);
-            assert_eq!(purge_limit(&raft_metrics(alive), &progress, &limits(), 0, led_for, NO_COPIES), expected);
+            assert_eq!(
+                last_purgeable_index(&raft_metrics(alive), &progress, &limits(), 0, led_for, NO_COPIES),
+                expected
+            );
         }
     }
 
     #[test]
     fn a_snapshot_in_flight_keeps_the_entries_after_it() {
         let progress = progress();
-        let _hold = progress.hold(20);
+        let _hold = progress.hold_log_after(20);
         let led_for = Some(Duration::from_secs(600));
-        assert_eq!(purge_limit(&raft_metrics(true), &progress, &limits(), 0, led_for, NO_COPIES), 20);
+        assert_eq!(last_purgeable_index(&raft_metrics(true), &progress, &limits(), 0, led_for, NO_COPIES), 20);
     }
 
     /// Fails if the size of the log is ignored.
@@ -266,10 +283,13 @@ mod tests {
         let limits = limits();
         let led_for = Some(Duration::from_secs(600));
         let pinned = limits.log_bytes_max + 1;
-        assert_eq!(purge_limit(&raft_metrics(true), &progress(), &limits, pinned, led_for, NO_COPIES), 90);
+        assert_eq!(last_purgeable_index(&raft_metrics(true), &progress(), &limits, pinned, led_for, NO_COPIES), 90);
         for (snapshot, expected) in [(70, 70), (20, 40)] {
             let copies = [(3, snapshot)].into();
-            assert_eq!(purge_limit(&raft_metrics(true), &progress(), &limits, pinned, led_for, &copies), expected);
+            assert_eq!(
+                last_purgeable_index(&raft_metrics(true), &progress(), &limits, pinned, led_for, &copies),
+                expected
+            );
         }
     }
 
@@ -280,7 +300,7 @@ mod tests {
             [(1, 9, 0, false), (2, 9, 9, false), (2, 9, 8, true), (16, 16, 900, false), (17, 17, 900, true)]
         {
             assert_eq!(
-                is_too_long(&limits(), pinned * GIB, log * GIB, spare * GIB),
+                is_log_too_large(&limits(), pinned * GIB, log * GIB, spare * GIB),
                 expected,
                 "{pinned} {log} {spare}"
             );

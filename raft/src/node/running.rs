@@ -16,12 +16,12 @@ use tokio_util::task::TaskTracker;
 
 use crate::error::{ChangeError, Error};
 use crate::group::GroupInner;
-use crate::identity::Identity;
+use crate::identity::DataDirectory;
 use crate::identity::cluster_id::ClusterId;
 use crate::log::{FileIo, Log, LogIo, SlowSync};
+use crate::net::bandwidth::BandwidthLimiter;
 use crate::net::incoming::Acceptor;
-use crate::net::link::{Dialer, Links};
-use crate::net::pacer::BandwidthLimiter;
+use crate::net::link::{Dialer, PeerLinks};
 use crate::net::server::Server;
 use crate::node::cluster::old_copy::CounterTask;
 use crate::node::cluster::{addresses, cluster_id, founding, removal, stale};
@@ -33,7 +33,7 @@ use crate::replica::APPLY_TIMEOUT;
 use crate::status::Health;
 use crate::store::StoreResources;
 use crate::ticker::Ticker;
-use crate::types::{Leader, Member, log_group, partition_of};
+use crate::types::{Leader, Member, log_group_id, partition_of_log_group};
 use crate::wire::AdminReply;
 use crate::wire::admin_request::Action;
 
@@ -69,36 +69,36 @@ impl NodeInner {
                 .with_cluster_id(cluster_id.clone())
                 .with_admission(config.admission.clone());
             let pinned = (0..config.partitions).map(|_| AtomicU64::new(0)).collect();
-            let log_failed = log.failed();
+            let log_failed = log.watch_failure();
             let inner = Arc::new(NodeInner {
                 threads,
-                pacer: BandwidthLimiter::new(config.snapshot_bytes_per_second),
+                snapshot_bandwidth_limiter: BandwidthLimiter::new(config.snapshot_bytes_per_second),
                 config,
                 identity,
                 cluster_id,
                 counters: dialer.counters.clone(),
                 store_resources,
-                links: Arc::new(Links::new(dialer, stop.clone())),
+                peer_links: Arc::new(PeerLinks::new(dialer, stop.clone())),
                 groups,
                 raft_config,
                 ticker,
-                machines,
+                machine_factory: machines,
                 log: Mutex::new(Some(Arc::new(log))),
-                handler: RwLock::default(),
-                fatal: watch::Sender::default(),
+                call_handler: RwLock::default(),
+                fatal_error: watch::Sender::default(),
                 draining: AtomicBool::new(false),
                 is_disk_full: AtomicBool::new(false),
-                spare_bytes: AtomicU64::new(u64::MAX),
+                spare_disk_bytes: AtomicU64::new(u64::MAX),
                 candidacy: watch::Sender::new(Candidacy::Willing),
-                removed: AtomicBool::new(false),
-                pinned,
+                is_removal_reported: AtomicBool::new(false),
+                pinned_leaders: pinned,
                 stop,
                 tasks: TaskTracker::new(),
-                founders: RwLock::default(),
-                layout: Mutex::default(),
+                initial_members: RwLock::default(),
+                bootstrap_layout_digest: Mutex::default(),
                 replica_lock: tokio::sync::Mutex::default(),
             });
-            if let Err(error) = inner.threads.within(inner.start_services(listener, log_failed)).await {
+            if let Err(error) = inner.threads.on_runtime(inner.start_services(listener, log_failed)).await {
                 inner.shutdown().await;
                 return Err(error);
             }
@@ -116,7 +116,7 @@ impl NodeInner {
         let node = self;
         if !node.log()?.group_ids().is_empty() {
             // Without data the node may still join the cluster, but not bootstrap one.
-            node.check_conflict()?;
+            node.check_no_cluster_conflict()?;
         }
         let counter_task = CounterTask::open(node.clone())?;
         node.open_replicas().await?;
@@ -124,14 +124,14 @@ impl NodeInner {
         let listener = listener.into_std().and_then(TcpListener::from_std);
         let listener = listener.map_err(|e| Error::io("take over the port for peers", e))?;
         let service = Server::service(node.clone(), node.counters.clone(), node.stop.clone());
-        let (served, incoming) = mpsc::channel(16);
+        let (connection_sender, incoming) = mpsc::channel(16);
         let acceptor = Acceptor::new(node.config.transport.clone(), node.config.partitions);
-        node.tasks.spawn(acceptor.run(listener, served, node.stop.clone()));
+        node.tasks.spawn(acceptor.run(listener, connection_sender, node.stop.clone()));
         let serve = tonic::transport::Server::builder()
             .initial_stream_window_size(8 << 20)
             .initial_connection_window_size(8 << 20)
             // The caller replaces a dead connection by itself. These pings only free what it leaves behind.
-            .http2_keepalive_interval(Some(timeouts::SILENCE_MAX))
+            .http2_keepalive_interval(Some(timeouts::DISCONNECT_DETECTION_MAX))
             .http2_keepalive_timeout(Some(timeouts::PING_TIMEOUT))
             // After a stall, all streams that peers reset in the meantime arrive at once. By default, 20 of them close
             // the connection.
@@ -169,32 +169,38 @@ impl NodeInner {
 
     /// Opens the replicas in the data directory, and finishes deletions that a crash interrupted.
     async fn open_replicas(self: &Arc<Self>) -> Result<(), Error> {
-        let stored = (0..self.config.partitions).filter_map(|partition| self.group_dir(partition).read().ok()?);
-        self.store_resources.check_file_limit(stored.filter(|current| current.replica != 0).count())?;
-        let in_log = self.log()?.group_ids();
+        let stored =
+            (0..self.config.partitions).filter_map(|partition| self.group_dir(partition).read_current_file().ok()?);
+        self.store_resources.check_file_limit(stored.filter(|current| current.replica_id != 0).count())?;
+        let log_group_ids = self.log()?.group_ids();
         for group in &self.groups {
             let partition = group.partition;
             let group_dir = self.group_dir(group.partition);
-            let Some(current) = group_dir.open()? else { continue };
+            let Some(current) = group_dir.open_and_clean_up()? else { continue };
             // Each replica that a partition has had here has its own group id in the shared log, numbered by its
             // incarnation. Replica id 0 means that the latest one was deleted too.
-            let first_live = log_group(partition, current.incarnation + u32::from(current.replica == 0));
-            for deleted in in_log.iter().copied().filter(|id| partition_of(*id) == partition && *id < first_live) {
-                self.forget(deleted).await?;
+            let first_live_log_group =
+                log_group_id(partition, current.incarnation + u32::from(current.replica_id == 0));
+            for deleted in log_group_ids
+                .iter()
+                .copied()
+                .filter(|id| partition_of_log_group(*id) == partition && *id < first_live_log_group)
+            {
+                self.delete_replica_log(deleted).await?;
             }
-            if current.replica != 0 {
+            if current.replica_id != 0 {
                 self.open_replica(group, group_dir, current).await?;
             }
         }
         // If not every node has every partition, a partition may have moved away while this node was down.
         let partition_zero =
-            self.groups[0].replica().ok().map(|replica| replica.rows.store().applied_state()).transpose()?;
+            self.groups[0].running_replica().ok().map(|replica| replica.rows.store().applied_state()).transpose()?;
         let may_have_learners = partition_zero.is_some_and(|applied_state| {
-            applied_state.applied.is_none() || applied_state.membership.membership().learner_ids().next().is_some()
+            applied_state.last_applied.is_none() || applied_state.membership.membership().learner_ids().next().is_some()
         });
-        if may_have_learners || self.groups.iter().any(|group| group.health() == Health::Vacant) {
-            for replica in self.groups[1..].iter().filter_map(|group| group.replica().ok()) {
-                replica.may_be_removed.store(true, Ordering::Relaxed);
+        if may_have_learners || self.groups.iter().any(|group| group.health() == Health::NoReplica) {
+            for replica in self.groups[1..].iter().filter_map(|group| group.running_replica().ok()) {
+                replica.may_have_been_removed.store(true, Ordering::Relaxed);
             }
         }
         Ok(())
@@ -235,7 +241,7 @@ impl NodeInner {
             let is_only_voter = |partition: &u32| {
                 self.groups[*partition as usize].placement().is_some_and(|placement| placement.voters.len() == 1)
             };
-            if !led_nothing && still_led.iter().all(is_only_voter) && self.is_placed() {
+            if !led_nothing && still_led.iter().all(is_only_voter) && self.has_partial_placement() {
                 return Err(ChangeError::Refused(format!("this node is the only voter of partitions {still_led:?}")));
             }
             tokio::time::sleep(self.config.timing.heartbeat).await;
@@ -257,7 +263,7 @@ impl NodeInner {
     pub(crate) fn send_to_all_leaders(self: &Arc<Self>, action: Action) -> BoxFuture<'_, Result<(), ChangeError>> {
         async move {
             let mut partitions: Vec<u32> = (0..self.config.partitions).collect();
-            if matches!(action, Action::Remove(_)) && self.is_placed() {
+            if matches!(action, Action::Remove(_)) && self.has_partial_placement() {
                 // Do partition 0 last. A node that has left it no longer learns the leaders of other partitions, and is
                 // unknown to the nodes that share no other partition with it.
                 partitions.rotate_left(1);
@@ -293,10 +299,10 @@ impl NodeInner {
         // These requests are retried with the next leader if the current one fails.
         let retries_unavailable = matches!(action, Action::Place(_) | Action::Join(_) | Action::Describe(_));
         let mut failing_since: Option<Instant> = None;
-        let mut hint: Option<Leader> = None;
+        let mut suggested_leader: Option<Leader> = None;
         loop {
             let sent_at = Instant::now();
-            let error = match hint.take().or_else(|| group.leader()) {
+            let error = match suggested_leader.take().or_else(|| group.leader()) {
                 Some(leader) => {
                     let reply = self.send_admin(&Member::from(leader), partition, action.clone(), limit).await;
                     let reply_copy = reply.as_ref().ok().cloned().unwrap_or_default();
@@ -309,7 +315,7 @@ impl NodeInner {
             };
             match &error {
                 ChangeError::NotLeader { leader } => {
-                    hint.clone_from(leader);
+                    suggested_leader.clone_from(leader);
                     // A leader that worked on the request before it stepped down has made progress.
                     failing_since = failing_since.filter(|_| sent_at.elapsed() < timing.election_max);
                 }
@@ -331,8 +337,8 @@ impl NodeInner {
             let mut closing = Vec::new();
             for group in &node.groups {
                 let _guard = node.replica_lock.lock().await;
-                let replica = group.replica().ok();
-                group.set(None, Health::Stopped);
+                let replica = group.running_replica().ok();
+                group.set_replica_and_health(None, Health::Stopped);
                 if let Some(replica) = replica {
                     if tokio::time::timeout(APPLY_TIMEOUT, replica.stop()).await.is_err() {
                         tracing::error!(
@@ -340,7 +346,7 @@ impl NodeInner {
                             "shutting down while entries are still being applied"
                         );
                     }
-                    closing.push(replica.rows.store().closed());
+                    closing.push(replica.rows.store().wait_until_closed());
                 }
             }
             node.tasks.close();
@@ -358,12 +364,12 @@ impl NodeInner {
 }
 
 /// Locks and checks the data directory, recovers the log, and creates the resources of the stores. Blocks.
-fn open_storage(config: &Config) -> Result<(Identity, Log, StoreResources), Error> {
-    let mut identity = Identity::open(&config.dir, &config.cluster, config.member.node, config.partitions)?;
+fn open_storage(config: &Config) -> Result<(DataDirectory, Log, StoreResources), Error> {
+    let mut identity = DataDirectory::open(&config.dir, &config.cluster, config.member.node, config.partitions)?;
     let io: Box<dyn LogIo> =
         if config.sync_delay.is_zero() { Box::new(FileIo) } else { Box::new(SlowSync(config.sync_delay)) };
     let log = Log::open(identity.log_dir(), config.log.clone(), io)?;
-    identity.complete(&log.group_ids())?;
+    identity.finish_opening(&log.group_ids())?;
     let store_resources = StoreResources::new(&config.store, config.partitions as usize)?;
     Ok((identity, log, store_resources))
 }

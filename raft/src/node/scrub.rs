@@ -21,42 +21,42 @@ use crate::machine::StateMachine;
 use crate::node::Node;
 use crate::node::host::NodeInner;
 use crate::store::{CurrentFile, Store};
-use crate::types::log_group;
+use crate::types::log_group_id;
 
 /// How long one attempt waits for the purge, and for files that are in use.
 const FILES_TIMEOUT: Duration = Duration::from_secs(30);
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
-const INSTALLING: &str = "a snapshot is being received";
+const RECEIVING_SNAPSHOT: &str = "a snapshot is being received";
 
 /// How far the files of one partition on this node are scrubbed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ScrubProgress {
     /// The rows have no data that an entry up to this index has removed.
-    pub rows: u64,
+    pub rows_index: u64,
     /// No file has data that an entry up to this index has removed. At most `rows_index`.
-    pub files: u64,
+    pub files_index: u64,
     /// The time since which there are files that no entry updates: the log of a deleted replica, or an abandoned
     /// snapshot. They may have data that was removed elsewhere.
-    pub abandoned: Option<SystemTime>,
+    pub abandoned_files_since: Option<SystemTime>,
 }
 
 /// The first stage, which can pause between its steps.
 pub struct RowScrub {
     node: Arc<NodeInner>,
     partition: u32,
-    current: CurrentFile,
-    index: u64,
-    steps: Vec<Range<Vec<u8>>>,
+    current_file: CurrentFile,
+    applied_index: u64,
+    remaining_ranges: Vec<Range<Vec<u8>>>,
 }
 
 impl<M: StateMachine> Node<M> {
     /// Returns how far a partition is scrubbed. Fails if it has a replica here that is not running. Blocks.
-    pub fn scrubbed(&self, partition: u32) -> Result<ScrubProgress, String> {
-        scrubbed(&self.inner, partition)
+    pub fn scrub_progress(&self, partition: u32) -> Result<ScrubProgress, String> {
+        scrub_progress(&self.inner, partition)
     }
 
     /// Begins the first stage. `ranges` returns the keys whose old versions must go, given the rows. Blocks.
-    pub fn rewrite(&self, partition: u32, ranges: &KeyRangesFn) -> Result<RowScrub, String> {
+    pub fn begin_row_scrub(&self, partition: u32, ranges: &KeyRangesFn) -> Result<RowScrub, String> {
         RowScrub::begin(self.inner.clone(), partition, ranges)
     }
 
@@ -71,21 +71,21 @@ impl<M: StateMachine> Node<M> {
 /// A function that returns the key ranges to scrub, given the rows.
 pub type KeyRangesFn = dyn Fn(&Store) -> Result<Vec<Range<Vec<u8>>>, String>;
 
-fn scrubbed(node: &NodeInner, partition: u32) -> Result<ScrubProgress, String> {
+fn scrub_progress(node: &NodeInner, partition: u32) -> Result<ScrubProgress, String> {
     let group_dir = node.group_dir(partition);
     let modified = |path: &Path| path.metadata().and_then(|found| found.modified()).ok();
-    let Some(current) = group_dir.read().map_err(error_text)? else { return Ok(ScrubProgress::default()) };
-    let files = group_dir.scrubbed(&current);
+    let Some(current) = group_dir.read_current_file().map_err(error_text)? else { return Ok(ScrubProgress::default()) };
+    let files = group_dir.scrubbed_index(&current);
     // Replica id 0 means that the replica was deleted.
-    if current.replica == 0 {
-        let abandoned = modified(&group_dir.current_file()).filter(|_| files.is_none());
-        return Ok(ScrubProgress { abandoned, ..ScrubProgress::default() });
+    if current.replica_id == 0 {
+        let abandoned = modified(&group_dir.current_file_path()).filter(|_| files.is_none());
+        return Ok(ScrubProgress { abandoned_files_since: abandoned, ..ScrubProgress::default() });
     }
-    let replica = node.group(partition)?.replica()?;
-    let rows = replica.rows.store().scrubbed().map_err(error_text)?;
-    let abandoned = modified(&group_dir.incoming_dir())
+    let replica = node.group(partition)?.running_replica()?;
+    let rows = replica.rows.store().scrubbed_index().map_err(error_text)?;
+    let abandoned = modified(&group_dir.incoming_snapshot_dir())
         .filter(|_| !replica.rows.progress.is_receiving_snapshot.load(Ordering::Acquire));
-    Ok(ScrubProgress { rows, files: rows.min(files.unwrap_or(0)), abandoned })
+    Ok(ScrubProgress { rows_index: rows, files_index: rows.min(files.unwrap_or(0)), abandoned_files_since: abandoned })
 }
 
 impl RowScrub {
@@ -93,17 +93,17 @@ impl RowScrub {
         let (current, store) = current_store(&node, partition)?;
         let index = store.applied_state().map_err(error_text)?.applied_index();
         let steps = store.begin_scrub(&ranges(&store)?).map_err(error_text)?;
-        Ok(RowScrub { node, partition, current, index, steps })
+        Ok(RowScrub { node, partition, current_file: current, applied_index: index, remaining_ranges: steps })
     }
 
     /// Rewrites a few hundred megabytes. Returns `None` when the stage has finished. Blocks.
-    pub fn step(mut self) -> Result<Option<RowScrub>, String> {
-        let store = unchanged_store(&self.node, self.partition, &self.current)?;
-        let Some(keys) = self.steps.pop() else {
-            return store.end_scrub(self.index).map(|()| None).map_err(error_text);
+    pub fn scrub_next_range(mut self) -> Result<Option<RowScrub>, String> {
+        let store = unchanged_store(&self.node, self.partition, &self.current_file)?;
+        let Some(keys) = self.remaining_ranges.pop() else {
+            return store.end_scrub(self.applied_index).map(|()| None).map_err(error_text);
         };
-        check_disk(&self.node)?;
-        store.scrub(&keys).map_err(error_text)?;
+        check_disk_space(&self.node)?;
+        store.scrub_range(&keys).map_err(error_text)?;
         Ok(Some(self))
     }
 }
@@ -111,11 +111,11 @@ impl RowScrub {
 /// One partition in the second stage.
 struct FileScrub {
     partition: u32,
-    current: CurrentFile,
+    current_file: CurrentFile,
     /// The index up to which its rows are scrubbed; 0 for a deleted replica.
     index: u64,
     /// The files and directories that are older than the end of the first stage, and still exist.
-    files: Vec<PathBuf>,
+    old_files: Vec<PathBuf>,
 }
 
 async fn scrub_files(node: Arc<NodeInner>, partitions: Vec<u32>, is_urgent: bool) -> Result<(), String> {
@@ -131,7 +131,7 @@ async fn scrub_files(node: Arc<NodeInner>, partitions: Vec<u32>, is_urgent: bool
     let started_at = Instant::now();
     while !waiting.is_empty() {
         for mut file_scrub in std::mem::take(&mut waiting) {
-            match file_scrub.check(&node).await {
+            match file_scrub.check_ready(&node).await {
                 Ok(()) => ready.push(file_scrub),
                 Err(_) if started_at.elapsed() < FILES_TIMEOUT => waiting.push(file_scrub),
                 Err(reason) => result = Err(format!("partition {}: {reason}", file_scrub.partition)),
@@ -140,14 +140,14 @@ async fn scrub_files(node: Arc<NodeInner>, partitions: Vec<u32>, is_urgent: bool
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
     if !ready.is_empty() {
-        check_disk(&node)?;
+        check_disk_space(&node)?;
         let scrub = node.log().map_err(error_text)?.scrub();
         scrub.await.map_err(|error| format!("cannot replace the files of the log: {error}"))?;
         let record = move |node: &NodeInner| {
             ready
                 .iter()
                 .try_for_each(|file_scrub| {
-                    node.group_dir(file_scrub.partition).set_scrubbed(&file_scrub.current, file_scrub.index)
+                    node.group_dir(file_scrub.partition).set_scrubbed_index(&file_scrub.current_file, file_scrub.index)
                 })
                 .map_err(error_text)
         };
@@ -160,17 +160,19 @@ impl FileScrub {
     /// Deletes an abandoned snapshot, and asks for the purge. Blocks.
     fn begin(node: &NodeInner, partition: u32, is_urgent: bool) -> Result<FileScrub, String> {
         let group_dir = node.group_dir(partition);
-        let (current, index) = match group_dir.read().map_err(error_text)? {
-            Some(current) if current.replica == 0 => (current, 0),
+        let (current, index) = match group_dir.read_current_file().map_err(error_text)? {
+            Some(current) if current.replica_id == 0 => (current, 0),
             _ => {
                 let (current, store) = current_store(node, partition)?;
-                let progress = node.group(partition)?.replica()?.rows.progress.clone();
-                if group_dir.incoming_dir().exists() && !progress.is_receiving_snapshot.swap(true, Ordering::AcqRel) {
-                    let removed = std::fs::remove_dir_all(group_dir.incoming_dir());
+                let progress = node.group(partition)?.running_replica()?.rows.progress.clone();
+                if group_dir.incoming_snapshot_dir().exists()
+                    && !progress.is_receiving_snapshot.swap(true, Ordering::AcqRel)
+                {
+                    let removed = std::fs::remove_dir_all(group_dir.incoming_snapshot_dir());
                     progress.is_receiving_snapshot.store(false, Ordering::Release);
                     removed.map_err(error_text)?;
                 }
-                let index = store.scrubbed().map_err(error_text)?;
+                let index = store.scrubbed_index().map_err(error_text)?;
                 progress.scrub_purge_index.fetch_max(index, Ordering::Relaxed);
                 if is_urgent {
                     progress.urgent_scrub_purge_index.fetch_max(index, Ordering::Relaxed);
@@ -178,21 +180,21 @@ impl FileScrub {
                 (current, index)
             }
         };
-        Ok(FileScrub { partition, files: old_files(node, partition, &current)?, current, index })
+        Ok(FileScrub { partition, old_files: old_files(node, partition, &current)?, current_file: current, index })
     }
 
     /// Fails while a file other than those of the log may have the data, or the log still needs it.
-    async fn check(&mut self, node: &Arc<NodeInner>) -> Result<(), String> {
+    async fn check_ready(&mut self, node: &Arc<NodeInner>) -> Result<(), String> {
         let partition = self.partition;
-        let current = self.current.clone();
+        let current = self.current_file.clone();
         let found = blocking(node, move |node| old_files(node, partition, &current)).await?;
-        self.files.retain(|file| found.contains(file));
-        if let Some(file) = self.files.first() {
+        self.old_files.retain(|file| found.contains(file));
+        if let Some(file) = self.old_files.first() {
             return Err(format!("{} is still in use, such as by a backup or a copy to another node", file.display()));
         }
-        let mut log = node.log().map_err(error_text)?.group(log_group(partition, self.current.incarnation));
+        let mut log = node.log().map_err(error_text)?.group(log_group_id(partition, self.current_file.incarnation));
         let state = log.get_log_state().await.map_err(error_text)?;
-        let is_dropped = match self.current.replica {
+        let is_dropped = match self.current_file.replica_id {
             0 => state.last_log_id.is_none(),
             _ => state.last_purged_log_id.map_or(0, |id| id.index) >= self.index,
         };
@@ -202,7 +204,7 @@ impl FileScrub {
 
 fn old_files(node: &NodeInner, partition: u32, current: &CurrentFile) -> Result<Vec<PathBuf>, String> {
     let mut files = node.group_dir(partition).other_data_dirs(current);
-    if current.replica != 0 {
+    if current.replica_id != 0 {
         files.extend(unchanged_store(node, partition, current)?.unused_files().map_err(error_text)?);
     }
     Ok(files)
@@ -210,15 +212,15 @@ fn old_files(node: &NodeInner, partition: u32, current: &CurrentFile) -> Result<
 
 /// Returns the store of a running replica, and the record that names its directory.
 fn current_store(node: &NodeInner, partition: u32) -> Result<(CurrentFile, Store), String> {
-    let rows = node.group(partition)?.replica()?.rows.clone();
-    let current = rows.current.lock().clone();
+    let rows = node.group(partition)?.running_replica()?.rows.clone();
+    let current = rows.current_file.lock().clone();
     // Installing a snapshot changes the `CURRENT` record first and the store later, so the two may not match.
     if rows.progress.is_receiving_snapshot.load(Ordering::Acquire) {
-        return Err(INSTALLING.into());
+        return Err(RECEIVING_SNAPSHOT.into());
     }
     let store = rows.store();
-    let is_same = *rows.current.lock() == current;
-    if is_same { Ok((current, store)) } else { Err(INSTALLING.into()) }
+    let is_same = *rows.current_file.lock() == current;
+    if is_same { Ok((current, store)) } else { Err(RECEIVING_SNAPSHOT.into()) }
 }
 
 /// Returns the store that `expected` names, unless it has been replaced.
@@ -228,7 +230,7 @@ fn unchanged_store(node: &NodeInner, partition: u32, expected: &CurrentFile) -> 
 }
 
 /// Both stages write new files before they delete the old ones.
-fn check_disk(node: &NodeInner) -> Result<(), String> {
+fn check_disk_space(node: &NodeInner) -> Result<(), String> {
     if node.is_disk_full.load(Ordering::Relaxed) { Err("the disk is nearly full".into()) } else { Ok(()) }
 }
 

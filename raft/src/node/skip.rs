@@ -11,7 +11,7 @@ use crate::group::placement::GroupView;
 use crate::node::admin;
 use crate::node::host::NodeInner;
 use crate::status::Health;
-use crate::types::{Member, node_of};
+use crate::types::{Member, node_of_replica};
 use crate::wire::EntryName;
 use crate::wire::admin_reply::Result as Kind;
 use crate::wire::admin_request::Action;
@@ -21,31 +21,31 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Makes every member skip `entry`, and returns the ids of those members. Only the `lost_nodes` may fail to respond.
-pub(crate) async fn skip(
+pub(crate) async fn skip_on_all_members(
     node: &Arc<NodeInner>,
     partition: u32,
     entry: EntryName,
     lost_nodes: &[u64],
 ) -> Result<Vec<u64>, ChangeError> {
     let group = node.group(partition).map_err(ChangeError::Refused)?;
-    let (members, voters) = replicas(node, group).await;
-    let nodes = self::members(node, group);
+    let (members, voters) = replica_nodes_and_voters(node, group).await;
+    let nodes = self::cluster_members(node, group);
     if let Some(unknown) = lost_nodes.iter().find(|id| !members.contains_key(id) && !nodes.contains_key(id)) {
         return Err(ChangeError::UnknownNode(*unknown));
     }
     let mut halted = Vec::new();
-    let mut behind = Vec::new();
+    let mut not_halted = Vec::new();
     for member in members.values() {
         match ask_yes_or_no(node, member, partition, Action::MaySkip(entry)).await {
             Ok(true) => halted.push(member),
-            Ok(false) => behind.push(member),
+            Ok(false) => not_halted.push(member),
             // A member that responds counts, even if the operator listed it as lost.
             Err(ChangeError::Unavailable(_)) if lost_nodes.contains(&member.node) => {}
             Err(error) => return Err(error),
         }
     }
     // A majority that is still running may apply the entry at any time.
-    let running = behind.iter().filter(|member| voters.contains(&member.node)).count();
+    let running = not_halted.iter().filter(|member| voters.contains(&member.node)).count();
     if halted.is_empty() || running * 2 > voters.len() {
         let halted = halted.len();
         let all = members.len();
@@ -55,7 +55,7 @@ pub(crate) async fn skip(
     }
     // Start with the running members, because only they can still reject the skip.
     let mut skipped = Vec::new();
-    for member in behind.into_iter().chain(halted) {
+    for member in not_halted.into_iter().chain(halted) {
         ask_yes_or_no(node, member, partition, Action::Skip(entry)).await?;
         skipped.push(member.node);
     }
@@ -64,15 +64,15 @@ pub(crate) async fn skip(
 }
 
 /// Records a skip on this node.
-pub(crate) fn record(node: &NodeInner, group: &GroupInner, entry: EntryName) -> Result<(), String> {
-    group.skipped.add(&node.identity.state_dir(group.partition), entry.index, entry.digest)?;
+pub(crate) fn record_local_skip(node: &NodeInner, group: &GroupInner, entry: EntryName) -> Result<(), String> {
+    group.skipped_entries.record_skip(&node.identity.state_dir(group.partition), entry.index, entry.digest)?;
     tracing::warn!(partition = group.partition, index = entry.index, "skipping an entry at an operator's request");
     Ok(())
 }
 
 /// Opens a halted replica again once its entry is skipped, here or on another member.
 pub(crate) fn reopen_when_skipped(node: &Arc<NodeInner>, group: &Arc<GroupInner>) {
-    let Some(halting_entry) = group.skipped.halting_entry() else { return };
+    let Some(halting_entry) = group.skipped_entries.halting_entry() else { return };
     let entry = EntryName { index: halting_entry.index, digest: halting_entry.digest };
     let tasks = &node.tasks;
     let node = node.clone();
@@ -94,10 +94,10 @@ pub(crate) fn reopen_when_skipped(node: &Arc<NodeInner>, group: &Arc<GroupInner>
 }
 
 async fn is_skipped(node: &Arc<NodeInner>, group: &GroupInner, entry: EntryName) -> bool {
-    if group.skipped.contains(entry.index, entry.digest) {
+    if group.skipped_entries.contains(entry.index, entry.digest) {
         return true;
     }
-    for member in members(node, group).values() {
+    for member in cluster_members(node, group).values() {
         if let Ok(true) = ask_yes_or_no(node, member, group.partition, Action::HasSkipped(entry)).await {
             return true;
         }
@@ -110,12 +110,12 @@ async fn reopen(node: &Arc<NodeInner>, group: &Arc<GroupInner>, entry: EntryName
     if node.stop.is_cancelled() || !matches!(group.health(), Health::Halted(_)) {
         return Ok(());
     }
-    if !group.skipped.contains(entry.index, entry.digest) {
-        record(node, group, entry)?;
+    if !group.skipped_entries.contains(entry.index, entry.digest) {
+        record_local_skip(node, group, entry)?;
     }
     let group_dir = node.group_dir(group.partition);
-    match group_dir.read().map_err(|error| error.to_string())? {
-        Some(current) if current.replica != 0 => {
+    match group_dir.read_current_file().map_err(|error| error.to_string())? {
+        Some(current) if current.replica_id != 0 => {
             node.open_replica(group, group_dir, current).await.map_err(|error| error.to_string())
         }
         _ => Ok(()),
@@ -123,16 +123,16 @@ async fn reopen(node: &Arc<NodeInner>, group: &Arc<GroupInner>, entry: EntryName
 }
 
 /// Returns all nodes of the cluster.
-fn members(node: &NodeInner, group: &GroupInner) -> BTreeMap<u64, Member> {
-    let halting_entry = group.skipped.halting_entry();
+fn cluster_members(node: &NodeInner, group: &GroupInner) -> BTreeMap<u64, Member> {
+    let halting_entry = group.skipped_entries.halting_entry();
     let known = halting_entry.iter().flat_map(|entry| entry.membership.nodes()).map(|(_, member)| member.clone());
     known.chain(node.members()).map(|member| (member.node, member)).collect()
 }
 
 /// Returns the nodes that have a replica of the group, and those of them that vote.
-async fn replicas(node: &Arc<NodeInner>, group: &GroupInner) -> (BTreeMap<u64, Member>, BTreeSet<u64>) {
-    let mut members = members(node, group);
-    if node.is_placed() {
+async fn replica_nodes_and_voters(node: &Arc<NodeInner>, group: &GroupInner) -> (BTreeMap<u64, Member>, BTreeSet<u64>) {
+    let mut members = cluster_members(node, group);
+    if node.has_partial_placement() {
         // There is no leader to ask, so the newest membership that any node has is used.
         let all: Vec<Member> = members.values().cloned().collect();
         let requests = all.iter().map(|to| node.send_admin(to, group.partition, Action::Describe(true), REPLY_TIMEOUT));
@@ -140,7 +140,7 @@ async fn replicas(node: &Arc<NodeInner>, group: &GroupInner) -> (BTreeMap<u64, M
         let views = replies.into_iter().filter_map(|reply| GroupView::try_from(reply.ok()?.group?).ok());
         if let Some(newest) = views.map(|view| view.membership).max_by_key(|membership| *membership.log_id()) {
             members.retain(|id, _| newest.nodes().any(|(_, member)| member.node == *id));
-            return (members, newest.voter_ids().map(node_of).collect());
+            return (members, newest.voter_ids().map(node_of_replica).collect());
         }
     }
     let voters = members.keys().copied().collect();

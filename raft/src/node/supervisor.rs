@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use openraft_rt::WatchReceiver;
 
 use crate::error::Error;
-use crate::group::{GroupInner, leadership};
+use crate::group::{GroupInner, leadership_from_metrics};
 use crate::metrics;
 use crate::node::host::NodeInner;
 use crate::replica::{APPLY_TIMEOUT, RunningReplica};
@@ -35,14 +35,14 @@ async fn run(node: Arc<NodeInner>, group: Arc<GroupInner>, mut replica: Arc<Runn
             () = node.stop.cancelled() => return,
         }
         // If the replica was taken out of its group on purpose, the code that took it out stops it.
-        if !group.replica().is_ok_and(|current| Arc::ptr_eq(&current, &replica)) {
+        if !group.running_replica().is_ok_and(|current| Arc::ptr_eq(&current, &replica)) {
             return;
         }
         let reason = match replica.raft_metrics().running_state {
             Ok(()) => "its tasks ended".to_owned(),
             Err(fatal) => fatal.to_string(),
         };
-        group.set(None, Health::Rebuilding);
+        group.set_replica_and_health(None, Health::Rebuilding);
         tokio::select! {
             () = replica.stop() => {}
             () = async { node.stop.cancelled().await; tokio::time::sleep(APPLY_TIMEOUT).await } => return,
@@ -64,7 +64,7 @@ async fn run(node: Arc<NodeInner>, group: Arc<GroupInner>, mut replica: Arc<Runn
             death_times.retain(|at| now.duration_since(*at) < REBUILD_WINDOW);
             death_times.push_back(now);
             group.rebuilds.fetch_add(1, Ordering::Relaxed);
-            metrics::rebuilt(group.partition);
+            metrics::count_replica_rebuild(group.partition);
             if death_times.len() > REBUILDS_MAX {
                 let minutes = REBUILD_WINDOW.as_secs() / 60;
                 let times = death_times.len();
@@ -73,7 +73,7 @@ async fn run(node: Arc<NodeInner>, group: Arc<GroupInner>, mut replica: Arc<Runn
                     group.partition
                 ));
             }
-            let machine = node.machine(group.partition);
+            let machine = node.new_state_machine(group.partition);
             match node.start_replica(&group, rows.clone(), machine).await {
                 Ok(replica) => break replica,
                 Err(error @ (Error::Halt(_) | Error::Store(_))) => return handle_failure(&node, &group, error),
@@ -92,7 +92,7 @@ async fn run(node: Arc<NodeInner>, group: Arc<GroupInner>, mut replica: Arc<Runn
             drop(guard);
             return replica.stop().await;
         }
-        group.set(Some(replica.clone()), Health::Running);
+        group.set_replica_and_health(Some(replica.clone()), Health::Running);
     }
 }
 
@@ -106,8 +106,8 @@ pub(crate) fn handle_failure(node: &Arc<NodeInner>, group: &Arc<GroupInner>, err
                 reason = halt.reason,
                 "this replica has halted: it cannot apply an entry or read its data"
             );
-            metrics::halted(group.partition);
-            group.set(None, Health::Halted(halt.to_string()));
+            metrics::set_halted(group.partition);
+            group.set_replica_and_health(None, Health::Halted(halt.to_string()));
             crate::node::skip::reopen_when_skipped(node, group);
         }
         // A disk that fails for one group will soon fail for the others.
@@ -119,20 +119,21 @@ pub(crate) fn handle_failure(node: &Arc<NodeInner>, group: &Arc<GroupInner>, err
 async fn publish_leadership(group: &GroupInner, replica: &RunningReplica) {
     let mut raft_metrics = replica.raft.server_metrics();
     loop {
-        let now = leadership(&raft_metrics.borrow_and_update());
+        let reported = leadership_from_metrics(&raft_metrics.borrow_and_update());
         // A new replica may not have the membership with its leader's address yet. Then keep the leader that was
         // published from a hint, which is the leader's own announcement.
-        let is_hinted =
-            now.leader.is_none() && group.fresh_hint().is_some_and(|hint| hint.term == now.term) && !group.is_local();
+        let is_hinted = reported.leader.is_none()
+            && group.fresh_leader_hint().is_some_and(|hint| hint.term == reported.term)
+            && !group.has_usable_replica();
         group.leadership.send_if_modified(|published| {
             // A core that just started has not read its vote yet.
-            if now.term < published.term || *published == now || (is_hinted && !published.we_lead) {
+            if reported.term < published.term || *published == reported || (is_hinted && !published.we_lead) {
                 return false;
             }
-            if now.we_lead && !(published.we_lead && published.term == now.term) {
+            if reported.we_lead && !(published.we_lead && published.term == reported.term) {
                 *group.leads_since.lock() = Instant::now();
             }
-            *published = now;
+            *published = reported;
             true
         });
         if raft_metrics.changed().await.is_err() {
@@ -150,8 +151,8 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::net::Lane;
-    use crate::net::link::{Dialer, Links};
+    use crate::net::TrafficLane;
+    use crate::net::link::{Dialer, PeerLinks};
     use crate::wire::admin_request::Action;
     use crate::wire::frame::Body;
     use crate::wire::{self, Frame};
@@ -183,13 +184,13 @@ mod tests {
             Ok(vec![(); entries.len()])
         }
 
-        fn applied(&mut self, _: &Store) {}
+        fn on_batch_written(&mut self, _: &Store) {}
 
-        fn restored(&mut self, _: &Store) -> Result<(), Halt> {
+        fn on_store_opened(&mut self, _: &Store) -> Result<(), Halt> {
             Ok(())
         }
 
-        fn flushed(&mut self, _: &crate::Snapshot) {}
+        fn on_flushed(&mut self, _: &crate::Snapshot) {}
     }
 
     async fn node() -> (Node<Last>, Member, TempDir) {
@@ -221,13 +222,13 @@ mod tests {
             let entry = Bytes::from(format!("round {round}"));
             group.propose(term, entry.clone()).await.unwrap();
             assert_eq!(group.store().unwrap().get(b"last").unwrap(), Some(entry));
-            let replica = group.inner.replica().unwrap();
+            let replica = group.inner.running_replica().unwrap();
             let _ = replica.raft.external_request(|_| panic!("on purpose")).await;
             drop(replica);
             let lost = leadership.wait_for(|l| !l.we_lead);
             tokio::time::timeout(LIMIT, lost).await.unwrap().unwrap();
         }
-        let mut fatal = node.fatal();
+        let mut fatal = node.watch_fatal_error();
         let died = tokio::time::timeout(LIMIT, fatal.wait_for(|f| f.is_some())).await;
         let reason = died.unwrap().unwrap().clone().unwrap();
         assert!(reason.contains("partition 0"), "{reason}");
@@ -260,14 +261,16 @@ mod tests {
         let (node, _, _dir) = node().await;
         let group = node.group(0).unwrap();
         let term = group.leadership().wait_for(|l| l.we_lead).await.unwrap().term;
-        let replica = group.inner.replica().unwrap();
-        group.inner.set(None, Health::Stopped);
+        let replica = group.inner.running_replica().unwrap();
+        group.inner.set_replica_and_health(None, Health::Stopped);
         replica.stop().await;
 
         let ballot = || openraft::raft::VoteRequest::new(crate::types::Vote::new(term + 1, 2), None);
         assert!(replica.vote(ballot()).await.is_err());
         assert!(replica.pre_vote(ballot()).await.is_err());
-        assert!(replica.barrier.wait(0, group.inner.lease(&replica), replica.gate.clone(), LIMIT).await.is_err());
+        assert!(
+            replica.read_barrier.wait(0, group.inner.lease(&replica), replica.core_gate.clone(), LIMIT).await.is_err()
+        );
         assert_eq!(*logged.0.lock(), "");
 
         // A call that avoids the gate shows that this test would see the error.
@@ -326,7 +329,7 @@ mod tests {
             assert!(begun.elapsed() < LIMIT);
             std::thread::yield_now();
         }
-        let replica = group.inner.replica().unwrap();
+        let replica = group.inner.running_replica().unwrap();
         let _ = replica.raft.external_request(|_| panic!("on purpose")).await;
         drop(replica);
         // Long enough for a supervisor that wrongly gives up after `APPLY_TIMEOUT`.
@@ -359,14 +362,14 @@ mod tests {
         node.shutdown().await;
     }
 
-    async fn ask(member: &Member, links: &Links, action: wire::AdminRequest) -> Option<Body> {
-        let link = links.get(member.node, &member.peer_endpoint, Lane::Control);
+    async fn ask(member: &Member, links: &PeerLinks, action: wire::AdminRequest) -> Option<Body> {
+        let link = links.get(member.node, &member.peer_endpoint, TrafficLane::Control);
         let question = Frame { body: Some(Body::AdminRequest(action)), ..Frame::default() };
-        link.ask(question, LIMIT).await.unwrap().body
+        link.send_and_wait(question, LIMIT).await.unwrap().body
     }
 
-    fn links() -> Links {
-        Links::new(Dialer::new("test", 2, Arc::new(crate::PlainTcp)), Default::default())
+    fn links() -> PeerLinks {
+        PeerLinks::new(Dialer::new("test", 2, Arc::new(crate::PlainTcp)), Default::default())
     }
 
     /// Fails if a late request of a deposed leader deletes a replica that a later leader relies on.
@@ -376,7 +379,7 @@ mod tests {
         let group = node.group(0).unwrap();
         let mut leadership = group.leadership();
         let deposed = leadership.wait_for(|l| l.we_lead).await.unwrap().term;
-        let _ = group.inner.replica().unwrap().raft.external_request(|_| panic!("on purpose")).await;
+        let _ = group.inner.running_replica().unwrap().raft.external_request(|_| panic!("on purpose")).await;
         let term = leadership.wait_for(|l| l.we_lead && l.term > deposed).await.unwrap().term;
         group.propose(term, Bytes::from_static(b"kept")).await.unwrap();
 
@@ -398,9 +401,9 @@ mod tests {
     async fn a_request_gets_its_own_reply() {
         let (node, member, _dir) = node().await;
         let links = links();
-        let link = links.get(member.node, &member.peer_endpoint, Lane::Control);
+        let link = links.get(member.node, &member.peer_endpoint, TrafficLane::Control);
         let question = Frame { body: Some(Body::AdminRequest(Action::Heard(7).into())), ..Frame::default() };
-        assert_ne!(link.ask(question, LIMIT).await.unwrap().seq, 0);
+        assert_ne!(link.send_and_wait(question, LIMIT).await.unwrap().seq, 0);
         node.shutdown().await;
     }
 
@@ -410,10 +413,10 @@ mod tests {
         let (node, member, _dir) = node().await;
         for (cluster, answers) in [("test", true), ("other", false)] {
             let dialer = Dialer::new(cluster, 2, std::sync::Arc::new(crate::PlainTcp));
-            let links = Links::new(dialer, Default::default());
+            let links = PeerLinks::new(dialer, Default::default());
             let question = Frame { body: Some(Body::AdminRequest(Action::Heard(7).into())), ..Frame::default() };
-            let link = links.get(member.node, &member.peer_endpoint, Lane::Control);
-            match link.ask(question, LIMIT).await {
+            let link = links.get(member.node, &member.peer_endpoint, TrafficLane::Control);
+            match link.send_and_wait(question, LIMIT).await {
                 Ok(_) => assert!(answers, "the peer of {cluster} was served"),
                 Err(refused) => {
                     assert!(!answers, "{refused}");

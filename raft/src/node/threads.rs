@@ -9,13 +9,13 @@ use std::thread::available_parallelism;
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio_util::context::TokioContext;
 
-use crate::files::RAFT_THREAD;
+use crate::files::RAFT_THREAD_NAME;
 use crate::replica::pool::ApplyPool;
 use crate::types::PARTITIONS_MAX;
 
 pub(crate) struct Threads {
     handle: Handle,
-    pub(crate) pool: Arc<ApplyPool>,
+    pub(crate) apply_pool: Arc<ApplyPool>,
     runtimes: Vec<Runtime>,
 }
 
@@ -27,17 +27,17 @@ impl Threads {
         let caller = Handle::try_current().ok().filter(|caller| caller.runtime_flavor() == RuntimeFlavor::MultiThread);
         let count = caller.map_or(count, |caller| count.min(caller.metrics().num_workers()));
         let runtime =
-            Builder::new_multi_thread().worker_threads(count).thread_name(RAFT_THREAD).enable_all().build()?;
+            Builder::new_multi_thread().worker_threads(count).thread_name(RAFT_THREAD_NAME).enable_all().build()?;
         // Only its blocking threads are used. A group runs one job at a time, so none waits for a thread.
         let appliers =
             Builder::new_current_thread().max_blocking_threads(PARTITIONS_MAX as usize).thread_name("apply").build()?;
         let handle = runtime.handle().clone();
         let pool = ApplyPool::new(appliers.handle().clone());
-        Ok(Threads { handle, pool, runtimes: vec![runtime, appliers] })
+        Ok(Threads { handle, apply_pool: pool, runtimes: vec![runtime, appliers] })
     }
 
     /// Wraps a future so that the tasks and sockets it creates belong to this runtime, wherever it is polled.
-    pub(crate) fn within<F: Future>(&self, future: F) -> TokioContext<F> {
+    pub(crate) fn on_runtime<F: Future>(&self, future: F) -> TokioContext<F> {
         TokioContext::new(future, self.handle().clone())
     }
 
@@ -61,7 +61,7 @@ mod tests {
         let waiting = threads.handle().spawn(async {
             let (sender, receiver) = std::sync::mpsc::channel();
             tokio::spawn(async move { sender.send(()) });
-            crate::files::blocking(|| receiver.recv_timeout(std::time::Duration::from_secs(60)))
+            crate::files::run_blocking_io(|| receiver.recv_timeout(std::time::Duration::from_secs(60)))
         });
         assert_eq!(waiting.await.unwrap(), Ok(()));
     }

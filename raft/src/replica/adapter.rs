@@ -50,13 +50,13 @@ pub(crate) struct ReplicaRows {
     pub(crate) partition: u32,
     pub(crate) group_dir: GroupDir,
     /// The content of the `CURRENT` file, which names the replica and the directory of its rows.
-    pub(crate) current: Mutex<CurrentFile>,
+    pub(crate) current_file: Mutex<CurrentFile>,
     /// Installing a snapshot replaces it.
     store: RwLock<Store>,
     pub(crate) store_resources: StoreResources,
-    pub(crate) filter: ReplaceableFilter,
+    pub(crate) compaction_filter: ReplaceableFilter,
     pub(crate) progress: Arc<ReplicaProgress>,
-    checkpoint_number: AtomicU64,
+    next_checkpoint_number: AtomicU64,
 }
 
 impl ReplicaRows {
@@ -77,18 +77,18 @@ impl ReplicaRows {
             sync_dir(parent).map_err(|e| Error::io(format!("sync {}", parent.display()), e))?;
         }
         // The store has no write-ahead log, so everything in a freshly opened store is durable.
-        let progress = Arc::new(ReplicaProgress::opened(store.applied_state()?));
+        let progress = Arc::new(ReplicaProgress::for_opened_store(store.applied_state()?));
         let current = Mutex::new(current);
         let store = RwLock::new(store);
         Ok(Arc::new(ReplicaRows {
             partition,
             group_dir,
-            current,
+            current_file: current,
             store,
             store_resources,
-            filter,
+            compaction_filter: filter,
             progress,
-            checkpoint_number: AtomicU64::new(0),
+            next_checkpoint_number: AtomicU64::new(0),
         }))
     }
 
@@ -98,10 +98,10 @@ impl ReplicaRows {
     }
 
     /// Creates a checkpoint of the current rows, which is deleted when dropped. Blocks.
-    pub(crate) fn checkpoint(self: &Arc<Self>) -> io::Result<CheckpointWithState> {
-        let checkpoint_number = self.checkpoint_number.fetch_add(1, Ordering::Relaxed);
+    pub(crate) fn create_checkpoint_dir(self: &Arc<Self>) -> io::Result<CheckpointWithState> {
+        let checkpoint_number = self.next_checkpoint_number.fetch_add(1, Ordering::Relaxed);
         let dir = self.group_dir.outgoing_checkpoint_dir(checkpoint_number)?;
-        self.store().checkpoint(&dir).map_err(io::Error::other)?;
+        self.store().create_checkpoint(&dir).map_err(io::Error::other)?;
         let checkpoint = CheckpointDir { dir };
         // Read the metadata from the checkpoint itself, so that it always matches the files that are sent.
         let applied_state =
@@ -110,9 +110,9 @@ impl ReplicaRows {
     }
 
     /// Replaces the rows with the files in `dir`, which the caller has synced. Blocks.
-    fn install(&self, dir: &std::path::Path, meta: &SnapshotMeta) -> io::Result<Store> {
-        let mut current = self.current.lock().clone();
-        current.epoch += 1;
+    fn install_snapshot_files(&self, dir: &std::path::Path, meta: &SnapshotMeta) -> io::Result<Store> {
+        let mut current = self.current_file.lock().clone();
+        current.rows_dir_number += 1;
         let rows = self.group_dir.rows_dir(&current);
         if rows.exists() {
             // Left by an earlier attempt that failed after the rename.
@@ -123,21 +123,22 @@ impl ReplicaRows {
         if let Some(parent) = rows.parent() {
             sync_dir(parent)?;
         }
-        let store = Store::open(&rows, &self.store_resources, self.filter.get()).map_err(io::Error::other)?;
+        let store =
+            Store::open(&rows, &self.store_resources, self.compaction_filter.get()).map_err(io::Error::other)?;
         let applied_state = store.applied_state().map_err(io::Error::other)?;
-        if applied_state.applied != meta.last_log_id {
+        if applied_state.last_applied != meta.last_log_id {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
                 format!(
                     "the snapshot's metadata ends at {:?}, but its rows end at {:?}",
-                    meta.last_log_id, applied_state.applied
+                    meta.last_log_id, applied_state.last_applied
                 ),
             ));
         }
         crash::point("install-opened");
-        self.group_dir.set(&current)?;
+        self.group_dir.write_current_file(&current)?;
         crash::point("install-current");
-        *self.current.lock() = current;
+        *self.current_file.lock() = current;
         Ok(store)
     }
 }
@@ -166,7 +167,7 @@ pub(crate) enum SnapshotData {
     Own {
         rows: Arc<ReplicaRows>,
         /// Keeps the log entries that the receiver needs after the snapshot.
-        hold: LogHold,
+        log_hold: LogHold,
     },
     /// Files received from the leader, complete and synced.
     Received { dir: PathBuf },
@@ -186,13 +187,13 @@ impl StateMachineAdapter {
     }
 
     fn record_failure(&self, failure: ReplicaFailure) -> io::Error {
-        self.rows.progress.fail(&failure);
+        self.rows.progress.record_failure(&failure);
         io::Error::other(failure)
     }
 }
 
 fn snapshot_meta(applied_state: AppliedState) -> SnapshotMeta {
-    SnapshotMeta { last_log_id: applied_state.applied, last_membership: applied_state.membership }
+    SnapshotMeta { last_log_id: applied_state.last_applied, last_membership: applied_state.membership }
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
@@ -201,7 +202,7 @@ impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
         let applied_state = self.rows.store().applied_state().map_err(|e| self.record_failure(e.into()))?;
-        Ok((applied_state.applied, applied_state.membership))
+        Ok((applied_state.last_applied, applied_state.membership))
     }
 
     async fn apply<Strm>(&mut self, mut entries: Strm) -> Result<(), io::Error>
@@ -238,15 +239,16 @@ impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
         };
         let rows = self.rows.clone();
         let announced = meta.clone();
-        let store =
-            tokio::task::spawn_blocking(move || rows.install(&dir, &announced)).await.map_err(io::Error::other)??;
-        self.applier.restored(store.clone()).await.map_err(|e| self.record_failure(e))?;
+        let store = tokio::task::spawn_blocking(move || rows.install_snapshot_files(&dir, &announced))
+            .await
+            .map_err(io::Error::other)??;
+        self.applier.load_store(store.clone()).await.map_err(|e| self.record_failure(e))?;
         let replaced = std::mem::replace(&mut *self.rows.store.write(), store);
         replaced.delete_on_close();
         drop(replaced);
         // Publish only now, because a task that waits for the index reads the store next.
-        self.applier.publish(meta.last_log_id.map_or(0, |id| id.index));
-        let applied_state = AppliedState { applied: meta.last_log_id, membership: meta.last_membership.clone() };
+        self.applier.publish_applied_index(meta.last_log_id.map_or(0, |id| id.index));
+        let applied_state = AppliedState { last_applied: meta.last_log_id, membership: meta.last_membership.clone() };
         self.rows.progress.record_checkpoint(applied_state, self.rows.progress.applied_bytes());
         metrics::snapshot_installed(self.rows.partition);
         Ok(())
@@ -254,12 +256,15 @@ impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
 
     async fn get_current_snapshot(&mut self) -> Result<Option<SnapshotWithMeta>, io::Error> {
         let applied_state = self.rows.progress.checkpoint_state();
-        let Some(last) = applied_state.applied else {
+        let Some(last) = applied_state.last_applied else {
             return Ok(None);
         };
         Ok(Some(RaftSnapshot {
             meta: snapshot_meta(applied_state),
-            snapshot: SnapshotData::Own { rows: self.rows.clone(), hold: self.rows.progress.hold(last.index) },
+            snapshot: SnapshotData::Own {
+                rows: self.rows.clone(),
+                log_hold: self.rows.progress.hold_log_after(last.index),
+            },
         }))
     }
 }
@@ -291,7 +296,7 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
         .map_err(io::Error::other)?
         .map_err(|e| {
             let failure = ReplicaFailure::from(e);
-            self.rows.progress.fail(&failure);
+            self.rows.progress.record_failure(&failure);
             io::Error::other(failure)
         })?;
         let last = applied_state.applied_index();
@@ -300,11 +305,11 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
             self.rows.progress.record_checkpoint(applied_state.clone(), bytes);
         }
         crash::point("checkpoint-marked");
-        self.applier.flushed(view);
-        metrics::checkpointed(self.rows.partition, last, started.elapsed());
+        self.applier.notify_flushed(view);
+        metrics::record_checkpoint(self.rows.partition, last, started.elapsed());
         Ok(RaftSnapshot {
             meta: snapshot_meta(applied_state),
-            snapshot: SnapshotData::Own { rows: self.rows.clone(), hold: self.rows.progress.hold(last) },
+            snapshot: SnapshotData::Own { rows: self.rows.clone(), log_hold: self.rows.progress.hold_log_after(last) },
         })
     }
 }

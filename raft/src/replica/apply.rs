@@ -25,9 +25,9 @@ type Reply = Box<dyn Any + Send + Sync>;
 /// A [`StateMachine`] with its reply type erased. The proposer downcasts the reply.
 pub(crate) trait AnyMachine: Send {
     fn apply(&mut self, store: &Store, entries: &[CommittedEntry], batch: &mut Batch) -> Result<Vec<Reply>, Halt>;
-    fn applied(&mut self, store: &Store);
-    fn restored(&mut self, store: &Store) -> Result<(), Halt>;
-    fn flushed(&mut self, durable: &Snapshot);
+    fn on_batch_written(&mut self, store: &Store);
+    fn on_store_opened(&mut self, store: &Store) -> Result<(), Halt>;
+    fn on_flushed(&mut self, durable: &Snapshot);
     fn compaction_filter(&self) -> Option<CompactionFilter>;
 }
 
@@ -39,16 +39,16 @@ impl<M: StateMachine> AnyMachine for TypeEraser<M> {
         Ok(replies.into_iter().map(|reply| Box::new(reply) as Reply).collect())
     }
 
-    fn applied(&mut self, store: &Store) {
-        self.0.applied(store);
+    fn on_batch_written(&mut self, store: &Store) {
+        self.0.on_batch_written(store);
     }
 
-    fn restored(&mut self, store: &Store) -> Result<(), Halt> {
-        self.0.restored(store)
+    fn on_store_opened(&mut self, store: &Store) -> Result<(), Halt> {
+        self.0.on_store_opened(store)
     }
 
-    fn flushed(&mut self, durable: &Snapshot) {
-        self.0.flushed(durable);
+    fn on_flushed(&mut self, durable: &Snapshot) {
+        self.0.on_flushed(durable);
     }
 
     fn compaction_filter(&self) -> Option<CompactionFilter> {
@@ -68,14 +68,14 @@ pub(crate) enum ReplicaFailure {
 }
 
 /// Entries of this many bytes take so long to apply that they get a thread of their own.
-const LARGE_BYTES: usize = 16 << 10;
+const LARGE_JOB_BYTES: usize = 16 << 10;
 
 /// A handle to a group's state machine. Clones share it, and run one job at a time.
 #[derive(Clone)]
 pub(crate) struct Applier {
     pool: Arc<ApplyPool>,
     worker: Arc<Mutex<ApplyWorker>>,
-    applied: watch::Sender<u64>,
+    applied_index: watch::Sender<u64>,
 }
 
 impl Applier {
@@ -87,14 +87,21 @@ impl Applier {
         machine: Box<dyn AnyMachine>,
         store: Store,
         progress: Arc<ReplicaProgress>,
-        applied: watch::Sender<u64>,
-        skipped: Arc<SkippedEntries>,
+        applied_index: watch::Sender<u64>,
+        skipped_entries: Arc<SkippedEntries>,
     ) -> (Applier, watch::Receiver<()>) {
         let (alive_sender, alive) = watch::channel(());
         let metrics = metrics::ApplyMetrics::new(partition);
-        let worker =
-            ApplyWorker { machine, store, progress, applied: applied.clone(), skipped, metrics, _alive: alive_sender };
-        (Applier { pool, worker: Arc::new(Mutex::new(worker)), applied }, alive)
+        let worker = ApplyWorker {
+            machine,
+            store,
+            progress,
+            applied_index: applied_index.clone(),
+            skipped_entries,
+            metrics,
+            _alive: alive_sender,
+        };
+        (Applier { pool, worker: Arc::new(Mutex::new(worker)), applied_index }, alive)
     }
 
     async fn run(
@@ -113,28 +120,28 @@ impl Applier {
         entries: Vec<EntryResponder<TypeConfig>>,
         bytes: usize,
     ) -> Result<(), ReplicaFailure> {
-        let size = if bytes < LARGE_BYTES { JobSize::Small } else { JobSize::Large };
+        let size = if bytes < LARGE_JOB_BYTES { JobSize::Small } else { JobSize::Large };
         self.run(size, |worker| worker.apply(entries)).await
     }
 
     /// Publishes the applied index of the store that readers see.
-    pub(crate) fn publish(&self, index: u64) {
-        self.applied.send_replace(index);
+    pub(crate) fn publish_applied_index(&self, index: u64) {
+        self.applied_index.send_replace(index);
     }
 
     /// Switches to another store. The caller then exposes it to readers and publishes its applied index.
-    pub(crate) async fn restored(&self, store: Store) -> Result<(), ReplicaFailure> {
-        self.run(JobSize::Large, |worker| worker.restored(store)).await
+    pub(crate) async fn load_store(&self, store: Store) -> Result<(), ReplicaFailure> {
+        self.run(JobSize::Large, |worker| worker.load_store(store)).await
     }
 
     /// Notifies the state machine that everything in `durable` is on disk. Does not wait for a running apply.
-    pub(crate) fn flushed(&self, durable: Snapshot) {
+    pub(crate) fn notify_flushed(&self, durable: Snapshot) {
         let pool = self.pool.clone();
         let worker = self.worker.clone();
         tokio::spawn(async move {
             let mut worker = worker.lock_owned().await;
             pool.run(JobSize::Large, move || {
-                worker.machine.flushed(&durable);
+                worker.machine.on_flushed(&durable);
                 // The snapshot keeps the store open, so it must not outlive the worker.
                 drop(durable);
             })
@@ -147,20 +154,20 @@ struct ApplyWorker {
     machine: Box<dyn AnyMachine>,
     store: Store,
     progress: Arc<ReplicaProgress>,
-    applied: watch::Sender<u64>,
-    skipped: Arc<SkippedEntries>,
+    applied_index: watch::Sender<u64>,
+    skipped_entries: Arc<SkippedEntries>,
     metrics: metrics::ApplyMetrics,
     /// Dropped after the state machine and the store.
     _alive: watch::Sender<()>,
 }
 
 impl ApplyWorker {
-    fn restored(&mut self, store: Store) -> Result<(), ReplicaFailure> {
+    fn load_store(&mut self, store: Store) -> Result<(), ReplicaFailure> {
         let applied_state = store.applied_state()?;
         let index = applied_state.applied_index();
-        self.skipped.begin_applying(index);
+        self.skipped_entries.begin_applying(index);
         let machine = &mut self.machine;
-        halt_on_panic(index, index, || machine.restored(&store))?;
+        halt_on_panic(index, index, || machine.on_store_opened(&store))?;
         self.store = store;
         Ok(())
     }
@@ -179,15 +186,15 @@ impl ApplyWorker {
             return halt;
         };
         let membership = Arc::new(unstored_membership.unwrap_or(&applied_state.membership).clone());
-        let digest = skipped::digest(&entry.payload);
-        self.skipped.halt(HaltingEntry { index: halt.index, digest, membership });
+        let digest = skipped::payload_digest(&entry.payload);
+        self.skipped_entries.record_halting_entry(HaltingEntry { index: halt.index, digest, membership });
         Halt { reason: format!("{} (digest {digest:08x})", halt.reason), ..halt }
     }
 
     fn apply(&mut self, mut entries: Vec<EntryResponder<TypeConfig>>) -> Result<(), ReplicaFailure> {
         let Some(last) = entries.last().map(|(entry, _)| entry.log_id) else { return Ok(()) };
-        self.skipped.begin_applying(last.index);
-        self.skipped.blank_skipped(entries.iter_mut().map(|(entry, _)| entry));
+        self.skipped_entries.begin_applying(last.index);
+        self.skipped_entries.blank_skipped(entries.iter_mut().map(|(entry, _)| entry));
         let mut membership = None;
         let mut committed = Vec::with_capacity(entries.len());
         let mut responders = Vec::with_capacity(entries.len());
@@ -238,7 +245,7 @@ impl ApplyWorker {
         if let Some(membership) = &membership {
             batch.set_membership(membership);
         }
-        batch.set_applied(last);
+        batch.set_last_applied(last);
         crash::point("apply-decided");
         self.store.write(batch)?;
         crash::point("apply-written");
@@ -246,12 +253,12 @@ impl ApplyWorker {
             let machine = &mut self.machine;
             let store = &self.store;
             halt_on_panic(last.index, last.index, || {
-                machine.applied(store);
+                machine.on_batch_written(store);
                 Ok(())
             })?;
         }
         self.progress.add_applied_bytes(bytes);
-        self.applied.send_replace(last.index);
+        self.applied_index.send_replace(last.index);
         self.metrics.record(responders.len(), started.elapsed());
 
         let mut replies = replies.into_iter();

@@ -18,7 +18,7 @@ type Waiter = oneshot::Sender<Result<u64, ReadError>>;
 #[derive(Default)]
 struct WaitingReaders {
     /// Readers that arrived after the current check began.
-    next: Vec<Waiter>,
+    for_next_check: Vec<Waiter>,
     is_checking: bool,
 }
 
@@ -40,7 +40,7 @@ impl ReadBarrier {
         let (tx, rx) = oneshot::channel();
         let starts_check = {
             let mut queue = self.queue.lock();
-            queue.next.push(tx);
+            queue.for_next_check.push(tx);
             !std::mem::replace(&mut queue.is_checking, true)
         };
         if starts_check {
@@ -61,23 +61,23 @@ async fn run_checks(
     loop {
         let waiters = {
             let mut queue = queue.lock();
-            if queue.next.is_empty() {
+            if queue.for_next_check.is_empty() {
                 queue.is_checking = false;
                 return;
             }
-            std::mem::take(&mut queue.next)
+            std::mem::take(&mut queue.for_next_check)
         };
-        let confirmed = tokio::time::timeout(timeout, gate.call(lease.confirm()));
+        let confirmed = tokio::time::timeout(timeout, gate.call(lease.read_barrier()));
         let outcome = match confirmed.await {
             Err(_) => Err(ReadError::NoQuorum),
             Ok(Ok(index)) => Ok(index),
             Ok(Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_)))) => Err(ReadError::NoQuorum),
             Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
-                Err(crate::error::forwarded(forward).into())
+                Err(crate::error::leader_rejection_from(forward).into())
             }
             Ok(Err(RaftError::Fatal(fatal))) => Err(ReadError::Unavailable { reason: fatal.to_string() }),
         };
-        crate::metrics::read_barrier(partition, outcome.is_ok());
+        crate::metrics::count_read_barrier(partition, outcome.is_ok());
         for waiter in waiters {
             let _ = waiter.send(outcome.clone());
         }

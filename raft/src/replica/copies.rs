@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use crate::types::node_of;
+use crate::types::node_of_replica;
 
 /// The number of broken transfers after which a copy fails.
 const ATTEMPTS_MAX: u32 = 5;
@@ -88,7 +88,7 @@ pub(crate) struct SnapshotAttempt<'a> {
 
 impl OutgoingCopies {
     /// Begins to send the snapshot that ends at `index`.
-    pub(crate) fn begin(&self, target: u64, index: u64) -> SnapshotAttempt<'_> {
+    pub(crate) fn begin_attempt(&self, target: u64, index: u64) -> SnapshotAttempt<'_> {
         let ended = CancellationToken::new();
         let sending =
             Sending { index, ended: ended.clone(), accepted_at: None, total_bytes: 0, resumed_bytes: 0, new_bytes: 0 };
@@ -97,7 +97,7 @@ impl OutgoingCopies {
     }
 
     /// Returns the index of the snapshot of each copy that needs the log after it.
-    pub(crate) fn indexes(&self) -> BTreeMap<u64, u64> {
+    pub(crate) fn snapshot_indexes(&self) -> BTreeMap<u64, u64> {
         let index = |(target, receiver): (&u64, &CopyState)| match receiver.stage {
             CopyStage::Waiting => None,
             CopyStage::Sending(Sending { index, .. }) | CopyStage::Replaying { index, .. } => Some((*target, index)),
@@ -111,7 +111,7 @@ impl OutgoingCopies {
     }
 
     /// Returns the reason why the copy to `target` has failed.
-    pub(crate) fn failure(&self, target: u64) -> Option<String> {
+    pub(crate) fn failure_reason(&self, target: u64) -> Option<String> {
         Some(self.0.lock().get(&target)?.failure.as_ref()?.reason.clone())
     }
 
@@ -125,7 +125,7 @@ impl OutgoingCopies {
     }
 
     /// Forgets the failures of a copy, because an operator asks for it again.
-    pub(crate) fn retry(&self, target: u64) {
+    pub(crate) fn clear_failures(&self, target: u64) {
         if let Some(receiver) = self.0.lock().get_mut(&target) {
             receiver.broken_attempts = 0;
             receiver.failure = None;
@@ -133,7 +133,7 @@ impl OutgoingCopies {
     }
 
     /// Forgets the copies for which `has_ended` holds, except those whose transfer still runs.
-    pub(crate) fn forget(&self, has_ended: impl Fn(u64) -> bool) {
+    pub(crate) fn remove_ended(&self, has_ended: impl Fn(u64) -> bool) {
         self.0.lock().retain(|target, receiver| matches!(receiver.stage, CopyStage::Sending(_)) || !has_ended(*target));
     }
 
@@ -148,7 +148,7 @@ impl OutgoingCopies {
                 CopyStage::Replaying { total_bytes, .. } => (*total_bytes, *total_bytes, None),
             };
             let failure = receiver.failure.as_ref().map(|failure| failure.reason.clone());
-            let node = node_of(*target);
+            let node = node_of_replica(*target);
             (total_bytes > 0 || failure.is_some()).then_some(CopyStatus {
                 node,
                 sent_bytes,
@@ -189,12 +189,12 @@ impl Sending {
 
 impl SnapshotAttempt<'_> {
     /// Completes when the copy has failed, or a later attempt has begun.
-    pub(crate) async fn abandoned(&self) {
+    pub(crate) async fn wait_until_abandoned(&self) {
         self.ended.cancelled().await;
     }
 
     /// Records that the receiver has accepted a snapshot, of which it has `resumed_bytes` already.
-    pub(crate) fn accepted(&self, total_bytes: u64, resumed_bytes: u64, now: Instant) {
+    pub(crate) fn record_accepted(&self, total_bytes: u64, resumed_bytes: u64, now: Instant) {
         self.update(|receiver| {
             if let CopyStage::Sending(sending) = &mut receiver.stage {
                 sending.accepted_at = Some(now);
@@ -205,7 +205,7 @@ impl SnapshotAttempt<'_> {
     }
 
     /// Counts bytes that were sent.
-    pub(crate) fn sent(&self, bytes: u64) {
+    pub(crate) fn record_sent(&self, bytes: u64) {
         self.update(|receiver| {
             if let CopyStage::Sending(sending) = &mut receiver.stage {
                 sending.new_bytes += bytes;
@@ -214,7 +214,7 @@ impl SnapshotAttempt<'_> {
     }
 
     /// Ends the attempt with success. The log stays until the receiver has caught up.
-    pub(crate) fn installed(self) {
+    pub(crate) fn record_installed(self) {
         self.update(|receiver| {
             if let CopyStage::Sending(Sending { index, total_bytes, .. }) = receiver.stage {
                 receiver.set_stage(CopyStage::Replaying { index, total_bytes });
@@ -262,13 +262,13 @@ mod tests {
     fn the_time_left_follows_the_rate_of_this_attempt() {
         let copies = OutgoingCopies::default();
         let begun = Instant::now();
-        let transfer = copies.begin(2, 40);
+        let transfer = copies.begin_attempt(2, 40);
         assert_eq!(progress(&copies, begun), [], "the receiver may be down");
-        transfer.accepted(1_000, 500, begun);
-        transfer.sent(100);
+        transfer.record_accepted(1_000, 500, begun);
+        transfer.record_sent(100);
         assert_eq!(progress(&copies, begun), [(600, 1_000, None)]);
         assert_eq!(progress(&copies, begun + Duration::from_secs(2)), [(600, 1_000, Some(8))]);
-        transfer.installed();
+        transfer.record_installed();
         assert_eq!(progress(&copies, begun), [(1_000, 1_000, None)]);
         assert_eq!(copies.status(begun, |_| true), []);
     }
@@ -276,16 +276,16 @@ mod tests {
     #[test]
     fn a_copy_needs_the_log_until_it_is_over() {
         let copies = OutgoingCopies::default();
-        let earlier = copies.begin(2, 40);
-        let later = copies.begin(2, 50);
+        let earlier = copies.begin_attempt(2, 40);
+        let later = copies.begin_attempt(2, 50);
         drop(earlier);
-        copies.forget(|_| true);
-        assert_eq!(copies.indexes(), [(2, 50)].into());
-        later.installed();
-        drop(copies.begin(3, 60));
-        assert_eq!(copies.indexes(), [(2, 50)].into());
-        copies.forget(|_| true);
-        assert_eq!(copies.indexes(), [].into());
+        copies.remove_ended(|_| true);
+        assert_eq!(copies.snapshot_indexes(), [(2, 50)].into());
+        later.record_installed();
+        drop(copies.begin_attempt(3, 60));
+        assert_eq!(copies.snapshot_indexes(), [(2, 50)].into());
+        copies.remove_ended(|_| true);
+        assert_eq!(copies.snapshot_indexes(), [].into());
     }
 
     #[test]
@@ -294,18 +294,21 @@ mod tests {
         let now = Instant::now();
         let pause = || (0..).find(|seconds| !copies.is_paused(2, now + Duration::from_secs(*seconds))).unwrap();
         for _ in 0..ATTEMPTS_MAX {
-            assert_eq!((copies.failure(2), pause()), (None, 0));
-            copies.begin(2, 40).record_broken("no space", now);
+            assert_eq!((copies.failure_reason(2), pause()), (None, 0));
+            copies.begin_attempt(2, 40).record_broken("no space", now);
         }
-        assert_eq!((copies.failure(2).unwrap().as_str(), pause()), ("its snapshot failed 5 times, last: no space", 2));
+        assert_eq!(
+            (copies.failure_reason(2).unwrap().as_str(), pause()),
+            ("its snapshot failed 5 times, last: no space", 2)
+        );
         for expected in [4, 8, 16, 30, 30] {
-            let transfer = copies.begin(2, 40);
-            assert!(transfer.abandoned().now_or_never().is_none());
+            let transfer = copies.begin_attempt(2, 40);
+            assert!(transfer.wait_until_abandoned().now_or_never().is_none());
             copies.fail(2, "too much log".into(), now);
-            assert!(transfer.abandoned().now_or_never().is_some());
-            assert_eq!((pause(), copies.indexes().len()), (expected, 0));
+            assert!(transfer.wait_until_abandoned().now_or_never().is_some());
+            assert_eq!((pause(), copies.snapshot_indexes().len()), (expected, 0));
         }
-        copies.retry(2);
-        assert_eq!((copies.failure(2), pause()), (None, 0));
+        copies.clear_failures(2);
+        assert_eq!((copies.failure_reason(2), pause()), (None, 0));
     }
 }

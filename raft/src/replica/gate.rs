@@ -53,7 +53,7 @@ impl CoreGate {
 
     /// Wraps requests that a task of openraft passes to the core. The stream ends when the gate closes, and the core
     /// runs until that task has dropped it.
-    pub(crate) fn feed<S: Stream>(&self, requests: S) -> impl Stream<Item = S::Item> + use<S> {
+    pub(crate) fn stream_until_closed<S: Stream>(&self, requests: S) -> impl Stream<Item = S::Item> + use<S> {
         let token = self.callers.token();
         requests.take_until(self.closed.clone().cancelled_owned()).map(move |request| {
             let _held = &token;
@@ -98,7 +98,7 @@ mod tests {
         let token = gate.enter().unwrap();
         assert_eq!(gate.close().now_or_never(), None);
         drop(token);
-        let mut requests = Box::pin(gate.feed(stream::repeat(1)));
+        let mut requests = Box::pin(gate.stream_until_closed(stream::repeat(1)));
         assert_eq!(requests.next().await, None);
         assert_eq!(gate.close().now_or_never(), None);
         drop(requests);

@@ -12,11 +12,11 @@ use parking_lot::Mutex;
 use crate::types::TypeConfig;
 
 /// A replica falls behind above this lag.
-const BEHIND_ABOVE: Duration = Duration::from_secs(10);
+const BEHIND_THRESHOLD: Duration = Duration::from_secs(10);
 /// A replica that is behind has caught up at this lag. The gap between the two limits prevents flapping.
-const CAUGHT_UP_AT: Duration = Duration::from_secs(2);
+const CAUGHT_UP_THRESHOLD: Duration = Duration::from_secs(2);
 /// Indexes that arrive within this time share a sample.
-const RESOLUTION: Duration = Duration::from_millis(100);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 /// This many samples span more than `BEHIND_THRESHOLD`, so dropping older ones changes no result.
 const SAMPLES_MAX: usize = 128;
 
@@ -32,7 +32,7 @@ struct LagState {
     newest_index: u64,
     last_report_at: Option<Instant>,
     /// The last index that the leader knows to be stored here, and when it said so.
-    confirmed: Option<(u64, Instant)>,
+    confirmed_by_leader: Option<(u64, Instant)>,
     /// The indexes that may not be applied yet, oldest first.
     samples: VecDeque<Sample>,
 }
@@ -54,26 +54,30 @@ impl ReplicaLag {
     pub(crate) fn record_request(&self, request: &AppendEntriesRequest<TypeConfig>) {
         let term = request.vote.leader_id.term;
         if let Some(commit) = &request.leader_commit {
-            self.record(term, commit.index, commit.leader_id.term == term, Instant::now());
+            self.record_target_index(term, commit.index, commit.leader_id.term == term, Instant::now());
         }
     }
 
     /// Records a heartbeat, whose position is the last index that the leader knows to be stored here.
     pub(crate) fn record_heartbeat(&self, request: &AppendEntriesRequest<TypeConfig>) {
         self.record_request(request);
-        self.0.lock().confirmed = Some((request.prev_log_id.map_or(0, |id| id.index), Instant::now()));
+        self.0.lock().confirmed_by_leader = Some((request.prev_log_id.map_or(0, |id| id.index), Instant::now()));
     }
 
     /// Returns the last index that the leader knows to be stored here, if a recent heartbeat reported one. It can be
     /// below the end of this log: a leader whose appends have timed out learns only later what arrived, and until then
     /// those entries do not count towards a majority.
-    pub(crate) fn confirmed_index(&self, now: Instant) -> Option<u64> {
-        let recent = self.0.lock().confirmed.filter(|(_, at)| now.saturating_duration_since(*at) < CAUGHT_UP_AT);
+    pub(crate) fn index_confirmed_by_leader(&self, now: Instant) -> Option<u64> {
+        let recent = self
+            .0
+            .lock()
+            .confirmed_by_leader
+            .filter(|(_, at)| now.saturating_duration_since(*at) < CAUGHT_UP_THRESHOLD);
         recent.map(|(index, _)| index)
     }
 
     /// Records that the replica has to apply `index`. `is_current` means that no later entry was committed.
-    pub(crate) fn record(&self, term: u64, index: u64, is_current: bool, now: Instant) {
+    pub(crate) fn record_target_index(&self, term: u64, index: u64, is_current: bool, now: Instant) {
         let state = &mut *self.0.lock();
         if term < state.term {
             return;
@@ -92,7 +96,7 @@ impl ReplicaLag {
         let is_close = |last: &Sample| {
             last.previous_report_at
                 .zip(previous_report_at)
-                .is_some_and(|(last, previous_report_at)| previous_report_at < last + RESOLUTION)
+                .is_some_and(|(last, previous_report_at)| previous_report_at < last + SAMPLE_INTERVAL)
         };
         match state.samples.back_mut() {
             Some(last) if is_close(last) => last.index = index,
@@ -105,12 +109,12 @@ impl ReplicaLag {
 
     /// Returns the number of entries that are known to be missing, if the replica is behind. It counts as behind until
     /// a leader has reported a current index.
-    pub(crate) fn behind(&self, applied: u64, now: Instant) -> Option<u64> {
+    pub(crate) fn entries_behind(&self, applied: u64, now: Instant) -> Option<u64> {
         let state = &mut *self.0.lock();
         while state.samples.front().is_some_and(|sample| sample.index <= applied) {
             state.samples.pop_front();
         }
-        let limit = if state.is_behind { CAUGHT_UP_AT } else { BEHIND_ABOVE };
+        let limit = if state.is_behind { CAUGHT_UP_THRESHOLD } else { BEHIND_THRESHOLD };
         let is_old = |sample: &Sample| {
             sample
                 .previous_report_at
@@ -131,12 +135,16 @@ mod tests {
     fn a_restarted_replica_is_behind_until_it_has_applied_a_current_index() {
         let lag = ReplicaLag::new(true);
         let now = Instant::now();
-        assert_eq!(lag.behind(5, now), Some(0), "no leader has reported");
-        lag.record(2, 7, false, now);
-        assert_eq!((lag.behind(5, now), lag.behind(7, now)), (Some(2), Some(0)), "the index may be outdated");
+        assert_eq!(lag.entries_behind(5, now), Some(0), "no leader has reported");
+        lag.record_target_index(2, 7, false, now);
+        assert_eq!(
+            (lag.entries_behind(5, now), lag.entries_behind(7, now)),
+            (Some(2), Some(0)),
+            "the index may be outdated"
+        );
         let lag = ReplicaLag::new(true);
-        lag.record(2, 9, true, now);
-        assert_eq!((lag.behind(8, now), lag.behind(9, now)), (Some(1), None));
+        lag.record_target_index(2, 9, true, now);
+        assert_eq!((lag.entries_behind(8, now), lag.entries_behind(9, now)), (Some(1), None));
     }
 
     /// Commits ten entries each millisecond, and returns the seconds at which the replica falls behind or catches up.
@@ -146,9 +154,9 @@ mod tests {
         let mut was_behind = true;
         let mut changes = Vec::new();
         for ms in (10..60_000).step_by(10) {
-            lag.record(1, u64::from(ms) * 10, true, begin + ms * MS);
+            lag.record_target_index(1, u64::from(ms) * 10, true, begin + ms * MS);
             let applied = u64::from(ms.saturating_sub(delay_ms_at(ms))) * 10;
-            let is_behind = lag.behind(applied, begin + ms * MS).is_some();
+            let is_behind = lag.entries_behind(applied, begin + ms * MS).is_some();
             if is_behind != was_behind {
                 changes.push((ms + 500) / 1_000);
             }
@@ -171,10 +179,10 @@ mod tests {
     fn entries_that_were_committed_during_a_long_silence_are_old() {
         let lag = ReplicaLag::new(true);
         let begin = Instant::now();
-        lag.record(1, 5, true, begin);
-        assert_eq!(lag.behind(5, begin), None);
-        lag.record(1, 8, true, begin + 60_000 * MS);
-        assert_eq!(lag.behind(5, begin + 60_000 * MS), Some(3));
+        lag.record_target_index(1, 5, true, begin);
+        assert_eq!(lag.entries_behind(5, begin), None);
+        lag.record_target_index(1, 8, true, begin + 60_000 * MS);
+        assert_eq!(lag.entries_behind(5, begin + 60_000 * MS), Some(3));
     }
 
     #[test]
@@ -186,17 +194,17 @@ mod tests {
         let leader_commit = Some(log_id(1, 9));
         let before = Instant::now();
         lag.record_heartbeat(&AppendEntriesRequest { vote, prev_log_id, leader_commit, entries: Vec::new() });
-        assert_eq!((lag.confirmed_index(before), lag.behind(4, before)), (Some(4), Some(5)));
-        assert_eq!(lag.confirmed_index(Instant::now() + CAUGHT_UP_AT), None);
+        assert_eq!((lag.index_confirmed_by_leader(before), lag.entries_behind(4, before)), (Some(4), Some(5)));
+        assert_eq!(lag.index_confirmed_by_leader(Instant::now() + CAUGHT_UP_THRESHOLD), None);
     }
 
     #[test]
     fn the_discarded_entries_of_a_former_leader_are_not_awaited() {
         let lag = ReplicaLag::new(true);
         let now = Instant::now();
-        lag.record(1, 20, true, now);
-        lag.record(2, 12, true, now);
-        lag.record(1, 21, true, now);
-        assert_eq!((lag.behind(11, now), lag.behind(12, now)), (Some(1), None));
+        lag.record_target_index(1, 20, true, now);
+        lag.record_target_index(2, 12, true, now);
+        lag.record_target_index(1, 21, true, now);
+        assert_eq!((lag.entries_behind(11, now), lag.entries_behind(12, now)), (Some(1), None));
     }
 }

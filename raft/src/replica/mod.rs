@@ -22,7 +22,7 @@ use openraft::raft::{VoteRequest, VoteResponse};
 use openraft::storage::{RaftLogReader, RaftLogStorage};
 use openraft::{Config as RaftConfig, Raft, RaftMetrics, RaftNetworkFactory};
 use openraft_rt::WatchReceiver;
-use raft_tuning::leadership::{Acks, Contact, allow_elections};
+use raft_tuning::leadership::{FollowerAcks, LeaderContact, allow_elections};
 use raft_tuning::timing::Timing;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
@@ -38,7 +38,8 @@ use crate::replica::lag::ReplicaLag;
 use crate::replica::pool::ApplyPool;
 use crate::ticker::Ticker;
 use crate::types::{
-    FOUNDING_SEQUENCE, LogId, StoredMembership, TypeConfig, Vote, leads, log_group, node_of, replica_id,
+    BOOTSTRAP_REPLICA_SEQUENCE, LogId, StoredMembership, TypeConfig, Vote, is_elected_leader, log_group_id,
+    node_of_replica, replica_id,
 };
 
 /// How often a stuck apply is logged, and how long shutdown waits for it.
@@ -56,31 +57,31 @@ pub(crate) struct StartParameters<'a, N> {
     pub(crate) raft_config: Arc<RaftConfig>,
     pub(crate) network: N,
     // The replica shares the next four with `network`.
-    pub(crate) acks: Arc<Acks>,
-    pub(crate) copies: Arc<OutgoingCopies>,
+    pub(crate) acks: Arc<FollowerAcks>,
+    pub(crate) outgoing_copies: Arc<OutgoingCopies>,
     pub(crate) appends_paused: Arc<AtomicBool>,
-    pub(crate) gate: Arc<CoreGate>,
+    pub(crate) core_gate: Arc<CoreGate>,
     pub(crate) log: &'a Log,
-    pub(crate) applied: watch::Sender<u64>,
-    pub(crate) skipped: Arc<SkippedEntries>,
+    pub(crate) applied_index: watch::Sender<u64>,
+    pub(crate) skipped_entries: Arc<SkippedEntries>,
     pub(crate) timing: Timing,
     pub(crate) ticker: Ticker,
-    pub(crate) pool: Arc<ApplyPool>,
+    pub(crate) apply_pool: Arc<ApplyPool>,
 }
 
 pub(crate) struct RunningReplica {
     pub(crate) id: u64,
     /// Every call that sends a message to the core must pass `core_gate`.
     pub(crate) raft: Raft<TypeConfig, StateMachineAdapter>,
-    pub(crate) gate: Arc<CoreGate>,
+    pub(crate) core_gate: Arc<CoreGate>,
     pub(crate) rows: Arc<ReplicaRows>,
-    pub(crate) barrier: ReadBarrier,
-    pub(crate) acks: Arc<Acks>,
+    pub(crate) read_barrier: ReadBarrier,
+    pub(crate) acks: Arc<FollowerAcks>,
     /// While it leads: the replicas that it is filling from a snapshot.
-    pub(crate) copies: Arc<OutgoingCopies>,
+    pub(crate) outgoing_copies: Arc<OutgoingCopies>,
     /// Whether this leader has paused its appends, so that its followers elect another one. See `elections`.
     pub(crate) appends_paused: Arc<AtomicBool>,
-    pub(crate) contact: Arc<Contact>,
+    pub(crate) leader_contact: Arc<LeaderContact>,
     pub(crate) lag: Arc<ReplicaLag>,
     control_permits: Arc<Semaphore>,
     /// Whether it ran before, and was not created just now.
@@ -90,7 +91,7 @@ pub(crate) struct RunningReplica {
     /// Whether a leader has reported a later membership without it.
     pub(crate) is_removed: AtomicBool,
     /// Whether it may have been removed while the node was down. It stays so until a leader contacts it.
-    pub(crate) may_be_removed: AtomicBool,
+    pub(crate) may_have_been_removed: AtomicBool,
     /// Closes after the last apply.
     applier_alive: watch::Receiver<()>,
     opened_at: Instant,
@@ -106,68 +107,71 @@ impl RunningReplica {
         N: RaftNetworkFactory<TypeConfig>,
         N::Network: NetSnapshot<TypeConfig, SnapshotData = SnapshotData>,
     {
-        rows.filter.set(parameters.machine.compaction_filter());
+        rows.compaction_filter.set(parameters.machine.compaction_filter());
         let store = rows.store();
         let (applier, applier_alive) = Applier::new(
-            parameters.pool,
+            parameters.apply_pool,
             parameters.partition,
             parameters.machine,
             store.clone(),
             rows.progress.clone(),
-            parameters.applied,
-            parameters.skipped.clone(),
+            parameters.applied_index,
+            parameters.skipped_entries.clone(),
         );
-        applier.restored(store).await.map_err(|failure| {
-            rows.progress.fail(&failure);
+        applier.load_store(store).await.map_err(|failure| {
+            rows.progress.record_failure(&failure);
             Error::from(failure)
         })?;
-        applier.publish(rows.store().applied_state()?.applied_index());
-        let current = rows.current.lock().clone();
-        let mut log =
-            parameters.log.group(log_group(parameters.partition, current.incarnation)).with_skipped(parameters.skipped);
+        applier.publish_applied_index(rows.store().applied_state()?.applied_index());
+        let current = rows.current_file.lock().clone();
+        let mut log = parameters
+            .log
+            .group(log_group_id(parameters.partition, current.incarnation))
+            .with_skipped_entries(parameters.skipped_entries);
         let has_voted = {
             let vote = log.get_log_reader().await.read_vote().await;
             vote.map_err(|e| Error::io("read the vote", e))?.is_some()
         };
         let state = log.get_log_state().await.map_err(|e| Error::io("read the log", e))?;
-        let applied = rows.store().applied_state()?.applied;
+        let applied = rows.store().applied_state()?.last_applied;
         if let Some(halt) =
             detect_log_gap(applied, state.last_purged_log_id).or_else(|| detect_lost_log(applied, has_voted))
         {
-            rows.progress.fail(&ReplicaFailure::Halt(halt.clone()));
+            rows.progress.record_failure(&ReplicaFailure::Halt(halt.clone()));
             return Err(Error::Halt(halt));
         }
         let adapter = StateMachineAdapter::new(rows.clone(), applier);
-        let raft = Raft::build(current.replica, parameters.raft_config, parameters.network, log, adapter)
+        let raft = Raft::build(current.replica_id, parameters.raft_config, parameters.network, log, adapter)
             .await
             .map_err(|fatal| match rows.progress.failure() {
                 Some(failure) => Error::from(failure.clone()),
                 None => Error::Raft(fatal.to_string()),
             })?;
-        let is_only_voter = rows.progress.checkpoint_state().membership.voter_ids().eq([current.replica]);
-        let contact = Arc::new(Contact::new(parameters.timing, has_voted && !is_only_voter));
+        let is_only_voter = rows.progress.checkpoint_state().membership.voter_ids().eq([current.replica_id]);
+        let contact = Arc::new(LeaderContact::new(parameters.timing, has_voted && !is_only_voter));
         // A restarted replica must not vote for a while, as a leader's lease may depend on it. Starting an election
         // would be a vote for itself.
         raft.runtime_config().elect(contact.may_be_elected());
-        let is_filled = current.replica == replica_id(node_of(current.replica), FOUNDING_SEQUENCE)
-            || is_full_member(&rows.store().applied_state()?.membership, parameters.partition, current.replica);
+        let is_filled = current.replica_id
+            == replica_id(node_of_replica(current.replica_id), BOOTSTRAP_REPLICA_SEQUENCE)
+            || is_full_member(&rows.store().applied_state()?.membership, parameters.partition, current.replica_id);
         parameters.ticker.within(|| raft.run());
         let replica = RunningReplica {
-            id: current.replica,
+            id: current.replica_id,
             raft,
-            gate: parameters.gate,
+            core_gate: parameters.core_gate,
             rows,
-            barrier: ReadBarrier::default(),
+            read_barrier: ReadBarrier::default(),
             acks: parameters.acks,
-            copies: parameters.copies,
+            outgoing_copies: parameters.outgoing_copies,
             appends_paused: parameters.appends_paused,
-            contact,
+            leader_contact: contact,
             lag: Arc::new(ReplicaLag::new(has_voted)),
             control_permits: Arc::new(Semaphore::new(CONTROL_REQUESTS_MAX)),
             is_reopened: has_voted,
             is_filled: AtomicBool::new(is_filled),
             is_removed: AtomicBool::new(false),
-            may_be_removed: AtomicBool::new(false),
+            may_have_been_removed: AtomicBool::new(false),
             applier_alive,
             opened_at: Instant::now(),
         };
@@ -176,7 +180,7 @@ impl RunningReplica {
 
     /// Returns whether this replica is a full member of its group and has been filled with the group's data. `applied`
     /// is the last index that it has applied.
-    pub(crate) fn is_complete(&self, applied: u64) -> bool {
+    pub(crate) fn is_filled_member(&self, applied: u64) -> bool {
         let raft_metrics = self.raft.server_metrics();
         let raft_metrics = raft_metrics.borrow_watched();
         let committed = &raft_metrics.committed_membership_config;
@@ -193,15 +197,20 @@ impl RunningReplica {
     }
 
     /// Returns the number of entries that this replica has yet to apply while it is catching up, and otherwise `None`.
-    pub(crate) fn behind(&self, applied: u64, is_led: bool, timing: &Timing) -> Option<u64> {
+    pub(crate) fn entries_behind(&self, applied: u64, has_live_leader: bool, timing: &Timing) -> Option<u64> {
         let raft_metrics = self.raft_metrics();
         let now = Instant::now();
-        if leads(&raft_metrics) {
+        if is_elected_leader(&raft_metrics) {
             // A leader counts its uncommitted entries too, so it is behind when it cannot commit.
-            self.lag.record(raft_metrics.vote.leader_id.term, raft_metrics.last_log_index.unwrap_or(0), true, now);
+            self.lag.record_target_index(
+                raft_metrics.vote.leader_id.term,
+                raft_metrics.last_log_index.unwrap_or(0),
+                true,
+                now,
+            );
         }
         // After a restart, the rows may be older than the entry that made it a member.
-        let is_member = self.is_complete(applied)
+        let is_member = self.is_filled_member(applied)
             || (self.is_reopened && is_full_member(&raft_metrics.membership_config, self.rows.partition, self.id));
         if !is_member || self.is_removed.load(Ordering::Relaxed) {
             return None;
@@ -209,26 +218,28 @@ impl RunningReplica {
         // A follower applies entries before they are on its disk, but acknowledges them only afterwards.
         let flushed = self.raft.watch_log_progress().get().and_then(|flushed| flushed.last_log_id);
         // The position is unknown until the first sync after a start or a vote.
-        let stored = flushed.or_else(|| self.rows.progress.checkpoint_state().applied).map_or(0, |id| id.index);
-        let confirmed = self.lag.confirmed_index(now).filter(|_| self.is_reopened).unwrap_or(stored);
-        let reached_index = if leads(&raft_metrics) { applied } else { applied.min(stored).min(confirmed) };
+        let stored = flushed.or_else(|| self.rows.progress.checkpoint_state().last_applied).map_or(0, |id| id.index);
+        let confirmed = self.lag.index_confirmed_by_leader(now).filter(|_| self.is_reopened).unwrap_or(stored);
+        let reached_index = if is_elected_leader(&raft_metrics) { applied } else { applied.min(stored).min(confirmed) };
         // A leader needs a moment to find a restarted replica.
-        self.lag.behind(reached_index, now).filter(|_| is_led || self.opened_at.elapsed() < timing.election_max * 4)
+        self.lag
+            .entries_behind(reached_index, now)
+            .filter(|_| has_live_leader || self.opened_at.elapsed() < timing.election_max * 4)
     }
 
     /// Enables or disables elections for this replica, depending on its contact with the leader.
     pub(crate) fn update_election_permission(&self, avoids_leadership: bool, we_lead: bool) {
         let is_eligible = !we_lead && !self.is_removed.load(Ordering::Relaxed);
-        allow_elections(&self.raft, is_eligible && self.contact.may_start_election(avoids_leadership));
+        allow_elections(&self.raft, is_eligible && self.leader_contact.may_start_election(avoids_leadership));
     }
 
     /// Makes the core send a heartbeat to each follower that has not just acknowledged an append. Does not wait,
     /// because a stuck core must not delay the other groups.
     pub(crate) fn send_heartbeats(self: Arc<Self>) {
-        let Ok(permit) = self.control_permit() else { return };
+        let Ok(permit) = self.try_acquire_control_permit() else { return };
         tokio::spawn(async move {
             let _permit = permit;
-            let _token = self.gate.enter()?;
+            let _token = self.core_gate.enter()?;
             self.raft.trigger().heartbeat().await
         });
     }
@@ -242,7 +253,7 @@ impl RunningReplica {
 
     /// Ends the calls into the core, and then the core.
     pub(crate) async fn stop_core(&self) {
-        self.gate.close().await;
+        self.core_gate.close().await;
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(partition = self.rows.partition, %error, "the Raft core did not shut down cleanly");
         }
@@ -278,7 +289,7 @@ impl RunningReplica {
 
     /// Returns a rejection if granting this vote could break a leader's lease.
     fn reject_during_lease(&self, request: &VoteRequest<TypeConfig>) -> Option<VoteResponse<TypeConfig>> {
-        if self.contact.may_vote(self.current_vote().leader_id.term, request.leadership_transfer) {
+        if self.leader_contact.may_vote(self.current_vote().leader_id.term, request.leadership_transfer) {
             return None;
         }
         let last = self.raft.data_metrics().borrow_watched().last_log;
@@ -286,7 +297,7 @@ impl RunningReplica {
     }
 
     /// Returns the permit for a heartbeat or a vote to wait for the core. Fails if the core is stuck.
-    pub(crate) fn control_permit(&self) -> Result<OwnedSemaphorePermit, &'static str> {
+    pub(crate) fn try_acquire_control_permit(&self) -> Result<OwnedSemaphorePermit, &'static str> {
         self.control_permits.clone().try_acquire_owned().map_err(|_| "the replica has not answered earlier requests")
     }
 
@@ -294,7 +305,7 @@ impl RunningReplica {
     pub(crate) async fn vote(&self, request: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
         match self.reject_during_lease(&request) {
             Some(refused) => Ok(refused),
-            None => self.gate.call(self.raft.vote(request)).await.map_err(|e| e.to_string()),
+            None => self.core_gate.call(self.raft.vote(request)).await.map_err(|e| e.to_string()),
         }
     }
 
@@ -302,7 +313,7 @@ impl RunningReplica {
     pub(crate) async fn pre_vote(&self, request: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
         match self.reject_during_lease(&request) {
             Some(refused) => Ok(refused),
-            None => self.gate.call(self.raft.pre_vote(request)).await.map_err(|e| e.to_string()),
+            None => self.core_gate.call(self.raft.pre_vote(request)).await.map_err(|e| e.to_string()),
         }
     }
 }

@@ -82,14 +82,14 @@ impl ApplyPool {
         drop(state);
         let pool = self.clone();
         self.threads.spawn_blocking(move || {
-            for job in std::iter::once(first).chain(std::iter::from_fn(|| pool.take())) {
+            for job in std::iter::once(first).chain(std::iter::from_fn(|| pool.next_job_or_retire())) {
                 // The job's caller sees a panic as a missing result.
                 let _ = catch_unwind(AssertUnwindSafe(job));
             }
         });
     }
 
-    fn take(&self) -> Option<Job> {
+    fn next_job_or_retire(&self) -> Option<Job> {
         let mut state = self.state.lock();
         let job = state.jobs.pop_first().map(|(_, job)| job);
         state.working_threads -= usize::from(job.is_none());

@@ -23,7 +23,7 @@ struct ProgressState {
     /// The index and creation time of recent checkpoints, oldest first.
     checkpoints: VecDeque<(u64, Instant)>,
     /// Bytes applied since the start.
-    bytes: u64,
+    applied_bytes: u64,
     /// For each hold by its id: the index above which entries stay, and its expiry once it has been dropped.
     holds: BTreeMap<u64, (u64, Option<Instant>)>,
 }
@@ -31,7 +31,7 @@ struct ProgressState {
 #[derive(Default)]
 pub(crate) struct ReplicaProgress {
     inner: Mutex<ProgressState>,
-    next_hold: AtomicU64,
+    next_hold_id: AtomicU64,
     failure: OnceLock<ReplicaFailure>,
     /// Whether a snapshot is being received.
     pub(crate) is_receiving_snapshot: AtomicBool,
@@ -57,7 +57,7 @@ impl Drop for LogHold {
 
 impl ReplicaProgress {
     /// Creates the progress of a store that was just opened, so all of it is durable.
-    pub(crate) fn opened(applied_state: AppliedState) -> Self {
+    pub(crate) fn for_opened_store(applied_state: AppliedState) -> Self {
         let progress = ReplicaProgress::default();
         progress.record_checkpoint(applied_state, 0);
         progress
@@ -65,12 +65,12 @@ impl ReplicaProgress {
 
     /// Counts applied bytes.
     pub(crate) fn add_applied_bytes(&self, bytes: u64) {
-        self.inner.lock().bytes += bytes;
+        self.inner.lock().applied_bytes += bytes;
     }
 
     /// Returns the bytes applied since the start.
     pub(crate) fn applied_bytes(&self) -> u64 {
-        self.inner.lock().bytes
+        self.inner.lock().applied_bytes
     }
 
     /// Records a completed checkpoint. `bytes` is the value of [`applied_bytes`](Self::applied_bytes) from before the
@@ -99,16 +99,16 @@ impl ReplicaProgress {
     }
 
     /// Returns the bytes applied since the last checkpoint, and its age.
-    pub(crate) fn since_checkpoint(&self) -> (u64, Duration) {
+    pub(crate) fn bytes_and_time_since_checkpoint(&self) -> (u64, Duration) {
         let inner = self.inner.lock();
         (
-            inner.bytes - inner.bytes_at_checkpoint,
+            inner.applied_bytes - inner.bytes_at_checkpoint,
             inner.checkpoint_at.map_or(Duration::MAX, |created_at| created_at.elapsed()),
         )
     }
 
     /// Returns the index of the newest checkpoint that is at least `age` old, or 0.
-    pub(crate) fn checkpoint_before(&self, age: Duration) -> u64 {
+    pub(crate) fn checkpoint_index_older_than(&self, age: Duration) -> u64 {
         let mut inner = self.inner.lock();
         let now = Instant::now();
         let mut newest_index = 0;
@@ -128,8 +128,8 @@ impl ReplicaProgress {
     }
 
     /// Keeps the entries above `index` in the log until `HOLD_GRACE_PERIOD` after the hold is dropped.
-    pub(crate) fn hold(self: &Arc<Self>, index: u64) -> LogHold {
-        let id = self.next_hold.fetch_add(1, Ordering::Relaxed);
+    pub(crate) fn hold_log_after(self: &Arc<Self>, index: u64) -> LogHold {
+        let id = self.next_hold_id.fetch_add(1, Ordering::Relaxed);
         self.inner.lock().holds.insert(id, (index, None));
         LogHold { id, progress: self.clone() }
     }
@@ -143,7 +143,7 @@ impl ReplicaProgress {
     }
 
     /// Records why the replica stops. The first reason is kept.
-    pub(crate) fn fail(&self, failure: &ReplicaFailure) {
+    pub(crate) fn record_failure(&self, failure: &ReplicaFailure) {
         let _ = self.failure.set(failure.clone());
     }
 
@@ -159,8 +159,8 @@ mod tests {
     #[test]
     fn a_hold_outlives_its_transfer_a_little() {
         let progress = Arc::new(ReplicaProgress::default());
-        let hold = progress.hold(7);
-        let other = progress.hold(9);
+        let hold = progress.hold_log_after(7);
+        let other = progress.hold_log_after(9);
         assert_eq!(progress.lowest_held_index(), Some(7));
         drop(hold);
         drop(other);
@@ -171,11 +171,11 @@ mod tests {
     fn young_checkpoints_do_not_count_as_old() {
         let progress = ReplicaProgress::default();
         progress.record_checkpoint(
-            AppliedState { applied: Some(crate::types::log_id(1, 5)), ..AppliedState::default() },
+            AppliedState { last_applied: Some(crate::types::log_id(1, 5)), ..AppliedState::default() },
             0,
         );
-        assert_eq!(progress.checkpoint_before(Duration::from_secs(60)), 0);
-        assert_eq!(progress.checkpoint_before(Duration::ZERO), 5);
+        assert_eq!(progress.checkpoint_index_older_than(Duration::from_secs(60)), 0);
+        assert_eq!(progress.checkpoint_index_older_than(Duration::ZERO), 5);
     }
 
     /// Fails if `record_checkpoint` uses the current byte count. The last entries before an idle period would then get
@@ -187,6 +187,6 @@ mod tests {
         let before = progress.applied_bytes();
         progress.add_applied_bytes(5);
         progress.record_checkpoint(AppliedState::default(), before);
-        assert_eq!(progress.since_checkpoint().0, 5);
+        assert_eq!(progress.bytes_and_time_since_checkpoint().0, 5);
     }
 }

@@ -28,21 +28,21 @@ impl Layout {
         partition == 0 || self.voters[partition as usize].contains(&node)
     }
 
-    pub(super) fn replica(&self, node: u64) -> u64 {
+    pub(super) fn replica_id_on(&self, node: u64) -> u64 {
         replica_id(node, self.fingerprint.into())
     }
 
     /// Returns the replica that leads the first term.
-    pub(super) fn leader(&self, partition: u32) -> u64 {
+    pub(super) fn first_leader(&self, partition: u32) -> u64 {
         let voters = &self.voters[partition as usize];
-        self.replica(voters[partition as usize % voters.len()])
+        self.replica_id_on(voters[partition as usize % voters.len()])
     }
 
     pub(super) fn membership(&self, partition: u32) -> Result<Membership, Error> {
-        let voters = self.voters[partition as usize].iter().map(|node| self.replica(*node)).collect();
+        let voters = self.voters[partition as usize].iter().map(|node| self.replica_id_on(*node)).collect();
         let members = self.members.iter().filter(|member| self.has_replica(partition, member.node));
         let members: BTreeMap<u64, Member> =
-            members.map(|member| (self.replica(member.node), member.clone())).collect();
+            members.map(|member| (self.replica_id_on(member.node), member.clone())).collect();
         Membership::new(vec![voters], members).map_err(|error| Error::Raft(error.to_string()))
     }
 }

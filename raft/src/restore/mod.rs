@@ -1,7 +1,7 @@
 //! Builds the data directory of a node of a new cluster from the rows of an old cluster.
 //!
-//! The file `RESTORING` is written first and removed last. While it exists, no node starts on the directory, and
-//! another restore may empty it.
+//! The file `RESTORING_MARKER_FILE` is written first and removed last. While it exists, no node starts on the
+//! directory, and another restore may empty it.
 
 mod layout;
 mod source;
@@ -15,17 +15,17 @@ use openraft::storage::RaftLogStorage;
 
 use crate::backup;
 use crate::error::Error;
-use crate::files::{make_dir, sync_dir};
-use crate::identity::{Identity, RESTORING};
+use crate::files::{create_dir_durably, sync_dir};
+use crate::identity::{DataDirectory, RESTORING_MARKER_FILE};
 use crate::log::{FileIo, Log};
 use crate::node::Config;
 use crate::store::{Batch, CurrentFile, GroupDir, Store, StoreResources};
-use crate::types::{StoredMembership, Vote, log_group, log_id, replica_id};
+use crate::types::{StoredMembership, Vote, log_group_id, log_id, replica_id};
 
 pub use layout::Layout;
 pub use source::{PartitionSource, SurvivingDataDir};
 
-/// The files and directories that a restore creates, other than `RESTORING`.
+/// The files and directories that a restore creates, other than `RESTORING_MARKER_FILE`.
 const CREATED_NAMES: [&str; 9] =
     ["NODE", "NODE.tmp", "HEARD", "LOCK", "REPLICAS", "REPLICAS.tmp", "audit", "log", "state"];
 
@@ -40,15 +40,17 @@ pub struct RestoreTarget {
 }
 
 impl RestoreTarget {
-    /// Fails with [`Error::Foreign`] unless the directory is absent, empty, or left by an unfinished restore.
-    pub fn check(dir: &Path) -> Result<(), Error> {
-        let foreign = |reason: String| Err(Error::Foreign { dir: dir.to_owned(), reason });
+    /// Fails with [`Error::UnusableDirectory`] unless the directory is absent, empty, or left by an unfinished restore.
+    pub fn check_dir_is_usable(dir: &Path) -> Result<(), Error> {
+        let foreign = |reason: String| Err(Error::UnusableDirectory { dir: dir.to_owned(), reason });
         let entries = match fs::read_dir(dir) {
             Ok(entries) => entries,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             Err(error) => return foreign(error.to_string()),
         };
-        match entries.flatten().any(|entry| entry.file_name() != "lost+found") && !dir.join(RESTORING).exists() {
+        match entries.flatten().any(|entry| entry.file_name() != "lost+found")
+            && !dir.join(RESTORING_MARKER_FILE).exists()
+        {
             true => foreign("it is not empty: move it aside, or name another directory".into()),
             false => Ok(()),
         }
@@ -58,11 +60,16 @@ impl RestoreTarget {
     pub fn create(config: Config) -> Result<RestoreTarget, Error> {
         config.check()?;
         let dir = &config.dir;
-        RestoreTarget::check(dir)?;
+        RestoreTarget::check_dir_is_usable(dir)?;
         let is_new = !dir.exists();
-        let lock = make_dir(dir).and_then(|()| File::create(dir.join(RESTORING))).map_err(write_error(dir))?;
+        let lock = create_dir_durably(dir)
+            .and_then(|()| File::create(dir.join(RESTORING_MARKER_FILE)))
+            .map_err(write_error(dir))?;
         if lock.try_lock().is_err() {
-            return Err(Error::Foreign { dir: dir.clone(), reason: "another restore is writing to it".into() });
+            return Err(Error::UnusableDirectory {
+                dir: dir.clone(),
+                reason: "another restore is writing to it".into(),
+            });
         }
         remove_created(dir).map_err(write_error(dir))?;
         let store_resources = StoreResources::new(&config.store, config.partitions as usize)?;
@@ -70,11 +77,11 @@ impl RestoreTarget {
     }
 
     /// Copies the rows of a partition and opens the copy for writing.
-    pub fn copy(&self, partition: u32, source: &PartitionSource) -> Result<Store, Error> {
-        let rows = self.group_dir(partition).rows_dir(&self.current());
+    pub fn copy_partition(&self, partition: u32, source: &PartitionSource) -> Result<Store, Error> {
+        let rows = self.group_dir(partition).rows_dir(&self.initial_current_file());
         let copy = || {
-            make_dir(&rows)?;
-            for file in backup::files(&source.rows)? {
+            create_dir_durably(&rows)?;
+            for file in backup::list_store_files(&source.rows_dir)? {
                 // Not `fs::copy`: the files of a backup may be read-only.
                 let mut copy = File::create(rows.join(file.file_name().unwrap_or_default()))?;
                 io::copy(&mut File::open(&file)?, &mut copy)?;
@@ -82,7 +89,8 @@ impl RestoreTarget {
             }
             sync_dir(&rows)
         };
-        copy().map_err(|error| Error::io(format!("copy {} to {}", source.rows.display(), rows.display()), error))?;
+        copy()
+            .map_err(|error| Error::io(format!("copy {} to {}", source.rows_dir.display(), rows.display()), error))?;
         Ok(Store::open(&rows, &self.store_resources, None)?)
     }
 
@@ -90,15 +98,15 @@ impl RestoreTarget {
     /// after which the new log begins. Blocks until everything is durable, so do not call it from an async task.
     pub fn finish(self, term: u64, stores: Vec<(Store, u64)>) -> Result<(), Error> {
         let layout = Layout::single_node(self.config.member.clone(), self.config.partitions);
-        self.finish_placed(term, stores, &layout)
+        self.finish_with_layout(term, stores, &layout)
     }
 
     /// Works like [`finish`](Self::finish), for one of several nodes that restore the same rows. Deletes the copies of
     /// the partitions that belong to other nodes.
-    pub fn finish_placed(mut self, term: u64, stores: Vec<(Store, u64)>, layout: &Layout) -> Result<(), Error> {
+    pub fn finish_with_layout(mut self, term: u64, stores: Vec<(Store, u64)>, layout: &Layout) -> Result<(), Error> {
         let Config { dir, cluster, member, partitions, .. } = &self.config;
-        let current = CurrentFile { replica: layout.replica(member.node), ..self.current() };
-        let mut identity = Identity::open_unchecked(dir, cluster, member.node, *partitions)?;
+        let current = CurrentFile { replica_id: layout.replica_id_on(member.node), ..self.initial_current_file() };
+        let mut identity = DataDirectory::open_allowing_restore(dir, cluster, member.node, *partitions)?;
         let log = Log::open(identity.log_dir(), self.config.log.clone(), Box::new(FileIo))?;
         let runtime = tokio::runtime::Builder::new_current_thread().build().map_err(write_error(dir))?;
         for (partition, (store, index)) in (0..).zip(stores) {
@@ -112,21 +120,21 @@ impl RestoreTarget {
             }
             let last = log_id(term, index);
             let mut batch = Batch::default();
-            batch.set_applied(last);
+            batch.set_last_applied(last);
             batch.set_membership(&StoredMembership::new(Some(last), layout.membership(partition)?));
             store.write(batch)?;
             store.flush()?;
-            self.group_dir(partition).set(&current).map_err(write_error(dir))?;
-            let mut log = log.group(log_group(partition, current.incarnation));
+            self.group_dir(partition).write_current_file(&current).map_err(write_error(dir))?;
+            let mut log = log.group(log_group_id(partition, current.incarnation));
             let begin = async {
                 log.purge(last).await?;
-                log.save_vote(&Vote::new_committed(term, layout.leader(partition))).await
+                log.save_vote(&Vote::new_committed(term, layout.first_leader(partition))).await
             };
             runtime.block_on(begin).map_err(write_error(dir))?;
         }
         drop(log);
-        identity.complete(&[])?;
-        fs::remove_file(dir.join(RESTORING)).and_then(|()| sync_dir(dir)).map_err(write_error(dir))?;
+        identity.finish_opening(&[])?;
+        fs::remove_file(dir.join(RESTORING_MARKER_FILE)).and_then(|()| sync_dir(dir)).map_err(write_error(dir))?;
         self.is_finished = true;
         Ok(())
     }
@@ -135,17 +143,17 @@ impl RestoreTarget {
         GroupDir::new(self.config.dir.join("state").join(partition.to_string()))
     }
 
-    fn current(&self) -> CurrentFile {
-        CurrentFile { replica: replica_id(self.config.member.node, 1), incarnation: 1, epoch: 1 }
+    fn initial_current_file(&self) -> CurrentFile {
+        CurrentFile { replica_id: replica_id(self.config.member.node, 1), incarnation: 1, rows_dir_number: 1 }
     }
 }
 
 impl Drop for RestoreTarget {
     fn drop(&mut self) {
         let dir = &self.config.dir;
-        // If this fails, `RESTORING` stays and the next restore cleans up.
+        // If this fails, `RESTORING_MARKER_FILE` stays and the next restore cleans up.
         if !self.is_finished
-            && remove_created(dir).and_then(|()| fs::remove_file(dir.join(RESTORING))).is_ok()
+            && remove_created(dir).and_then(|()| fs::remove_file(dir.join(RESTORING_MARKER_FILE))).is_ok()
             && self.is_new
         {
             let _ = fs::remove_dir(dir);

@@ -12,12 +12,12 @@ use crate::log::skipped::SkippedEntries;
 use crate::log::verify::OfflineLogReader;
 use crate::machine::CommittedEntry;
 use crate::store::{GroupDir, Store};
-use crate::types::{LogId, log_group, log_id};
+use crate::types::{LogId, log_group_id, log_id};
 
 /// The data directory of a stopped node. It stays locked while this value exists.
 pub struct SurvivingDataDir {
     dir: PathBuf,
-    owner: offline::Owner,
+    owner: offline::DirectoryOwner,
     cluster_id: u64,
     log: Arc<OfflineLogReader>,
     _lock: Option<File>,
@@ -26,17 +26,18 @@ pub struct SurvivingDataDir {
 impl SurvivingDataDir {
     /// Locks the directory and reads its log.
     pub fn open(dir: &Path) -> Result<SurvivingDataDir, Error> {
-        let foreign = |reason: String| Error::Foreign { dir: dir.to_owned(), reason };
-        let lock = offline::lock(dir).map_err(|error| Error::io(format!("lock {}", dir.display()), error))?;
+        let foreign = |reason: String| Error::UnusableDirectory { dir: dir.to_owned(), reason };
+        let lock =
+            offline::try_lock_directory(dir).map_err(|error| Error::io(format!("lock {}", dir.display()), error))?;
         let lock = lock.ok_or_else(|| foreign("it is in use: stop the node first".into()))?;
-        let owner = offline::owner(dir).map_err(foreign)?;
+        let owner = offline::read_owner(dir).map_err(foreign)?;
         let (cluster_id, _) = crate::identity::cluster_id::read(dir).map_err(foreign)?;
         let log = Arc::new(OfflineLogReader::open(&dir.join("log"))?);
         Ok(SurvivingDataDir { dir: dir.to_owned(), owner, cluster_id, log, _lock: lock })
     }
 
     /// Returns the cluster name and the number of partitions.
-    pub fn cluster(&self) -> (&str, u32) {
+    pub fn cluster_name_and_partitions(&self) -> (&str, u32) {
         (&self.owner.cluster, self.owner.partitions)
     }
 
@@ -46,18 +47,20 @@ impl SurvivingDataDir {
     }
 
     /// Returns its replica of a partition, if it has one.
-    pub fn source(&self, partition: u32) -> Result<Option<PartitionSource>, Error> {
+    pub fn partition_source(&self, partition: u32) -> Result<Option<PartitionSource>, Error> {
         let dir = self.dir.join("state").join(partition.to_string());
         let group_dir = GroupDir::new(dir.clone());
         // Replica id 0 means that the replica was deleted.
-        let current = group_dir.read()?.filter(|current| current.replica != 0 && group_dir.rows_dir(current).exists());
+        let current = group_dir
+            .read_current_file()?
+            .filter(|current| current.replica_id != 0 && group_dir.rows_dir(current).exists());
         let Some(current) = current else { return Ok(None) };
         let mut source = PartitionSource::of_backup(&group_dir.rows_dir(&current))?;
-        let group = log_group(partition, current.incarnation);
+        let group = log_group_id(partition, current.incarnation);
         let skipped = SkippedEntries::default();
         skipped.load(&dir)?;
         // After a snapshot the log can be older than the rows.
-        source.last = source.last.max(self.log.last(group).unwrap_or(source.last));
+        source.last_log_id = source.last_log_id.max(self.log.last_log_id(group).unwrap_or(source.last_log_id));
         source.log = Some((self.log.clone(), group, skipped));
         Ok(Some(source))
     }
@@ -65,9 +68,9 @@ impl SurvivingDataDir {
 
 /// The rows of one partition, and the log entries that follow them.
 pub struct PartitionSource {
-    pub(super) rows: PathBuf,
-    applied: u64,
-    last: LogId,
+    pub(super) rows_dir: PathBuf,
+    applied_index: u64,
+    last_log_id: LogId,
     /// The log, the replica's group id in it, and its skipped entries. A backup has none.
     log: Option<(Arc<OfflineLogReader>, u32, SkippedEntries)>,
 }
@@ -75,29 +78,30 @@ pub struct PartitionSource {
 impl PartitionSource {
     /// Opens the copy of a checkpoint in directory `rows`.
     pub fn of_backup(rows: &Path) -> Result<PartitionSource, Error> {
-        let last = Store::open_for_reading(rows)?.applied_state()?.applied.unwrap_or(log_id(0, 0));
-        Ok(PartitionSource { rows: rows.to_owned(), applied: last.index, last, log: None })
+        let last = Store::open_for_reading(rows)?.applied_state()?.last_applied.unwrap_or(log_id(0, 0));
+        Ok(PartitionSource { rows_dir: rows.to_owned(), applied_index: last.index, last_log_id: last, log: None })
     }
 
     /// Opens the rows for reading only. They lack the effects of the [unapplied entries](Self::unapplied_entries).
     pub fn open_rows(&self) -> Result<Store, Error> {
-        Ok(Store::open_for_reading(&self.rows)?)
+        Ok(Store::open_for_reading(&self.rows_dir)?)
     }
 
     /// Returns the term and index of the last entry. As in an election, the source with the greater pair is newer.
-    pub fn last(&self) -> (u64, u64) {
-        (self.last.leader_id.term, self.last.index)
+    pub fn last_term_and_index(&self) -> (u64, u64) {
+        (self.last_log_id.leader_id.term, self.last_log_id.index)
     }
 
     /// Returns the entries after the rows, up to the end of the log. That includes entries not marked as committed,
     /// because a follower may not know yet that they were acknowledged.
-    pub fn entries(&self) -> impl Iterator<Item = Result<CommittedEntry, Error>> {
-        (self.applied + 1..=self.last.index).filter_map(|index| self.entry(index).transpose())
+    pub fn unapplied_entries(&self) -> impl Iterator<Item = Result<CommittedEntry, Error>> {
+        (self.applied_index + 1..=self.last_log_id.index).filter_map(|index| self.entry(index).transpose())
     }
 
     fn entry(&self, index: u64) -> Result<Option<CommittedEntry>, Error> {
         let Some((log, group, skipped)) = &self.log else { return Ok(None) };
-        let mut entry = log.entry(*group, index).map_err(|error| Error::io(format!("read entry {index}"), error))?;
+        let mut entry =
+            log.read_entry(*group, index).map_err(|error| Error::io(format!("read entry {index}"), error))?;
         skipped.blank_skipped([&mut entry]);
         let EntryPayload::Normal(payload) = entry.payload else { return Ok(None) };
         Ok(Some(CommittedEntry { index, term: entry.log_id.leader_id.term, payload: payload.0 }))

@@ -4,33 +4,33 @@ use std::fs;
 
 use super::{PartitionSource, RestoreTarget, write_error};
 use crate::error::Error;
-use crate::files::{make_dir, sync_dir};
+use crate::files::{create_dir_durably, sync_dir};
 use crate::store::Store;
 
 impl RestoreTarget {
     /// Makes a temporary copy of an old partition whose rows will be divided. Pass the store to
     /// [`discard_old_partition`](Self::discard_old_partition) before [`finish`](Self::finish).
-    pub fn copy_parent(&self, parent: u32, source: &PartitionSource) -> Result<Store, Error> {
-        self.copy(self.number_of_parent(parent), source)
+    pub fn copy_old_partition(&self, old_partition: u32, source: &PartitionSource) -> Result<Store, Error> {
+        self.copy_partition(self.temporary_partition_number(old_partition), source)
     }
 
     /// Closes and deletes the copy of an old partition.
-    pub fn discard_parent(&self, parent: u32, store: Store) -> Result<(), Error> {
+    pub fn discard_old_partition(&self, old_partition: u32, store: Store) -> Result<(), Error> {
         drop(store);
         let state = self.config.dir.join("state");
-        let removed = fs::remove_dir_all(state.join(self.number_of_parent(parent).to_string()));
+        let removed = fs::remove_dir_all(state.join(self.temporary_partition_number(old_partition).to_string()));
         removed.and_then(|()| sync_dir(&state)).map_err(write_error(&state))
     }
 
     /// Creates a partition without rows, and opens it for writing.
-    pub fn create_empty(&self, partition: u32) -> Result<Store, Error> {
-        let rows = self.group_dir(partition).rows_dir(&self.current());
-        make_dir(&rows).map_err(write_error(&rows))?;
+    pub fn create_empty_partition(&self, partition: u32) -> Result<Store, Error> {
+        let rows = self.group_dir(partition).rows_dir(&self.initial_current_file());
+        create_dir_durably(&rows).map_err(write_error(&rows))?;
         Ok(Store::open(&rows, &self.store_resources, None)?)
     }
 
     /// Numbers the copies of old partitions after the new partitions.
-    fn number_of_parent(&self, parent: u32) -> u32 {
-        self.config.partitions + parent
+    fn temporary_partition_number(&self, old_partition: u32) -> u32 {
+        self.config.partitions + old_partition
     }
 }

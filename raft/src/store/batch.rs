@@ -41,7 +41,7 @@ impl Batch {
     }
 
     /// Adds to a counter, which is an `i64` in 8 little-endian bytes and zero if absent. Wraps on overflow.
-    pub fn add(&mut self, key: &[u8], delta: i64) {
+    pub fn add_to_counter(&mut self, key: &[u8], delta: i64) {
         assert_not_reserved(key);
         self.inner.merge(key, delta.to_le_bytes());
     }
@@ -56,7 +56,7 @@ impl Batch {
     }
 
     /// Returns the encoded size of the changes.
-    pub fn bytes(&self) -> usize {
+    pub fn size_bytes(&self) -> usize {
         self.inner.size_in_bytes()
     }
 }

@@ -11,28 +11,28 @@ use crate::error::StoreError;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StoreBudget {
     pub(super) memtable_bytes: usize,
-    pub(super) files: i32,
+    pub(super) open_files_max: i32,
 }
 
 impl StoreBudget {
     /// Sets the options of a store that is about to be opened.
     pub(super) fn configure(self, options: &mut Options) {
         options.set_write_buffer_size(self.memtable_bytes);
-        options.set_max_open_files(self.files);
+        options.set_max_open_files(self.open_files_max);
         // Each shard of RocksDB's table cache rounds its part of the limit up. With the default of 64 shards, a store
         // could keep 64 tables open, however low its limit is.
         options.set_table_cache_num_shard_bits(2);
     }
 
     /// Changes the options of an open store. Blocks, because RocksDB writes them to a file.
-    pub(super) fn apply(self, db: &DB) -> Result<(), StoreError> {
+    pub(super) fn apply_to_open_store(self, db: &DB) -> Result<(), StoreError> {
         // RocksDB derives the block size like this, but only when it opens a store.
         let block_bytes = (self.memtable_bytes / 8).next_multiple_of(4 << 10);
         db.set_options(&[
             ("write_buffer_size", self.memtable_bytes.to_string().as_str()),
             ("arena_block_size", block_bytes.to_string().as_str()),
         ])?;
-        set_db_option(db, c"max_open_files", self.files)
+        set_db_option(db, c"max_open_files", self.open_files_max)
     }
 }
 
@@ -67,7 +67,7 @@ mod tests {
         let store_resources = StoreResources::new(&StoreConfig::default(), 1).unwrap();
         let store = Store::open(dir.path(), &store_resources, None).unwrap();
         store.db().set_options(&[("disable_auto_compactions", "true")]).unwrap();
-        store.resize(StoreBudget { memtable_bytes: 64 << 10, files: 32 }).unwrap();
+        store.set_budget(StoreBudget { memtable_bytes: 64 << 10, open_files_max: 32 }).unwrap();
         let keys: Vec<String> = (0..50).map(|number| format!("row-{number}")).collect();
         for key in &keys {
             let mut batch = Batch::default();

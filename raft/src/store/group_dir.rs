@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use crate::error::Error;
-use crate::files::{checksummed, make_dir, write_atomically};
+use crate::files::{checksummed, create_dir_durably, write_atomically};
 
 const CURRENT: &str = "CURRENT";
 const INCOMING: &str = "incoming";
@@ -19,11 +19,11 @@ const SCRUBBED: &str = "SCRUBBED";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CurrentFile {
     /// The replica id, or 0 after the replica was removed.
-    pub(crate) replica: u64,
+    pub(crate) replica_id: u64,
     /// Counts the replicas that this directory has held, from 1. Each has its own group id in the log.
     pub(crate) incarnation: u32,
     /// The number in the name of the rows directory. It rises whenever the rows are replaced or deleted.
-    pub(crate) epoch: u64,
+    pub(crate) rows_dir_number: u64,
 }
 
 /// The directory of one group.
@@ -38,26 +38,26 @@ impl GroupDir {
     }
 
     /// Reads `CURRENT`, if it exists, and deletes leftover directories.
-    pub(crate) fn open(&self) -> Result<Option<CurrentFile>, Error> {
-        make_dir(&self.dir).map_err(|e| Error::io(format!("create {}", self.dir.display()), e))?;
-        let current = self.read()?;
-        let keep = current.as_ref().filter(|current| current.replica != 0).map(|current| self.rows_dir(current));
-        self.sweep(keep.as_deref()).map_err(|e| Error::io(format!("sweep {}", self.dir.display()), e))?;
+    pub(crate) fn open_and_clean_up(&self) -> Result<Option<CurrentFile>, Error> {
+        create_dir_durably(&self.dir).map_err(|e| Error::io(format!("create {}", self.dir.display()), e))?;
+        let current = self.read_current_file()?;
+        let keep = current.as_ref().filter(|current| current.replica_id != 0).map(|current| self.rows_dir(current));
+        self.delete_dirs_except(keep.as_deref()).map_err(|e| Error::io(format!("sweep {}", self.dir.display()), e))?;
         Ok(current)
     }
 
     /// Reads `CURRENT`. Returns `None` if it does not exist.
-    pub(crate) fn read(&self) -> Result<Option<CurrentFile>, Error> {
+    pub(crate) fn read_current_file(&self) -> Result<Option<CurrentFile>, Error> {
         let path = self.dir.join(CURRENT);
         match fs::read_to_string(&path) {
-            Ok(text) => parse(&text).map(Some).map_err(|reason| Error::Foreign { dir: path, reason }),
+            Ok(text) => parse(&text).map(Some).map_err(|reason| Error::UnusableDirectory { dir: path, reason }),
             Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(e) => Err(Error::io(format!("read {}", path.display()), e)),
         }
     }
 
     /// Deletes all directories, or all but `keep` and a partly received snapshot.
-    pub(crate) fn sweep(&self, keep: Option<&Path>) -> io::Result<()> {
+    pub(crate) fn delete_dirs_except(&self, keep: Option<&Path>) -> io::Result<()> {
         for entry in fs::read_dir(&self.dir)? {
             let path = entry?.path();
             let incoming = keep.is_some() && path.file_name() == Some(INCOMING.as_ref());
@@ -75,10 +75,10 @@ impl GroupDir {
 
     /// Returns the rows directory that `current` names.
     pub(crate) fn rows_dir(&self, current: &CurrentFile) -> PathBuf {
-        self.dir.join(format!("rows-{}", current.epoch))
+        self.dir.join(format!("rows-{}", current.rows_dir_number))
     }
 
-    pub(crate) fn current_file(&self) -> PathBuf {
+    pub(crate) fn current_file_path(&self) -> PathBuf {
         self.dir.join(CURRENT)
     }
 
@@ -92,65 +92,81 @@ impl GroupDir {
     }
 
     /// Returns the directory for checkpoints that are being sent.
-    pub(crate) fn outgoing_dir(&self) -> PathBuf {
+    pub(crate) fn outgoing_snapshots_dir(&self) -> PathBuf {
         self.dir.join(OUTGOING)
     }
 
     /// Returns the directory for a snapshot that is being received.
-    pub(crate) fn incoming_dir(&self) -> PathBuf {
+    pub(crate) fn incoming_snapshot_dir(&self) -> PathBuf {
         self.dir.join(INCOMING)
     }
 
     /// Returns the path for the outgoing checkpoint `serial`, and creates its parent.
     pub(crate) fn outgoing_checkpoint_dir(&self, serial: u64) -> io::Result<PathBuf> {
-        let dir = self.outgoing_dir();
+        let dir = self.outgoing_snapshots_dir();
         fs::create_dir_all(&dir)?;
         Ok(dir.join(serial.to_string()))
     }
 
     /// Replaces `CURRENT` atomically and durably.
-    pub(crate) fn set(&self, current: &CurrentFile) -> io::Result<()> {
-        let text = checksummed::line(&format!("{} {} {}", current.replica, current.incarnation, current.epoch));
+    pub(crate) fn write_current_file(&self, current: &CurrentFile) -> io::Result<()> {
+        let text = checksummed::encode_line(&format!(
+            "{} {} {}",
+            current.replica_id, current.incarnation, current.rows_dir_number
+        ));
         write_atomically(&self.dir, CURRENT, text.as_bytes())
     }
 
     /// Lists the directories beside the rows of `current`: former rows, checkpoints, and a partly received snapshot.
     pub(crate) fn other_data_dirs(&self, current: &CurrentFile) -> Vec<PathBuf> {
-        let outgoing = fs::read_dir(self.outgoing_dir()).into_iter().flatten().flatten().map(|entry| entry.path());
+        let outgoing =
+            fs::read_dir(self.outgoing_snapshots_dir()).into_iter().flatten().flatten().map(|entry| entry.path());
         let former = self.all_rows_dirs().into_iter().filter(|rows| *rows != self.rows_dir(current));
-        former.chain(outgoing).chain(Some(self.incoming_dir()).filter(|dir| dir.exists())).collect()
+        former.chain(outgoing).chain(Some(self.incoming_snapshot_dir()).filter(|dir| dir.exists())).collect()
     }
 
     /// Returns the index that [`set_scrubbed_index`](Self::set_scrubbed_index) has stored for `current`. A damaged file
     /// counts as none, which only repeats a scrub.
-    pub(crate) fn scrubbed(&self, current: &CurrentFile) -> Option<u64> {
+    pub(crate) fn scrubbed_index(&self, current: &CurrentFile) -> Option<u64> {
         let text = fs::read_to_string(self.dir.join(SCRUBBED)).ok()?;
-        let (epoch, index) = checksummed::verify(text.trim_end()).ok()?.split_once(' ')?;
-        index.parse().ok().filter(|_| epoch.parse() == Ok(current.epoch))
+        let (epoch, index) = checksummed::verify_line(text.trim_end()).ok()?.split_once(' ')?;
+        index.parse().ok().filter(|_| epoch.parse() == Ok(current.rows_dir_number))
     }
 
     /// Records that the log and the [other directories](Self::other_data_dirs) are scrubbed up to `index`. That holds
     /// only until the rows are replaced or deleted.
-    pub(crate) fn set_scrubbed(&self, current: &CurrentFile, index: u64) -> io::Result<()> {
-        write_atomically(&self.dir, SCRUBBED, checksummed::line(&format!("{} {index}", current.epoch)).as_bytes())
+    pub(crate) fn set_scrubbed_index(&self, current: &CurrentFile, index: u64) -> io::Result<()> {
+        write_atomically(
+            &self.dir,
+            SCRUBBED,
+            checksummed::encode_line(&format!("{} {index}", current.rows_dir_number)).as_bytes(),
+        )
     }
 
     /// Records that the replica is deleted. Its directories become leftovers, and `CURRENT` keeps the counters.
     pub(crate) fn mark_deleted(&self, current: &CurrentFile) -> io::Result<()> {
-        self.set(&CurrentFile { replica: 0, incarnation: current.incarnation, epoch: current.epoch + 1 })
+        self.write_current_file(&CurrentFile {
+            replica_id: 0,
+            incarnation: current.incarnation,
+            rows_dir_number: current.rows_dir_number + 1,
+        })
     }
 }
 
 fn parse(text: &str) -> Result<CurrentFile, String> {
     let malformed = || format!("expected \"replica incarnation epoch\", found {text:?}");
     let line = text.strip_suffix('\n').filter(|line| !line.contains('\n')).ok_or_else(malformed)?;
-    let mut words = checksummed::verify(line)?.split(' ').map(|word| word.parse::<u64>().ok());
+    let mut words = checksummed::verify_line(line)?.split(' ').map(|word| word.parse::<u64>().ok());
     let mut number = || words.next().flatten().ok_or_else(malformed);
     let replica = number()?;
     let incarnation = number()?;
     let epoch = number()?;
     let incarnation = u32::try_from(incarnation).map_err(|_| malformed())?;
-    if words.next().is_some() { Err(malformed()) } else { Ok(CurrentFile { replica, incarnation, epoch }) }
+    if words.next().is_some() {
+        Err(malformed())
+    } else {
+        Ok(CurrentFile { replica_id: replica, incarnation, rows_dir_number: epoch })
+    }
 }
 
 #[cfg(test)]
@@ -161,13 +177,13 @@ mod tests {
     fn leftovers_of_a_crash_are_deleted_and_current_rows_stay() {
         let dir = tempfile::tempdir().unwrap();
         let group_dir = GroupDir::new(dir.path().join("0"));
-        assert_eq!(group_dir.open().unwrap(), None);
-        let current = CurrentFile { replica: 1 << 32 | 1, incarnation: 1, epoch: 3 };
-        group_dir.set(&current).unwrap();
+        assert_eq!(group_dir.open_and_clean_up().unwrap(), None);
+        let current = CurrentFile { replica_id: 1 << 32 | 1, incarnation: 1, rows_dir_number: 3 };
+        group_dir.write_current_file(&current).unwrap();
         for name in ["rows-2", "rows-3", "rows-4", "incoming", "outgoing"] {
             fs::create_dir(dir.path().join("0").join(name)).unwrap();
         }
-        assert_eq!(group_dir.open().unwrap(), Some(current.clone()));
+        assert_eq!(group_dir.open_and_clean_up().unwrap(), Some(current.clone()));
         let mut left: Vec<String> = fs::read_dir(dir.path().join("0"))
             .unwrap()
             .map(|e| e.unwrap().file_name().into_string().unwrap())
@@ -181,7 +197,13 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         for text in ["what", "1 2 x\n", "1 2 3 4\n", "1 2 3", "1 4294967296 3\n", "1 2 3\n4 5 6\n", "", "\n"] {
             fs::write(dir.path().join("CURRENT"), text).unwrap();
-            assert!(matches!(GroupDir::new(dir.path().to_owned()).open(), Err(Error::Foreign { .. })), "{text:?}");
+            assert!(
+                matches!(
+                    GroupDir::new(dir.path().to_owned()).open_and_clean_up(),
+                    Err(Error::UnusableDirectory { .. })
+                ),
+                "{text:?}"
+            );
         }
     }
 
@@ -190,8 +212,8 @@ mod tests {
     fn every_flipped_bit_is_detected_and_deletes_no_rows() {
         let dir = tempfile::tempdir().unwrap();
         let group_dir = GroupDir::new(dir.path().to_owned());
-        let current = CurrentFile { replica: 7 << 32 | 1, incarnation: 2, epoch: 13 };
-        group_dir.set(&current).unwrap();
+        let current = CurrentFile { replica_id: 7 << 32 | 1, incarnation: 2, rows_dir_number: 13 };
+        group_dir.write_current_file(&current).unwrap();
         fs::create_dir(group_dir.rows_dir(&current)).unwrap();
         let path = dir.path().join(CURRENT);
         let whole = fs::read(&path).unwrap();
@@ -200,18 +222,18 @@ mod tests {
                 let mut text = whole.clone();
                 text[at] ^= 1 << bit;
                 fs::write(&path, text).unwrap();
-                assert!(group_dir.open().is_err(), "byte {at}, bit {bit}");
+                assert!(group_dir.open_and_clean_up().is_err(), "byte {at}, bit {bit}");
             }
         }
         for length in 0..whole.len() {
             fs::write(&path, &whole[..length]).unwrap();
-            assert!(group_dir.open().is_err(), "cut to {length} bytes");
+            assert!(group_dir.open_and_clean_up().is_err(), "cut to {length} bytes");
         }
         assert!(group_dir.rows_dir(&current).exists());
         fs::write(&path, &whole).unwrap();
-        assert_eq!(group_dir.open().unwrap(), Some(current.clone()));
+        assert_eq!(group_dir.open_and_clean_up().unwrap(), Some(current.clone()));
         // The older format without a checksum.
         fs::write(&path, format!("{} 2 13\n", 7u64 << 32 | 1)).unwrap();
-        assert_eq!(group_dir.open().unwrap(), Some(current));
+        assert_eq!(group_dir.open_and_clean_up().unwrap(), Some(current));
     }
 }

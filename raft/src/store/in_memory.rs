@@ -12,17 +12,17 @@ use crate::error::StoreError;
 /// sets [`needed_disk`](Self::needed_disk).
 pub struct InMemory<'a> {
     snapshot: &'a Snapshot,
-    missed: Cell<bool>,
+    needed_disk: Cell<bool>,
 }
 
 impl<'a> InMemory<'a> {
     pub(super) fn new(snapshot: &'a Snapshot) -> Self {
-        InMemory { snapshot, missed: Cell::new(false) }
+        InMemory { snapshot, needed_disk: Cell::new(false) }
     }
 
     /// Returns whether a read failed because it needed the disk. If so, discard any result computed from this view.
-    pub fn missed(&self) -> bool {
-        self.missed.get()
+    pub fn needed_disk(&self) -> bool {
+        self.needed_disk.get()
     }
 
     fn options(&self) -> ReadOptions {
@@ -34,7 +34,7 @@ impl<'a> InMemory<'a> {
     fn record_miss<T>(&self, answer: Result<T, rocksdb::Error>) -> Result<T, StoreError> {
         answer.map_err(|error| {
             if error.kind() == ErrorKind::Incomplete {
-                self.missed.set(true);
+                self.needed_disk.set(true);
             }
             error.into()
         })
@@ -67,7 +67,7 @@ mod tests {
     #[test]
     fn rows_on_disk_are_cache_misses_until_they_are_read() {
         let dir = tempfile::tempdir().unwrap();
-        let open = || Store::open_alone(&dir.path().join("rows"), &StoreConfig::default(), None).unwrap();
+        let open = || Store::open_standalone(&dir.path().join("rows"), &StoreConfig::default(), None).unwrap();
         let store = open();
         let mut batch = Batch::default();
         batch.put(b"one", b"1");
@@ -75,30 +75,30 @@ mod tests {
         let rows = store.snapshot();
         let in_memory = rows.in_memory();
         assert_eq!(in_memory.get(b"one").unwrap().unwrap(), b"1"[..]);
-        assert_eq!((in_memory.get(b"two").unwrap(), in_memory.missed()), (None, false));
+        assert_eq!((in_memory.get(b"two").unwrap(), in_memory.needed_disk()), (None, false));
         store.flush().unwrap();
         drop((rows, store));
 
         let store = open();
         let rows = store.snapshot();
         let in_memory = rows.in_memory();
-        assert!(in_memory.get(b"one").is_err() && in_memory.missed());
+        assert!(in_memory.get(b"one").is_err() && in_memory.needed_disk());
         let in_memory = rows.in_memory();
         let many = in_memory.multi_get(&[b"one", b"two"]);
-        assert!(many.is_err() && in_memory.missed(), "{many:?}");
+        assert!(many.is_err() && in_memory.needed_disk(), "{many:?}");
         let in_memory = rows.in_memory();
-        assert!(in_memory.scan(b"a", b"z", &mut |_, _| ControlFlow::Continue(())).is_err() && in_memory.missed());
+        assert!(in_memory.scan(b"a", b"z", &mut |_, _| ControlFlow::Continue(())).is_err() && in_memory.needed_disk());
         assert_eq!(rows.get(b"one").unwrap().unwrap(), b"1"[..]);
         let in_memory = rows.in_memory();
         assert_eq!(in_memory.get(b"one").unwrap().unwrap(), b"1"[..]);
         assert_eq!(in_memory.multi_get(&[b"one", b"two"]).unwrap(), [Some(Bytes::from_static(b"1")), None]);
-        assert!(!in_memory.missed());
+        assert!(!in_memory.needed_disk());
     }
 
     #[test]
     fn only_an_ordinary_scan_leaves_rows_in_the_cache() {
         let dir = tempfile::tempdir().unwrap();
-        let store = Store::open_alone(&dir.path().join("rows"), &StoreConfig::default(), None).unwrap();
+        let store = Store::open_standalone(&dir.path().join("rows"), &StoreConfig::default(), None).unwrap();
         let mut batch = Batch::default();
         batch.put(b"one", b"1");
         store.write(batch).unwrap();

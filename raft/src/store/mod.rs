@@ -3,7 +3,7 @@
 mod applied_state;
 mod batch;
 mod budget;
-mod files;
+mod file_limits;
 mod group_dir;
 mod in_memory;
 mod options;
@@ -162,7 +162,7 @@ fn multi_get(db: &DB, mut options: ReadOptions, keys: &[&[u8]]) -> Result<Vec<Op
 }
 
 fn scan(db: &DB, mut options: ReadOptions, from: &[u8], to: &[u8], visit: Visit<'_>) -> Result<(), rocksdb::Error> {
-    let from = if from.first().is_none_or(|&b| b == 0) { applied_state::FIRST_ROW } else { from };
+    let from = if from.first().is_none_or(|&b| b == 0) { applied_state::FIRST_UNRESERVED_KEY } else { from };
     if !to.is_empty() {
         if from >= to {
             return Ok(());
@@ -183,7 +183,11 @@ fn scan(db: &DB, mut options: ReadOptions, from: &[u8], to: &[u8], visit: Visit<
 
 impl Store {
     /// Opens rows outside a node, for tests and measurements; created if absent.
-    pub fn open_alone(dir: &Path, config: &StoreConfig, filter: Option<CompactionFilter>) -> Result<Store, StoreError> {
+    pub fn open_standalone(
+        dir: &Path,
+        config: &StoreConfig,
+        filter: Option<CompactionFilter>,
+    ) -> Result<Store, StoreError> {
         Self::open(dir, &StoreResources::new(config, 1)?, filter)
     }
 
@@ -192,21 +196,22 @@ impl Store {
         store_resources: &StoreResources,
         filter: Option<CompactionFilter>,
     ) -> Result<Store, StoreError> {
-        let budget = store_resources.budget();
+        let budget = store_resources.budget_per_store();
         let db = DB::open(&store_resources.options(budget, filter)?, dir)?;
         Ok(Store { database: Database::new(db, dir, Some(budget)) })
     }
 
     /// Reads the applied state of the rows in `dir` without changing any file.
     pub(crate) fn applied_state_of(dir: &Path, store_resources: &StoreResources) -> Result<AppliedState, StoreError> {
-        let db = DB::open_for_read_only(&store_resources.options(store_resources.budget(), None)?, dir, false)?;
+        let db =
+            DB::open_for_read_only(&store_resources.options(store_resources.budget_per_store(), None)?, dir, false)?;
         Store { database: Database::new(db, dir, None) }.applied_state()
     }
 
     /// Opens rows that no node has open, read-only and without creating any file.
     pub(crate) fn open_for_reading(dir: &Path) -> Result<Store, StoreError> {
         let store_resources = StoreResources::new(&StoreConfig::default(), 1)?;
-        let mut options = store_resources.options(store_resources.budget(), None)?;
+        let mut options = store_resources.options(store_resources.budget_per_store(), None)?;
         // Without a custom logger, RocksDB creates a LOG file in the directory.
         options.set_info_logger(InfoLogger::new_callback_logger(LogLevel::Fatal, |_, _| ()));
         let db = DB::open_for_read_only(&options, dir, false)?;
@@ -253,14 +258,14 @@ impl Store {
     }
 
     /// Changes the store's budgets. Blocks.
-    pub(crate) fn resize(&self, budget: StoreBudget) -> Result<(), StoreError> {
-        budget.apply(self.db())?;
+    pub(crate) fn set_budget(&self, budget: StoreBudget) -> Result<(), StoreError> {
+        budget.apply_to_open_store(self.db())?;
         *self.database.budget.lock() = Some(budget);
         Ok(())
     }
 
     /// Returns the compaction backlog.
-    pub(crate) fn backlog(&self) -> CompactionBacklog {
+    pub(crate) fn compaction_backlog(&self) -> CompactionBacklog {
         let int_property = |property: &str| self.db().property_int_value(property).ok().flatten().unwrap_or(0);
         CompactionBacklog {
             compaction_pending_bytes: int_property("rocksdb.estimate-pending-compaction-bytes"),
@@ -269,13 +274,13 @@ impl Store {
     }
 
     /// Flushes, then hard-links the store's files into `dir`, which must not exist.
-    pub(crate) fn checkpoint(&self, dir: &Path) -> Result<(), StoreError> {
+    pub(crate) fn create_checkpoint(&self, dir: &Path) -> Result<(), StoreError> {
         Checkpoint::new(self.db())?.create_checkpoint(dir)?;
         Ok(())
     }
 
     /// Returns a future that completes when the last reader is gone and the files are closed.
-    pub(crate) fn closed(&self) -> impl Future<Output = ()> + Send + use<> {
+    pub(crate) fn wait_until_closed(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut open = self.database.open.subscribe();
         // Nothing is ever sent. The loop ends when the sender is dropped.
         async move { while open.changed().await.is_ok() {} }

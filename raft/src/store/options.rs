@@ -10,12 +10,12 @@ use rocksdb::{
 };
 
 use super::budget::StoreBudget;
-use super::files;
+use super::file_limits;
 use crate::error::{Error, StoreError};
 use crate::store::CompactionFilter;
 
 /// Most memtables per store. Small memtables fit in the CPU caches, which makes inserts cheap.
-const MEMTABLES: usize = 12;
+const MEMTABLES_MAX: usize = 12;
 /// Memtables flushed together into one file, so that compaction has no more work than with one large memtable. The
 /// others take the writes during the flush (docs/adr/0014).
 const MEMTABLES_PER_FLUSH: usize = 9;
@@ -71,9 +71,9 @@ pub(crate) struct StoreResources {
     cache: Cache,
     buffers: WriteBufferManager,
     env: Env,
-    stores: Arc<AtomicUsize>,
+    store_count: Arc<AtomicUsize>,
     /// The process's limit of open files.
-    files_max: u64,
+    process_file_limit: u64,
 }
 
 impl StoreResources {
@@ -88,36 +88,48 @@ impl StoreResources {
         env.set_low_priority_background_threads(threads);
         env.set_high_priority_background_threads(threads.div_euclid(2).max(1));
         let stores = Arc::new(AtomicUsize::new(stores));
-        Ok(StoreResources { config: config.clone(), cache, buffers, env, stores, files_max: files::raise_limit() })
+        Ok(StoreResources {
+            config: config.clone(),
+            cache,
+            buffers,
+            env,
+            store_count: stores,
+            process_file_limit: file_limits::raise_limit(),
+        })
     }
 
     /// Sets the number of stores, and returns the share of each. Open stores keep theirs until they are resized.
     pub(crate) fn set_store_count(&self, stores: usize) -> StoreBudget {
-        self.stores.store(stores, Ordering::Relaxed);
-        self.budget()
+        self.store_count.store(stores, Ordering::Relaxed);
+        self.budget_per_store()
     }
 
     /// Returns the share of one store. Its writes wait while its write buffers are full.
-    pub(super) fn budget(&self) -> StoreBudget {
-        let stores = self.stores.load(Ordering::Relaxed).max(1);
-        let memtable_bytes = (self.config.write_buffer_bytes / stores / MEMTABLES).clamp(64 << 10, MEMTABLE_BYTES_MAX);
-        StoreBudget { memtable_bytes, files: files::per_store(self.files_max, stores) }
+    pub(super) fn budget_per_store(&self) -> StoreBudget {
+        let stores = self.store_count.load(Ordering::Relaxed).max(1);
+        let memtable_bytes =
+            (self.config.write_buffer_bytes / stores / MEMTABLES_MAX).clamp(64 << 10, MEMTABLE_BYTES_MAX);
+        StoreBudget { memtable_bytes, open_files_max: file_limits::per_store(self.process_file_limit, stores) }
     }
 
     /// Returns how many files this many stores may keep open together.
     pub(crate) fn files_max_for(&self, stores: usize) -> u64 {
-        files::for_all_stores(self.files_max, stores)
+        file_limits::for_all_stores(self.process_file_limit, stores)
     }
 
     /// Returns the recommended limit of open files for this many stores, if the process has a lower one.
     pub(crate) fn recommended_file_limit(&self, stores: usize) -> Option<u64> {
-        files::recommended_limit(self.files_max, stores)
+        file_limits::recommended_limit(self.process_file_limit, stores)
     }
 
     /// Fails if the process cannot open the files that this many replicas need.
     pub(crate) fn check_file_limit(&self, replicas: usize) -> Result<(), Error> {
-        let needed = files::required_limit(replicas);
-        if self.files_max < needed { Err(Error::FileLimit { limit: self.files_max, replicas, needed }) } else { Ok(()) }
+        let needed = file_limits::required_limit(replicas);
+        if self.process_file_limit < needed {
+            Err(Error::FileLimit { limit: self.process_file_limit, replicas, needed })
+        } else {
+            Ok(())
+        }
     }
 
     /// Returns the options for one store.
@@ -146,7 +158,7 @@ impl StoreResources {
         options.set_write_buffer_manager(&self.buffers);
         budget.configure(&mut options);
         options.set_min_write_buffer_number_to_merge(i32::try_from(MEMTABLES_PER_FLUSH).expect("few"));
-        options.set_max_write_buffer_number(i32::try_from(MEMTABLES).expect("few"));
+        options.set_max_write_buffer_number(i32::try_from(MEMTABLES_MAX).expect("few"));
         options.set_memtable_whole_key_filtering(true);
         options.set_memtable_prefix_bloom_ratio(0.05);
         // Level 0 is not compressed, because its files are soon rewritten.
@@ -154,7 +166,8 @@ impl StoreResources {
         options.set_level_compaction_dynamic_level_bytes(true);
         options.set_target_file_size_base(32 << 20);
         // Each compaction of level 0 rewrites the whole next level, so wait for many files if they can all be open.
-        let has_few_files = self.files_max < 2 * files::required_limit(self.stores.load(Ordering::Relaxed));
+        let has_few_files =
+            self.process_file_limit < 2 * file_limits::required_limit(self.store_count.load(Ordering::Relaxed));
         options.set_level_zero_file_num_compaction_trigger(if has_few_files { 4 } else { 12 });
         options.set_level_zero_slowdown_writes_trigger(40);
         options.set_level_zero_stop_writes_trigger(60);

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use rocksdb::{BottommostLevelCompaction, CompactOptions};
 
-use super::applied_state::SCRUBBED;
+use super::applied_state::SCRUBBED_INDEX_KEY;
 use super::budget::set_db_option;
 use super::{Batch, ReadRows, Store};
 use crate::error::StoreError;
@@ -24,8 +24,8 @@ type KeyRange = Range<Vec<u8>>;
 impl Store {
     /// Returns the index of the entry up to which the tables have been scrubbed, or 0. It describes the files, so it
     /// differs between replicas, and travels with them in snapshots and backups.
-    pub(crate) fn scrubbed(&self) -> Result<u64, StoreError> {
-        Ok(self.get(SCRUBBED)?.and_then(|row| row.as_ref().try_into().ok()).map_or(0, u64::from_be_bytes))
+    pub(crate) fn scrubbed_index(&self) -> Result<u64, StoreError> {
+        Ok(self.get(SCRUBBED_INDEX_KEY)?.and_then(|row| row.as_ref().try_into().ok()).map_or(0, u64::from_be_bytes))
     }
 
     /// Waits until no reader needs a version that has been overwritten so far, and divides `ranges` into smaller ones
@@ -48,7 +48,7 @@ impl Store {
     }
 
     /// Rewrites all tables that have keys in this range.
-    pub(crate) fn scrub(&self, keys: &KeyRange) -> Result<(), StoreError> {
+    pub(crate) fn scrub_range(&self, keys: &KeyRange) -> Result<(), StoreError> {
         // Otherwise a table that is in the last level, or is only moved there, keeps its old versions and tombstones.
         let mut options = CompactOptions::default();
         options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
@@ -71,7 +71,7 @@ impl Store {
             set_db_option(self.db(), c"max_manifest_space_amp_pct", growth_percent)
         };
         let mut batch = Batch::default();
-        batch.inner.put(SCRUBBED, index.to_be_bytes());
+        batch.inner.put(SCRUBBED_INDEX_KEY, index.to_be_bytes());
         let written = limit_manifest(1, 0).and_then(|()| self.write(batch)).and_then(|()| self.flush());
         // RocksDB's defaults.
         limit_manifest(1 << 30, 500).and(written)
@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn a_deleted_row_leaves_every_file_and_other_tables_stay() {
         let dir = tempfile::tempdir().unwrap();
-        let store = Store::open_alone(dir.path(), &StoreConfig::default(), None).unwrap();
+        let store = Store::open_standalone(dir.path(), &StoreConfig::default(), None).unwrap();
         let write = |change: fn(&mut Batch)| {
             let mut batch = Batch::default();
             change(&mut batch);
@@ -156,7 +156,7 @@ mod tests {
         assert_eq!((holders("01033330001"), holders("Jonggak")), (2, 1), "the table, and the MANIFEST for the key");
 
         for step in store.begin_scrub(&[b"p".to_vec()..b"q".to_vec()]).unwrap() {
-            store.scrub(&step).unwrap();
+            store.scrub_range(&step).unwrap();
         }
         store.end_scrub(7).unwrap();
         let started_at = Instant::now();
@@ -164,7 +164,7 @@ mod tests {
             assert!(started_at.elapsed() < Duration::from_secs(60), "{:?}", store.unused_files());
             std::thread::yield_now();
         }
-        assert_eq!((holders("01033330001"), holders("Jonggak"), store.scrubbed().unwrap()), (0, 0, 7));
+        assert_eq!((holders("01033330001"), holders("Jonggak"), store.scrubbed_index().unwrap()), (0, 0, 7));
         assert!(unrelated.exists());
     }
 }

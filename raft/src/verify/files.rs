@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use super::{Checker, Damage, Groups};
-use crate::identity::cluster_id::{self, CONFLICT};
-use crate::identity::{counters, missing_state, offline};
+use super::{Checker, Damage, LogGroupSummaries};
+use crate::identity::cluster_id::{self, CONFLICT_FILE};
+use crate::identity::{counters, first_missing_state_path, offline};
 use crate::store::{CurrentFile, GroupDir};
 use crate::types::PARTITIONS_MAX;
 
@@ -27,12 +27,12 @@ const KNOWN_NAMES: &[&str] = &[
 impl Checker<'_> {
     pub(super) fn check_identity(&mut self) {
         let dir = self.dir;
-        match offline::owner(dir) {
-            Ok(owner) => self.summary.owner = Some((owner.cluster, owner.node, owner.partitions)),
+        match offline::read_owner(dir) {
+            Ok(owner) => self.summary.node_identity = Some((owner.cluster, owner.node, owner.partitions)),
             Err(reason) => self.report_damage(&dir.join("NODE"), reason, Damage::Identity),
         }
         // `HEARD` lists the replicas from which this node has received a message.
-        match offline::torn_heard_bytes(dir) {
+        match offline::check_heard_file(dir) {
             Ok(0) => {}
             Ok(torn) => {
                 let what =
@@ -49,9 +49,9 @@ impl Checker<'_> {
             // restore may need it.
             self.report_harmless(&dir.join(counters::FILE), reason);
         }
-        if dir.join(CONFLICT).exists() {
+        if dir.join(CONFLICT_FILE).exists() {
             let what = "another cluster counts this node as its member, so the node does not start with this data";
-            self.report_harmless(&dir.join(CONFLICT), what);
+            self.report_harmless(&dir.join(CONFLICT_FILE), what);
         }
         for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
             let name = entry.file_name();
@@ -65,11 +65,11 @@ impl Checker<'_> {
     }
 
     /// Reports a path under `state` without which a node does not start.
-    pub(super) fn check_completeness(&mut self, groups: Option<&Groups>) {
-        let Some((_, _, partitions)) = self.summary.owner else { return };
-        let groups: Vec<u32> = groups.into_iter().flat_map(Groups::keys).copied().collect();
+    pub(super) fn check_completeness(&mut self, groups: Option<&LogGroupSummaries>) {
+        let Some((_, _, partitions)) = self.summary.node_identity else { return };
+        let groups: Vec<u32> = groups.into_iter().flat_map(LogGroupSummaries::keys).copied().collect();
         // `check_current_file` reports a file that cannot be read.
-        if let Ok(Some(missing)) = missing_state(self.dir, partitions, &groups) {
+        if let Ok(Some(missing)) = first_missing_state_path(self.dir, partitions, &groups) {
             self.report_damage(&self.dir.join(missing), "is missing", Damage::Identity);
         }
     }
@@ -77,7 +77,7 @@ impl Checker<'_> {
     /// Returns the partitions that have a directory, and reports other entries under `state`.
     pub(super) fn partition_dirs(&mut self) -> Vec<(u32, GroupDir)> {
         let state = self.dir.join("state");
-        let partitions = self.summary.owner.as_ref().map(|(_, _, partitions)| *partitions);
+        let partitions = self.summary.node_identity.as_ref().map(|(_, _, partitions)| *partitions);
         let mut numbers = Vec::new();
         match fs::read_dir(&state) {
             Ok(entries) => {
@@ -100,22 +100,22 @@ impl Checker<'_> {
 
     /// Returns the partition's `CURRENT` record if it has a replica.
     pub(super) fn check_current_file(&mut self, group_dir: &GroupDir) -> Option<CurrentFile> {
-        match group_dir.read() {
+        match group_dir.read_current_file() {
             // Replica id 0 means that the replica was removed.
             Ok(current) => {
                 let rows = group_dir.all_rows_dirs();
                 if current.is_none() && !rows.is_empty() {
                     let what = "is missing, but rows directories exist: the next start would delete them";
-                    self.report_damage(&group_dir.current_file(), what, Damage::Identity);
+                    self.report_damage(&group_dir.current_file_path(), what, Damage::Identity);
                 }
-                current.filter(|current| current.replica > 0)
+                current.filter(|current| current.replica_id > 0)
             }
             Err(error) => {
                 let what = match error {
-                    crate::Error::Foreign { reason, .. } => reason,
+                    crate::Error::UnusableDirectory { reason, .. } => reason,
                     other => other.to_string(),
                 };
-                self.report_damage(&group_dir.current_file(), what, Damage::Identity);
+                self.report_damage(&group_dir.current_file_path(), what, Damage::Identity);
                 None
             }
         }
@@ -128,7 +128,7 @@ impl Checker<'_> {
         for dir in &others {
             self.report_harmless(dir, "obsolete rows: the next start deletes them");
         }
-        let incoming = group_dir.incoming_dir();
+        let incoming = group_dir.incoming_snapshot_dir();
         if incoming.exists() {
             let files = fs::read_dir(&incoming).map_or(0, |entries| entries.count());
             let what = format!(
@@ -136,9 +136,9 @@ impl Checker<'_> {
             );
             self.report_harmless(&incoming, what);
         }
-        if group_dir.outgoing_dir().exists() {
+        if group_dir.outgoing_snapshots_dir().exists() {
             self.report_harmless(
-                &group_dir.outgoing_dir(),
+                &group_dir.outgoing_snapshots_dir(),
                 "a checkpoint that was being sent: the next start deletes it",
             );
         }

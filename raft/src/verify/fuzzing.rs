@@ -3,14 +3,14 @@
 use fuzz::Target;
 
 use super::manifest;
-use crate::files::scratch::Scratch;
+use crate::files::scratch::ScratchDir;
 
 /// The bytes of a MANIFEST.
 pub const MANIFEST: Target = Target::new("raft-manifest", check).rounds(4_000);
 
 /// Returns whether the input is a valid MANIFEST, apart from a torn tail.
 fn check(input: &[u8]) -> bool {
-    let scratch = Scratch::new("manifest");
+    let scratch = ScratchDir::new("manifest");
     let dir = scratch.path();
     std::fs::write(dir.join("CURRENT"), "MANIFEST-000001\n").expect("a file can be written");
     std::fs::write(dir.join("MANIFEST-000001"), input).expect("a file can be written");
@@ -39,7 +39,7 @@ mod tests {
     fn any_manifest_is_read_or_refused() {
         let dir = tempfile::tempdir().unwrap();
         let config = StoreConfig { memory_bytes: 8 << 20, write_buffer_bytes: 1 << 20, background_threads: 1 };
-        let store = Store::open_alone(dir.path(), &config, None).unwrap();
+        let store = Store::open_standalone(dir.path(), &config, None).unwrap();
         let mut batch = Batch::default();
         batch.put(b"key", b"value");
         store.write(batch).unwrap();

@@ -8,7 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 const BLOCK_BYTES: usize = 32 << 10;
-const HEAD_BYTES: usize = 7;
+const HEADER_BYTES: usize = 7;
 /// The record types of recycled files, which have a log number after the header.
 const RECYCLABLE: std::ops::RangeInclusive<u8> = 5..=8;
 
@@ -16,12 +16,12 @@ const RECYCLABLE: std::ops::RangeInclusive<u8> = 5..=8;
 pub(super) struct FileDamage {
     pub(super) path: PathBuf,
     pub(super) offset: Option<u64>,
-    pub(super) what: String,
+    pub(super) description: String,
 }
 
 /// Checks both files. Returns the path, offset and length of the MANIFEST's torn tail, if it has one.
 pub(super) fn check(dir: &Path) -> Result<Option<(PathBuf, u64, u64)>, FileDamage> {
-    let damage = |path: &Path, offset, what: String| FileDamage { path: path.to_owned(), offset, what };
+    let damage = |path: &Path, offset, what: String| FileDamage { path: path.to_owned(), offset, description: what };
     let current = dir.join("CURRENT");
     let text = fs::read(&current).map_err(|e| damage(&current, None, format!("cannot be read: {e}")))?;
     let name = std::str::from_utf8(&text).ok().and_then(|text| text.strip_suffix('\n'));
@@ -33,7 +33,7 @@ pub(super) fn check(dir: &Path) -> Result<Option<(PathBuf, u64, u64)>, FileDamag
     let path = dir.join(name);
     let bytes =
         fs::read(&path).map_err(|e| damage(&path, None, format!("is named in CURRENT, but cannot be read: {e}")))?;
-    match records(&bytes) {
+    match check_records(&bytes) {
         Ok(end) if end == bytes.len() => Ok(None),
         Ok(end) => Ok(Some((path, end as u64, (bytes.len() - end) as u64))),
         Err((offset, what)) => Err(damage(&path, Some(offset as u64), what.to_owned())),
@@ -41,14 +41,14 @@ pub(super) fn check(dir: &Path) -> Result<Option<(PathBuf, u64, u64)>, FileDamag
 }
 
 /// Returns the offset after the last complete record. Anything beyond it was cut off by the end of the file.
-fn records(bytes: &[u8]) -> Result<usize, (usize, &'static str)> {
+fn check_records(bytes: &[u8]) -> Result<usize, (usize, &'static str)> {
     let mut at = 0;
     // A record may have several fragments, and is complete only with the last one.
-    let mut whole = 0;
+    let mut complete_records_end = 0;
     let mut is_inside_record = false;
     while at < bytes.len() {
         let block_rest = BLOCK_BYTES - at % BLOCK_BYTES;
-        if block_rest < HEAD_BYTES {
+        if block_rest < HEADER_BYTES {
             let padding = &bytes[at..bytes.len().min(at + block_rest)];
             if padding.iter().any(|byte| *byte != 0) {
                 return Err((at, "the padding at the end of a block is not zero"));
@@ -56,10 +56,10 @@ fn records(bytes: &[u8]) -> Result<usize, (usize, &'static str)> {
             at += padding.len();
             continue;
         }
-        let Some(head) = bytes.get(at..at + HEAD_BYTES) else { break };
+        let Some(head) = bytes.get(at..at + HEADER_BYTES) else { break };
         let length = usize::from(u16::from_le_bytes([head[4], head[5]]));
         let kind = head[6];
-        let size = HEAD_BYTES + length + if RECYCLABLE.contains(&kind) { 4 } else { 0 };
+        let size = HEADER_BYTES + length + if RECYCLABLE.contains(&kind) { 4 } else { 0 };
         if !(1..=8).contains(&kind) {
             return Err((at, "invalid record type"));
         }
@@ -81,11 +81,11 @@ fn records(bytes: &[u8]) -> Result<usize, (usize, &'static str)> {
         is_inside_record = !ends;
         at += size;
         if ends {
-            whole = at;
+            complete_records_end = at;
         }
     }
     // Padding after the last record belongs to it.
-    Ok(if is_inside_record || at < bytes.len() { whole } else { bytes.len() })
+    Ok(if is_inside_record || at < bytes.len() { complete_records_end } else { bytes.len() })
 }
 
 /// Masks a checksum as RocksDB does, so that data with embedded checksums can be checksummed safely.
@@ -136,21 +136,25 @@ mod tests {
     #[test]
     fn every_flipped_bit_is_reported_as_damage_or_a_torn_tail() {
         let file = [record(1, b"first"), record(2, b"second"), record(4, b"'s end"), record(1, b"third")].concat();
-        assert_eq!(records(&file), Ok(file.len()));
+        assert_eq!(check_records(&file), Ok(file.len()));
         let last = file.len() - record(1, b"third").len();
         for at in 0..file.len() {
             for bit in 0..8 {
                 let mut flipped = file.clone();
                 flipped[at] ^= 1 << bit;
                 // A length beyond the end of the file looks the same as a torn record.
-                let found = records(&flipped);
+                let found = check_records(&flipped);
                 assert!(found.is_err() || found.is_ok_and(|end| end < file.len()), "byte {at}, bit {bit}: {found:?}");
             }
         }
-        assert_eq!(records(&file[..file.len() - 1]), Ok(last));
-        assert_eq!(records(&file[..last - 1]), Ok(record(1, b"first").len()), "no half of the second record counts");
+        assert_eq!(check_records(&file[..file.len() - 1]), Ok(last));
+        assert_eq!(
+            check_records(&file[..last - 1]),
+            Ok(record(1, b"first").len()),
+            "no half of the second record counts"
+        );
         let mut zeroed = file.clone();
         zeroed[..12].fill(0);
-        assert!(records(&zeroed).is_err());
+        assert!(check_records(&zeroed).is_err());
     }
 }

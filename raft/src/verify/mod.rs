@@ -22,7 +22,7 @@ use crate::identity::offline;
 use crate::log;
 use crate::log::skipped::{self, SkippedEntries};
 use crate::store::{CurrentFile, GroupDir, Store};
-use crate::types::log_group;
+use crate::types::log_group_id;
 
 /// An irregularity in a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub struct Finding {
     /// The byte offset in the file, if known.
     pub offset: Option<u64>,
     /// A description for the operator.
-    pub what: String,
+    pub description: String,
     /// The kind of damage, or `None` if the finding is harmless because a start repairs or ignores it.
     pub damage: Option<Damage>,
 }
@@ -87,7 +87,7 @@ impl Damage {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
     /// The cluster name, node id and partition count, or `None` if they cannot be read.
-    pub owner: Option<(String, u64, u32)>,
+    pub node_identity: Option<(String, u64, u32)>,
     pub log_segments: usize,
     pub log_records: u64,
     /// Partitions that have a replica here.
@@ -105,7 +105,7 @@ pub enum Error {
     InUse(PathBuf),
     /// The directory has none of a node's files.
     #[error("{} is not a node's data directory", .0.display())]
-    Foreign(PathBuf),
+    NotADataDirectory(PathBuf),
     /// The directory cannot be read.
     #[error("cannot read {}: {source}", dir.display())]
     Io { dir: PathBuf, source: io::Error },
@@ -118,15 +118,15 @@ pub struct Partition<'a> {
     pub path: &'a Path,
     pub store: &'a Store,
     /// Index of the last entry applied; 0 before the first.
-    pub applied: u64,
+    pub applied_index: u64,
 }
 
 /// Checks `dir`. Calls `on_finding` for every finding, and `check_rows` for every store that opens. Locks the
 /// directory, so that no node starts during the check.
-pub fn directory(
+pub fn check_directory(
     dir: &Path,
     on_finding: &mut dyn FnMut(Finding),
-    rows: &mut dyn FnMut(Partition<'_>),
+    check_rows: &mut dyn FnMut(Partition<'_>),
 ) -> Result<Summary, Error> {
     let unreadable = |source| Error::Io { dir: dir.to_owned(), source };
     fs::read_dir(dir).map_err(unreadable)?;
@@ -135,20 +135,22 @@ pub fn directory(
     }
     let known = ["NODE", "HEARD", "LOCK", "log", "state"];
     if !known.iter().any(|name| dir.join(name).exists()) {
-        return Err(Error::Foreign(dir.to_owned()));
+        return Err(Error::NotADataDirectory(dir.to_owned()));
     }
-    let Some(_held) = offline::lock(dir).map_err(unreadable)? else { return Err(Error::InUse(dir.to_owned())) };
+    let Some(_held) = offline::try_lock_directory(dir).map_err(unreadable)? else {
+        return Err(Error::InUse(dir.to_owned()));
+    };
     let mut checker = Checker { dir, on_finding, summary: Summary::default() };
     checker.check_identity();
     let groups = checker.check_log();
     checker.check_completeness(groups.as_ref());
     for (number, group_dir) in checker.partition_dirs() {
-        checker.check_partition(number, &group_dir, groups.as_ref(), rows);
+        checker.check_partition(number, &group_dir, groups.as_ref(), check_rows);
     }
     Ok(checker.summary)
 }
 
-type Groups = BTreeMap<u32, log::verify::GroupSummary>;
+type LogGroupSummaries = BTreeMap<u32, log::verify::GroupSummary>;
 
 struct Checker<'a> {
     dir: &'a Path,
@@ -159,7 +161,7 @@ struct Checker<'a> {
 impl Checker<'_> {
     fn report(&mut self, path: &Path, offset: Option<u64>, what: impl Into<String>, damage: Option<Damage>) {
         let path = path.strip_prefix(self.dir).unwrap_or(path).to_owned();
-        (self.on_finding)(Finding { path, offset, what: what.into(), damage });
+        (self.on_finding)(Finding { path, offset, description: what.into(), damage });
     }
 
     fn report_damage(&mut self, path: &Path, what: impl Into<String>, damage: Damage) {
@@ -171,7 +173,7 @@ impl Checker<'_> {
     }
 
     /// Checks the log. Returns the summary of every group in it, or `None` if the log is damaged.
-    fn check_log(&mut self) -> Option<Groups> {
+    fn check_log(&mut self) -> Option<LogGroupSummaries> {
         let dir = self.dir.join("log");
         let report = match log::verify::check_log(&dir) {
             Ok(report) => report,
@@ -182,14 +184,14 @@ impl Checker<'_> {
         };
         self.summary.log_segments = report.segments;
         self.summary.log_records = report.records;
-        if let Some((path, offset, bytes)) = &report.torn {
+        if let Some((path, offset, bytes)) = &report.torn_write {
             let what = format!(
                 "the last write is torn: the next start discards these {bytes} bytes, which were never acknowledged"
             );
             self.report(path, Some(*offset), what, None);
         }
         for error in &report.damage {
-            let path = log::verify::path_of(error).unwrap_or(&dir);
+            let path = log::verify::error_path(error).unwrap_or(&dir);
             let (offset, what) = match error {
                 log::Error::Corrupt { offset, reason, .. } => (Some(*offset), reason.clone()),
                 other => (None, other.to_string()),
@@ -203,8 +205,8 @@ impl Checker<'_> {
         &mut self,
         number: u32,
         group_dir: &GroupDir,
-        groups: Option<&Groups>,
-        rows: &mut dyn FnMut(Partition<'_>),
+        groups: Option<&LogGroupSummaries>,
+        check_rows: &mut dyn FnMut(Partition<'_>),
     ) {
         let Some(current) = self.check_current_file(group_dir) else { return };
         self.summary.replicas += 1;
@@ -216,7 +218,7 @@ impl Checker<'_> {
         let has_other_rows = self.report_leftovers(group_dir, &current);
         if !dir.join("CURRENT").exists() {
             // A replica whose creation was interrupted has neither rows nor log records.
-            let empty = groups.is_some_and(|groups| !groups.contains_key(&log_group(number, current.incarnation)));
+            let empty = groups.is_some_and(|groups| !groups.contains_key(&log_group_id(number, current.incarnation)));
             if empty && !dir.exists() && !has_other_rows {
                 self.report_harmless(&dir, "there are no rows yet");
             } else {
@@ -233,7 +235,7 @@ impl Checker<'_> {
                 let applied = applied_state.applied_index();
                 self.check_against_log(number, &current, &dir, applied, groups);
                 let path = dir.strip_prefix(self.dir).unwrap_or(&dir);
-                rows(Partition { number, path, store: &store, applied });
+                check_rows(Partition { number, path, store: &store, applied_index: applied });
             }
             Err(error) => self.report_damage(&dir, format!("cannot be opened: {}", error.0), Damage::Rows),
         }
@@ -246,18 +248,21 @@ impl Checker<'_> {
         current: &CurrentFile,
         dir: &Path,
         applied: u64,
-        groups: Option<&Groups>,
+        groups: Option<&LogGroupSummaries>,
     ) {
         let Some(groups) = groups else { return };
-        match groups.get(&log_group(number, current.incarnation)) {
+        match groups.get(&log_group_id(number, current.incarnation)) {
             None if applied > 0 => {
                 let what = format!(
                     "has applied entry {applied}, but the log has no record of this replica: its votes are lost"
                 );
                 self.report_damage(dir, what, Damage::Log);
             }
-            Some(marks) if marks.purged > applied => {
-                let what = format!("has applied entry {applied}, but the log begins after entry {}", marks.purged);
+            Some(group_summary) if group_summary.purged_index > applied => {
+                let what = format!(
+                    "has applied entry {applied}, but the log begins after entry {}",
+                    group_summary.purged_index
+                );
                 self.report_damage(dir, what, Damage::Behind);
             }
             _ => {}
@@ -274,7 +279,7 @@ impl Checker<'_> {
                 );
                 self.report(&path, Some(offset), what, None);
             }
-            Err(manifest::FileDamage { path, offset, what }) => {
+            Err(manifest::FileDamage { path, offset, description: what }) => {
                 self.report(&path, offset, what, Some(Damage::Rows));
                 return false;
             }

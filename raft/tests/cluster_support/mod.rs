@@ -37,7 +37,7 @@ impl StateMachine for Counters {
             match words.as_slice() {
                 ["add", name, number] => {
                     let delta = number.parse().map_err(|_| halt("not a number"))?;
-                    batch.add(format!("counter/{name}").as_bytes(), delta);
+                    batch.add_to_counter(format!("counter/{name}").as_bytes(), delta);
                 }
                 ["big", ..] => batch.put(format!("big/{}", entry.index).as_bytes(), &entry.payload),
                 ["panic"] => panic!("as asked"),
@@ -54,16 +54,16 @@ impl StateMachine for Counters {
         Ok(replies)
     }
 
-    fn applied(&mut self, store: &Store) {
+    fn on_batch_written(&mut self, store: &Store) {
         assert_eq!(digest(store), self.digest, "what was applied is readable");
     }
 
-    fn restored(&mut self, store: &Store) -> Result<(), Halt> {
+    fn on_store_opened(&mut self, store: &Store) -> Result<(), Halt> {
         self.digest = digest(store);
         Ok(())
     }
 
-    fn flushed(&mut self, durable: &Snapshot) {
+    fn on_flushed(&mut self, durable: &Snapshot) {
         durable.get(DIGEST).expect("a durable view can be read");
     }
 }
@@ -113,7 +113,7 @@ pub fn eager() -> CheckpointConfig {
         log_bytes: 1,
         age: Duration::ZERO,
         log_bytes_max: 1 << 30,
-        follower_patience: Duration::ZERO,
+        silent_follower_timeout: Duration::ZERO,
         interval: Duration::from_millis(20),
     }
 }
@@ -149,7 +149,7 @@ impl Cluster {
 
     /// Bootstraps a placed cluster of all nodes.
     pub async fn found(&self, voters: &[Vec<u64>]) {
-        let founding = self.live().into_iter().map(|node| node.init_placed(&self.members, voters));
+        let founding = self.live().into_iter().map(|node| node.init_with_placement(&self.members, voters));
         futures::future::try_join_all(founding).await.expect("founded");
     }
 
@@ -191,8 +191,8 @@ impl Cluster {
     pub fn config(&self, at: usize) -> Config {
         let mut config = Config::new("test", self.members[at].clone(), self.dir(at));
         config.partitions = self.partitions;
-        config.balance = self.balance;
-        config.founder_wait = self.founder_wait;
+        config.balance_leaders = self.balance;
+        config.wait_before_bootstrap = self.founder_wait;
         config.snapshot_bytes_per_second = self.snapshot_bytes_per_second;
         config.checkpoints = self.checkpoints.clone();
         config.timing = Timing {
@@ -282,11 +282,11 @@ impl Cluster {
             if group.status().health != Health::Running {
                 continue;
             }
-            let mut applied = group.applied();
+            let mut applied = group.watch_applied_index();
             let reached = applied.wait_for(|applied| *applied >= index);
             let reached = tokio::time::timeout(LIMIT, reached).await;
             reached
-                .unwrap_or_else(|_| panic!("node {} applied {}", node.id(), *group.applied().borrow()))
+                .unwrap_or_else(|_| panic!("node {} applied {}", node.id(), *group.watch_applied_index().borrow()))
                 .expect("open");
             digests.insert(digest(&group.store().expect("open")));
         }

@@ -26,7 +26,7 @@ pub const COMMIT_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A group that has sent no commit index for this long does not wait for the beat. So a rare change, such as one of
 /// settings, reaches the followers at once.
-pub const QUIET_FOR: Duration = Duration::from_millis(500);
+pub const SEND_AT_ONCE_AFTER_IDLE: Duration = Duration::from_millis(500);
 
 /// The times at which a node sends commit indexes to one peer. Clones share them.
 #[derive(Clone)]
@@ -38,7 +38,7 @@ type LatestBeat<C> = (PlannedBeat<C>, oneshot::Sender<()>);
 #[derive(Clone)]
 struct PlannedBeat<C: RaftTypeConfig> {
     at: InstantOf<C>,
-    hurried: Shared<oneshot::Receiver<()>>,
+    send_now_signal: Shared<oneshot::Receiver<()>>,
 }
 
 impl<C: RaftTypeConfig> Default for CommitBeat<C> {
@@ -49,7 +49,7 @@ impl<C: RaftTypeConfig> Default for CommitBeat<C> {
 
 impl<C: RaftTypeConfig> CommitBeat<C> {
     /// Sends the waiting commit indexes at once, because a read on the peer waits for them.
-    pub fn hurry(&self) {
+    pub fn send_now(&self) {
         self.0.lock().take();
     }
 
@@ -63,7 +63,7 @@ impl<C: RaftTypeConfig> CommitBeat<C> {
             None => now,
         };
         let (hurry, hurried) = oneshot::channel();
-        latest.insert((PlannedBeat { at, hurried: hurried.shared() }, hurry)).0.clone()
+        latest.insert((PlannedBeat { at, send_now_signal: hurried.shared() }, hurry)).0.clone()
     }
 }
 
@@ -71,9 +71,9 @@ struct CommitBatcher<C: RaftTypeConfig, S> {
     appends: S,
     beat: CommitBeat<C>,
     /// The commit index of the previous append, and when it was first sent.
-    sent: Option<(Option<LogIdOf<C>>, InstantOf<C>)>,
+    last_sent_commit: Option<(Option<LogIdOf<C>>, InstantOf<C>)>,
     /// The beat on which a newer commit index is sent.
-    due: Option<PlannedBeat<C>>,
+    pending_beat: Option<PlannedBeat<C>>,
 }
 
 /// Holds each empty append until the next beat, and drops it if another append follows first. The reply to the later
@@ -86,7 +86,7 @@ where
     S: Stream<Item = AppendEntriesRequest<C>> + Send + Unpin + 'static,
 {
     // openraft's stream panics if it is polled after its end, which would happen when the last append is delayed.
-    let batcher = CommitBatcher { appends: appends.fuse(), beat, sent: None, due: None };
+    let batcher = CommitBatcher { appends: appends.fuse(), beat, last_sent_commit: None, pending_beat: None };
     Box::pin(stream::unfold(batcher, |mut batcher| async move {
         let append = batcher.next().await?;
         Some((append, batcher))
@@ -100,14 +100,15 @@ where
 {
     async fn next(&mut self) -> Option<AppendEntriesRequest<C>> {
         let mut append = self.appends.next().await?;
-        let Some((sent_commit, sent_at)) = self.sent.clone() else { return Some(self.record_sent(append)) };
+        let Some((sent_commit, sent_at)) = self.last_sent_commit.clone() else { return Some(self.record_sent(append)) };
         if !append.entries.is_empty() && append.leader_commit == sent_commit {
             return Some(append);
         }
-        if C::now() >= sent_at + QUIET_FOR {
+        if C::now() >= sent_at + SEND_AT_ONCE_AFTER_IDLE {
             return Some(self.record_sent(append));
         }
-        let PlannedBeat { at, mut hurried } = self.due.get_or_insert_with(|| self.beat.next()).clone();
+        let PlannedBeat { at, send_now_signal: mut hurried } =
+            self.pending_beat.get_or_insert_with(|| self.beat.next()).clone();
         while append.entries.is_empty() {
             let wait = at.saturating_duration_since(C::now());
             match C::select3(self.appends.next(), &mut hurried, C::sleep(wait)).await {
@@ -125,8 +126,8 @@ where
     }
 
     fn record_sent(&mut self, append: AppendEntriesRequest<C>) -> AppendEntriesRequest<C> {
-        self.sent = Some((append.leader_commit.clone(), C::now()));
-        self.due = None;
+        self.last_sent_commit = Some((append.leader_commit.clone(), C::now()));
+        self.pending_beat = None;
         append
     }
 }

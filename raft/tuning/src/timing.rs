@@ -39,7 +39,7 @@ impl Timing {
     ///
     /// This is half of `election_max`, because openraft adds a random election timeout to a lease that equals the
     /// longest such timeout.
-    pub fn lease(&self) -> Duration {
+    pub fn follower_lease(&self) -> Duration {
         self.election_max / 2
     }
 
@@ -47,7 +47,7 @@ impl Timing {
     /// than the [`follower_lease`](Self::follower_lease), so that the followers' clocks may run up to 50% faster than
     /// the leader's.
     pub fn leader_lease(&self) -> Duration {
-        self.lease() * 2 / 3
+        self.follower_lease() * 2 / 3
     }
 
     /// Returns the longest round trip with which a leader can work. An acknowledgement counts from when its request was
@@ -57,7 +57,7 @@ impl Timing {
     }
 
     /// Returns the longest silence that a follower allows a leader that has been busy.
-    pub fn patience_max(&self) -> Duration {
+    pub fn leader_silence_max(&self) -> Duration {
         self.election_max * 3
     }
 }
@@ -70,8 +70,8 @@ pub fn raft_config(cluster: &str, timing: &Timing, heartbeat_interval: Duration)
         heartbeat_interval: ms(heartbeat_interval),
         heartbeat_min_interval: Some(ms(heartbeat_interval)),
         // Both count from the end of the lease, whose length is `election_timeout_max`.
-        election_timeout_min: ms(timing.election_min - timing.lease()),
-        election_timeout_max: ms(timing.lease()),
+        election_timeout_min: ms(timing.election_min - timing.follower_lease()),
+        election_timeout_max: ms(timing.follower_lease()),
         enable_pre_vote: Some(true),
         // A restarted leader has lost its unsynced entries, its lease and its read positions, so it must be elected
         // again.

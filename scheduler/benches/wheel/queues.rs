@@ -63,7 +63,7 @@ impl Counts {
     }
 
     fn split_all(&mut self) {
-        while let Some(split) = self.wheel.splits_owed().next() {
+        while let Some(split) = self.wheel.slots_to_split().next() {
             assert!(self.wheel.begin_split(split));
             let (from, to) = (split.from.as_millis(), split.to.as_millis());
             let drift = if split.level == Level::Hour {
@@ -119,10 +119,10 @@ impl Queue for Counts {
     fn advance(&mut self, to: u64, fired: &mut Vec<u32>) -> Duration {
         let start = clock::now();
         while let Some(next) = self.wheel.next_due(self.wheel.now())
-            && next.wake.as_millis() <= to
+            && next.wake_at.as_millis() <= to
         {
             black_box(&next.lanes);
-            if self.wheel.advance(next.wake) > 0 {
+            if self.wheel.advance(next.wake_at) > 0 {
                 self.split_all();
             }
         }

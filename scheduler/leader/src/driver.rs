@@ -35,10 +35,10 @@ pub struct Proposal {
 }
 
 impl Proposal {
-    pub fn of(ticket: ProposalTicket, command: &Kind) -> Proposal {
+    pub fn new(ticket: ProposalTicket, command: &Kind) -> Proposal {
         // These commands end no trigger, so they must not cause floors to be raised again.
         let may_end_triggers =
-            !matches!(command, Kind::RaiseFloor(_) | Kind::Clear(_) | Kind::Release(_) | Kind::SetShare(_));
+            !matches!(command, Kind::RaiseFloor(_) | Kind::ClearCompleted(_) | Kind::Release(_) | Kind::SetShare(_));
         Proposal { ticket, may_end_triggers }
     }
 }
@@ -50,7 +50,7 @@ pub struct Driver {
     /// Public for the calls about executors' streams and polls, which need nothing from the driver.
     pub dispatcher: Dispatcher,
     known_topics: BTreeSet<TopicId>,
-    floors_at: Option<Duration>,
+    raise_floors_at: Option<Duration>,
     /// The time beyond which `raise_floors_at` is not postponed.
     floors_deadline: Duration,
     last_raised_at: Option<Duration>,
@@ -65,7 +65,7 @@ impl Driver {
         Driver {
             dispatcher,
             known_topics: BTreeSet::new(),
-            floors_at: Some(floors_deadline),
+            raise_floors_at: Some(floors_deadline),
             floors_deadline,
             last_raised_at: None,
         }
@@ -74,7 +74,7 @@ impl Driver {
     /// Starts from the replica's current watermark and topics. Entries applied earlier need not be passed in, because
     /// the dispatcher reads their rows.
     pub fn begin(&mut self, now: Now, watermark: Timestamp, topics: impl IntoIterator<Item = record::Topic>) {
-        self.dispatcher.advance(watermark, []);
+        self.dispatcher.advance_watermark(watermark, []);
         topics.into_iter().for_each(|topic| self.set_topic(now, topic));
     }
 
@@ -88,10 +88,10 @@ impl Driver {
     ) -> Result<(), StoreError> {
         // Skip an entry that only stored future triggers: it has fired nothing, and may be passed in long after it was
         // applied.
-        if !entry.can_wait() {
-            self.dispatcher.entry_decided(now, entry.index, entry.watermark);
+        if !entry.only_stores_future_triggers() {
+            self.dispatcher.record_commit_time(now, entry.index, entry.watermark);
         }
-        let AppliedEntry { watermark, lanes, effects, .. } = entry;
+        let AppliedEntry { watermark, newly_due_lanes: lanes, effects, .. } = entry;
         let changed_topics = effects.iter().filter_map(|effect| match effect {
             Effect::LaneChanged { lane } => Some(lane.topic()),
             Effect::Inserted { lane, .. } if !self.known_topics.contains(&lane.topic()) => Some(lane.topic()),
@@ -103,35 +103,35 @@ impl Driver {
                 self.set_topic(now, topic);
             }
         }
-        self.dispatcher.advance(watermark, lanes);
-        self.dispatcher.effects(now, &effects);
+        self.dispatcher.advance_watermark(watermark, lanes);
+        self.dispatcher.handle_effects(now, &effects);
         Ok(())
     }
 
     /// Passes the result of a proposal to the dispatcher. Call it after [`handle_entry`](Self::handle_entry) for the
     /// entry that contained the proposal.
-    pub fn decided(&mut self, now: Now, elapsed: Duration, proposal: Proposal, decision: Decision) {
+    pub fn handle_proposal_result(&mut self, now: Now, elapsed: Duration, proposal: Proposal, decision: Decision) {
         if proposal.may_end_triggers {
-            if self.floors_at.is_none() {
+            if self.raise_floors_at.is_none() {
                 self.floors_deadline = elapsed + FLOORS_INTERVAL;
             }
             let soon = self.floors_deadline.min(elapsed + FLOORS_QUIET_TIME);
-            self.floors_at =
+            self.raise_floors_at =
                 Some(self.last_raised_at.map_or(soon, |last_raised_at| soon.max(last_raised_at + FLOORS_INTERVAL)));
         }
-        self.dispatcher.decided(now, proposal.ticket, decision);
+        self.dispatcher.handle_decision(now, proposal.ticket, decision);
     }
 
     /// Returns when to call [`raise_floors_if_due`](Self::raise_floors_if_due) next.
-    pub fn floors_at(&self) -> Option<Duration> {
-        self.floors_at
+    pub fn raise_floors_at(&self) -> Option<Duration> {
+        self.raise_floors_at
     }
 
     /// Passes the feature level in force to the dispatcher, and makes it raise floors if the timer has expired.
-    pub fn raise_floors(&mut self, elapsed: Duration, level: u32) {
-        self.dispatcher.set_level(level);
-        if self.floors_at.is_some_and(|at| at <= elapsed) {
-            self.floors_at = None;
+    pub fn raise_floors_if_due(&mut self, elapsed: Duration, feature_level: u32) {
+        self.dispatcher.set_feature_level(feature_level);
+        if self.raise_floors_at.is_some_and(|at| at <= elapsed) {
+            self.raise_floors_at = None;
             self.last_raised_at = Some(elapsed);
             self.dispatcher.raise_floors();
         }
@@ -139,7 +139,7 @@ impl Driver {
 
     /// Extends the leases of an executor that has no stream, and adopts those from an earlier term. With `not_started`,
     /// they are adopted as offers: deliveries that the executor must still claim before it runs them.
-    pub fn extend_by_call(
+    pub fn extend_leases_without_stream(
         &mut self,
         now: Now,
         executor: Arc<str>,
@@ -148,20 +148,20 @@ impl Driver {
         not_started: bool,
         rows: &dyn Read,
     ) -> Result<ExtendResult, StoreError> {
-        let mut result = self.dispatcher.extend(now, leases);
+        let mut result = self.dispatcher.extend_leases(now, leases);
         if !result.lost.is_empty() {
             // A session without topics can adopt leases, but receives no deliveries.
             let hello = Hello {
                 executor,
                 namespace,
                 in_flight_max: 1,
-                held: result.lost.clone(),
-                poll: true,
+                held_leases: result.lost.clone(),
+                is_poll: true,
                 accepts_offers: not_started,
                 ..Hello::default()
             };
-            let welcome = self.dispatcher.open(now, hello, &StoreRows(rows))?;
-            self.dispatcher.close(welcome.session);
+            let welcome = self.dispatcher.open_session(now, hello, &StoreRows(rows))?;
+            self.dispatcher.close_session(welcome.session);
             result.lost.retain(|lease| !welcome.adopted.contains(lease));
             result.extended.extend(welcome.adopted);
         }
@@ -173,7 +173,7 @@ impl Driver {
     /// A concurrency limit may still count [leases of an earlier leader](Dispatcher::has_unknown_leases) that no
     /// executor has presented. In that case, call this before reporting the outcomes, so that they free their
     /// concurrency slots.
-    pub fn adopt_reported(
+    pub fn adopt_reported_leases(
         &mut self,
         now: Now,
         executor: &Arc<str>,
@@ -185,23 +185,31 @@ impl Driver {
             // reused its concurrency slot already.
             let started = outcomes.iter().filter(|outcome| !matches!(outcome.result, WorkResult::Release { .. }));
             let leases = started.map(|outcome| outcome.lease.clone()).collect();
-            self.extend_by_call(now, executor.clone(), outcomes[0].lease.namespace.clone(), leases, false, rows)?;
+            self.extend_leases_without_stream(
+                now,
+                executor.clone(),
+                outcomes[0].lease.namespace.clone(),
+                leases,
+                false,
+                rows,
+            )?;
         }
         Ok(())
     }
 
     fn set_topic(&mut self, now: Now, topic: record::Topic) {
         let id = topic.id;
-        let lanes = topic.lanes;
+        let lanes = topic.lane_marks;
         let settings = topic.settings_in_force();
         self.known_topics.insert(id);
         self.dispatcher
             .set_topic(now, Topic { id, namespace: topic.namespace.into(), name: topic.name.into(), settings });
         self.dispatcher.set_share(now, id, topic.version, topic.share.as_deref());
-        self.dispatcher.set_lease_history(id, topic.former_leases);
-        for class in Class::DELIVERED {
+        self.dispatcher.set_lease_history(id, topic.former_lease_durations);
+        for class in Class::DELIVERABLE {
             let marks = lanes[class as usize];
-            self.dispatcher.set_lane(LaneId::new(id, class), Marks { floor: marks.floor, released: marks.released });
+            self.dispatcher
+                .set_lane_marks(LaneId::new(id, class), Marks { floor: marks.floor, released: marks.released });
         }
     }
 }
@@ -215,14 +223,14 @@ mod tests {
     /// Fails if floors are raised in the middle of a burst, or if endless work postpones that for ever.
     #[test]
     fn work_postpones_the_raising_of_floors_up_to_a_limit() {
-        let now = Now { time: Timestamp::MIN, up: Uptime::default() };
+        let now = Now { time: Timestamp::MIN, uptime: Uptime::default() };
         let term = Term { epoch: 0, term: 1, first_index: 1, watermark: Timestamp::MIN };
         let mut driver = Driver::new(Config::default(), term, now, Duration::ZERO);
-        driver.raise_floors(FLOORS_QUIET_TIME, 0);
+        driver.raise_floors_if_due(FLOORS_QUIET_TIME, 0);
         let mut end_at = |ms: u64| {
             let proposal = Proposal { ticket: ProposalTicket(1), may_end_triggers: true };
-            driver.decided(now, Duration::from_millis(ms), proposal, Decision::Again);
-            driver.floors_at().map(|at| at.as_millis())
+            driver.handle_proposal_result(now, Duration::from_millis(ms), proposal, Decision::ProposeAgain);
+            driver.raise_floors_at().map(|at| at.as_millis())
         };
         assert_eq!([60_000, 60_200, 69_900].map(&mut end_at), [60_300, 60_500, 70_000].map(Some));
     }

@@ -5,14 +5,14 @@
 
 use std::sync::Arc;
 
+use scheduler::injected_bugs::{self, Bug};
 use scheduler::lane::{Class, LaneId, Position};
 use scheduler::machine::Applied;
-use scheduler::planted::{self, Bug};
 use scheduler::read;
 use scheduler::reply::Effect;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
-use scheduler::wheel::{Drift, Level, Split, Wheel};
+use scheduler::wheel::{CountDrift, Level, SlotRange, Wheel};
 
 /// Maximum number of millisecond slots inspected when time advances. Beyond that, every lane with pending triggers is
 /// assumed to have new due triggers.
@@ -24,19 +24,19 @@ pub struct AppliedEntry {
     pub index: u64,
     pub watermark: Timestamp,
     /// Lanes in which triggers became due. May include other lanes too.
-    pub lanes: Vec<LaneId>,
+    pub newly_due_lanes: Vec<LaneId>,
     /// The entry's effects, except those that concern only the wheel and watchers.
     pub effects: Vec<Effect>,
 }
 
 impl AppliedEntry {
     /// Returns whether the entry gives the dispatcher nothing to do, because it only stored triggers for later.
-    pub fn can_wait(&self) -> bool {
+    pub fn only_stores_future_triggers(&self) -> bool {
         let is_for_later = |effect: &Effect| match *effect {
             Effect::Inserted { lane, position } => is_pending(lane, position, self.watermark),
             _ => false,
         };
-        self.lanes.is_empty() && self.effects.iter().all(is_for_later)
+        self.newly_due_lanes.is_empty() && self.effects.iter().all(is_for_later)
     }
 }
 
@@ -57,7 +57,7 @@ pub type DueCounts = Vec<(LaneId, Timestamp, i64)>;
 /// A coarse slot of the wheel whose rows must be counted.
 #[derive(Clone, Copy, Debug)]
 pub struct SplitTask {
-    pub split: Split,
+    pub split: SlotRange,
     /// The value of `DueTracker::rebuild_count` when the split began.
     rebuild_count: u64,
 }
@@ -79,7 +79,7 @@ impl Default for DueTracker {
 
 impl DueTracker {
     /// Rebuilds the wheel from the rows, after a start or after installing a snapshot.
-    pub fn restore(&mut self, rows: &dyn Read) -> Result<(), StoreError> {
+    pub fn rebuild_from_rows(&mut self, rows: &dyn Read) -> Result<(), StoreError> {
         let meta = read::meta(rows)?;
         let mut wheel = Wheel::new(meta.watermark());
         for row in read::minute_counts(rows)? {
@@ -119,7 +119,7 @@ impl DueTracker {
                 }
                 None
             }
-            Effect::Changed { namespace, id } => {
+            Effect::NotifyWatchers { namespace, id } => {
                 on_change(namespace, id);
                 None
             }
@@ -127,26 +127,26 @@ impl DueTracker {
         };
         // This reuses the memory of the list.
         let effects: Vec<Effect> = applied.effects.into_iter().filter_map(for_dispatcher).collect();
-        AppliedEntry { index: applied.index, watermark: applied.watermark, lanes, effects }
+        AppliedEntry { index: applied.index, watermark: applied.watermark, newly_due_lanes: lanes, effects }
     }
 
     /// Returns when an entry is needed to advance the watermark.
-    pub fn next_entry(&self) -> NextEntry {
+    pub fn next_entry_needed(&self) -> NextEntry {
         if self.has_unfinished_work {
             return NextEntry::Soon;
         }
         match self.wheel.next_due(self.wheel.now()) {
             None => NextEntry::Never,
-            Some(next) if next.exact => NextEntry::At(next.at),
+            Some(next) if next.is_exact => NextEntry::At(next.at),
             // The next triggers are in a coarse slot. The wheel must advance to this time to split it.
-            Some(next) => NextEntry::At(next.wake),
+            Some(next) => NextEntry::At(next.wake_at),
         }
     }
 
     /// Begins all pending splits. The caller must count each one in a snapshot of the current rows, and then call
     /// [`finish_split`](Self::finish_split).
     pub fn begin_splits(&mut self) -> Vec<SplitTask> {
-        let splits: Vec<Split> = self.wheel.splits_owed().collect();
+        let splits: Vec<SlotRange> = self.wheel.slots_to_split().collect();
         let begun = splits.into_iter().filter(|split| self.wheel.begin_split(*split));
         begun.map(|split| SplitTask { split, rebuild_count: self.rebuild_count }).collect()
     }
@@ -155,8 +155,8 @@ impl DueTracker {
     ///
     /// Returns `None` and does nothing if the wheel was rebuilt meanwhile. The new wheel may be splitting the same
     /// slot, but from different rows.
-    pub fn finish_split(&mut self, task: SplitTask, counts: DueCounts) -> Option<Drift> {
-        let is_current = task.rebuild_count == self.rebuild_count || planted::is(Bug::CountsForNextWheel);
+    pub fn finish_split(&mut self, task: SplitTask, counts: DueCounts) -> Option<CountDrift> {
+        let is_current = task.rebuild_count == self.rebuild_count || injected_bugs::is_enabled(Bug::CountsForNextWheel);
         is_current.then(|| self.wheel.finish_split(task.split, counts))
     }
 
@@ -165,7 +165,7 @@ impl DueTracker {
         let mut lanes = Vec::new();
         for inspected_slots in 0.. {
             let Some(next) = self.wheel.next_due(self.wheel.now()).filter(|next| next.at <= watermark) else { break };
-            if !next.exact || inspected_slots == INSPECTED_SLOTS_MAX {
+            if !next.is_exact || inspected_slots == INSPECTED_SLOTS_MAX {
                 lanes.extend(self.wheel.pending_by_lane().iter().map(|(lane, _)| lane));
                 break;
             }
@@ -173,7 +173,7 @@ impl DueTracker {
             self.wheel.advance(next.at);
         }
         self.wheel.advance(watermark);
-        lanes.retain(|lane| lane.class().is_delivered());
+        lanes.retain(|lane| lane.class().is_deliverable());
         lanes.sort_unstable();
         lanes.dedup();
         lanes
@@ -182,14 +182,14 @@ impl DueTracker {
 
 impl SplitTask {
     /// Counts the slot. `rows` must be the snapshot that was taken when the split began.
-    pub fn count(&self, rows: &dyn Read) -> Result<DueCounts, StoreError> {
-        let Split { level, from, to, .. } = self.split;
+    pub fn count_due_triggers(&self, rows: &dyn Read) -> Result<DueCounts, StoreError> {
+        let SlotRange { level, from, to, .. } = self.split;
         Ok(if level == Level::Hour {
             // Apply maintains a counter per minute, so no scan of triggers is needed.
             let minutes = read::minute_counts_between(rows, from, to)?.into_iter();
             minutes.map(|row| (row.lane, row.minute, signed(row.count))).collect()
         } else {
-            let dues = read::count_pending_dues(rows, from, to)?.into_iter();
+            let dues = read::count_pending_by_due_time(rows, from, to)?.into_iter();
             dues.map(|(due, lane, count)| (lane, due, signed(count))).collect()
         })
     }
@@ -231,10 +231,10 @@ mod tests {
     fn stored_follow_ups_are_owed_after_a_restart() {
         let mut rows = MemoryStore::default();
         let mut dues = DueTracker::default();
-        let meta = scheduler::record::Meta { follow_ups_end: 1, ..scheduler::record::Meta::first() };
+        let meta = scheduler::record::Meta { follow_ups_end: 1, ..scheduler::record::Meta::initial() };
         rows.write(vec![Write::Put { key: keys::meta().to_vec(), value: meta.to_value() }]);
-        dues.restore(&rows).expect("readable");
-        assert_eq!(dues.next_entry(), NextEntry::Soon);
+        dues.rebuild_from_rows(&rows).expect("readable");
+        assert_eq!(dues.next_entry_needed(), NextEntry::Soon);
     }
 
     /// A snapshot replaces the rows while a slot is being counted. Fails if `finish_split` does not check which wheel
@@ -246,7 +246,7 @@ mod tests {
         rows.write(vec![Write::Add { key: keys::minute_counter(Timestamp::MIN, lane).to_vec(), delta: 2 }]);
         let mut dues = DueTracker::default();
         let [before, now] = [(); 2].map(|()| {
-            dues.restore(&rows).expect("readable");
+            dues.rebuild_from_rows(&rows).expect("readable");
             dues.begin_splits()[0]
         });
         assert_eq!(before.split, now.split);
@@ -255,6 +255,6 @@ mod tests {
         assert!(dues.begin_splits().is_empty(), "the count is still under way");
         assert!(dues.finish_split(now, vec![(lane, DUE, 2)]).is_some_and(|drift| drift.0.is_empty()));
         assert_eq!(dues.wheel().pending(), 2);
-        assert!(matches!(dues.next_entry(), NextEntry::At(at) if at <= DUE), "{:?}", dues.next_entry());
+        assert!(matches!(dues.next_entry_needed(), NextEntry::At(at) if at <= DUE), "{:?}", dues.next_entry_needed());
     }
 }

@@ -12,17 +12,17 @@ const BUSINESS_GENERATIONS: usize = 8;
 
 /// Returns how many of the entry's generation numbers the command may need. A command that can create a dead letter
 /// notifies the business domain, which may schedule triggers in response.
-fn generations(kind: &Kind) -> usize {
+fn generations_needed(kind: &Kind) -> usize {
     match kind {
         Kind::Business(_) | Kind::Retry(_) | Kind::Fail(_) | Kind::Skip(_) => BUSINESS_GENERATIONS,
-        Kind::Complete(command) if !command.business.is_empty() => BUSINESS_GENERATIONS,
+        Kind::Complete(command) if !command.business_command.is_empty() => BUSINESS_GENERATIONS,
         Kind::Transact(command) => command.operations.len().max(1),
         _ => 1,
     }
 }
 
 /// Returns whether the command has a due time relative to the time of its entry.
-fn is_relative(kind: &Kind) -> bool {
+fn has_relative_due_time(kind: &Kind) -> bool {
     match kind {
         Kind::Schedule(command) => matches!(command.when, Some(When::After(_))),
         Kind::Reschedule(command) => matches!(command.when, Some(When::After(_))),
@@ -41,8 +41,8 @@ pub struct Commands {
     /// Each command encoded as a field of the entry, with tag and length.
     encoded: Vec<u8>,
     count: usize,
-    generations: usize,
-    is_relative: bool,
+    reserved_generations: usize,
+    has_relative_due_time: bool,
 }
 
 impl Commands {
@@ -50,14 +50,14 @@ impl Commands {
     pub fn of(kind: Kind) -> Commands {
         let mut commands = Commands::default();
         // The size limit does not apply to the first command.
-        commands.push(&Command { kind: Some(kind) }, 0);
+        commands.try_push(&Command { kind: Some(kind) }, 0);
         commands
     }
 
     /// Reserves generation numbers for further triggers that the commands may schedule.
     #[must_use]
-    pub fn with_room_for(self, triggers: usize) -> Commands {
-        Commands { generations: self.generations + triggers, ..self }
+    pub fn with_room_for_triggers(self, triggers: usize) -> Commands {
+        Commands { reserved_generations: self.reserved_generations + triggers, ..self }
     }
 
     /// Adds a command. Returns false if it would exceed `bytes_max` or the generation numbers of one entry. The first
@@ -65,14 +65,14 @@ impl Commands {
     ///
     /// Also returns false if relative and absolute due times would be mixed. While the leader does not trust its clock,
     /// it rejects relative due times, and with them all commands in the same `Commands`.
-    pub fn push(&mut self, command: &Command, bytes_max: usize) -> bool {
+    pub fn try_push(&mut self, command: &Command, bytes_max: usize) -> bool {
         let (generations, is_relative) =
-            command.kind.as_ref().map_or((1, false), |kind| (generations(kind), is_relative(kind)));
+            command.kind.as_ref().map_or((1, false), |kind| (generations_needed(kind), has_relative_due_time(kind)));
         let length = command.encoded_len();
         let bytes = 1 + prost::length_delimiter_len(length) + length;
-        let fits =
-            self.bytes() + bytes <= bytes_max && self.generations + generations <= Generation::COMMANDS_PER_ENTRY_MAX;
-        if self.count > 0 && !(fits && is_relative == self.is_relative) {
+        let fits = self.bytes() + bytes <= bytes_max
+            && self.reserved_generations + generations <= Generation::COMMANDS_PER_ENTRY_MAX;
+        if self.count > 0 && !(fits && is_relative == self.has_relative_due_time) {
             return false;
         }
         self.encoded.reserve(bytes);
@@ -81,8 +81,8 @@ impl Commands {
         prost::encoding::encode_varint(length as u64, &mut self.encoded);
         command.encode_raw(&mut self.encoded);
         self.count += 1;
-        self.generations += generations;
-        self.is_relative = is_relative;
+        self.reserved_generations += generations;
+        self.has_relative_due_time = is_relative;
         true
     }
 
@@ -91,8 +91,8 @@ impl Commands {
     pub fn append(&mut self, other: Commands) {
         self.encoded.extend(other.encoded);
         self.count += other.count;
-        self.generations += other.generations;
-        self.is_relative |= other.is_relative;
+        self.reserved_generations += other.reserved_generations;
+        self.has_relative_due_time |= other.has_relative_due_time;
     }
 
     pub fn count(&self) -> usize {
@@ -105,25 +105,25 @@ impl Commands {
     }
 
     /// Returns whether their due times are relative to the time of their entry.
-    pub fn is_relative(&self) -> bool {
-        self.is_relative
+    pub fn has_relative_due_time(&self) -> bool {
+        self.has_relative_due_time
     }
 
     /// Returns how many of the entry's generation numbers they may need.
-    pub(crate) fn generations(&self) -> usize {
-        self.generations
+    pub(crate) fn reserved_generations(&self) -> usize {
+        self.reserved_generations
     }
 }
 
 /// Encodes an entry. The bytes are identical to prost's encoding of [`scheduler::command::Entry`].
-pub fn encode<'a>(time: Timestamp, commands: impl Iterator<Item = &'a Commands> + Clone, level: u32) -> Bytes {
+pub fn encode<'a>(time: Timestamp, commands: impl Iterator<Item = &'a Commands> + Clone, feature_level: u32) -> Bytes {
     let bytes: usize = commands.clone().map(Commands::bytes).sum();
     let mut payload = Vec::with_capacity(bytes + 24);
     prost::encoding::uint64::encode(1, &time.as_millis(), &mut payload);
     for part in commands {
         payload.extend_from_slice(&part.encoded);
     }
-    prost::encoding::uint32::encode(3, &level, &mut payload);
+    prost::encoding::uint32::encode(3, &feature_level, &mut payload);
     payload.into()
 }
 
@@ -142,27 +142,27 @@ mod tests {
         let cancel = Kind::Cancel(Cancel { id: "a".into(), ..Default::default() });
         let all = vec![Command { kind: Some(cancel.clone()) }, schedule(When::At(1)), schedule(When::At(2))];
         let mut two = Commands::default();
-        assert!(all[1..].iter().all(|command| two.push(command, 1_024)));
+        assert!(all[1..].iter().all(|command| two.try_push(command, 1_024)));
         let written = encode(Timestamp::from_millis(5), [&Commands::of(cancel), &two].into_iter(), 3);
-        assert_eq!(written, Entry { time: 5, commands: all, level: 3 }.encode_to_vec());
+        assert_eq!(written, Entry { time: 5, commands: all, feature_level: 3 }.encode_to_vec());
     }
 
     #[test]
     fn reserved_room_is_not_given_to_other_commands() {
-        let mut commands = Commands::of(schedule(When::At(1)).kind.unwrap()).with_room_for(400);
-        while commands.push(&schedule(When::At(1)), usize::MAX) {}
+        let mut commands = Commands::of(schedule(When::At(1)).kind.unwrap()).with_room_for_triggers(400);
+        while commands.try_push(&schedule(When::At(1)), usize::MAX) {}
         assert_eq!(commands.count(), Generation::COMMANDS_PER_ENTRY_MAX - 400);
     }
 
     #[test]
     fn commands_join_while_they_fit_and_count_time_alike() {
         let mut commands = Commands::default();
-        assert!(commands.push(&schedule(When::At(1)), 0), "the first always fits");
+        assert!(commands.try_push(&schedule(When::At(1)), 0), "the first always fits");
         let one = commands.bytes();
-        assert!(!commands.push(&schedule(When::At(1)), 2 * one - 1));
-        assert!(!commands.push(&schedule(When::After(1)), usize::MAX));
-        assert!(commands.push(&schedule(When::At(1)), 2 * one));
-        while commands.push(&schedule(When::At(1)), usize::MAX) {}
+        assert!(!commands.try_push(&schedule(When::At(1)), 2 * one - 1));
+        assert!(!commands.try_push(&schedule(When::After(1)), usize::MAX));
+        assert!(commands.try_push(&schedule(When::At(1)), 2 * one));
+        while commands.try_push(&schedule(When::At(1)), usize::MAX) {}
         assert_eq!(commands.count(), Generation::COMMANDS_PER_ENTRY_MAX);
     }
 }

@@ -32,14 +32,14 @@ impl RowSource for StoreRows<'_> {
         Ok(positions.last().map(|last| (*last, positions.len())))
     }
 
-    fn locate(&self, namespace: &str, held: &[(&str, Generation)]) -> Result<Vec<Option<RowLocation>>, StoreError> {
-        let mut located = vec![None; held.len()];
-        read::held_rows(self.0, namespace, held, |number, row| {
-            located[number] = Some(RowLocation {
+    fn locate(&self, namespace: &str, leased: &[(&str, Generation)]) -> Result<Vec<Option<RowLocation>>, StoreError> {
+        let mut located = vec![None; leased.len()];
+        read::visit_leased_rows(self.0, namespace, leased, |index, row| {
+            located[index] = Some(RowLocation {
                 lane: row.lane,
                 position: row.position,
                 shard: shard(row),
-                attempt: row.attempt + 1,
+                attempt: row.failed_attempts + 1,
                 ended_token: row.trigger.progress.as_ref().and_then(|progress| progress.token),
                 fired: row.fired,
             });

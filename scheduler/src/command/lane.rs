@@ -28,7 +28,7 @@ pub struct RaiseFloor {
 ///
 /// The range starts at (`from_due`, `from_generation`) and ends before (`due`, `generation`).
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-pub struct Clear {
+pub struct ClearCompleted {
     #[prost(uint32, tag = "1")]
     pub lane: u32,
     #[prost(uint64, tag = "2")]
@@ -42,5 +42,5 @@ pub struct Clear {
     /// Minimum number of consecutive completed rows to remove. Shorter stretches stay, because every range delete slows
     /// down later scans.
     #[prost(uint32, tag = "6")]
-    pub together_min: u32,
+    pub consecutive_rows_min: u32,
 }

@@ -26,7 +26,7 @@ impl Links {
     /// Maximum number of triggers that wait for one dependency.
     pub const DEPENDENTS_MAX: usize = 100;
     pub const CHILDREN_MAX: u32 = 1_000_000;
-    pub const KEY_LIMIT_MAX: u32 = 100;
+    pub const CONCURRENCY_LIMIT_MAX: u32 = 100;
 }
 
 /// The rule by which a parent waits for its children.
@@ -42,7 +42,7 @@ pub struct Children {
 pub struct Concurrency {
     #[prost(string, tag = "1")]
     pub key: String,
-    /// From 1 to [`Links::KEY_LIMIT_MAX`].
+    /// From 1 to [`Links::CONCURRENCY_LIMIT_MAX`].
     #[prost(uint32, tag = "2")]
     pub limit: u32,
     /// The trigger keeps its slot as a dead letter.
@@ -62,5 +62,5 @@ pub struct CloseChildren {
     pub expected_generation: u64,
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "4")]
-    pub request: Bytes,
+    pub request_id: Bytes,
 }

@@ -1,27 +1,27 @@
 //! The stored format of the log: an entry has a time and a list of commands.
 //!
 //! These prost messages are separate from the public protocol. A field that was ever written to a log keeps its number
-//! and meaning. A new kind of command needs a higher [`Entry::level`]. A replica that does not know a kind or a level
-//! halts; it never skips the entry.
+//! and meaning. A new kind of command needs a higher [`Entry::feature_level`]. A replica that does not know a kind or a
+//! level halts; it never skips the entry.
 
+pub mod encrypted_payload;
 mod lane;
 mod links;
 mod outcome;
 mod pause;
 pub mod run_codec;
-pub mod sealed;
 mod settings;
 mod share;
 mod trigger;
 
 use bytes::Bytes;
 
-pub use lane::{Clear, RaiseFloor, Release};
+pub use lane::{ClearCompleted, RaiseFloor, Release};
 pub use links::{Children, CloseChildren, Concurrency, Links};
 pub use outcome::{Complete, CompleteRun, DeliveryRef, Fail, Retry, SkipLate, Token};
 pub use pause::SetPause;
 pub use settings::{DeleteTopic, NamespaceSettings, Pause, RetryPolicy, SetNamespace, SetTopic, TopicSettings};
-pub use share::{AssignmentId, Part, SetShare, Share};
+pub use share::{AssignmentId, LimitPart, SetShare, Share};
 pub use trigger::{
     Abort, Cancel, Change, Drop, IfExists, Label, LocalTime, Operation, Requeue, Reschedule, RetryNow, RunNow,
     Schedule, Skip, Transact, When,
@@ -39,7 +39,7 @@ pub struct Entry {
     pub commands: Vec<Command>,
     /// The feature level a replica needs to apply this entry.
     #[prost(uint32, tag = "3")]
-    pub level: u32,
+    pub feature_level: u32,
 }
 
 /// One command. After decoding, `kind` is `None` if this build does not know the kind.
@@ -102,7 +102,7 @@ pub enum Kind {
     Business(Business),
     /// Removes completed rows above the floor of a lane. Since feature level 2.
     #[prost(message, tag = "16")]
-    Clear(Clear),
+    ClearCompleted(ClearCompleted),
     /// Sets the pause, the quotas and the payload encryption of a namespace. Since feature level 2.
     #[prost(message, tag = "17")]
     SetNamespace(SetNamespace),

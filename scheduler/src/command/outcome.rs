@@ -38,10 +38,10 @@ pub struct DeliveryRef {
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Complete {
     #[prost(message, optional, tag = "1")]
-    pub report: Option<DeliveryRef>,
+    pub delivery: Option<DeliveryRef>,
     /// A business command that is applied atomically with the completion, or empty.
     #[prost(bytes = "bytes", tag = "2")]
-    pub business: Bytes,
+    pub business_command: Bytes,
     /// The trigger's output, which may be encrypted. Ignored below feature level 4.
     #[prost(bytes = "bytes", tag = "3")]
     pub output: Bytes,
@@ -82,7 +82,7 @@ pub struct CompleteRun {
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Retry {
     #[prost(message, optional, tag = "1")]
-    pub report: Option<DeliveryRef>,
+    pub delivery: Option<DeliveryRef>,
     /// At most 1,024 characters.
     #[prost(string, tag = "2")]
     pub error: String,
@@ -97,20 +97,20 @@ pub struct Retry {
     pub snooze: bool,
     /// `retry_after_ms` can only lengthen the backoff. Ignored below feature level 4.
     #[prost(bool, tag = "6")]
-    pub at_least: bool,
+    pub retry_after_is_minimum: bool,
     /// Neither this delivery nor an earlier one had an effect. Ignored below feature level 4.
     #[prost(bool, tag = "7")]
     pub no_effect: bool,
     /// The next attempt is due now, whatever `retry_after_ms` says. Ignored below feature level 4.
     #[prost(bool, tag = "8")]
-    pub at_once: bool,
+    pub retry_immediately: bool,
 }
 
 /// Records a permanent failure. It counts only if it is the trigger's current attempt.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Fail {
     #[prost(message, optional, tag = "1")]
-    pub report: Option<DeliveryRef>,
+    pub delivery: Option<DeliveryRef>,
     /// At most 1,024 characters.
     #[prost(string, tag = "2")]
     pub error: String,

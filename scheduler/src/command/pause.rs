@@ -39,7 +39,7 @@ impl SetPause {
     }
 
     /// Writes this pause or resume into the settings of its topic, if it is newer. Returns whether it was.
-    pub fn update_topic(&self, settings: &mut TopicSettings) -> bool {
+    pub fn apply_if_newer(&self, settings: &mut TopicSettings) -> bool {
         let is_newer = self.stamp > settings.pause_stamp;
         if is_newer {
             settings.paused = self.pause.is_some();

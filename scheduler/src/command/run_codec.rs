@@ -17,7 +17,7 @@ pub struct Success {
     pub position: Position,
     pub executor: Arc<str>,
     /// Counter of the delivery's token.
-    pub counter: u64,
+    pub token_counter: u64,
 }
 
 /// One success, after decoding.
@@ -78,8 +78,10 @@ pub fn encode<'a>(
         let delta = success.position.generation.number().wrapping_sub(last.generation.number());
         run.generation_deltas.push(delta as i64);
         match previous {
-            Some(previous) => run.counter_deltas.push(success.counter.wrapping_sub(previous.counter) as i64),
-            None => run.token = Some(Token { epoch, term, counter: success.counter }),
+            Some(previous) => {
+                run.counter_deltas.push(success.token_counter.wrapping_sub(previous.token_counter) as i64)
+            }
+            None => run.token = Some(Token { epoch, term, counter: success.token_counter }),
         }
         match run.executor_counts.last_mut() {
             Some(count) if previous.is_some_and(|previous| previous.executor == success.executor) => *count += 1,
@@ -144,7 +146,15 @@ pub fn decode(run: &CompleteRun) -> Result<DecodedSuccesses<'_>, MalformedRun> {
             .ok_or(MalformedRun::OutOfOrder(index))?;
         last = position;
     }
-    Ok(DecodedSuccesses { run, lane, index: 0, last: Position::MIN, token, executor: 0, executor_left: 0 })
+    Ok(DecodedSuccesses {
+        run,
+        lane,
+        index: 0,
+        last: Position::MIN,
+        token,
+        next_executor_index: 0,
+        executor_items_left: 0,
+    })
 }
 
 fn lane_of(run: &CompleteRun) -> Result<LaneId, MalformedRun> {
@@ -169,9 +179,9 @@ pub struct DecodedSuccesses<'a> {
     last: Position,
     token: Token,
     /// The index of the previous item's executor, plus one.
-    executor: usize,
+    next_executor_index: usize,
     /// Number of remaining items of that executor.
-    executor_left: u32,
+    executor_items_left: u32,
 }
 
 impl DecodedSuccesses<'_> {
@@ -192,14 +202,14 @@ impl<'a> Iterator for DecodedSuccesses<'a> {
             let delta = self.run.counter_deltas[self.index - 1];
             self.token.counter = self.token.counter.wrapping_add(delta as u64);
         }
-        while self.executor_left == 0 {
-            self.executor_left = *self.run.executor_counts.get(self.executor)?;
-            self.executor += 1;
+        while self.executor_items_left == 0 {
+            self.executor_items_left = *self.run.executor_counts.get(self.next_executor_index)?;
+            self.next_executor_index += 1;
         }
-        self.executor_left -= 1;
+        self.executor_items_left -= 1;
         self.index += 1;
         self.last = position;
-        let executor_index = self.executor - 1;
+        let executor_index = self.next_executor_index - 1;
         Some(DecodedSuccess {
             position,
             executor: &self.run.executors[executor_index],
@@ -230,7 +240,7 @@ mod tests {
 
     fn success(due: u64, generation: u64, executor: &str, counter: u64) -> Success {
         let position = Position { due: Timestamp::from_millis(due), generation: Generation::from_number(generation) };
-        Success { position, executor: executor.into(), counter }
+        Success { position, executor: executor.into(), token_counter: counter }
     }
 
     proptest! {
@@ -250,7 +260,7 @@ mod tests {
             for (item, success) in items.zip(&successes) {
                 prop_assert_eq!(item.position, success.position);
                 prop_assert_eq!(item.executor, &*success.executor);
-                prop_assert_eq!(item.token, Token { epoch: 7, term: 9, counter: success.counter });
+                prop_assert_eq!(item.token, Token { epoch: 7, term: 9, counter: success.token_counter });
                 count += 1;
             }
             prop_assert_eq!(count, successes.len());

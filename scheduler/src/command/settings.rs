@@ -51,7 +51,7 @@ pub struct TopicSettings {
     pub rate_milli_per_second: u64,
     /// This partition's even share of the concurrency limit. 0 means unlimited.
     #[prost(uint32, tag = "5")]
-    pub concurrency_max: u32,
+    pub concurrency_per_partition: u32,
     /// How long an ended trigger stays visible.
     #[prost(uint64, tag = "6")]
     pub retention_ms: u64,
@@ -66,7 +66,7 @@ pub struct TopicSettings {
     pub pause: Option<Pause>,
     /// The lateness target for deliveries. 0 means the server's default. Since feature level 2.
     #[prost(uint64, tag = "10")]
-    pub target_ms: u64,
+    pub lateness_target_ms: u64,
     /// The longest that one attempt may take; 0 is unlimited. Since feature level 3.
     #[prost(uint64, tag = "11")]
     pub max_run_ms: u64,
@@ -105,7 +105,7 @@ pub struct Pause {
     pub since: u64,
     /// The id of the operator's API key. Empty if authentication is off.
     #[prost(string, tag = "3")]
-    pub key: String,
+    pub api_key_id: String,
 }
 
 /// Replaces the settings of a namespace. A stored pause or resume with a higher stamp stays.
@@ -140,5 +140,5 @@ pub struct NamespaceSettings {
     pub schedules_per_second: u32,
     /// A hash of the key that encrypts new payloads. If empty, they are stored unencrypted.
     #[prost(bytes = "vec", tag = "3")]
-    pub key_hash: Vec<u8>,
+    pub encryption_key_hash: Vec<u8>,
 }

@@ -25,16 +25,16 @@ pub struct Share {
     pub assignment: AssignmentId,
     /// Its part of the concurrency limit, in deliveries.
     #[prost(message, required, tag = "4")]
-    pub slots: Part,
+    pub concurrency: LimitPart,
     /// Its part of the rate limit, in [units](crate::shares::rate_units).
     #[prost(message, required, tag = "5")]
-    pub rate: Part,
+    pub rate: LimitPart,
     /// The executors with streams that may hold leases, sorted.
     #[prost(string, repeated, tag = "6")]
     pub executors: Vec<String>,
     /// Whether executors that are not in that list may hold leases too, such as polling workers.
     #[prost(bool, tag = "7")]
-    pub has_unlisted: bool,
+    pub has_unlisted_executors: bool,
     /// After the topic's lease duration was shortened, the time until which an older, longer lease may last.
     #[prost(uint64, tag = "8")]
     pub long_leases_until_ms: u64,
@@ -42,14 +42,14 @@ pub struct Share {
 
 /// A partition's part of one limit.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-pub struct Part {
+pub struct LimitPart {
     /// The amount that the partition may use.
     #[prost(uint32, tag = "1")]
     pub granted: u32,
     /// The amount that no other partition may use. After a decrease it exceeds `granted`, until the difference is no
     /// longer in use.
     #[prost(uint32, tag = "2")]
-    pub owned: u32,
+    pub reserved: u32,
 }
 
 /// Identifies an assignment of the coordinator. A later assignment has a greater id.

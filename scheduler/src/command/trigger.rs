@@ -39,13 +39,13 @@ pub struct Schedule {
     pub fingerprint: u64,
     /// The local time that `when` was resolved from, if any.
     #[prost(message, optional, tag = "11")]
-    pub local: Option<LocalTime>,
+    pub local_time: Option<LocalTime>,
     /// The action if the id is taken. This field and the next two are ignored below feature level 2.
     #[prost(enumeration = "IfExists", tag = "12")]
     pub if_exists: i32,
     /// The request id of a replacement: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "13")]
-    pub request: Bytes,
+    pub request_id: Bytes,
     /// W3C trace context, or empty.
     #[prost(string, tag = "14")]
     pub traceparent: String,
@@ -79,7 +79,7 @@ pub struct LocalTime {
     pub policy: u32,
     /// Version of the time zone database.
     #[prost(string, tag = "4")]
-    pub tzdb: String,
+    pub tzdb_version: String,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
@@ -115,7 +115,7 @@ pub struct Cancel {
     pub expected_generation: u64,
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "4")]
-    pub request: Bytes,
+    pub request_id: Bytes,
 }
 
 /// Changes the due time of a trigger that has not fired.
@@ -130,17 +130,17 @@ pub struct Reschedule {
     pub expected_generation: u64,
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "4")]
-    pub request: Bytes,
+    pub request_id: Bytes,
     /// The new due time.
     #[prost(oneof = "When", tags = "20, 21")]
     pub when: Option<When>,
     /// The local time that `when` was resolved from, if any.
     #[prost(message, optional, tag = "5")]
-    pub local: Option<LocalTime>,
+    pub local_time: Option<LocalTime>,
     /// Set if a bulk shift, which moves many triggers by one duration, moves a trigger with a concurrency key. A new
     /// due time in the past then still decides the trigger's order in the key's queue.
     #[prost(bool, tag = "6")]
-    pub is_shift: bool,
+    pub is_bulk_shift: bool,
 }
 
 /// Makes a scheduled trigger due at the entry's time.
@@ -155,7 +155,7 @@ pub struct RunNow {
     pub expected_generation: u64,
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "4")]
-    pub request: Bytes,
+    pub request_id: Bytes,
 }
 
 /// Changes several triggers of a partition, all or none.
@@ -167,7 +167,7 @@ pub struct Transact {
     pub operations: Vec<Operation>,
     /// The request id for all operations: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "2")]
-    pub request: Bytes,
+    pub request_id: Bytes,
 }
 
 impl Transact {
@@ -206,7 +206,7 @@ pub struct Abort {
     pub expected_generation: u64,
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "4")]
-    pub request: Bytes,
+    pub request_id: Bytes,
     /// A generation that no leader has delivered, and that the proposing leader keeps from delivery; 0 if there is
     /// none. If the trigger still has this generation, the reply can promise that the work never started.
     #[prost(uint64, tag = "5")]
@@ -225,7 +225,7 @@ pub struct RetryNow {
     pub expected_generation: u64,
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "4")]
-    pub request: Bytes,
+    pub request_id: Bytes,
 }
 
 /// Requeues a dead letter for delivery, as a new generation.
@@ -240,7 +240,7 @@ pub struct Requeue {
     pub expected_generation: u64,
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "4")]
-    pub request: Bytes,
+    pub request_id: Bytes,
 }
 
 /// Discards a dead letter. It leaves the list of dead letters, and its outcome stays dead-lettered.
@@ -255,7 +255,7 @@ pub struct Drop {
     pub expected_generation: u64,
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "4")]
-    pub request: Bytes,
+    pub request_id: Bytes,
 }
 
 /// Dead-letters a trigger that is due in a paused topic.

@@ -22,9 +22,9 @@ impl Dispatcher {
         source: &dyn RowSource,
     ) -> Result<(), StoreError> {
         let located = source.locate(&command.namespace, &[(&command.id, generation)])?.pop().flatten();
-        let withheld = located.filter(|row| self.is_undelivered(row));
+        let withheld = located.filter(|row| self.was_never_delivered(row));
         if let Some(row) = withheld {
-            self.withhold(&command.id, row);
+            self.withhold_from_delivery(&command.id, row);
         }
         command.undelivered_generation = withheld.map_or(0, |_| generation.number());
         self.proposals.propose_single(
@@ -36,24 +36,24 @@ impl Dispatcher {
     }
 
     /// Returns true only if neither this leader nor an earlier one can have delivered the row.
-    pub(super) fn is_undelivered(&self, row: &RowLocation) -> bool {
+    pub(super) fn was_never_delivered(&self, row: &RowLocation) -> bool {
         // The cluster that a backup came from may have delivered a trigger that fires only now in the restored one.
-        let is_restored = self.term.epoch > Meta::first().epoch;
-        let since = if is_restored { row.position.generation.index() } else { row.fired.index };
+        let is_restored = self.term.epoch > Meta::initial().epoch;
+        let since = if is_restored { row.position.generation.log_index() } else { row.fired.index };
         since >= self.term.first_index
             && self.leases.get(row.position.generation).is_none()
             && self.topics.lane(row.lane).is_some_and(|lane| lane.is_first_delivery(row.position))
     }
 
     /// Keeps a row from being dispatched, with a lease whose executor name is empty.
-    pub(super) fn withhold(&mut self, id: &str, row: RowLocation) {
+    pub(super) fn withhold_from_delivery(&mut self, id: &str, row: RowLocation) {
         self.hold_row(row.lane, row.position);
         self.leases.insert(Lease::new(row, id.into(), "".into()));
     }
 
     /// Notifies the executor of a row that it has lost the lease. An executor without a stream finds out at its next
     /// extension.
-    pub(super) fn revoke(&mut self, lane: LaneId, position: Position) {
+    pub(super) fn queue_lease_revocation(&mut self, lane: LaneId, position: Position) {
         let Some(held) = self.leases.at(lane, position).filter(|held| held.is_working()) else { return };
         let Some(session) = self.sessions.get(held.session).filter(|session| !session.is_poll) else { return };
         let lease = HeldLease {

@@ -35,10 +35,10 @@ pub struct MinuteActivity {
     pub waiting: Vec<u64>,
     /// Attempts that ended and whose run time is known. The remaining fields describe these.
     #[prost(uint64, tag = "6")]
-    pub ended: u64,
-    /// The part of `ended` that ended while other triggers waited for a free executor.
+    pub timed_attempts: u64,
+    /// The part of `timed_attempts` that ended while other triggers waited for a free executor.
     #[prost(uint64, tag = "7")]
-    pub saturated: u64,
+    pub saturated_attempts: u64,
     /// The sum of the times from dispatch to outcome.
     #[prost(uint64, tag = "8")]
     pub run_ms: u64,
@@ -90,11 +90,11 @@ impl MinuteActivity {
         other.errors.into_iter().for_each(|error| error.add_to(&mut self.errors, ERRORS_MAX));
         self.waiting.resize(self.waiting.len().max(other.waiting.len()), 0);
         self.waiting.iter_mut().zip(other.waiting).for_each(|(sum, count)| *sum += count);
-        if other.ended > 0 {
-            self.first_ms = if self.ended == 0 { other.first_ms } else { self.first_ms.min(other.first_ms) };
+        if other.timed_attempts > 0 {
+            self.first_ms = if self.timed_attempts == 0 { other.first_ms } else { self.first_ms.min(other.first_ms) };
         }
-        self.ended += other.ended;
-        self.saturated += other.saturated;
+        self.timed_attempts += other.timed_attempts;
+        self.saturated_attempts += other.saturated_attempts;
         self.run_ms += other.run_ms;
         self.last_ms = self.last_ms.max(other.last_ms);
         self.busy_seconds |= other.busy_seconds;
@@ -105,11 +105,11 @@ impl MinuteActivity {
     pub fn count_attempt(&mut self, first_ms: u64, last_ms: u64, is_saturated: bool) {
         let second = |ms: u64| ms.saturating_sub(self.start_ms) / 1_000;
         self.busy_seconds |= (2 << second(last_ms)) - (1 << second(first_ms));
-        self.first_ms = if self.ended == 0 { first_ms } else { self.first_ms.min(first_ms) };
+        self.first_ms = if self.timed_attempts == 0 { first_ms } else { self.first_ms.min(first_ms) };
         self.last_ms = self.last_ms.max(last_ms);
         self.run_ms += last_ms - first_ms;
-        self.ended += 1;
-        self.saturated += u64::from(is_saturated);
+        self.timed_attempts += 1;
+        self.saturated_attempts += u64::from(is_saturated);
     }
 }
 
@@ -136,16 +136,16 @@ impl ErrorCount {
 }
 
 impl TopicState {
-    pub(super) fn minute(&mut self, now: Timestamp) -> &mut MinuteActivity {
-        if self.minutes.last().is_none_or(|last| now.as_millis() >= last.start_ms + MinuteActivity::MS) {
-            if self.minutes.len() == MINUTES_MAX {
-                self.minutes.remove(0);
+    pub(super) fn activity_minute_mut(&mut self, now: Timestamp) -> &mut MinuteActivity {
+        if self.activity_minutes.last().is_none_or(|last| now.as_millis() >= last.start_ms + MinuteActivity::MS) {
+            if self.activity_minutes.len() == MINUTES_MAX {
+                self.activity_minutes.remove(0);
             }
-            self.minutes.reserve_exact(1);
-            self.minutes.push(MinuteActivity::at(now));
+            self.activity_minutes.reserve_exact(1);
+            self.activity_minutes.push(MinuteActivity::at(now));
         }
-        let last = self.minutes.len() - 1;
-        &mut self.minutes[last]
+        let last = self.activity_minutes.len() - 1;
+        &mut self.activity_minutes[last]
     }
 }
 
@@ -153,25 +153,25 @@ impl Dispatcher {
     /// Returns the topics that have had work since the last call, each with its minutes in order. Their memory is
     /// bounded, so calling this is optional.
     pub fn take_activity(&mut self) -> Vec<(Arc<Topic>, Vec<MinuteActivity>)> {
-        let active = self.topics.values_mut().filter(|topic| !topic.minutes.is_empty());
-        active.map(|topic| (topic.info.clone(), std::mem::take(&mut topic.minutes))).collect()
+        let active = self.topics.values_mut().filter(|topic| !topic.activity_minutes.is_empty());
+        active.map(|topic| (topic.info.clone(), std::mem::take(&mut topic.activity_minutes))).collect()
     }
 
     /// Returns the topics in which rows are held or have become due since the last call, each with its number of held
     /// rows. The first call returns all topics.
     pub fn take_due_topics(&mut self) -> BTreeMap<TopicId, u64> {
         let take_if_due = |topic: &mut TopicState| {
-            let held = topic.lanes.iter().map(|lane| lane.held.len() as u64).sum();
+            let held = topic.lanes.iter().map(|lane| lane.leased_positions.len() as u64).sum();
             (std::mem::take(&mut topic.became_due) || held > 0).then_some((topic.info.id, held))
         };
         self.topics.values_mut().filter_map(take_if_due).collect()
     }
 
     /// Returns how many of a topic's triggers each executor works on. It costs one pass over all leases.
-    pub fn holders(&self, namespace: &str, topic: &str) -> BTreeMap<Arc<str>, u64> {
+    pub fn in_flight_by_executor(&self, namespace: &str, topic: &str) -> BTreeMap<Arc<str>, u64> {
         let mut holders = BTreeMap::new();
         let Some(topic) = self.topics.named(&namespace.into(), &topic.into()) else { return holders };
-        let working = self.leases.select(|held| held.is_working() && held.lane.topic() == topic.info.id);
+        let working = self.leases.generations_where(|held| held.is_working() && held.lane.topic() == topic.info.id);
         for held in working.into_iter().filter_map(|generation| self.leases.get(generation)) {
             *holders.entry(held.executor.clone()).or_default() += 1;
         }
@@ -185,14 +185,14 @@ impl Dispatcher {
         let sessions = topic.shards.members().iter().filter_map(|member| self.sessions.get(member.session));
         let handlers = sessions.filter(|session| !session.is_poll).map(|session| session.handlers).sum();
         let last_ms = now.time.as_millis();
-        let minute = topic.minute(now.time);
-        minute.count_attempt(last_ms.saturating_sub(now.up.since(started).as_millis()), last_ms, is_saturated);
+        let minute = topic.activity_minute_mut(now.time);
+        minute.count_attempt(last_ms.saturating_sub(now.uptime.since(started).as_millis()), last_ms, is_saturated);
         minute.handlers = minute.handlers.max(handlers);
     }
 
     /// Counts the outcome of a single command. `topic` is `None` if its trigger had no current lease.
     pub(super) fn count_outcome(&mut self, now: Now, topic: Option<TopicId>, command: &Kind, reply: &Reply) {
-        let Some(report) = report_of(command) else { return };
+        let Some(report) = delivery_ref_of(command) else { return };
         let topic = topic.or_else(|| self.proposals.take_unleased_topic(Generation::from_number(report.generation)));
         let (Some(topic), Reply::Decided(receipt)) = (topic.and_then(|id| self.topics.get_mut(&id)), reply) else {
             return;
@@ -200,9 +200,12 @@ impl Dispatcher {
         let error = match command {
             Kind::Retry(retry) if !retry.snooze => &retry.error,
             Kind::Fail(fail) => &fail.error,
-            _ => return topic.minute(now.time).completed += u64::from(receipt.outcome == Outcome::Completed),
+            _ => {
+                return topic.activity_minute_mut(now.time).completed +=
+                    u64::from(receipt.outcome == Outcome::Completed);
+            }
         };
-        let minute = topic.minute(now.time);
+        let minute = topic.activity_minute_mut(now.time);
         let ms = now.time.as_millis();
         minute.failed += 1;
         let error = error_group(error);
@@ -211,11 +214,11 @@ impl Dispatcher {
     }
 }
 
-pub(super) fn report_of(command: &Kind) -> Option<&DeliveryRef> {
+pub(super) fn delivery_ref_of(command: &Kind) -> Option<&DeliveryRef> {
     match command {
-        Kind::Complete(complete) => complete.report.as_ref(),
-        Kind::Retry(retry) => retry.report.as_ref(),
-        Kind::Fail(fail) => fail.report.as_ref(),
+        Kind::Complete(complete) => complete.delivery.as_ref(),
+        Kind::Retry(retry) => retry.delivery.as_ref(),
+        Kind::Fail(fail) => fail.delivery.as_ref(),
         _ => None,
     }
 }

@@ -21,7 +21,7 @@ pub fn shard_of(key: &[u8]) -> u16 {
 pub(super) struct ShardAssignment {
     members: Vec<Member>,
     /// For each shard, the index of its owner in `members`. Empty while there are no members.
-    owner: Vec<u32>,
+    owner_by_shard: Vec<u32>,
     /// Incremented on every change.
     version: u64,
 }
@@ -31,7 +31,7 @@ pub(super) struct ShardAssignment {
 pub(super) struct Member {
     pub session: SessionId,
     /// Number of shards that it owns.
-    pub owned: u32,
+    pub shard_count: u32,
     /// The value of `owned` that was last sent to the executor.
     announced_count: Option<u32>,
     /// Since when rows have been waiting for it while it has no credit.
@@ -57,7 +57,7 @@ impl ShardAssignment {
 
     /// Returns the index of the shard's owner in [`Self::members`], or `None` if there are no members.
     pub fn owner(&self, shard: u16) -> Option<usize> {
-        self.owner.get(usize::from(shard % SHARDS)).map(|&index| index as usize)
+        self.owner_by_shard.get(usize::from(shard % SHARDS)).map(|&index| index as usize)
     }
 
     /// Returns the index of the member that gets an attempt, counted from 1. The shard's owner gets the first attempt,
@@ -74,7 +74,7 @@ impl ShardAssignment {
     /// Notifies the executors whose number of shards has changed.
     pub fn announce_changes(&mut self, topic: &Arc<str>, actions: &mut Vec<Action>) {
         for member in &mut self.members {
-            let Member { session, owned, .. } = *member;
+            let Member { session, shard_count: owned, .. } = *member;
             if member.announced_count.replace(owned) != Some(owned) {
                 actions.push(Action::Assigned { session, topic: topic.clone(), owned, version: self.version });
             }
@@ -83,9 +83,9 @@ impl ShardAssignment {
 
     /// Moves a shard to another member, until an executor joins or leaves.
     pub fn move_shard(&mut self, shard: u16, to: usize) {
-        if let Some(owner) = self.owner.get_mut(usize::from(shard % SHARDS)) {
-            self.members[*owner as usize].owned -= 1;
-            self.members[to].owned += 1;
+        if let Some(owner) = self.owner_by_shard.get_mut(usize::from(shard % SHARDS)) {
+            self.members[*owner as usize].shard_count -= 1;
+            self.members[to].shard_count += 1;
             *owner = to as u32;
             self.version += 1;
         }
@@ -95,21 +95,21 @@ impl ShardAssignment {
     /// name.
     pub fn redistribute<'a>(&mut self, executors: impl Iterator<Item = (SessionId, &'a str)>) {
         let previous = std::mem::take(&mut self.members);
-        self.owner.clear();
+        self.owner_by_shard.clear();
         self.version += 1;
         for (session, name) in executors {
             let previous = previous.iter().find(|member| member.session == session);
             let (announced_count, overloaded_since) =
                 previous.map_or((None, None), |member| (member.announced_count, member.overloaded_since));
             let seed = fnv(name.as_bytes());
-            self.members.push(Member { session, owned: 0, announced_count, overloaded_since, seed });
+            self.members.push(Member { session, shard_count: 0, announced_count, overloaded_since, seed });
         }
         match &mut self.members[..] {
             [] => return,
             // A unary poll is nearly always the only member, so skip the hashing.
             [only] => {
-                only.owned = SHARDS.into();
-                return self.owner.resize(SHARDS.into(), 0);
+                only.shard_count = SHARDS.into();
+                return self.owner_by_shard.resize(SHARDS.into(), 0);
             }
             _ => {}
         }
@@ -123,8 +123,8 @@ impl ShardAssignment {
                     best_weight = weight;
                 }
             }
-            self.owner.push(best as u32);
-            self.members[best].owned += 1;
+            self.owner_by_shard.push(best as u32);
+            self.members[best].shard_count += 1;
         }
     }
 }
@@ -155,7 +155,7 @@ mod tests {
     #[test]
     fn shards_spread_evenly() {
         for member in shared(&["a-1", "a-2", "a-3", "a-4"]).members() {
-            assert!((180..340).contains(&member.owned), "{} of {SHARDS}", member.owned);
+            assert!((180..340).contains(&member.shard_count), "{} of {SHARDS}", member.shard_count);
         }
     }
 

@@ -16,7 +16,7 @@ use super::lanes::LaneState;
 use super::proposals::{Proposal, Proposals};
 use super::types::RowSource;
 use super::{Dispatcher, Topics};
-use crate::command::{Clear, Kind, RaiseFloor};
+use crate::command::{ClearCompleted, Kind, RaiseFloor};
 use crate::lane::{LaneId, Position, TopicId};
 use crate::reply::Reply;
 use crate::store::StoreError;
@@ -53,13 +53,13 @@ impl Removal {
             Some(from) => {
                 let from_due = from.due.as_millis();
                 let from_generation = from.generation.number();
-                Kind::Clear(Clear {
+                Kind::ClearCompleted(ClearCompleted {
                     lane,
                     from_due,
                     from_generation,
                     due,
                     generation,
-                    together_min: CONSECUTIVE_ROWS_MIN,
+                    consecutive_rows_min: CONSECUTIVE_ROWS_MIN,
                 })
             }
         }
@@ -85,20 +85,20 @@ impl LaneState {
         let floor = self.marks.floor;
         let ended = self.ended_before(watermark);
         if ended > floor {
-            let (to, _, has_more) = first_rows(source, self.id, floor, ended, rows_max)?;
+            let (to, _, has_more) = count_first_rows(source, self.id, floor, ended, rows_max)?;
             return Ok(Some(Removal { from: None, to, has_more }));
         }
         if !may_clear || !self.id.class().is_first_attempt() {
             return Ok(None);
         }
         let from = self.cleared_to.max(floor);
-        let unfinished_limit = self.held.range(from..).nth(UNFINISHED_ROWS_MAX).copied();
+        let unfinished_limit = self.leased_positions.range(from..).nth(UNFINISHED_ROWS_MAX).copied();
         let dispatched_until = self.first_waiting().map_or(self.cursor, |waiting| waiting.min(self.cursor));
         let to = unfinished_limit.map_or(dispatched_until, |unfinished_limit| unfinished_limit.min(dispatched_until));
         if to <= from {
             return Ok(None);
         }
-        let (to, rows, has_more) = first_rows(source, self.id, from, to, rows_max)?;
+        let (to, rows, has_more) = count_first_rows(source, self.id, from, to, rows_max)?;
         if rows >= rows_max / 4 {
             return Ok(Some(Removal { from: Some(from), to, has_more }));
         }
@@ -112,7 +112,7 @@ impl LaneState {
 
 /// Counts up to `rows_max` rows from `from`. Returns the position after them (at most `to`), their number, and whether
 /// more may follow before `to`.
-fn first_rows(
+fn count_first_rows(
     source: &dyn RowSource,
     lane: LaneId,
     from: Position,
@@ -127,8 +127,8 @@ fn first_rows(
 
 impl Dispatcher {
     /// Sets the feature level in force, which determines the commands that may be proposed.
-    pub fn set_level(&mut self, level: u32) {
-        self.level = level;
+    pub fn set_feature_level(&mut self, level: u32) {
+        self.feature_level = level;
     }
 
     /// Makes the next poll propose to raise every floor that can move. Call it occasionally, so that a quiet lane does
@@ -177,13 +177,15 @@ impl FloorRaiser {
                 continue;
             };
             if lane.is_removing
-                || !raise_all && (lane.ended < floor_rows || lane.ended < lane.removal_threshold(floor_rows, watermark))
+                || !raise_all
+                    && (lane.ended_since_floor_check < floor_rows
+                        || lane.ended_since_floor_check < lane.removal_threshold(floor_rows, watermark))
             {
                 continue;
             }
             let removal =
                 lane.next_removal(watermark, may_clear, floor_rows.max(1).try_into().unwrap_or(usize::MAX), source)?;
-            lane.ended = 0;
+            lane.ended_since_floor_check = 0;
             lane.is_removing = removal.is_some();
             self.ended_lanes.remove(&id);
             if let Some(removal) = removal {
@@ -214,7 +216,7 @@ impl FloorRaiser {
         }
         if removal.has_more {
             // Continue at the next poll.
-            lane.ended = lane.ended.max(floor_rows.saturating_mul(POSTPONE_FACTOR));
+            lane.ended_since_floor_check = lane.ended_since_floor_check.max(floor_rows.saturating_mul(POSTPONE_FACTOR));
             self.ended_lanes.insert(id);
         }
     }

@@ -43,8 +43,8 @@ impl Dispatcher {
             let mut working_count = 0;
             let mut first_attempts = 0;
             for lane in &topic.lanes {
-                held_rows += lane.held.len();
-                for &position in &lane.held {
+                held_rows += lane.leased_positions.len();
+                for &position in &lane.leased_positions {
                     let Some(lease) = self.leases.at(lane.id, position) else {
                         panic!("{position:?} is held in {:?} without a lease", lane.id)
                     };
@@ -55,7 +55,7 @@ impl Dispatcher {
                     }
                 }
             }
-            assert_eq!(topic.working, working_count, "deliveries in flight of {id:?}");
+            assert_eq!(topic.in_flight, working_count, "deliveries in flight of {id:?}");
             assert_eq!(
                 topic.in_flight_by_shard.values().sum::<u32>(),
                 first_attempts,
@@ -86,14 +86,14 @@ impl Dispatcher {
                 bytes += row.value.len();
             }
         }
-        assert_eq!((lane.ready, lane.ready_bytes), (rows, bytes), "ready rows and bytes of {:?}", lane.id);
+        assert_eq!((lane.ready_count, lane.ready_bytes), (rows, bytes), "ready rows and bytes of {:?}", lane.id);
         let rows_max = self.config.lookahead_rows_max.saturating_add(super::lanes::REFILL_ROWS_MAX);
         assert!(rows <= rows_max, "{rows} ready rows in {:?} exceed the look-ahead", lane.id);
     }
 
     /// Returns whether rows of the topic may wait although an executor has credit.
     fn may_hold_back(&self, now: Uptime, topic: &TopicState) -> bool {
-        let is_limited = topic.rate().is_some() || topic.slots_usable(&self.sessions) == Some(0);
+        let is_limited = topic.partition_rate_milli().is_some() || topic.slots_usable(&self.sessions) == Some(0);
         let is_log_slow = self.proposals.undecided_outcomes() >= self.config.undecided_max;
         let polls_again = self.delivery.next_wake(self.grace_end).is_some_and(|at| at <= now);
         // Shards that moved during this poll are served by the next one.
@@ -110,7 +110,7 @@ impl Dispatcher {
     fn check_no_executor_starves(&self, topic: &TopicState) {
         for (index, member) in topic.shards.members().iter().enumerate() {
             for lane in &topic.lanes {
-                let has_work = lane.head(index).is_some() || (lane.unread && lane.ready == 0);
+                let has_work = lane.head(index).is_some() || (lane.may_have_unread && lane.ready_count == 0);
                 assert!(
                     !has_work || self.sessions.free_credit(member.session) == 0,
                     "{member:?} starves in {:?}",
@@ -145,7 +145,7 @@ mod tests {
     use super::*;
     use crate::dispatcher::{Config, Hello, Row, RowLocation, RowSource, ScanProgress, SessionId, Term, Topic};
     use crate::lane::{Class, Generation, LaneId, Position, TopicId};
-    use crate::reply::Fired;
+    use crate::reply::FiringEntry;
     use crate::store::StoreError;
     use crate::time::{Delay, Now, Timestamp};
 
@@ -170,14 +170,14 @@ mod tests {
                 max_attempts: 0,
                 expired_leases: 0,
                 snoozes: 0,
-                fired: Fired { time: Timestamp::MIN, index: 1 },
+                fired: FiringEntry { time: Timestamp::MIN, index: 1 },
                 skip_when_later: Delay::ZERO,
-                blocked: Delay::ZERO,
+                delay_by_links: Delay::ZERO,
                 has_links: false,
                 has_concurrency_key: false,
                 value: "value".into(),
             }));
-            Ok(ScanProgress { last: rows.last().map(|row| row.position), more: false })
+            Ok(ScanProgress { last: rows.last().map(|row| row.position), has_more: false })
         }
 
         fn count(
@@ -206,11 +206,11 @@ mod tests {
         );
         let hello =
             Hello { topics: vec!["t".into()], in_flight_max: 2, credit: 1, bytes_max: usize::MAX, ..Hello::default() };
-        let session = dispatcher.open(now, hello, &ThreeRows).unwrap().session;
+        let session = dispatcher.open_session(now, hello, &ThreeRows).unwrap().session;
         let mut actions = Vec::new();
         let has_more = dispatcher.poll(now, &ThreeRows, &mut actions).unwrap();
         damage(&mut dispatcher, session);
-        dispatcher.check_invariants(now.up, &actions, has_more);
+        dispatcher.check_invariants(now.uptime, &actions, has_more);
     }
 
     #[test]
@@ -230,7 +230,7 @@ mod tests {
     fn a_shard_in_two_queues_is_detected() {
         check_after(|dispatcher, _| {
             let hello = Hello { executor: "other".into(), topics: vec!["t".into()], ..Hello::default() };
-            dispatcher.open(Now::default(), hello, &ThreeRows).unwrap();
+            dispatcher.open_session(Now::default(), hello, &ThreeRows).unwrap();
             let owner = dispatcher.topics.get(&TopicId(0)).unwrap().shards.owner(0).unwrap();
             let lane = dispatcher.topics.lane_mut(LaneId::new(TopicId(0), Class::High)).unwrap();
             lane.move_ready_rows(owner, |row| (row.position.generation.number() == 3).then_some(1 - owner));
@@ -240,7 +240,7 @@ mod tests {
     #[test]
     #[should_panic(expected = "starves")]
     fn unused_credit_is_detected() {
-        check_after(|dispatcher, session| dispatcher.credit(Now::default(), session, 1));
+        check_after(|dispatcher, session| dispatcher.grant_credit(Now::default(), session, 1));
     }
 
     #[test]

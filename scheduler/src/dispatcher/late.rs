@@ -18,9 +18,9 @@ use crate::time::{Delay, Now, Timestamp};
 /// Maximum number of late triggers kept until the caller takes them. Older ones are only counted.
 const RECENT_MAX: usize = 1_000;
 /// Maximum number of slowly committed entries that are remembered.
-const SLOW_MAX: usize = 256;
+const SLOW_COMMITS_MAX: usize = 256;
 /// Maximum number of triggers with a failed attempt that are remembered.
-const FAILED_MAX: usize = 4_096;
+const FAILED_TRIGGERS_MAX: usize = 4_096;
 
 /// The main cause of a trigger's lateness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -100,12 +100,12 @@ pub struct FirstDelivery {
     /// The latest reason why firing in its lane had to wait.
     pub firing_wait: Option<WaitCause>,
     /// The latest reason why delivery in its lane had to wait.
-    pub waited: Option<WaitCause>,
+    pub delivery_wait: Option<WaitCause>,
 }
 
 /// Returns the main cause of the delay from due time to delivery, and a detail.
 pub fn cause_of_late_delivery(timeline: &FirstDelivery) -> (LateCause, &'static str) {
-    let FirstDelivery { due, fired, delivered, leaderless_period, firing_wait, waited } = *timeline;
+    let FirstDelivery { due, fired, delivered, leaderless_period, firing_wait, delivery_wait: waited } = *timeline;
     let fired = fired.clamp(due, delivered.max(due));
     // Time without a leader does not count during a pause, because the trigger would not have fired anyway.
     let leaderless_period = if firing_wait == Some(WaitCause::Paused) {
@@ -167,7 +167,7 @@ fn overlap(one: (Timestamp, Timestamp), other: (Timestamp, Timestamp)) -> Delay 
 /// The dispatcher's records of lateness.
 #[derive(Debug)]
 pub(super) struct LatenessRecorder {
-    bound: Delay,
+    late_bound: Delay,
     /// A namespace whose triggers are not recorded.
     excluded_namespace: Option<Arc<str>>,
     leaderless_period: (Timestamp, Timestamp),
@@ -187,14 +187,14 @@ struct FailureHistory {
     /// Whether it was dispatched late, and so has already been counted.
     is_counted: bool,
     /// Whether one of its leases expired.
-    expired: bool,
+    has_expired_lease: bool,
 }
 
 impl LatenessRecorder {
     pub fn new(config: &super::Config, term: super::Term, began: Timestamp) -> Self {
         LatenessRecorder {
-            bound: config.late_bound,
-            excluded_namespace: config.late_except.clone(),
+            late_bound: config.late_bound,
+            excluded_namespace: config.lateness_excluded_namespace.clone(),
             leaderless_period: (term.watermark, began),
             first_index: term.first_index,
             slow_commits: VecDeque::new(),
@@ -204,15 +204,15 @@ impl LatenessRecorder {
     }
 
     pub fn is_late(&self, overdue: Delay) -> bool {
-        overdue > self.bound
+        overdue > self.late_bound
     }
 
-    fn entry_decided(&mut self, now: Timestamp, index: u64, watermark: Timestamp) {
+    fn record_commit_time(&mut self, now: Timestamp, index: u64, watermark: Timestamp) {
         // A shorter delay cannot be the main cause of lateness.
-        if now.since(watermark).as_millis() <= self.bound.as_millis() / 4 {
+        if now.since(watermark).as_millis() <= self.late_bound.as_millis() / 4 {
             return;
         }
-        if self.slow_commits.len() == SLOW_MAX {
+        if self.slow_commits.len() == SLOW_COMMITS_MAX {
             self.slow_commits.pop_front();
         }
         self.slow_commits.push_back((index, now));
@@ -233,8 +233,14 @@ impl LatenessRecorder {
             _ => row.fired.time,
         };
         let due = row.position.due;
-        let timeline =
-            FirstDelivery { due, fired, delivered, leaderless_period: self.leaderless_period, firing_wait, waited };
+        let timeline = FirstDelivery {
+            due,
+            fired,
+            delivered,
+            leaderless_period: self.leaderless_period,
+            firing_wait,
+            delivery_wait: waited,
+        };
         let (cause, detail) = cause_of_late_delivery(&timeline);
         self.record(LateTrigger { topic: topic.clone(), id: row.id.clone(), due, until: delivered, cause, detail });
         cause
@@ -257,11 +263,11 @@ impl LatenessRecorder {
     pub fn record_outcome(&mut self, topics: &Topics, attempt_info: AttemptInfo, command: &Kind, receipt: &Receipt) {
         let generation = receipt.generation;
         match (receipt.outcome, command) {
-            (reply::Outcome::Completed, Kind::Complete(Complete { report: Some(report), .. })) => {
-                self.completed_individually(topics, attempt_info, &report.id, receipt);
+            (reply::Outcome::Completed, Kind::Complete(Complete { delivery: Some(report), .. })) => {
+                self.record_single_completion(topics, attempt_info, &report.id, receipt);
             }
             (reply::Outcome::Retrying, Kind::Retry(retry)) => {
-                self.attempt_failed(generation, attempt_info.first_was_late, retry.lease_expired);
+                self.record_failed_attempt(generation, attempt_info.first_was_late, retry.lease_expired);
             }
             // The trigger has ended without a completion.
             _ => _ = self.failures.remove(&generation),
@@ -276,8 +282,8 @@ impl LatenessRecorder {
     }
 
     /// Records the lateness of a trigger that was completed individually, not in a run.
-    fn completed_individually(&mut self, topics: &Topics, attempt_info: AttemptInfo, id: &str, receipt: &Receipt) {
-        let Receipt { generation, due, decided: time, .. } = *receipt;
+    fn record_single_completion(&mut self, topics: &Topics, attempt_info: AttemptInfo, id: &str, receipt: &Receipt) {
+        let Receipt { generation, due, decided_at: time, .. } = *receipt;
         let failures = self.failures.remove(&generation);
         let is_counted = attempt_info.first_was_late.or(failures.map(|failures| failures.is_counted)).unwrap_or(false);
         if is_counted || !self.is_late(time.since(due)) {
@@ -285,7 +291,7 @@ impl LatenessRecorder {
         }
         let detail = match (attempt_info.first_was_late, failures) {
             (Some(_), _) => "slow",
-            (None, Some(FailureHistory { expired: true, .. })) => "lease expired",
+            (None, Some(FailureHistory { has_expired_lease: true, .. })) => "lease expired",
             (None, _) => "retried",
         };
         if let Some(topic) = topics.get(&attempt_info.lane.topic()) {
@@ -294,11 +300,11 @@ impl LatenessRecorder {
     }
 
     /// Records a failed attempt that will be retried.
-    fn attempt_failed(&mut self, generation: Generation, first_was_late: Option<bool>, expired: bool) {
+    fn record_failed_attempt(&mut self, generation: Generation, first_was_late: Option<bool>, expired: bool) {
         let failures = self.failures.entry(generation).or_default();
         failures.is_counted |= first_was_late.unwrap_or(false);
-        failures.expired |= expired;
-        if self.failures.len() > FAILED_MAX {
+        failures.has_expired_lease |= expired;
+        if self.failures.len() > FAILED_TRIGGERS_MAX {
             self.failures.pop_first();
         }
     }
@@ -332,8 +338,8 @@ impl AttemptInfo {
 
 impl Dispatcher {
     /// Records when an entry was committed, to explain lateness later. Call it before passing the entry's effects.
-    pub fn entry_decided(&mut self, now: Now, index: u64, watermark: Timestamp) {
-        self.lateness.entry_decided(now.time, index, watermark);
+    pub fn record_commit_time(&mut self, now: Now, index: u64, watermark: Timestamp) {
+        self.lateness.record_commit_time(now.time, index, watermark);
     }
 
     /// Returns the events recorded since the last call. Their memory is bounded, so calling this is optional.
@@ -359,7 +365,7 @@ mod tests {
         delivered: Timestamp::from_millis(10_000),
         leaderless_period: (Timestamp::from_millis(1_000), Timestamp::from_millis(2_000)),
         firing_wait: None,
-        waited: None,
+        delivery_wait: None,
     };
 
     fn cause(facts: FirstDelivery) -> (&'static str, &'static str) {
@@ -379,11 +385,11 @@ mod tests {
         assert_eq!(cause(facts), ("no_leader", "no leader"));
         // The previous leader fired it and stopped before dispatching it. The new leader is in its grace period.
         let facts = FirstDelivery { leaderless_period: (at(10_000), at(11_000)), delivered: at(11_900), ..IN_TIME };
-        assert_eq!(cause(FirstDelivery { waited: Some(WaitCause::Grace), ..facts }), ("no_leader", "no leader"));
+        assert_eq!(cause(FirstDelivery { delivery_wait: Some(WaitCause::Grace), ..facts }), ("no_leader", "no leader"));
         let facts = FirstDelivery { leaderless_period: (at(10_000), at(10_400)), ..facts };
-        assert_eq!(cause(FirstDelivery { waited: Some(WaitCause::Grace), ..facts }), ("no_leader", "grace"));
+        assert_eq!(cause(FirstDelivery { delivery_wait: Some(WaitCause::Grace), ..facts }), ("no_leader", "grace"));
         // An hour without executors outweighs a short time without a leader.
-        let facts = FirstDelivery { delivered: at(3_610_000), waited: Some(WaitCause::NoExecutor), ..facts };
+        let facts = FirstDelivery { delivered: at(3_610_000), delivery_wait: Some(WaitCause::NoExecutor), ..facts };
         assert_eq!(cause(facts), ("no_credit", "no executor"));
     }
 
@@ -393,7 +399,10 @@ mod tests {
         let facts = FirstDelivery { fired: at(11_500), delivered: at(11_700), ..IN_TIME };
         assert_eq!(cause(facts), ("consensus", "decided late"));
         // The cause stays the same if a shorter wait for credit follows.
-        assert_eq!(cause(FirstDelivery { waited: Some(WaitCause::NoCredit), ..facts }), ("consensus", "decided late"));
+        assert_eq!(
+            cause(FirstDelivery { delivery_wait: Some(WaitCause::NoCredit), ..facts }),
+            ("consensus", "decided late")
+        );
     }
 
     /// Fails if waiting for a turn or for the log is not attributed to the dispatch queue.
@@ -401,8 +410,11 @@ mod tests {
     fn waited_in_the_dispatcher() {
         let facts = FirstDelivery { delivered: at(11_700), ..IN_TIME };
         assert_eq!(cause(facts), ("dispatch_queue", "queued"));
-        assert_eq!(cause(FirstDelivery { waited: Some(WaitCause::Queued), ..facts }), ("dispatch_queue", "queued"));
-        let facts = FirstDelivery { waited: Some(WaitCause::Undecided), ..facts };
+        assert_eq!(
+            cause(FirstDelivery { delivery_wait: Some(WaitCause::Queued), ..facts }),
+            ("dispatch_queue", "queued")
+        );
+        let facts = FirstDelivery { delivery_wait: Some(WaitCause::Undecided), ..facts };
         assert_eq!(cause(facts), ("dispatch_queue", "undecided outcomes"));
     }
 
@@ -415,7 +427,7 @@ mod tests {
             cause(FirstDelivery { firing_wait: Some(WaitCause::RateLimit), ..released }),
             ("rate_limit", "rate")
         );
-        let full = FirstDelivery { delivered: at(19_100), waited: Some(WaitCause::Concurrency), ..IN_TIME };
+        let full = FirstDelivery { delivered: at(19_100), delivery_wait: Some(WaitCause::Concurrency), ..IN_TIME };
         assert_eq!(cause(full), ("rate_limit", "concurrency"));
     }
 
@@ -423,8 +435,11 @@ mod tests {
     #[test]
     fn no_executor_took_it() {
         let facts = FirstDelivery { delivered: at(11_700), ..IN_TIME };
-        assert_eq!(cause(FirstDelivery { waited: Some(WaitCause::NoExecutor), ..facts }), ("no_credit", "no executor"));
-        assert_eq!(cause(FirstDelivery { waited: Some(WaitCause::NoCredit), ..facts }), ("no_credit", "busy"));
+        assert_eq!(
+            cause(FirstDelivery { delivery_wait: Some(WaitCause::NoExecutor), ..facts }),
+            ("no_credit", "no executor")
+        );
+        assert_eq!(cause(FirstDelivery { delivery_wait: Some(WaitCause::NoCredit), ..facts }), ("no_credit", "busy"));
     }
 
     /// Fails if `cause_of_late_completion` ignores the time without a leader, or blames even a short one.
@@ -444,14 +459,14 @@ mod tests {
         let id = crate::lane::TopicId(0);
         let topic = Arc::new(Topic { id, namespace: "n".into(), name: "t".into(), settings });
         for number in 0..100_000u64 {
-            lateness.entry_decided(at(number + 5_000), number, at(number));
-            lateness.attempt_failed(Generation::from_number(number), Some(true), false);
+            lateness.record_commit_time(at(number + 5_000), number, at(number));
+            lateness.record_failed_attempt(Generation::from_number(number), Some(true), false);
             lateness.record_late_completion(&topic, "x".into(), at(number), at(number + 5_000), "slow");
         }
         let events = &lateness.events;
         assert_eq!(
             (lateness.slow_commits.len(), lateness.failures.len(), events.late.len()),
-            (SLOW_MAX, FAILED_MAX, RECENT_MAX)
+            (SLOW_COMMITS_MAX, FAILED_TRIGGERS_MAX, RECENT_MAX)
         );
         assert_eq!(events.late_counts, [0, 0, 0, 0, 0, 100_000]);
         assert_eq!(events.late.back().map(|late| late.due), Some(at(99_999)), "the newest are kept");

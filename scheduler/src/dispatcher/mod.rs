@@ -99,10 +99,10 @@ pub struct Dispatcher {
     term: Term,
     grace_end: Uptime,
     /// The end of [`Config::key_grace`], until it has passed.
-    key_grace_end: Option<Uptime>,
+    concurrency_key_grace_end: Option<Uptime>,
     watermark: Timestamp,
     topics: Topics,
-    namespaces: Vec<NamespaceTurns>,
+    namespace_turns: Vec<NamespaceTurns>,
     delivery: DeliveryState,
     sessions: Sessions,
     leases: Leases,
@@ -115,7 +115,7 @@ pub struct Dispatcher {
     /// Lanes with successes to be merged.
     lanes_with_successes: BTreeSet<LaneId>,
     /// The feature level in force, which determines what may be proposed.
-    level: u32,
+    feature_level: u32,
     /// The size of the ready rows of all lanes.
     ready_bytes: usize,
     lateness: late::LatenessRecorder,
@@ -125,13 +125,13 @@ pub struct Dispatcher {
 struct TopicState {
     info: Arc<Topic>,
     lease_history: LeaseDurationHistory,
-    /// Index into `namespaces`.
-    namespace: usize,
+    /// Index into `namespace_turns`.
+    namespace_index: usize,
     shards: assign::ShardAssignment,
-    /// In the order of [`Class::DELIVERED`].
+    /// In the order of [`Class::DELIVERABLE`].
     lanes: [LaneState; 6],
     /// Number of deliveries in flight.
-    working: u32,
+    in_flight: u32,
     /// Number of first attempts in flight, by shard.
     in_flight_by_shard: BTreeMap<u16, u32>,
     /// Paces firing under a rate limit.
@@ -149,7 +149,7 @@ struct TopicState {
     /// Until this time, its suspects are snoozed without an offer, because one was not claimed.
     snoozes_suspects_until: Timestamp,
     /// Its work since the last call of [`Dispatcher::take_activity`].
-    minutes: Vec<MinuteActivity>,
+    activity_minutes: Vec<MinuteActivity>,
     /// Whether rows may have become due since the last call of [`Dispatcher::take_due_topics`].
     became_due: bool,
 }
@@ -160,10 +160,10 @@ impl TopicState {
             0 => LEASE_DEFAULT,
             ms => Delay::from_millis(ms),
         };
-        self.max_run().map_or(lease, |max_run| lease.min(max_run))
+        self.max_run_time().map_or(lease, |max_run| lease.min(max_run))
     }
 
-    fn max_run(&self) -> Option<Delay> {
+    fn max_run_time(&self) -> Option<Delay> {
         let ms = self.info.settings.max_run_ms;
         (ms > 0).then(|| Delay::from_millis(ms))
     }
@@ -174,7 +174,7 @@ impl TopicState {
 
     /// Counts a delivery as in flight.
     fn count_started(&mut self, held: &Lease) {
-        self.working += 1;
+        self.in_flight += 1;
         if !held.lane.class().is_retry() {
             *self.in_flight_by_shard.entry(held.shard).or_default() += 1;
         }
@@ -182,7 +182,7 @@ impl TopicState {
 
     /// Stops counting a delivery as in flight.
     fn count_stopped(&mut self, held: &Lease) {
-        self.working -= 1;
+        self.in_flight -= 1;
         if !held.lane.class().is_retry()
             && let Entry::Occupied(mut count) = self.in_flight_by_shard.entry(held.shard)
         {
@@ -198,13 +198,13 @@ impl TopicState {
         let paused = self.info.settings.paused;
         let lane = &mut self.lanes[lane_index];
         // If missing or busy executors have caused the backlog, they stay its cause while other topics are served.
-        lane.cause = lane.has_backlog().then_some(match (lane.cause, cause) {
+        lane.delivery_wait = lane.has_backlog().then_some(match (lane.delivery_wait, cause) {
             (Some(WaitCause::NoCredit | WaitCause::NoExecutor), WaitCause::Queued) => WaitCause::NoCredit,
             _ => cause,
         });
-        lane.is_saturated = cause == WaitCause::NoCredit && lane.ready > 0;
-        let waits_to_fire = paused || lane.marks.released.is_some() && lane.unreleased;
-        if lane.cause.is_none() && !waits_to_fire {
+        lane.is_saturated = cause == WaitCause::NoCredit && lane.ready_count > 0;
+        let waits_to_fire = paused || lane.marks.released.is_some() && lane.may_have_unreleased;
+        if lane.delivery_wait.is_none() && !waits_to_fire {
             lane.firing_wait = None;
         }
     }
@@ -215,14 +215,14 @@ impl Dispatcher {
     /// sessions.
     pub fn new(config: Config, term: Term, now: Now) -> Self {
         Dispatcher {
-            grace_end: now.up.after(config.grace),
-            key_grace_end: Some(now.up.after(config.key_grace)),
+            grace_end: now.uptime.after(config.grace),
+            concurrency_key_grace_end: Some(now.uptime.after(config.concurrency_key_grace)),
             lateness: late::LatenessRecorder::new(&config, term, now.time),
             config,
             watermark: term.watermark,
             term,
             topics: Topics::default(),
-            namespaces: Vec::new(),
+            namespace_turns: Vec::new(),
             delivery: DeliveryState::default(),
             sessions: Sessions::default(),
             leases: Leases::default(),
@@ -232,7 +232,7 @@ impl Dispatcher {
             floors: FloorRaiser::default(),
             unannounced_topics: BTreeSet::new(),
             lanes_with_successes: BTreeSet::new(),
-            level: 0,
+            feature_level: 0,
             ready_bytes: 0,
         }
     }
@@ -254,7 +254,7 @@ impl Dispatcher {
             if existing.info.settings.paused && !settings.paused {
                 existing.resumed_at = now.time;
                 if let Some(rate) = even_rate_milli(&settings).filter(|_| existing.rate_share().is_none()) {
-                    existing.delivery_bucket.stagger(now.up, rate, self.config.partition);
+                    existing.delivery_bucket.stagger(now.uptime, rate, self.config.partition);
                 }
             }
             for lane in &mut existing.lanes {
@@ -262,7 +262,7 @@ impl Dispatcher {
                 if settings.paused {
                     lane.firing_wait = Some(WaitCause::Paused);
                 }
-                lane.unreleased = true;
+                lane.may_have_unreleased = true;
             }
             existing.info = Arc::new(Topic { id, namespace, name, settings });
         } else {
@@ -273,10 +273,10 @@ impl Dispatcher {
     fn add_topic(&mut self, now: Now, topic: Topic) {
         let id = topic.id;
         let namespace = match self.topics.first_in_namespace(&topic.namespace) {
-            Some(existing) => existing.namespace,
+            Some(existing) => existing.namespace_index,
             None => {
-                self.namespaces.push(NamespaceTurns::default());
-                self.namespaces.len() - 1
+                self.namespace_turns.push(NamespaceTurns::default());
+                self.namespace_turns.len() - 1
             }
         };
         for session in self.sessions.values_mut() {
@@ -293,19 +293,19 @@ impl Dispatcher {
         let state = TopicState {
             info: Arc::new(topic),
             lease_history: LeaseDurationHistory::default(),
-            namespace,
+            namespace_index: namespace,
             shards: assign::ShardAssignment::default(),
-            lanes: Class::DELIVERED.map(lane),
-            working: 0,
+            lanes: Class::DELIVERABLE.map(lane),
+            in_flight: 0,
             in_flight_by_shard: BTreeMap::new(),
-            firing_bucket: TokenBucket::new(now.up),
+            firing_bucket: TokenBucket::new(now.uptime),
             firing_debts: priority::RetryDebts::default(),
-            delivery_bucket: TokenBucket::new(now.up),
+            delivery_bucket: TokenBucket::new(now.uptime),
             limit_share: None,
             exhausted_in_poll: [0; 3],
             resumed_at: Timestamp::MIN,
             snoozes_suspects_until: Timestamp::MIN,
-            minutes: Vec::new(),
+            activity_minutes: Vec::new(),
             became_due: true,
         };
         self.topics.insert(state);
@@ -325,7 +325,7 @@ impl Dispatcher {
         let Some(topic) = self.topics.remove(id) else {
             return;
         };
-        self.namespaces[topic.namespace].topics.retain(|other| *other != id);
+        self.namespace_turns[topic.namespace_index].topics.retain(|other| *other != id);
         for session in self.sessions.values_mut() {
             session.topics.retain(|other| *other != id);
         }
@@ -338,7 +338,7 @@ impl Dispatcher {
 
     /// Sets the stored marks of a lane. Call it at the start and whenever they change. Lanes of unknown topics are
     /// ignored.
-    pub fn set_lane(&mut self, lane: LaneId, marks: Marks) {
+    pub fn set_lane_marks(&mut self, lane: LaneId, marks: Marks) {
         if let Some(lane) = self.topics.lane_mut(lane) {
             lane.set_marks(marks);
         }
@@ -347,7 +347,7 @@ impl Dispatcher {
     /// Advances the watermark. `lanes` must include every lane in which triggers became due, and may include others.
     ///
     /// Panics if the watermark goes back.
-    pub fn advance(&mut self, watermark: Timestamp, lanes: impl IntoIterator<Item = LaneId>) {
+    pub fn advance_watermark(&mut self, watermark: Timestamp, lanes: impl IntoIterator<Item = LaneId>) {
         assert!(watermark >= self.watermark, "watermark {watermark} after {}", self.watermark);
         self.watermark = watermark;
         for lane in lanes {
@@ -355,12 +355,12 @@ impl Dispatcher {
         }
     }
 
-    /// Processes the effects of an entry. Call it after [`Self::advance`] to the entry's time, and before
+    /// Processes the effects of an entry. Call it after [`Self::advance_watermark`] to the entry's time, and before
     /// [`Self::decided`] for its commands.
     ///
-    /// The caller must translate [`Effect::LaneChanged`] into [`Self::set_topic`] and [`Self::set_lane`]. The positions
-    /// of a run need not be listed as ended.
-    pub fn effects(&mut self, now: Now, effects: &[Effect]) {
+    /// The caller must translate [`Effect::LaneChanged`] into [`Self::set_topic`] and [`Self::set_lane_marks`]. The
+    /// positions of a run need not be listed as ended.
+    pub fn handle_effects(&mut self, now: Now, effects: &[Effect]) {
         for effect in effects {
             match *effect {
                 Effect::Inserted { lane, position } if position.due <= self.watermark => {
@@ -381,12 +381,12 @@ impl Dispatcher {
                     }
                     self.floors.record_ended_rows(id);
                 }
-                Effect::Aborted { lane, position } => self.revoke(lane, position),
+                Effect::Aborted { lane, position } => self.queue_lease_revocation(lane, position),
                 Effect::Removed { lane, position } => self.proposals.record_row_removal(lane, position.generation),
                 Effect::Inserted { .. }
                 | Effect::LaneChanged { .. }
                 | Effect::NamespaceChanged(_)
-                | Effect::Changed { .. } => {}
+                | Effect::NotifyWatchers { .. } => {}
             }
         }
     }
@@ -403,13 +403,13 @@ impl Dispatcher {
                 topic.shards.announce_changes(&topic.info.name, actions);
             }
         }
-        let has_more = self.update_limits(now.up, source).and_then(|()| self.deliver(now, source, actions));
+        let has_more = self.update_limits(now.uptime, source).and_then(|()| self.deliver(now, source, actions));
         self.sessions.flush_deliveries(actions);
-        self.propose_runs(now.up);
-        self.proposals.repeat_failed(now.up, &self.topics);
+        self.propose_runs(now.uptime);
+        self.proposals.repeat_failed(now.uptime, &self.topics);
         let Dispatcher { topics, sessions, leases, proposals, shares, floors, .. } = self;
         let shares_result = shares.propose_changes(
-            now.up,
+            now.uptime,
             self.watermark,
             self.term.epoch,
             topics,
@@ -418,8 +418,14 @@ impl Dispatcher {
             proposals,
             source,
         );
-        let floors_result =
-            floors.propose_removals(self.watermark, self.level, self.config.floor_rows, topics, proposals, source);
+        let floors_result = floors.propose_removals(
+            self.watermark,
+            self.feature_level,
+            self.config.rows_per_removal,
+            topics,
+            proposals,
+            source,
+        );
         proposals.flush(actions);
         sessions.flush_verdicts(actions);
         floors_result.and(shares_result).and(has_more)
@@ -435,12 +441,13 @@ impl Dispatcher {
     /// work.
     pub fn next_wake(&mut self) -> Option<Uptime> {
         let mut lanes = self.topics.values().flat_map(|topic| &topic.lanes);
-        let key_grace = self.key_grace_end.filter(|_| lanes.any(|lane| !lane.deferred.is_empty()));
+        let key_grace =
+            self.concurrency_key_grace_end.filter(|_| lanes.any(|lane| !lane.first_deferred_by_shard.is_empty()));
         let wake_times = [
             self.leases.next_deadline(),
             key_grace,
             self.delivery.next_wake(self.grace_end),
-            self.next_repeat(),
+            self.next_proposal_retry(),
             self.rate_limiter.next_release(self.watermark, &self.topics, &self.sessions),
             self.next_share_change(),
         ];

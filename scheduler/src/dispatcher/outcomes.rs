@@ -32,27 +32,32 @@ const SUCCESS_BYTES: usize = 16;
 impl Dispatcher {
     /// Processes the outcomes that an executor reports. Each gets one verdict in [`super::Action::Results`] once it is
     /// durable. A release is answered at once, and so is an outcome other than success for a superseded delivery.
-    pub fn report(&mut self, now: Now, from: Origin, executor: &Arc<str>, outcomes: Vec<Outcome>) {
+    pub fn report_outcomes(&mut self, now: Now, from: Origin, executor: &Arc<str>, outcomes: Vec<Outcome>) {
         for outcome in outcomes {
             self.report_one(now, from, executor, outcome);
         }
     }
 
     /// Returns whether the log has yet to decide an outcome.
-    pub fn has_undecided(&self) -> bool {
+    pub fn has_undecided_outcomes(&self) -> bool {
         self.proposals.undecided_outcomes() > 0
     }
 
     /// Returns whether these outcomes are a lone success whose commit no other job waits for. Call it before
     /// [`report`](Self::report).
-    pub fn may_defer(&self, from: Origin, outcomes: &[Outcome], source: &dyn RowSource) -> Result<bool, StoreError> {
+    pub fn may_defer_commit(
+        &self,
+        from: Origin,
+        outcomes: &[Outcome],
+        source: &dyn RowSource,
+    ) -> Result<bool, StoreError> {
         let [Outcome { lease, result: WorkResult::Success { .. }, .. }] = outcomes else { return Ok(false) };
-        let Some(held) = self.leases.working(lease, &self.topics) else { return Ok(false) };
+        let Some(held) = self.leases.find_in_flight(lease, &self.topics) else { return Ok(false) };
         let Some(topic) = self.topics.get(&held.lane.topic()) else { return Ok(false) };
         let is_executor_full = matches!(from, Origin::Session(session) if self.sessions.free_credit(session) == 0);
         let has_backlog = topic.lanes.iter().any(LaneState::has_backlog);
         let has_concurrency_limit = topic.slots_free().is_some();
-        if self.has_undecided() || is_executor_full || has_backlog || has_concurrency_limit {
+        if self.has_undecided_outcomes() || is_executor_full || has_backlog || has_concurrency_limit {
             return Ok(false);
         }
         // The row is read again, because a dependent may have been linked to it since the delivery.
@@ -66,7 +71,7 @@ impl Dispatcher {
         let Outcome { sequence, lease, result } = outcome;
         let generation = lease.generation;
         if let WorkResult::Release { no_effect } = result {
-            let is_current = self.leases.working(&lease, &self.topics).is_some();
+            let is_current = self.leases.find_in_flight(&lease, &self.topics).is_some();
             if is_current {
                 let effect = if no_effect { DeliveryEffect::NoEffect } else { DeliveryEffect::InDoubt };
                 self.take_back(now, generation, effect);
@@ -78,7 +83,7 @@ impl Dispatcher {
             .leases
             .get(generation)
             .filter(|held| held.id == lease.id && self.topics.namespace_of(held.lane) == Some(&lease.namespace));
-        if matches!(result, WorkResult::Nothing { .. })
+        if matches!(result, WorkResult::EndedWithoutEffect { .. })
             && known_lease.is_none_or(|known_lease| known_lease.token != lease.token)
         {
             self.sessions.queue_verdict(from, sequence, Verdict::Superseded, None);
@@ -86,8 +91,8 @@ impl Dispatcher {
         }
         // A leader between the lease's term and this one may have dispatched the work to another executor, which may
         // have done it. So dispatch it again, and let that handler check.
-        if matches!(result, WorkResult::Nothing { .. }) && lease.token.term + 1 < self.term.term {
-            if self.leases.working(&lease, &self.topics).is_some() {
+        if matches!(result, WorkResult::EndedWithoutEffect { .. }) && lease.token.term + 1 < self.term.term {
+            if self.leases.find_in_flight(&lease, &self.topics).is_some() {
                 self.take_back(now, generation, DeliveryEffect::InDoubt);
             }
             return self.sessions.queue_verdict(from, sequence, Verdict::Superseded, None);
@@ -102,7 +107,7 @@ impl Dispatcher {
             if lease.token == known_lease.token && known_lease.is_working() {
                 attempt = known_lease.attempt;
                 held = Some(generation);
-                let Lease { lane, started, .. } = *known_lease;
+                let Lease { lane, started_at: started, .. } = *known_lease;
                 let is_plain_success = match &result {
                     WorkResult::Success { business, output } => business.is_empty() && output.is_empty(),
                     _ => false,
@@ -115,17 +120,18 @@ impl Dispatcher {
                 {
                     let Lease { position, fired, is_late, .. } = *known_lease;
                     let id = known_lease.id.clone();
-                    let success = Success { position, executor: executor.clone(), counter: known_lease.token.counter };
-                    self.stop_working(now, generation);
+                    let success =
+                        Success { position, executor: executor.clone(), token_counter: known_lease.token.counter };
+                    self.mark_outcome_known(now, generation);
                     self.count_attempt(now, lane, lease.token, started);
                     self.proposals.count_new_outcome();
                     self.lanes_with_successes.insert(lane);
                     if let Some(lane) = self.topics.lane_mut(lane) {
-                        lane.successes.push(PendingSuccess { success, fired, id, is_late, to: from, sequence });
+                        lane.successes.push(PendingSuccess { success, fired, id, is_late, reply_to: from, sequence });
                     }
                     return;
                 }
-                self.stop_working(now, generation);
+                self.mark_outcome_known(now, generation);
                 if !matches!(result, WorkResult::Snooze { .. }) {
                     self.count_attempt(now, lane, lease.token, started);
                 }
@@ -148,17 +154,17 @@ impl Dispatcher {
     }
 
     /// Processes the result of a proposal. Call it after passing the effects of its entry. Unknown tickets are ignored.
-    pub fn decided(&mut self, now: Now, ticket: ProposalTicket, decision: Decision) {
+    pub fn handle_decision(&mut self, now: Now, ticket: ProposalTicket, decision: Decision) {
         let Some(proposal) = self.proposals.remove(ticket) else {
             return;
         };
         let (index, time, reply) = match decision {
             Decision::Applied { index, time, reply } => (index, time, reply),
-            Decision::Again => return self.retry_later(now, proposal),
+            Decision::ProposeAgain => return self.retry_later(now, proposal),
         };
         match proposal {
             Proposal::Run { lane, successes } => self.finish_run(now, lane, successes, index, time, &reply),
-            Proposal::Single { command, held, attempt_info, to } => {
+            Proposal::Single { command, lease: held, attempt_info, to } => {
                 self.proposals.count_decided_outcomes(1);
                 self.count_outcome(now, attempt_info.map(|info| info.lane.topic()), &command, &reply);
                 if let (Some(attempt_info), Reply::Decided(receipt)) = (attempt_info, &reply) {
@@ -177,11 +183,11 @@ impl Dispatcher {
             }
             Proposal::Share { topic } => {
                 if let Some(topic) = self.topics.get_mut(&topic) {
-                    topic.finish_share_change(now.up);
+                    topic.finish_share_change(now.uptime);
                 }
             }
             Proposal::Removal { lane, removal } => {
-                self.floors.finish_removal(lane, removal, &reply, self.config.floor_rows, &mut self.topics);
+                self.floors.finish_removal(lane, removal, &reply, self.config.rows_per_removal, &mut self.topics);
             }
         }
     }
@@ -225,14 +231,14 @@ impl Dispatcher {
             return self.fail_run(now, id, successes, reply);
         };
         if let Some(topic) = self.topics.get_mut(&id.topic()) {
-            topic.minute(now.time).completed += successes.len().saturating_sub(rejected.len()) as u64;
+            topic.activity_minute_mut(now.time).completed += successes.len().saturating_sub(rejected.len()) as u64;
             let info = topic.info.clone();
             if let Some(lane) = topic.lane_mut(id) {
-                lane.runs -= 1;
+                lane.runs_in_flight -= 1;
                 for PendingSuccess { success: Success { position, .. }, id: trigger_id, is_late, .. } in &successes {
                     // Positions listed in the entry's effects were already removed and counted.
                     if self.leases.remove_at(id, *position).is_some() {
-                        lane.held.remove(position);
+                        lane.leased_positions.remove(position);
                         lane.record_end(*position);
                     }
                     if !is_late
@@ -246,8 +252,8 @@ impl Dispatcher {
         }
         let epoch = self.term.epoch;
         let term = self.term.term;
-        for PendingSuccess { success, fired, to, sequence, .. } in successes {
-            let Success { position, executor, counter } = success;
+        for PendingSuccess { success, fired, reply_to: to, sequence, .. } in successes {
+            let Success { position, executor, token_counter: counter } = success;
             if rejected.binary_search(&position).is_ok() {
                 self.sessions.queue_verdict(to, sequence, Verdict::AlreadyDecided, None);
                 continue;
@@ -258,7 +264,7 @@ impl Dispatcher {
                 due: position.due,
                 fired: Some(fired),
                 outcome: reply::Outcome::Completed,
-                decided: time,
+                decided_at: time,
                 executor: executor.to_string(),
                 attempt: 1,
                 token: Some(Token { epoch, term, counter }),
@@ -271,13 +277,13 @@ impl Dispatcher {
     /// delivered again.
     fn fail_run(&mut self, now: Now, id: LaneId, successes: Vec<PendingSuccess>, reply: &Reply) {
         if let Some(lane) = self.topics.lane_mut(id) {
-            lane.runs -= 1;
+            lane.runs_in_flight -= 1;
         }
         let refusal = match reply {
             Reply::Refused(refusal) => refusal.clone(),
             _ => Refusal::Invalid { field: "run", expected: "an answer to a run" },
         };
-        for PendingSuccess { success, to, sequence, .. } in successes {
+        for PendingSuccess { success, reply_to: to, sequence, .. } in successes {
             if self.leases.at(id, success.position).is_some() {
                 self.take_back(now, success.position.generation, DeliveryEffect::InDoubt);
             }
@@ -287,12 +293,12 @@ impl Dispatcher {
 
     /// Keeps a proposal that failed, to try it again after a delay.
     fn retry_later(&mut self, now: Now, proposal: Proposal) {
-        let after = now.up.after(self.config.propose_again);
+        let after = now.uptime.after(self.config.proposal_retry_delay);
         match proposal {
             Proposal::Run { lane: id, successes } => {
                 self.lanes_with_successes.insert(id);
                 if let Some(lane) = self.topics.lane_mut(id) {
-                    lane.runs -= 1;
+                    lane.runs_in_flight -= 1;
                     lane.next_run_at = after;
                     lane.successes.extend(successes);
                 }
@@ -315,7 +321,7 @@ impl Dispatcher {
         for id in std::mem::take(&mut self.lanes_with_successes) {
             while let Some(lane) = self.topics.lane_mut(id) {
                 let count = count_fitting(&lane.successes, max);
-                let may_propose = lane.runs == 0 || count == max || count < lane.successes.len();
+                let may_propose = lane.runs_in_flight == 0 || count == max || count < lane.successes.len();
                 if lane.successes.is_empty() {
                     break;
                 }
@@ -325,11 +331,11 @@ impl Dispatcher {
                 }
                 let rest = lane.successes.split_off(count);
                 let mut successes = std::mem::replace(&mut lane.successes, rest);
-                lane.runs += 1;
+                lane.runs_in_flight += 1;
                 successes.sort_unstable_by_key(|pending| pending.success.position);
                 let sorted = successes.iter().map(|pending| &pending.success);
                 let mut run = run_codec::encode(id, self.term.epoch, self.term.term, sorted);
-                if self.level >= LEVEL_0_3 {
+                if self.feature_level >= LEVEL_0_3 {
                     run.ids = run_codec::encode_ids(successes.iter().map(|pending| &*pending.id));
                 }
                 self.proposals.propose(Kind::CompleteRun(run), Proposal::Run { lane: id, successes });
@@ -338,9 +344,9 @@ impl Dispatcher {
     }
 
     /// Returns when to repeat the next failed proposal.
-    pub(super) fn next_repeat(&self) -> Option<Uptime> {
+    pub(super) fn next_proposal_retry(&self) -> Option<Uptime> {
         let runs = self.lanes_with_successes.iter().filter_map(|&id| self.topics.lane(id));
-        let runs = runs.filter(|lane| lane.runs == 0).map(|lane| lane.next_run_at);
+        let runs = runs.filter(|lane| lane.runs_in_flight == 0).map(|lane| lane.next_run_at);
         runs.chain(self.proposals.next_repeat()).min()
     }
 }
@@ -359,14 +365,18 @@ fn command_for(result: WorkResult, report: Option<DeliveryRef>, is_from_holder: 
     // Only the current holder can know that no other executor has done the work.
     let verified_hints = |hints: RetryHints| RetryHints { no_effect: hints.no_effect && is_from_holder, ..hints };
     match result {
-        WorkResult::Success { business, output } => Kind::Complete(Complete { report, business, output }),
-        WorkResult::Nothing { business } => Kind::Complete(Complete { report, business, output: Bytes::new() }),
+        WorkResult::Success { business, output } => {
+            Kind::Complete(Complete { delivery: report, business_command: business, output })
+        }
+        WorkResult::EndedWithoutEffect { business } => {
+            Kind::Complete(Complete { delivery: report, business_command: business, output: Bytes::new() })
+        }
         WorkResult::Retry { error, after, hints } => retry_command(report, error, after, false, verified_hints(hints)),
         WorkResult::Snooze { reason, after, hints } => {
             retry_command(report, reason, after, true, verified_hints(hints))
         }
         WorkResult::Release { .. } => unreachable!("a release needs no command"),
-        WorkResult::Fail { error } => Kind::Fail(Fail { report, error: truncate_error(error) }),
+        WorkResult::Fail { error } => Kind::Fail(Fail { delivery: report, error: truncate_error(error) }),
     }
 }
 
@@ -374,7 +384,16 @@ fn retry_command(report: Option<DeliveryRef>, error: String, after: Delay, snooz
     let error = truncate_error(error);
     let retry_after_ms = after.as_millis();
     let RetryHints { at_least, at_once, no_effect } = hints;
-    Kind::Retry(Retry { report, error, retry_after_ms, lease_expired: false, snooze, at_least, no_effect, at_once })
+    Kind::Retry(Retry {
+        delivery: report,
+        error,
+        retry_after_ms,
+        lease_expired: false,
+        snooze,
+        retry_after_is_minimum: at_least,
+        no_effect,
+        retry_immediately: at_once,
+    })
 }
 
 fn verdict_of_reply(reply: Reply) -> (Verdict, Option<Receipt>) {

@@ -5,7 +5,7 @@ use crate::lane::Class;
 
 /// Returns the index of a class in a topic's lanes, or `None` for the dead letters.
 pub(super) fn lane_index_of(class: Class) -> Option<usize> {
-    Class::DELIVERED.iter().position(|other| *other == class)
+    Class::DELIVERABLE.iter().position(|other| *other == class)
 }
 
 /// Lane indexes by priority, highest first. Within a priority, a retry is ordered by its retry time.
@@ -58,7 +58,7 @@ mod tests {
     #[test]
     fn each_priority_has_its_first_attempts_and_their_retries() {
         for (class, places) in [Class::High, Class::Normal, Class::Low].into_iter().zip(LANES_BY_PRIORITY) {
-            assert_eq!([class, class.of_retries()].map(|class| lane_index_of(class).unwrap()), places);
+            assert_eq!([class, class.retry_class()].map(|class| lane_index_of(class).unwrap()), places);
         }
     }
 }

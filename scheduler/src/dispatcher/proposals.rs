@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::Topics;
-use super::activity::report_of;
+use super::activity::delivery_ref_of;
 use super::floors::Removal;
 use super::late::AttemptInfo;
 use super::leases::Lease;
@@ -12,19 +12,19 @@ use super::types::{Action, HeldLease, Origin, ProposalTicket, SessionId};
 use crate::command::run_codec::Success;
 use crate::command::{Kind, Release, Token};
 use crate::lane::{Generation, LaneId, Position, TopicId};
-use crate::reply::Fired;
+use crate::reply::FiringEntry;
 use crate::time::Uptime;
 
 /// A success that waits to be merged into a run.
 #[derive(Debug)]
 pub(super) struct PendingSuccess {
     pub success: Success,
-    pub fired: Fired,
+    pub fired: FiringEntry,
     /// The trigger's id. It is kept here because the lease is gone when the run is decided.
     pub id: Arc<str>,
     /// Whether it was already counted as late at dispatch.
     pub is_late: bool,
-    pub to: Origin,
+    pub reply_to: Origin,
     pub sequence: u64,
 }
 
@@ -36,7 +36,7 @@ pub(super) enum Proposal {
     /// One outcome. `held` is its lease. `to` is the caller that waits for the verdict, with its sequence number.
     Single {
         command: Box<Kind>,
-        held: Option<(Generation, Token)>,
+        lease: Option<(Generation, Token)>,
         attempt_info: Option<AttemptInfo>,
         to: Option<(Origin, u64)>,
     },
@@ -76,12 +76,12 @@ impl Proposals {
         let attempt_info = lease.map(AttemptInfo::of);
         let held = lease.map(|lease| (lease.position.generation, lease.token));
         if lease.is_none()
-            && let Some(report) = report_of(&command)
+            && let Some(report) = delivery_ref_of(&command)
         {
             // Outcomes are counted by topic. Without a lease, the topic is known only when the row leaves its lane.
             self.unleased_outcomes.entry(Generation::from_number(report.generation)).or_default();
         }
-        self.propose(command.clone(), Proposal::Single { command: Box::new(command), held, attempt_info, to });
+        self.propose(command.clone(), Proposal::Single { command: Box::new(command), lease: held, attempt_info, to });
     }
 
     pub fn record_row_removal(&mut self, lane: LaneId, generation: Generation) {

@@ -12,8 +12,8 @@ use super::proposals::Proposals;
 use super::types::{RowSource, Topic, WaitCause};
 use super::{Sessions, TopicState, Topics};
 use crate::command::TopicSettings;
+use crate::injected_bugs::{self, Bug};
 use crate::lane::{LaneId, Position, TopicId};
-use crate::planted::{self, Bug};
 use crate::reply::Reply;
 use crate::store::StoreError;
 use crate::time::{Delay, Timestamp, Uptime};
@@ -54,7 +54,11 @@ impl TokenBucket {
         let gained = rate.saturating_mul(now.since(self.filled_at).as_millis());
         self.filled_at = self.filled_at.max(now);
         let full = Self::capacity(rate).saturating_mul(LEVEL_PER_TRIGGER);
-        self.level = if planted::is(Bug::IgnoresRate) { full } else { self.level.saturating_add(gained).min(full) };
+        self.level = if injected_bugs::is_enabled(Bug::IgnoresRate) {
+            full
+        } else {
+            self.level.saturating_add(gained).min(full)
+        };
         self.level / LEVEL_PER_TRIGGER
     }
 
@@ -73,11 +77,11 @@ impl TokenBucket {
 
     /// Returns when the bucket will hold one trigger.
     pub fn ready_at(&self, rate: u64) -> Uptime {
-        self.holds_at(1, rate)
+        self.time_when_holding(1, rate)
     }
 
     /// Returns when the bucket will hold this many triggers.
-    pub fn holds_at(&self, triggers: u64, rate: u64) -> Uptime {
+    pub fn time_when_holding(&self, triggers: u64, rate: u64) -> Uptime {
         let missing = triggers.saturating_mul(LEVEL_PER_TRIGGER).saturating_sub(self.level);
         self.filled_at.after(Delay::from_millis(missing.div_ceil(rate.max(1))))
     }
@@ -90,9 +94,9 @@ pub(super) fn even_rate_milli(settings: &TopicSettings) -> Option<u64> {
 
 impl LaneState {
     /// Returns where the next release starts, or `None` if there is nothing to release or a release is in flight.
-    fn release_from(&self, watermark: Timestamp) -> Option<Position> {
+    fn next_release_start(&self, watermark: Timestamp) -> Option<Position> {
         let released = self.marks.released?;
-        let needs_release = self.unreleased && !self.is_releasing && released < Position::end_of(watermark);
+        let needs_release = self.may_have_unreleased && !self.is_releasing && released < Position::end_of(watermark);
         needs_release.then(|| released.next().max(self.marks.floor))
     }
 
@@ -101,48 +105,48 @@ impl LaneState {
     ///
     /// The number is derived from the lane's current state. So it is correct in any order of reads, releases and
     /// changes of settings.
-    fn released_ahead(&self, has_idle_member: bool) -> Option<u64> {
+    fn released_undelivered(&self, has_idle_member: bool) -> Option<u64> {
         let unread = match (self.marks.released, self.released_unread) {
             (Some(released), _) if released < self.cursor => 0,
             (Some(released), Some((cursor, to, count))) if (cursor, to) == (self.cursor, released) => count,
             (Some(_), _) => return None,
             (None, _) => 0,
         };
-        Some(if has_idle_member { unread } else { unread.saturating_add(self.ready as u64) })
+        Some(if has_idle_member { unread } else { unread.saturating_add(self.ready_count as u64) })
     }
 
-    /// Like `released_ahead`, but counts the unread rows if necessary, up to `count_max`.
-    fn count_released_ahead(
+    /// Like `released_undelivered`, but counts the unread rows if necessary, up to `count_max`.
+    fn count_released_undelivered(
         &mut self,
         has_idle_member: bool,
         count_max: u64,
         source: &dyn RowSource,
     ) -> Result<u64, StoreError> {
-        if let (None, Some(released)) = (self.released_ahead(has_idle_member), self.marks.released) {
+        if let (None, Some(released)) = (self.released_undelivered(has_idle_member), self.marks.released) {
             let counted = source.count(self.id, self.cursor, released, to_usize(count_max))?;
             let count = counted.map_or(0, |(_, count)| count as u64);
             self.released_unread = Some((self.cursor, released, count));
         }
-        Ok(self.released_ahead(has_idle_member).unwrap_or(0))
+        Ok(self.released_undelivered(has_idle_member).unwrap_or(0))
     }
 }
 
 impl TopicState {
     /// Returns this partition's rate, if the topic has a rate limit and is not paused. It is 0 if the partition's share
     /// is empty.
-    pub(super) fn rate(&self) -> Option<u64> {
+    pub(super) fn partition_rate_milli(&self) -> Option<u64> {
         let even_rate = even_rate_milli(&self.info.settings)?;
         Some(self.rate_share().and(self.limit_share.as_ref()).map_or(even_rate, |limit_share| limit_share.rate_milli))
     }
 
-    /// Handles the reply to a Release. The new mark arrives separately, through `set_lane`.
+    /// Handles the reply to a Release. The new mark arrives separately, through `set_lane_marks`.
     pub(super) fn finish_release(&mut self, id: LaneId, count: u64, reply: &Reply) {
         if *reply != Reply::Done {
             // The topic was paused meanwhile, or its limit was removed.
             self.firing_bucket.put_back(count);
         }
         if let Some(lane) = self.lane_mut(id) {
-            lane.is_releasing = planted::is(Bug::ForgetsRelease);
+            lane.is_releasing = injected_bugs::is_enabled(Bug::ForgetsRelease);
         }
     }
 
@@ -187,18 +191,18 @@ impl RateLimiter {
             let Some(topic) = topics.get_mut(id) else {
                 continue;
             };
-            let Some(rate) = topic.rate() else {
+            let Some(rate) = topic.partition_rate_milli() else {
                 continue;
             };
             let has_idle_member = topic.has_idle_member(sessions);
-            let mut tokens_left = if topic.is_rate_closed() { 0 } else { topic.firing_bucket.fill(now, rate) };
+            let mut tokens_left = if topic.is_rate_share_unusable() { 0 } else { topic.firing_bucket.fill(now, rate) };
             let mut releases = Vec::new();
             // Lanes take from the bucket by priority, first attempts before retries. Retries leave some tokens to the
             // lower priorities, and take them in a second pass if they are unused.
             let by_priority = LANES_BY_PRIORITY.into_iter().flatten().map(|&index| (index, true));
             for (index, yields) in by_priority.chain(YIELDING_LANES.map(|index| (index, false))) {
                 let lane = &mut topic.lanes[index];
-                let Some(from) = lane.release_from(watermark) else {
+                let Some(from) = lane.next_release_start(watermark) else {
                     continue;
                 };
                 let capacity = TokenBucket::capacity(rate);
@@ -207,7 +211,7 @@ impl RateLimiter {
                     debt.as_mut().filter(|_| yields && tokens_left > 0).map_or(0, |debt| debt.settle());
                 let count_max = match tokens_left.saturating_sub(yielded_tokens.into()) {
                     0 => 0,
-                    usable => usable.min(capacity.saturating_sub(lane.count_released_ahead(
+                    usable => usable.min(capacity.saturating_sub(lane.count_released_undelivered(
                         has_idle_member,
                         capacity,
                         source,
@@ -229,7 +233,7 @@ impl RateLimiter {
                         releases.push((lane.id, to, count as u64));
                     }
                     _ => {
-                        lane.unreleased = false;
+                        lane.may_have_unreleased = false;
                         // Cancelled rows may still be counted.
                         lane.waiting_count = None;
                         if !lane.has_backlog() {
@@ -249,13 +253,13 @@ impl RateLimiter {
     pub fn next_release(&self, watermark: Timestamp, topics: &Topics, sessions: &Sessions) -> Option<Uptime> {
         let topics = self.topic_ids.iter().filter_map(|id| topics.get(id));
         let waiting = topics.filter_map(|topic| {
-            let rate = topic.rate().filter(|_| !topic.is_rate_closed())?;
+            let rate = topic.partition_rate_milli().filter(|_| !topic.is_rate_share_unusable())?;
             let capacity = TokenBucket::capacity(rate);
             let has_idle_member = topic.has_idle_member(sessions);
             let has_room =
-                |lane: &&LaneState| lane.released_ahead(has_idle_member).is_none_or(|ahead| ahead < capacity);
+                |lane: &&LaneState| lane.released_undelivered(has_idle_member).is_none_or(|ahead| ahead < capacity);
             let lanes = topic.lanes.iter().filter(has_room);
-            lanes.filter_map(|lane| lane.release_from(watermark)).next()?;
+            lanes.filter_map(|lane| lane.next_release_start(watermark)).next()?;
             Some(topic.firing_bucket.ready_at(rate))
         });
         waiting.min()

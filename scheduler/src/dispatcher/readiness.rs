@@ -86,8 +86,8 @@ impl TopicState {
         if self.slots_free() == Some(0) {
             return Some((WaitCause::Concurrency, None));
         }
-        let rate = self.rate()?;
-        if self.is_rate_closed() {
+        let rate = self.partition_rate_milli()?;
+        if self.is_rate_share_unusable() {
             return Some((WaitCause::RateLimit, None));
         }
         let mut bucket = self.delivery_bucket;

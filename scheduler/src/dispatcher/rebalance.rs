@@ -18,7 +18,12 @@ struct RowMoves {
 impl TopicState {
     /// Records which members have waiting rows but no credit. Returns when the next of them is due for rebalancing, if
     /// any member has credit.
-    pub(super) fn track_waiting(&mut self, free_credits: &[u32], now: Uptime, wait_max: Delay) -> Option<Uptime> {
+    pub(super) fn track_overloaded_members(
+        &mut self,
+        free_credits: &[u32],
+        now: Uptime,
+        wait_max: Delay,
+    ) -> Option<Uptime> {
         let mut next = None;
         for (index, &credit) in free_credits.iter().enumerate() {
             let is_overloaded = credit == 0 && self.lanes.iter().any(|lane| lane.head(index).is_some());

@@ -19,21 +19,21 @@ pub struct Status {
     /// Lanes with rows that are waiting or in flight, in order.
     pub lanes: Vec<LaneStatus>,
     /// Number of reported outcomes that the log has not decided.
-    pub undecided: usize,
+    pub undecided_outcomes: usize,
     /// Number of rows that were dispatched and have not ended, whether or not their outcome was reported.
     pub held: usize,
     /// The part of `held` whose executors have lost their stream. They may reconnect soon, or never.
-    pub left: SessionlessWork,
+    pub disconnected_work: SessionlessWork,
     /// The part of `held` that went to unary polls. The dispatcher cannot see whether it is being worked on.
-    pub polled: SessionlessWork,
+    pub polled_work: SessionlessWork,
     /// Size of all ready rows.
     pub ready_bytes: usize,
     /// Number of deliveries in this term.
     pub delivered: u64,
     /// The part of `delivered` that went to unary polls.
-    pub polls: u64,
+    pub poll_deliveries: u64,
     /// Number of leases that expired or were lost in this term.
-    pub expired: u64,
+    pub lost_lease_count: u64,
 }
 
 /// Work in flight without a session.
@@ -41,7 +41,7 @@ pub struct Status {
 pub struct SessionlessWork {
     pub count: usize,
     /// When the first of these leases expires, assuming that replicated time advances normally.
-    pub until: Option<Timestamp>,
+    pub first_expiry: Option<Timestamp>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,7 +66,7 @@ pub struct SessionStatus {
     /// Number of deliveries to this session.
     pub delivered: u64,
     /// Number of its leases that expired or were lost.
-    pub expired: u64,
+    pub lost_lease_count: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,15 +77,15 @@ pub struct LaneStatus {
     /// Number of rows that were read but not dispatched.
     pub ready: usize,
     /// Whether there may be more waiting rows that were not read.
-    pub unread: bool,
+    pub may_have_unread: bool,
     /// Number of rows that were dispatched and have not ended.
     pub held: usize,
     /// The oldest row that is ready or dispatched. In a retry lane, its time is the retry time.
     pub oldest: Option<Position>,
     /// The oldest ready row.
-    pub waiting: Option<Position>,
+    pub oldest_ready: Option<Position>,
     /// Why rows are waiting, if any are.
-    pub cause: Option<WaitCause>,
+    pub wait_cause: Option<WaitCause>,
     /// The floor in the replicated state.
     pub floor: Position,
 }
@@ -100,11 +100,11 @@ impl LaneStatus {
 impl Dispatcher {
     /// Returns whether the row at this position was dispatched and has not ended, whether or not its outcome was
     /// reported.
-    pub fn holds(&self, lane: LaneId, position: Position) -> bool {
+    pub fn has_lease(&self, lane: LaneId, position: Position) -> bool {
         self.leases.at(lane, position).is_some()
     }
 
-    /// Returns the latest progress of the row at this position, if it is [held](Self::holds).
+    /// Returns the latest progress of the row at this position, if it is [held](Self::has_lease).
     pub fn progress(&self, lane: LaneId, position: Position) -> Option<&WorkProgress> {
         self.leases.at(lane, position)?.progress.as_deref()
     }
@@ -123,38 +123,38 @@ impl Dispatcher {
             credit: state.credit,
             draining: state.draining,
             stalled: state.stalled,
-            delivered: state.delivered,
-            expired: state.expired,
+            delivered: state.delivery_count,
+            lost_lease_count: state.lost_lease_count,
         });
         let lanes = self.topics.values().flat_map(|topic| (0..topic.lanes.len()).map(move |index| (topic, index)));
         Status {
-            in_grace: now.up < self.grace_end,
+            in_grace: now.uptime < self.grace_end,
             sessions: sessions.collect(),
             lanes: lanes.filter_map(|(topic, index)| topic.lane_status(index)).collect(),
-            undecided: self.proposals.undecided_outcomes(),
+            undecided_outcomes: self.proposals.undecided_outcomes(),
             held: self.leases.len(),
-            left: self.unattended(now, false),
-            polled: self.unattended(now, true),
+            disconnected_work: self.sessionless_work(now, false),
+            polled_work: self.sessionless_work(now, true),
             ready_bytes: self.ready_bytes,
             delivered: self.leases.granted_count(),
-            polls: self.sessions.poll_deliveries(),
-            expired: self.leases.lost_count(),
+            poll_deliveries: self.sessions.poll_deliveries(),
+            lost_lease_count: self.leases.lost_count(),
         }
     }
 
     /// Counts the work in flight whose session is closed: that of polls, or else that of streams.
-    fn unattended(&self, now: Now, polled: bool) -> SessionlessWork {
-        let working: u32 = self.topics.values().map(|topic| topic.working).sum();
+    fn sessionless_work(&self, now: Now, polled: bool) -> SessionlessWork {
+        let working: u32 = self.topics.values().map(|topic| topic.in_flight).sum();
         if working == self.sessions.iter().map(|(_, session)| session.in_flight).sum::<u32>() {
             return SessionlessWork::default();
         }
         let is_unattended =
             |held: &Lease| held.is_working() && held.is_poll == polled && self.sessions.get(held.session).is_none();
-        let generations = self.leases.select(is_unattended);
+        let generations = self.leases.generations_where(is_unattended);
         let deadline = generations.iter().filter_map(|generation| Some(self.leases.get(*generation)?.deadline)).min();
         SessionlessWork {
             count: generations.len(),
-            until: deadline.map(|deadline| now.time.after(deadline.since(now.up))),
+            first_expiry: deadline.map(|deadline| now.time.after(deadline.since(now.uptime))),
         }
     }
 }
@@ -162,7 +162,7 @@ impl Dispatcher {
 impl TopicState {
     fn lane_status(&self, index: usize) -> Option<LaneStatus> {
         let lane = &self.lanes[index];
-        let has_unreleased = lane.marks.released.is_some() && lane.unreleased;
+        let has_unreleased = lane.marks.released.is_some() && lane.may_have_unreleased;
         let firing_wait = match () {
             () if self.info.settings.paused => Some(WaitCause::Paused),
             () if has_unreleased && even_rate_milli(&self.info.settings).is_some() => Some(WaitCause::RateLimit),
@@ -171,21 +171,21 @@ impl TopicState {
         let delivery_wait = lane.has_backlog().then(|| match self.shards.members() {
             _ if self.info.settings.paused => WaitCause::Paused,
             [] => WaitCause::NoExecutor,
-            _ => lane.cause.unwrap_or(WaitCause::Queued),
+            _ => lane.delivery_wait.unwrap_or(WaitCause::Queued),
         });
-        if !lane.has_backlog() && lane.held.is_empty() && firing_wait.is_none() {
+        if !lane.has_backlog() && lane.leased_positions.is_empty() && firing_wait.is_none() {
             return None;
         }
         Some(LaneStatus {
             lane: lane.id,
             namespace: self.info.namespace.clone(),
             topic: self.info.name.clone(),
-            ready: lane.ready,
-            unread: lane.unread || !lane.hot.is_empty(),
-            held: lane.held.len(),
-            oldest: [lane.held.first().copied(), lane.first_ready()].into_iter().flatten().min(),
-            waiting: lane.first_ready(),
-            cause: delivery_wait.or(firing_wait),
+            ready: lane.ready_count,
+            may_have_unread: lane.may_have_unread || !lane.hot_shards.is_empty(),
+            held: lane.leased_positions.len(),
+            oldest: [lane.leased_positions.first().copied(), lane.first_ready()].into_iter().flatten().min(),
+            oldest_ready: lane.first_ready(),
+            wait_cause: delivery_wait.or(firing_wait),
             floor: lane.marks.floor,
         })
     }

@@ -78,17 +78,17 @@ impl Topics {
         topic.became_due = true;
         let has_no_executor = topic.shards.members().is_empty();
         if let Some(lane) = topic.lane_mut(id) {
-            lane.unread = true;
-            lane.unreleased = true;
+            lane.may_have_unread = true;
+            lane.may_have_unreleased = true;
             lane.waiting_count = None;
             if has_no_executor {
-                lane.cause = Some(WaitCause::NoExecutor);
+                lane.delivery_wait = Some(WaitCause::NoExecutor);
             }
         }
     }
 
     /// Records on every lane why nothing was delivered.
-    pub fn record_cause(&mut self, cause: WaitCause) {
+    pub fn record_wait_on_all_lanes(&mut self, cause: WaitCause) {
         for topic in self.values_mut() {
             for lane_index in 0..topic.lanes.len() {
                 topic.record_wait(lane_index, cause);
@@ -96,12 +96,12 @@ impl Topics {
         }
     }
 
-    pub fn run_until(&self, lane: LaneId, started: Uptime) -> Uptime {
-        let max_run = self.get(&lane.topic()).and_then(|topic| topic.max_run());
+    pub fn max_run_deadline(&self, lane: LaneId, started: Uptime) -> Uptime {
+        let max_run = self.get(&lane.topic()).and_then(|topic| topic.max_run_time());
         max_run.map_or(Uptime::MAX, |max_run| started.after(max_run))
     }
 
-    pub fn report_for(&self, held: &Lease) -> DeliveryRef {
+    pub fn delivery_ref_for(&self, held: &Lease) -> DeliveryRef {
         DeliveryRef {
             namespace: self.namespace_of(held.lane).map(ToString::to_string).unwrap_or_default(),
             id: held.id.to_string(),

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use super::late::LateCause;
 use crate::command::{Kind, Token, TopicSettings};
 use crate::lane::{Generation, LaneId, Position, TopicId};
-use crate::record::Progress;
-use crate::reply::{Fired, Receipt, Refusal, Reply};
+use crate::record::AttemptProgress;
+use crate::reply::{FiringEntry, Receipt, Refusal, Reply};
 use crate::store::StoreError;
 use crate::time::{Delay, Timestamp};
 
@@ -20,7 +20,7 @@ pub struct Config {
     pub grace: Delay,
     /// The grace period of rows with a concurrency key. A second delivery would break the key's limit, so it should
     /// outlast an executor's search for the new leader. Default 1 s.
-    pub key_grace: Delay,
+    pub concurrency_key_grace: Delay,
     /// Extra time added to each lease, because the executor counts the lease from receipt. Default 500 ms.
     pub lease_slack: Delay,
     /// Maximum number of ready rows per lane. Default 4,096; at least 1.
@@ -30,7 +30,7 @@ pub struct Config {
     /// Maximum size of the ready rows of all lanes. Above it, only a lane without ready rows may read, and only a few
     /// rows. Default 64 MiB.
     pub ready_bytes_max: usize,
-    /// Maximum number of rows dispatched by one call of [`poll`](super::Dispatcher::poll). Default 4,096.
+    /// Maximum number of rows dispatched by one call of [`is_poll`](super::Dispatcher::is_poll). Default 4,096.
     pub poll_rows_max: usize,
     /// Maximum number of rows in one [`Action::Deliver`]. Default 512.
     pub batch_rows_max: usize,
@@ -48,15 +48,15 @@ pub struct Config {
     pub undecided_max: usize,
     /// Number of rows that must end in a lane before its floor is raised automatically, and the most that one command
     /// removes. Unless a slow attempt holds its floor back, a lane waits for eight times as many. Default 4,096.
-    pub floor_rows: u64,
+    pub rows_per_removal: u64,
     /// How long rows wait for an executor without credit before their shards move to one that has credit. Default 1 s.
-    pub stall: Delay,
+    pub stall_timeout: Delay,
     /// Delay before a failed proposal is repeated. Default 100 ms.
-    pub propose_again: Delay,
+    pub proposal_retry_delay: Delay,
     /// A trigger is late if it is first dispatched, or completed, more than this after its due time. Default 1 s.
     pub late_bound: Delay,
     /// A namespace that is excluded from the lateness records. Default none.
-    pub late_except: Option<Arc<str>>,
+    pub lateness_excluded_namespace: Option<Arc<str>>,
     /// The number of the partition. It names the partition in reports on shares, and staggers the deliveries under
     /// an even share of a rate after a pause. Default 0.
     pub partition: u32,
@@ -66,7 +66,7 @@ impl Default for Config {
     fn default() -> Self {
         Config {
             grace: Delay::from_millis(500),
-            key_grace: Delay::from_secs(1),
+            concurrency_key_grace: Delay::from_secs(1),
             lease_slack: Delay::from_millis(500),
             lookahead_rows_max: 4_096,
             lookahead_bytes_max: 4 << 20,
@@ -78,11 +78,11 @@ impl Default for Config {
             namespace_quantum: 256,
             run_rows_max: 4_096,
             undecided_max: 65_536,
-            floor_rows: 4_096,
-            stall: Delay::from_secs(1),
-            propose_again: Delay::from_millis(100),
+            rows_per_removal: 4_096,
+            stall_timeout: Delay::from_secs(1),
+            proposal_retry_delay: Delay::from_millis(100),
             late_bound: Delay::from_secs(1),
-            late_except: None,
+            lateness_excluded_namespace: None,
             partition: 0,
         }
     }
@@ -136,11 +136,11 @@ pub struct Row {
     /// The number of times that it was snoozed.
     pub snoozes: u32,
     /// The entry that fired it.
-    pub fired: Fired,
+    pub fired: FiringEntry,
     /// If the first delivery would be more than this late, the trigger is dead-lettered instead. Zero means no limit.
     pub skip_when_later: Delay,
     /// How far its links have moved it past its own due time. Only the late policy counts this as lateness.
-    pub blocked: Delay,
+    pub delay_by_links: Delay,
     /// Whether `value` has links, which may hold the outputs of dependencies.
     pub has_links: bool,
     pub has_concurrency_key: bool,
@@ -175,7 +175,7 @@ impl Row {
     /// same condition for SkipLate.
     pub(super) fn is_too_late(&self, overdue: Delay) -> bool {
         let allowed_ms = self.skip_when_later.as_millis();
-        allowed_ms > 0 && overdue.as_millis().saturating_add(self.blocked.as_millis()) > allowed_ms
+        allowed_ms > 0 && overdue.as_millis().saturating_add(self.delay_by_links.as_millis()) > allowed_ms
     }
 }
 
@@ -185,7 +185,7 @@ pub struct ScanProgress {
     /// The last position scanned, even if its row has ended. `None` if the range was empty.
     pub last: Option<Position>,
     /// False if the range has no rows after `last`.
-    pub more: bool,
+    pub has_more: bool,
 }
 
 /// The location of a trigger that has fired and not ended.
@@ -199,7 +199,7 @@ pub struct RowLocation {
     /// The token of its latest failure or snooze. That lease has ended, and so have all earlier ones.
     pub ended_token: Option<Token>,
     /// The entry that fired it.
-    pub fired: Fired,
+    pub fired: FiringEntry,
 }
 
 /// Read access to the partition's rows. Every result must reflect at least the entries whose effects and replies the
@@ -248,10 +248,10 @@ pub struct Hello {
     /// is answered in one message. `usize::MAX` means no limit.
     pub bytes_max: usize,
     /// Deliveries from an earlier stream that it still works on. Empty for polls.
-    pub held: Vec<HeldLease>,
+    pub held_leases: Vec<HeldLease>,
     /// True if the session lasts for one unary poll. Its leases outlive it, and it does not replace a stream of the
     /// same executor.
-    pub poll: bool,
+    pub is_poll: bool,
     /// The initial credit if it is less than `in_flight_max`, otherwise 0.
     pub credit: u32,
     /// Identifies the executor process, or the poll; 0 if the executor gives none.
@@ -345,7 +345,7 @@ pub enum WorkResult {
     },
     /// The work ended, and certainly had no effect. This counts only if it comes from the current lease holder, because
     /// otherwise another executor may be doing the work.
-    Nothing {
+    EndedWithoutEffect {
         /// A business command to apply atomically with the completion.
         business: Bytes,
     },
@@ -422,11 +422,11 @@ pub struct Delivery {
     pub row: Row,
     pub token: Token,
     /// How long the executor may work on it, counted from receipt.
-    pub lease: Delay,
+    pub lease_duration: Delay,
     /// The latest reason why its lane had to wait. `None` if it was dispatched at once.
-    pub waited: Option<WaitCause>,
+    pub wait_cause: Option<WaitCause>,
     /// True if this is certainly the first delivery: it is the first attempt, and the trigger was created in this term.
-    pub first: bool,
+    pub is_certainly_first: bool,
     /// True if an earlier delivery of the row, in its present lane, may have had an effect.
     pub in_doubt: bool,
     /// True if that holds for a delivery that this leader has made or adopted.
@@ -437,7 +437,7 @@ pub struct Delivery {
     /// True for an offer that has waited too long to run alone. Its executor must start no other work before it.
     pub needs_drain: bool,
     /// The time of the previous delivery of this attempt, if that was taken back.
-    pub delivered_before: Option<Timestamp>,
+    pub previous_delivery_time: Option<Timestamp>,
     /// Set for the first delivery of a trigger that is later than [`Config::late_bound`].
     pub late_cause: Option<LateCause>,
 }
@@ -446,19 +446,23 @@ impl Delivery {
     /// Returns true only if there were earlier deliveries, and none had an effect. `progress` is that of its row.
     ///
     /// The report of a retry must be from this term, because another leader may have delivered the retry since.
-    pub fn has_no_earlier_effect(&self, progress: Option<&Progress>) -> bool {
+    pub fn has_no_earlier_effect(&self, progress: Option<&AttemptProgress>) -> bool {
         if !self.lane.class().is_retry() {
-            return !self.first && !self.in_doubt;
+            return !self.is_certainly_first && !self.in_doubt;
         }
         let is_of_this_term = |token: Token| (token.epoch, token.term) == (self.token.epoch, self.token.term);
-        let is_reported = |progress: &Progress| progress.no_effect && progress.token.is_some_and(is_of_this_term);
+        let is_reported =
+            |progress: &AttemptProgress| progress.no_effect && progress.token.is_some_and(is_of_this_term);
         !self.in_doubt && progress.is_some_and(is_reported)
     }
 
     /// Returns true only if the change of leader is the sole reason why an earlier delivery may have had an effect.
-    pub fn is_inherited(&self, progress: Option<&Progress>) -> bool {
+    pub fn is_in_doubt_only_by_failover(&self, progress: Option<&AttemptProgress>) -> bool {
         let has_doubtful_attempt = self.lane.class().is_retry() && !progress.is_some_and(|progress| progress.no_effect);
-        !(self.first || self.has_no_earlier_effect(progress) || self.in_doubt_from_this_term || has_doubtful_attempt)
+        !(self.is_certainly_first
+            || self.has_no_earlier_effect(progress)
+            || self.in_doubt_from_this_term
+            || has_doubtful_attempt)
     }
 }
 
@@ -526,5 +530,5 @@ pub enum Decision {
     },
     /// The command was not proposed, or its result is unknown, and the term continues. It is proposed again after a
     /// delay.
-    Again,
+    ProposeAgain,
 }

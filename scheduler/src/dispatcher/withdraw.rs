@@ -25,7 +25,7 @@ pub struct Withdrawal {
 impl Withdrawal {
     /// Returns whether a proposal is a withdrawal. It must not enter the log in a later term than its dispatcher's.
     pub fn is_proposal(command: &Kind) -> bool {
-        let Kind::Complete(Complete { report: Some(report), .. }) = command else { return false };
+        let Kind::Complete(Complete { delivery: Some(report), .. }) = command else { return false };
         report.token.is_none() && report.executor == EXECUTOR
     }
 }
@@ -37,13 +37,13 @@ impl Dispatcher {
     pub fn withdraw(&mut self, withdrawal: Withdrawal, source: &dyn RowSource) -> Result<bool, StoreError> {
         let Withdrawal { namespace, id, generation, business } = withdrawal;
         let located = source.locate(&namespace, &[(&id, generation)])?.pop().flatten();
-        let Some(row) = located.filter(|row| self.is_undelivered(row)) else { return Ok(false) };
-        self.withhold(&id, row);
+        let Some(row) = located.filter(|row| self.was_never_delivered(row)) else { return Ok(false) };
+        self.withhold_from_delivery(&id, row);
         let attempt = row.attempt;
         let executor = EXECUTOR.to_owned();
         let report =
             Some(DeliveryRef { namespace, id, generation: generation.number(), token: None, attempt, executor });
-        let command = Complete { report, business, output: Bytes::new() };
+        let command = Complete { delivery: report, business_command: business, output: Bytes::new() };
         self.proposals.propose_single(Kind::Complete(command), self.leases.get(generation), None);
         Ok(true)
     }

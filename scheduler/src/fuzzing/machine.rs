@@ -27,7 +27,7 @@ fn apply(log: &Log) -> (MemoryStore, usize) {
     for (applied_count, entry) in log.entries.iter().take(ENTRIES_MAX).enumerate() {
         let index = applied_count as u64 + 1;
         let Ok(applied) = store.apply(&mut machine, index, entry.clone()) else { return (store, applied_count) };
-        assert_eq!((applied.index, applied.watermark, machine.applied()), (index, machine.watermark(), index));
+        assert_eq!((applied.index, applied.watermark, machine.applied_index()), (index, machine.watermark(), index));
     }
     (store, log.entries.len().min(ENTRIES_MAX))
 }
@@ -38,7 +38,7 @@ pub(super) fn run(input: &[u8]) -> bool {
     let (store, applied) = apply(&log);
     assert_eq!(apply(&log).0.digest(), store.digest(), "the same entries, the same rows");
     let mut problems = Vec::new();
-    verify::rows(&store, &mut |problem| problems.push(problem)).expect("rows that were written can be read");
+    verify::check_rows(&store, &mut |problem| problems.push(problem)).expect("rows that were written can be read");
     assert!(problems.is_empty(), "{problems:#?}");
 
     for topic in read::topics(&store).expect("topics can be read") {

@@ -24,13 +24,13 @@ use crate::record::*;
 pub const TARGETS: &[Target] = &[VALUES, KEYS, ENTRIES, MACHINE];
 
 /// Values of every table.
-pub const VALUES: Target = Target::new("scheduler-values", values);
+pub const VALUES: Target = Target::new("scheduler-values", fuzz_values);
 
 /// Keys of every table, and the cursors made of them.
-pub const KEYS: Target = Target::new("scheduler-keys", all_keys);
+pub const KEYS: Target = Target::new("scheduler-keys", fuzz_keys);
 
 /// Log entries, and the runs of completions in them.
-pub const ENTRIES: Target = Target::new("scheduler-entries", entries);
+pub const ENTRIES: Target = Target::new("scheduler-entries", fuzz_entries);
 
 /// The state machine over a log of any entries.
 pub const MACHINE: Target = Target::new("scheduler-machine", machine::run).rounds(4_000).allocates(16 << 20);
@@ -47,11 +47,11 @@ fn round_trips<T: Debug + PartialEq, E: Debug>(
     true
 }
 
-fn link_row<T: Message + Default + Debug + PartialEq>(bytes: &[u8]) -> bool {
+fn link_row_round_trips<T: Message + Default + Debug + PartialEq>(bytes: &[u8]) -> bool {
     round_trips(links::decode::<T>(bytes), links::encode, |encoded| links::decode(&encoded))
 }
 
-fn values(bytes: &[u8]) -> bool {
+fn fuzz_values(bytes: &[u8]) -> bool {
     let shared = Bytes::copy_from_slice(bytes);
     let topic = |bytes: &[u8]| Topic::decode(TopicId(1), bytes);
     let mut is_decoded = round_trips(Meta::from_value(bytes), Meta::to_value, |encoded| Meta::from_value(&encoded));
@@ -61,15 +61,19 @@ fn values(bytes: &[u8]) -> bool {
     is_decoded |= round_trips(Run::decode(bytes), Run::encode, |encoded| Run::decode(&encoded));
     is_decoded |=
         round_trips(decode_trigger(&shared), |row| encode_trigger(&row.0, &row.1), |encoded| decode_trigger(&encoded));
-    is_decoded |= round_trips(decode_fired(bytes), |index| encode_fired(*index), |encoded| decode_fired(&encoded));
+    is_decoded |= round_trips(
+        decode_fire_record(bytes),
+        |index| encode_fire_record(*index),
+        |encoded| decode_fire_record(&encoded),
+    );
     is_decoded |=
         round_trips(decode_release(bytes), |row| encode_release(row.0, row.1), |encoded| decode_release(&encoded));
     is_decoded |=
         round_trips(decode_topic_number(bytes), |id| encode_topic_number(*id), |encoded| decode_topic_number(&encoded));
     is_decoded |=
         round_trips(decode_history(&shared), |row| encode_history("a", row), |encoded| decode_history(&encoded));
-    is_decoded |= link_row::<links::Parent>(bytes) | link_row::<links::ConcurrencyKey>(bytes);
-    is_decoded |= link_row::<links::Queued>(bytes) | link_row::<links::FollowUp>(bytes);
+    is_decoded |= link_row_round_trips::<links::Parent>(bytes) | link_row_round_trips::<links::ConcurrencyKey>(bytes);
+    is_decoded |= link_row_round_trips::<links::QueuedTrigger>(bytes) | link_row_round_trips::<links::FollowUp>(bytes);
     is_decoded |= round_trips(campaign::Campaign::from_value(bytes), campaign::Campaign::to_value, |encoded| {
         campaign::Campaign::from_value(&encoded)
     });
@@ -78,13 +82,13 @@ fn values(bytes: &[u8]) -> bool {
 
     // Partial decoders must agree with the full decoder.
     if let Ok(record) = IdRecord::decode(bytes) {
-        let place = IdRecord::decode_location(bytes).expect("part of a record that was read");
-        assert_eq!(place, (record.stage, record.lane, record.position));
+        let location = IdRecord::decode_location(bytes).expect("part of a record that was read");
+        assert_eq!(location, (record.stage, record.lane, record.position));
     }
     if let Ok(run) = Run::decode(bytes) {
         assert_eq!(run_visible_until(bytes).expect("part of a run that was read"), run.visible_until);
         for place in run.places().filter_map(|place| u16::try_from(place).ok()) {
-            let (group, item) = run.find(place).expect("a place of the run");
+            let (group, item) = run.find_item(place).expect("a place of the run");
             let _ = (group.executor(item), group.token(item), group.fired());
         }
     }
@@ -95,7 +99,7 @@ fn values(bytes: &[u8]) -> bool {
     is_decoded
 }
 
-fn all_keys(bytes: &[u8]) -> bool {
+fn fuzz_keys(bytes: &[u8]) -> bool {
     let mut is_decoded = false;
     if let Some((due, scheduling_index, completing_index)) = keys::run_fields(bytes) {
         is_decoded = true;
@@ -129,7 +133,7 @@ fn all_keys(bytes: &[u8]) -> bool {
     is_decoded
 }
 
-fn entries(bytes: &[u8]) -> bool {
+fn fuzz_entries(bytes: &[u8]) -> bool {
     let entry = Entry::decode(bytes);
     for command in entry.iter().flat_map(|entry| &entry.commands) {
         let Some(Kind::CompleteRun(run)) = &command.kind else { continue };
@@ -142,7 +146,7 @@ fn entries(bytes: &[u8]) -> bool {
         let success = |item: &run_codec::DecodedSuccess<'_>| Success {
             position: item.position,
             executor: item.executor.into(),
-            counter: item.token.counter,
+            token_counter: item.token.counter,
         };
         let successes: Vec<Success> = decoded_items.iter().map(success).collect();
         let decoded_again = run_codec::encode(lane, first.token.epoch, first.token.term, successes.iter());

@@ -49,7 +49,7 @@ fn entry(time: u64, kinds: Vec<Kind>) -> Bytes {
 
 fn entry_at_level(level: u32, time: u64, kinds: Vec<Kind>) -> Bytes {
     let commands = kinds.into_iter().map(|kind| Command { kind: Some(kind) }).collect();
-    Bytes::from(Entry { time, commands, level }.encode_to_vec())
+    Bytes::from(Entry { time, commands, feature_level: level }.encode_to_vec())
 }
 
 fn report(id: &str, generation: u64, attempt: u32) -> Option<DeliveryRef> {
@@ -60,7 +60,7 @@ fn report(id: &str, generation: u64, attempt: u32) -> Option<DeliveryRef> {
 /// Returns a log that uses each basic command, in a topic with these settings.
 fn log(rate_milli_per_second: u64, paused: bool) -> Vec<u8> {
     let namespace = || "shop".to_owned();
-    let settings = TopicSettings { rate_milli_per_second, paused, retention_ms: 60_000, ..default_settings() };
+    let settings = TopicSettings { rate_milli_per_second, paused, retention_ms: 60_000, ..default_topic_settings() };
     let set = |version, settings| {
         Kind::SetTopic(SetTopic { namespace: namespace(), topic: "mail".into(), version, settings: Some(settings) })
     };
@@ -79,7 +79,7 @@ fn log(rate_milli_per_second: u64, paused: bool) -> Vec<u8> {
     let lane = LaneId::new(TopicId(0), Class::Normal);
     let at = |place| Position { due: Timestamp::from_millis(now), generation: Generation::new(2, place) };
     let generation = |place| at(place).generation.number();
-    let success = |place| Success { position: at(place), executor: "e".into(), counter: place as u64 };
+    let success = |place| Success { position: at(place), executor: "e".into(), token_counter: place as u64 };
     let run = run_codec::encode(lane, 1, 1, [success(0), success(1)].iter());
     let request = Bytes::from_static(&[0, 0, 0, 0, 0x0f, 0xa0, 0x70, 0, 0x80, 0, 0, 0, 0, 0, 0, 1]);
     let (due, generation_7) = (now, generation(7));
@@ -96,25 +96,25 @@ fn log(rate_milli_per_second: u64, paused: bool) -> Vec<u8> {
             vec![
                 Kind::CompleteRun(run),
                 Kind::Complete(Complete {
-                    report: report("a2", generation(2), 1),
-                    business: Bytes::new(),
+                    delivery: report("a2", generation(2), 1),
+                    business_command: Bytes::new(),
                     output: Default::default(),
                 }),
-                Kind::Retry(Retry { report: report("a3", generation(3), 1), error: "no".into(), ..Retry::default() }),
-                Kind::Fail(Fail { report: report("a4", generation(4), 1), error: "no".into() }),
-                Kind::Fail(Fail { report: report("a5", generation(5), 1), error: "no".into() }),
+                Kind::Retry(Retry { delivery: report("a3", generation(3), 1), error: "no".into(), ..Retry::default() }),
+                Kind::Fail(Fail { delivery: report("a4", generation(4), 1), error: "no".into() }),
+                Kind::Fail(Fail { delivery: report("a5", generation(5), 1), error: "no".into() }),
                 Kind::SkipLate(SkipLate { namespace: namespace(), id: "a6".into(), generation: generation(6) }),
                 Kind::Cancel(Cancel {
                     namespace: namespace(),
                     id: "a8".into(),
-                    request: request.clone(),
+                    request_id: request.clone(),
                     ..Cancel::default()
                 }),
                 Kind::Reschedule(Reschedule {
                     namespace: namespace(),
                     id: "a9".into(),
                     when: Some(When::After(60_000)),
-                    request,
+                    request_id: request,
                     ..Reschedule::default()
                 }),
                 Kind::RunNow(RunNow { namespace: namespace(), id: "a10".into(), ..RunNow::default() }),
@@ -127,8 +127,8 @@ fn log(rate_milli_per_second: u64, paused: bool) -> Vec<u8> {
         entry(
             80_000,
             vec![Kind::Complete(Complete {
-                report: report("a3", generation(3), 2),
-                business: Bytes::new(),
+                delivery: report("a3", generation(3), 2),
+                business_command: Bytes::new(),
                 output: Default::default(),
             })],
         ),
@@ -171,17 +171,17 @@ fn linked_log() -> Vec<u8> {
     ];
     let at = |place| Position { due: Timestamp::from_millis(2_000), generation: Generation::new(1, place) };
     let of = |place| report(&name(place), at(place).generation.number(), 1);
-    let success = Success { position: at(2), executor: "e".into(), counter: 1 };
+    let success = Success { position: at(2), executor: "e".into(), token_counter: 1 };
     let log = [
         all.into_iter().enumerate().map(|(place, links)| new(place, links, IfExists::Same)).collect(),
         vec![
             Kind::CloseChildren(CloseChildren { namespace: namespace(), id: name(0), ..CloseChildren::default() }),
             Kind::CompleteRun(run_codec::encode(LaneId::new(TopicId(0), Class::High), 1, 1, [success].iter())),
-            Kind::Fail(Fail { report: of(1), error: "no".into() }),
+            Kind::Fail(Fail { delivery: of(1), error: "no".into() }),
             Kind::RunNow(RunNow { namespace: namespace(), id: name(5), ..RunNow::default() }),
         ],
         vec![
-            Kind::Complete(Complete { report: of(4), output: "42".into(), ..Complete::default() }),
+            Kind::Complete(Complete { delivery: of(4), output: "42".into(), ..Complete::default() }),
             Kind::Requeue(Requeue { namespace: namespace(), id: name(1), ..Requeue::default() }),
             new(6, keyed(3, false), IfExists::Replace),
         ],

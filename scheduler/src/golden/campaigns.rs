@@ -10,7 +10,7 @@ pub(super) fn rows(golden: &mut Golden) {
     assert_eq!(keys::campaign_expiry_fields(&ended), Some((at(9_000), &key[..])));
     golden.bytes("key-in-campaigns", &keys::in_campaigns_counter(TopicId(7)));
     let counts =
-        Campaign { waiting: 1, dead: 2, completed: 3, dropped: 4, cancelled: 5, created: 6, visible_until: Some(7) };
+        Campaign { waiting: 1, dead: 2, completed: 3, dropped: 4, cancelled: 5, created_ms: 6, visible_until: Some(7) };
     golden.value("campaign", counts, Campaign::to_value, |kept| Campaign::from_value(&kept).unwrap());
     let labels = vec![Label { key: "campaign".into(), value: "봄".into() }];
     let row = encode_trigger("c", &Trigger { labels, in_campaign: true, ..Trigger::default() });

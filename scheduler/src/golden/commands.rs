@@ -25,7 +25,7 @@ pub(super) fn of_every_kind(golden: &mut Golden) {
         retry: policy(),
         skip_when_later_ms: 700,
         fingerprint: 0x0123_4567_89ab_cdef,
-        local: local(),
+        local_time: local(),
         ..Schedule::default()
     };
     let kinds = [
@@ -36,7 +36,7 @@ pub(super) fn of_every_kind(golden: &mut Golden) {
                 namespace: namespace.clone(),
                 id: id.clone(),
                 expected_generation,
-                request: request.clone(),
+                request_id: request.clone(),
             }),
         ),
         (
@@ -45,10 +45,10 @@ pub(super) fn of_every_kind(golden: &mut Golden) {
                 namespace: namespace.clone(),
                 id: id.clone(),
                 expected_generation,
-                request: request.clone(),
+                request_id: request.clone(),
                 when: Some(When::After(9)),
-                local: local(),
-                is_shift: false,
+                local_time: local(),
+                is_bulk_shift: false,
             }),
         ),
         (
@@ -57,28 +57,28 @@ pub(super) fn of_every_kind(golden: &mut Golden) {
                 namespace: namespace.clone(),
                 id: id.clone(),
                 expected_generation,
-                request: request.clone(),
+                request_id: request.clone(),
             }),
         ),
         (
             "complete",
             Kind::Complete(Complete {
-                report: report.clone(),
-                business: Bytes::from_static(b"sold"),
+                delivery: report.clone(),
+                business_command: Bytes::from_static(b"sold"),
                 output: Default::default(),
             }),
         ),
         (
             "retry",
             Kind::Retry(Retry {
-                report: report.clone(),
+                delivery: report.clone(),
                 error: "no".into(),
                 retry_after_ms: 8,
                 lease_expired: true,
                 ..Retry::default()
             }),
         ),
-        ("fail", Kind::Fail(Fail { report, error: "never".into() })),
+        ("fail", Kind::Fail(Fail { delivery: report, error: "never".into() })),
         (
             "complete-run",
             Kind::CompleteRun(CompleteRun {
@@ -109,29 +109,29 @@ pub(super) fn of_every_kind(golden: &mut Golden) {
                 namespace: namespace.clone(),
                 id: id.clone(),
                 expected_generation,
-                request: request.clone(),
+                request_id: request.clone(),
             }),
         ),
-        ("drop", Kind::Drop(Drop { namespace: namespace.clone(), id, expected_generation, request })),
+        ("drop", Kind::Drop(Drop { namespace: namespace.clone(), id, expected_generation, request_id: request })),
         ("raise-floor", Kind::RaiseFloor(RaiseFloor { lane: 58, due: 5_000, generation: 4_097 })),
         (
             "clear",
-            Kind::Clear(Clear {
+            Kind::ClearCompleted(ClearCompleted {
                 lane: 58,
                 from_due: 4_000,
                 from_generation: 4_096,
                 due: 5_000,
                 generation: 4_097,
-                together_min: 64,
+                consecutive_rows_min: 64,
             }),
         ),
         ("business", Kind::Business(Business { namespace, body: Bytes::from_static(b"buy") })),
     ];
     let decode = |kept: Bytes| Entry::decode(kept).unwrap();
     for (name, kind) in kinds {
-        let entry = Entry { time: 5_000, commands: vec![Command { kind: Some(kind) }], level: 1 };
+        let entry = Entry { time: 5_000, commands: vec![Command { kind: Some(kind) }], feature_level: 1 };
         golden.value(&format!("entry-{name}"), entry, Entry::encode_to_vec, decode);
     }
-    let bare = Entry { time: 5_000, commands: Vec::new(), level: 1 };
+    let bare = Entry { time: 5_000, commands: Vec::new(), feature_level: 1 };
     golden.value("entry-bare", bare, Entry::encode_to_vec, decode);
 }

@@ -4,7 +4,8 @@ use std::fmt::Debug;
 
 use super::*;
 use crate::record::links::{
-    self, ConcurrencyKey, Dependency, DependencyEnding, Dependent, FollowUp, FollowUpMoves, KeyMember, Parent, Queued,
+    self, ConcurrencyKey, ConcurrencyKeyMember, Dependency, DependencyEnding, Dependent, FollowUp, FollowUpMoves,
+    Parent, QueuedTrigger,
 };
 use crate::reply::{ChildCounts, Outcome};
 
@@ -38,55 +39,71 @@ pub(super) fn entries(golden: &mut Golden) {
     let (namespace, id, request) = ("shop".into(), "p".into(), Bytes::from_static(&[7; 16]));
     let kinds = [
         Kind::Schedule(Schedule { when: Some(When::After(0)), links: Some(Box::new(links)), ..Schedule::default() }),
-        Kind::CloseChildren(CloseChildren { namespace, id, expected_generation: 4_097, request }),
+        Kind::CloseChildren(CloseChildren { namespace, id, expected_generation: 4_097, request_id: request }),
         Kind::Complete(Complete { output: Bytes::from_static(b"\x00\xff42"), ..Complete::default() }),
     ];
-    let entry = Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), level: 4 };
+    let entry =
+        Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), feature_level: 4 };
     golden.value("entry-links", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
 }
 
 pub(super) fn new_tables(golden: &mut Golden) {
     let hash = IdHash::of("shop", "order-1");
-    assert_eq!(keys::counted_topic(&golden.bytes("key-linked", &keys::linked_counter(TopicId(7)))), Some(TopicId(7)));
+    assert_eq!(
+        keys::topic_of_counter(&golden.bytes("key-linked", &keys::linked_counter(TopicId(7)))),
+        Some(TopicId(7))
+    );
     golden.bytes("key-children", &keys::children(hash));
     golden.bytes("key-concurrency", &keys::concurrency_key(hash));
-    golden.bytes("key-queue", &keys::key_queue(hash, position()));
+    golden.bytes("key-queue", &keys::concurrency_queue(hash, position()));
     golden.bytes("key-follow-up", &keys::follow_up(0x0102));
 
     let namespace = || "shop".to_owned();
-    let member = |id: &str, has_fired| KeyMember { id: id.into(), due: 5_000, first_generation: 4_097, has_fired };
+    let member = |id: &str, has_fired| ConcurrencyKeyMember {
+        id: id.into(),
+        queue_due_ms: 5_000,
+        first_generation: 4_097,
+        has_fired,
+    };
     let (id, first_generation) = ("p".into(), 4_096);
     let parent = Parent { namespace: namespace(), id, first_generation, wait_for_dead_letters: true, counts: COUNTS };
     row(golden, "children", parent);
     let (name, holders, head) = ("shop-3".into(), vec![member("a", true)], Some(member("b", false)));
-    let key =
-        ConcurrencyKey { namespace: namespace(), name, limit: 5, limit_generation: 4_098, holders, queued: 9, head };
+    let key = ConcurrencyKey {
+        namespace: namespace(),
+        name,
+        limit: 5,
+        limit_generation: 4_098,
+        holders,
+        queue_length: 9,
+        queue_head: head,
+    };
     row(golden, "concurrency", key);
-    row(golden, "queue", Queued { namespace: namespace(), member: member("b", false) });
+    row(golden, "queue", QueuedTrigger { namespace: namespace(), member: member("b", false) });
     let ending = DependencyEnding { dependency: dependency(), may_be_requeued: true, dependents: dependents() };
     for (name, moves) in [
-        ("follow-up-dependents", FollowUpMoves::Dependents(Box::new(ending))),
-        ("follow-up-parent", FollowUpMoves::Parent("p".into())),
-        ("follow-up-key", FollowUpMoves::Key("shop-3".into())),
+        ("follow-up-dependents", FollowUpMoves::PassResultToDependents(Box::new(ending))),
+        ("follow-up-parent", FollowUpMoves::FinalizeChildCounts("p".into())),
+        ("follow-up-key", FollowUpMoves::FillConcurrencySlots("shop-3".into())),
     ] {
         row(golden, name, FollowUp { namespace: namespace(), moves: Some(moves) });
     }
 }
 
 pub(super) fn old_tables(golden: &mut Golden) {
-    let meta = Meta { follow_ups_start: 3, follow_ups_end: 9, ..Meta::first() };
+    let meta = Meta { follow_ups_start: 3, follow_ups_end: 9, ..Meta::initial() };
     golden.value("meta-with-follow-ups", meta, Meta::to_value, |kept| Meta::from_value(&kept).unwrap());
     let links = links::TriggerLinks {
         first_generation: 4_097,
-        class: 2,
+        first_attempt_class_number: 2,
         dependencies: vec![dependency(), Dependency::awaited("b".into())],
         ignore_failed_dependencies: true,
         dependents: dependents(),
         parent: "p".into(),
         children: CHILDREN,
-        final_counts: Some(COUNTS),
+        final_child_counts: Some(COUNTS),
         concurrency: concurrency(),
-        key_due: 5_000,
+        queue_due_ms: 5_000,
         limit_generation: 4_098,
         relinked_generation: 0,
     };

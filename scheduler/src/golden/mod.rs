@@ -18,7 +18,7 @@ use crate::keys::{self, IdHash};
 use crate::lane::{Class, Generation, LaneId, Position, TopicId};
 use crate::overlay::{decode_counter, encode_counter};
 use crate::record::*;
-use crate::reply::Fired;
+use crate::reply::FiringEntry;
 use crate::time::Timestamp;
 
 fn dir() -> PathBuf {
@@ -43,7 +43,7 @@ fn token() -> Option<Token> {
 
 fn local() -> Option<LocalTime> {
     let (date_time, zone, tzdb) = ("2027-02-14T00:00:00".into(), "Asia/Seoul".into(), "2026a".into());
-    Some(LocalTime { date_time, zone, policy: 2, tzdb })
+    Some(LocalTime { date_time, zone, policy: 2, tzdb_version: tzdb })
 }
 
 fn policy() -> Option<RetryPolicy> {
@@ -62,12 +62,12 @@ fn settings() -> TopicSettings {
         lease_ms: 30_000,
         retry: policy(),
         rate_milli_per_second: 1_500,
-        concurrency_max: 8,
+        concurrency_per_partition: 8,
         retention_ms: 86_400_000,
         rate_per_second_total: 11,
         concurrency_total: 12,
         pause: None,
-        target_ms: 0,
+        lateness_target_ms: 0,
         max_run_ms: 0,
         pause_stamp: 0,
     }
@@ -81,7 +81,7 @@ fn receipt(outcome: u32) -> StoredReceipt {
         fired_index: 98,
         fired_time: 5_001,
         outcome,
-        decided: 6_000,
+        decided_ms: 6_000,
         executor: "e-1".into(),
         attempt: 2,
         token: token(),
@@ -123,8 +123,8 @@ fn keys_of_every_table(golden: &mut Golden) {
 }
 
 fn values_of_every_table(golden: &mut Golden) {
-    let sweep = Some(SweepProgress { lane: 9, oldest_due_ms: 4_000 });
-    let meta = Meta { watermark_ms: 5_000, applied: 99, feature_level: 1, epoch: 2, sweep, ..Meta::default() };
+    let sweep = Some(SweepProgress { next_lane_number: 9, oldest_due_ms: 4_000 });
+    let meta = Meta { watermark_ms: 5_000, applied_index: 99, feature_level: 1, epoch: 2, sweep, ..Meta::default() };
     golden.value("meta", meta, Meta::to_value, |kept| Meta::from_value(&kept).unwrap());
     golden.value("topic-name", TopicId(7), |id| encode_topic_number(*id), |kept| decode_topic_number(&kept).unwrap());
     let lanes = Default::default();
@@ -139,8 +139,8 @@ fn values_of_every_table(golden: &mut Golden) {
         deleted: false,
         namespace_paused: false,
         share: None,
-        former_leases: Default::default(),
-        lanes,
+        former_lease_durations: Default::default(),
+        lane_marks: lanes,
     };
     golden.value("topic", topic, Topic::encode, |kept| Topic::decode(TopicId(7), &kept).unwrap());
     let marks = LaneMarks { floor: position(), forgotten: Position { due: at(3), ..position() }, released: None };
@@ -148,18 +148,18 @@ fn values_of_every_table(golden: &mut Golden) {
     let held = LaneMarks { released: Some(Position { due: at(9), ..position() }), ..marks };
     golden.value("lane-held", held, LaneMarks::encode, |kept| LaneMarks::decode(&kept).unwrap());
 
-    let progress = Progress {
-        class: 2,
-        due: 5_000,
+    let progress = AttemptProgress {
+        first_attempt_class_number: 2,
+        first_due_ms: 5_000,
         fired_time: 5_001,
         fired_index: 98,
-        attempt: 3,
+        failed_attempts: 3,
         error: "no answer".into(),
         executor: "e-1".into(),
         token: token(),
-        decided: 6_000,
+        decided_ms: 6_000,
         log_index: 99,
-        ..Progress::default()
+        ..AttemptProgress::default()
     };
     let trigger = Trigger {
         shard_key: "customer-9".into(),
@@ -167,10 +167,10 @@ fn values_of_every_table(golden: &mut Golden) {
         labels: vec![Label { key: "kind".into(), value: "gift".into() }],
         retry: policy(),
         skip_when_later_ms: 700,
-        local: local(),
+        local_time: local(),
         requested_due_plus_one: 4_001,
-        created: 1_000,
-        moved_plus_one: 2_001,
+        created_ms: 1_000,
+        changed_at_plus_one: 2_001,
         progress: Some(progress),
         ..Trigger::default()
     };
@@ -184,19 +184,19 @@ fn values_of_every_table(golden: &mut Golden) {
     );
 
     let remembered = PastRequest {
-        request: Bytes::from_static(&[7; 16]),
+        request_id: Bytes::from_static(&[7; 16]),
         kind: 3,
         receipt: Some(receipt(0)),
         ..PastRequest::default()
     };
     let extras = IdExtras {
         first_version: Some(FirstVersion { generation: 4_096, due: 4_000 }),
-        local: local(),
-        ended: Some(receipt(3)),
-        requests: vec![remembered],
-        forgotten_before_ms: 17,
-        replacement: None,
-        restarted: false,
+        first_local_time: local(),
+        final_receipt: Some(receipt(3)),
+        recent_requests: vec![remembered],
+        requests_evicted_before_ms: 17,
+        latest_replacement: None,
+        was_restarted: false,
     };
     let stages = [
         (Stage::Live, Class::Low),
@@ -222,11 +222,11 @@ fn values_of_every_table(golden: &mut Golden) {
     group.push(Generation::new(5, 2), "a", "e-1", 40, 0);
     group.push(Generation::new(5, 4), "b", "e-1", 39, 40);
     group.push(Generation::new(5, 5), "c", "e-2", 500, 39);
-    let run = Run { visible_until: at(9_000), decided: at(6_000), groups: vec![group.clone(), group] };
+    let run = Run { visible_until: at(9_000), decided_at: at(6_000), groups: vec![group.clone(), group] };
     golden.value("run", run, Run::encode, |kept| Run::decode(&kept).unwrap());
 
-    golden.value("fired", 0x0a_bcde, |index| encode_fired(*index), |kept| decode_fired(&kept).unwrap());
-    let release = (position(), Fired { time: at(5_001), index: 98 });
+    golden.value("fired", 0x0a_bcde, |index| encode_fire_record(*index), |kept| decode_fire_record(&kept).unwrap());
+    let release = (position(), FiringEntry { time: at(5_001), index: 98 });
     golden.value("release", release, |row| encode_release(row.0, row.1), |kept| decode_release(&kept).unwrap());
     golden.value("counter", -5, |count| encode_counter(*count), |kept| decode_counter(&kept));
 }
@@ -234,10 +234,10 @@ fn values_of_every_table(golden: &mut Golden) {
 fn pauses(golden: &mut Golden) {
     use crate::command::{Pause, SetNamespace, Skip};
     use crate::record::Namespace;
-    let pause = Some(Pause { reason: "wrong product".into(), since: 5_000, key: "kim".into() });
+    let pause = Some(Pause { reason: "wrong product".into(), since: 5_000, api_key_id: "kim".into() });
     let row = Namespace { namespace: "shop".into(), version: 3, pause: pause.clone(), settings: None, pause_stamp: 0 };
     golden.value("namespace", row, Namespace::to_value, |kept: Bytes| Namespace::from_value(&kept).unwrap());
-    let settings = TopicSettings { pause: pause.clone(), target_ms: 60_000, ..settings() };
+    let settings = TopicSettings { pause: pause.clone(), lateness_target_ms: 60_000, ..settings() };
     let (id, namespace, name, lanes) = (TopicId(7), "shop".into(), "mail".into(), Default::default());
     let topic = Topic {
         id,
@@ -249,15 +249,16 @@ fn pauses(golden: &mut Golden) {
         deleted: false,
         namespace_paused: true,
         share: None,
-        former_leases: Default::default(),
-        lanes,
+        former_lease_durations: Default::default(),
+        lane_marks: lanes,
     };
     golden.value("topic-paused", topic, Topic::encode, |kept: Bytes| Topic::decode(id, &kept).unwrap());
     let kinds = [
         Kind::SetNamespace(SetNamespace { namespace: "*".into(), version: 3, pause, settings: None, pause_stamp: 0 }),
         Kind::Skip(Skip { namespace: "shop".into(), id: "a".into(), generation: 4_097 }),
     ];
-    let entry = Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), level: 2 };
+    let entry =
+        Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), feature_level: 2 };
     golden.value("entry-pause-and-skip", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
 }
 
@@ -268,7 +269,7 @@ fn conditions(golden: &mut Golden) {
     let replace = Schedule {
         id: "a".into(),
         if_exists: IfExists::Replace.into(),
-        request: request.clone(),
+        request_id: request.clone(),
         traceparent: traceparent.clone(),
         ..Schedule::default()
     };
@@ -279,16 +280,26 @@ fn conditions(golden: &mut Golden) {
         Change::RunNow(RunNow { id: "e".into(), ..RunNow::default() }),
     ];
     let operations = changes.map(|change| Operation { change: Some(change) }).into();
-    let kinds = [Kind::Schedule(replace), Kind::Transact(Transact { operations, request: request.clone() })];
-    let entry = Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), level: 2 };
+    let kinds = [Kind::Schedule(replace), Kind::Transact(Transact { operations, request_id: request.clone() })];
+    let entry =
+        Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), feature_level: 2 };
     golden.value("entry-replace-and-transact", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
 
     let traced = ("a".to_owned(), Trigger { traceparent, ..Trigger::default() });
     golden.value("trigger-traced", traced, |row| encode_trigger(&row.0, &row.1), |kept| decode_trigger(&kept).unwrap());
-    let remembered =
-        PastRequest { request, kind: 19, receipt: Some(receipt(0)), fingerprint: 9, existed: true, applied_ms: 6_000 };
-    let extras =
-        IdExtras { requests: vec![remembered.clone()], replacement: Some(Box::new(remembered)), ..IdExtras::default() };
+    let remembered = PastRequest {
+        request_id: request,
+        kind: 19,
+        receipt: Some(receipt(0)),
+        fingerprint: 9,
+        trigger_existed: true,
+        applied_ms: 6_000,
+    };
+    let extras = IdExtras {
+        recent_requests: vec![remembered.clone()],
+        latest_replacement: Some(Box::new(remembered)),
+        ..IdExtras::default()
+    };
     let record = IdRecord {
         stage: Stage::Live,
         lane: LaneId::new(TopicId(7), Class::Low),
@@ -304,12 +315,15 @@ fn conditions(golden: &mut Golden) {
 fn quotas(golden: &mut Golden) {
     use crate::command::NamespaceSettings;
     use crate::record::Namespace;
-    let settings =
-        Some(NamespaceSettings { pending_max: 5_000_000, schedules_per_second: 2_000, key_hash: vec![7; 16] });
+    let settings = Some(NamespaceSettings {
+        pending_max: 5_000_000,
+        schedules_per_second: 2_000,
+        encryption_key_hash: vec![7; 16],
+    });
     let row = Namespace { namespace: "shop".into(), version: 4, pause: None, settings, pause_stamp: 0 };
     let commands = vec![Command { kind: Some(Kind::SetNamespace(row.clone())) }];
     golden.value("namespace-quotas", row, Namespace::to_value, |kept: Bytes| Namespace::from_value(&kept).unwrap());
-    let entry = Entry { time: 5_000, commands, level: 2 };
+    let entry = Entry { time: 5_000, commands, feature_level: 2 };
     golden.value("entry-quotas", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
 }
 
@@ -322,26 +336,27 @@ fn control(golden: &mut Golden) {
             namespace: namespace.clone(),
             id: id.clone(),
             expected_generation: 4_097,
-            request: request.clone(),
+            request_id: request.clone(),
             undelivered_generation: 4_098,
         }),
-        Kind::RetryNow(RetryNow { namespace, id: id.clone(), expected_generation: 4_097, request }),
+        Kind::RetryNow(RetryNow { namespace, id: id.clone(), expected_generation: 4_097, request_id: request }),
         Kind::Retry(Retry { snooze: true, retry_after_ms: 8, ..Retry::default() }),
         Kind::Schedule(Schedule { if_exists: IfExists::Restart.into(), ..Schedule::default() }),
         Kind::SetTopic(SetTopic { settings, ..SetTopic::default() }),
     ];
-    let entry = Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), level: 3 };
+    let entry =
+        Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), feature_level: 3 };
     golden.value("entry-control", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
 
     let run = CompleteRun {
         ids: crate::command::run_codec::encode_ids(["a", "order-1"].into_iter()),
         ..CompleteRun::default()
     };
-    let entry = Entry { time: 5_000, commands: vec![Command { kind: Some(Kind::CompleteRun(run)) }], level: 3 };
+    let entry = Entry { time: 5_000, commands: vec![Command { kind: Some(Kind::CompleteRun(run)) }], feature_level: 3 };
     golden.value("entry-run-with-ids", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
 
-    let progress = Some(Progress { snoozes: 3, expired_leases: 2, ..Progress::default() });
-    let row = (id, Trigger { key_generation: 4_096, progress, ..Trigger::default() });
+    let progress = Some(AttemptProgress { snoozes: 3, expired_leases: 2, ..AttemptProgress::default() });
+    let row = (id, Trigger { idempotency_generation: 4_096, progress, ..Trigger::default() });
     golden.value("trigger-snoozed", row, |row| encode_trigger(&row.0, &row.1), |kept| decode_trigger(&kept).unwrap());
     let record = IdRecord {
         stage: Stage::Ended,
@@ -350,28 +365,31 @@ fn control(golden: &mut Golden) {
         fingerprint: 8,
         created: at(1_000),
         visible_until: at(9_000),
-        extras: IdExtras { ended: Some(receipt(6)), restarted: true, ..IdExtras::default() },
+        extras: IdExtras { final_receipt: Some(receipt(6)), was_restarted: true, ..IdExtras::default() },
     };
     golden.value("id-restarted-and-aborted", record, IdRecord::encode, |kept| IdRecord::decode(&kept).unwrap());
 }
 
 fn shares(golden: &mut Golden) {
     use crate::shares::{Assignment, Grants, Report, ShareState, Usage};
-    let (assignment, slots, rate) =
-        (AssignmentId { term: 5, sequence: 6 }, Part { granted: 1, owned: 2 }, Part { granted: 3, owned: 4 });
+    let (assignment, slots, rate) = (
+        AssignmentId { term: 5, sequence: 6 },
+        LimitPart { granted: 1, reserved: 2 },
+        LimitPart { granted: 3, reserved: 4 },
+    );
     let executors = vec!["e-1".to_owned()];
     let share = Share {
         epoch: 7,
         revision: 8,
         assignment,
-        slots,
+        concurrency: slots,
         rate,
         executors,
-        has_unlisted: true,
+        has_unlisted_executors: true,
         long_leases_until_ms: 9_000,
     };
     let commands = vec![Command { kind: Some(Kind::SetShare(SetShare { topic: 7, share: share.clone() })) }];
-    let entry = Entry { time: 5_000, commands, level: 3 };
+    let entry = Entry { time: 5_000, commands, feature_level: 3 };
     golden.value("entry-set-share", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
     let (id, namespace, name) = (TopicId(7), String::from("shop"), String::from("mail"));
     let topic = Topic {
@@ -384,25 +402,32 @@ fn shares(golden: &mut Golden) {
         deleted: false,
         namespace_paused: false,
         share: Some(Box::new(share)),
-        former_leases: Default::default(),
-        lanes: Default::default(),
+        former_lease_durations: Default::default(),
+        lane_marks: Default::default(),
     };
     golden.value("topic-with-share", topic, Topic::encode, |kept: Bytes| Topic::decode(id, &kept).unwrap());
 
     let (slots, rate) = (Usage { total: 12, part: slots, wanted: 10 }, Usage { total: 13, part: rate, wanted: 11 });
-    let state = ShareState { version: 4, assignment, slots, rate, has_delivered: true, has_executor: true };
+    let state = ShareState {
+        settings_version: 4,
+        committed_assignment: assignment,
+        slots,
+        rate,
+        has_delivered: true,
+        has_executor: true,
+    };
     let report =
         Report { namespace: namespace.clone(), topic: name.clone(), partition: 2, term: 3, sequence: 9, state };
     golden.value("share-report", report, Report::encode_to_vec, |kept: Bytes| Report::decode(kept).unwrap());
     let grants = Some(Grants { slots: 1, rate: 3 });
-    let assignment = Assignment { namespace, topic: name, partition: 2, version: 4, id: assignment, grants };
+    let assignment = Assignment { namespace, topic: name, partition: 2, settings_version: 4, id: assignment, grants };
     golden.value("share-order", assignment, Assignment::encode_to_vec, |kept: Bytes| Assignment::decode(kept).unwrap());
 }
 
 fn stamps(golden: &mut Golden) {
     use crate::command::{Pause, SetPause};
     use crate::record::Namespace;
-    let pause = Some(Pause { reason: "wrong product".into(), since: 5_000, key: "kim".into() });
+    let pause = Some(Pause { reason: "wrong product".into(), since: 5_000, api_key_id: "kim".into() });
     let row = Namespace { namespace: "shop".into(), version: 4, pause_stamp: 10_002, ..Namespace::default() };
     let settings = Some(TopicSettings { pause_stamp: 10_004, ..settings() });
     let kinds = [
@@ -410,19 +435,20 @@ fn stamps(golden: &mut Golden) {
         Kind::SetNamespace(row.clone()),
         Kind::SetTopic(SetTopic { settings, ..SetTopic::default() }),
     ];
-    let entry = Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), level: 4 };
+    let entry =
+        Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), feature_level: 4 };
     golden.value("entry-pause-stamps", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
     golden.value("namespace-stamped", row, Namespace::to_value, |kept: Bytes| Namespace::from_value(&kept).unwrap());
 }
 
 fn retries(golden: &mut Golden) {
-    let retry = Retry { retry_after_ms: 8, at_least: true, no_effect: true, ..Retry::default() };
-    let entry = Entry { time: 5_000, commands: vec![Command { kind: Some(Kind::Retry(retry)) }], level: 4 };
+    let retry = Retry { retry_after_ms: 8, retry_after_is_minimum: true, no_effect: true, ..Retry::default() };
+    let entry = Entry { time: 5_000, commands: vec![Command { kind: Some(Kind::Retry(retry)) }], feature_level: 4 };
     golden.value("entry-retry-at-least", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
-    let retry = Retry { snooze: true, at_once: true, ..Retry::default() };
-    let entry = Entry { time: 5_000, commands: vec![Command { kind: Some(Kind::Retry(retry)) }], level: 4 };
+    let retry = Retry { snooze: true, retry_immediately: true, ..Retry::default() };
+    let entry = Entry { time: 5_000, commands: vec![Command { kind: Some(Kind::Retry(retry)) }], feature_level: 4 };
     golden.value("entry-retry-at-once", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
-    let progress = Some(Progress { no_effect: true, ..Progress::default() });
+    let progress = Some(AttemptProgress { no_effect: true, ..AttemptProgress::default() });
     let row = (String::from("a"), Trigger { progress, ..Trigger::default() });
     let decode = |kept: Bytes| decode_trigger(&kept).unwrap();
     golden.value("trigger-without-effect", row, |row| encode_trigger(&row.0, &row.1), decode);
@@ -435,31 +461,32 @@ fn retries(golden: &mut Golden) {
 fn deletions(golden: &mut Golden) {
     let (id, namespace, name) = (TopicId(7), "shop".to_owned(), "mail".to_owned());
     let delete = DeleteTopic { namespace: namespace.clone(), topic: name.clone(), version: 5, pause_stamp: 10_002 };
-    let entry = Entry { time: 5_000, commands: vec![Command { kind: Some(Kind::DeleteTopic(delete)) }], level: 4 };
+    let entry =
+        Entry { time: 5_000, commands: vec![Command { kind: Some(Kind::DeleteTopic(delete)) }], feature_level: 4 };
     golden.value("entry-delete-topic", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
     let topic = Topic {
         id,
         namespace,
         name,
-        settings: default_settings(),
+        settings: default_topic_settings(),
         version: 5,
         idle: false,
         deleted: true,
         namespace_paused: false,
         share: None,
-        former_leases: Default::default(),
-        lanes: Default::default(),
+        former_lease_durations: Default::default(),
+        lane_marks: Default::default(),
     };
     let mut lowered = Topic { deleted: false, ..topic.clone() };
-    lowered.former_leases.record(60_000, 30_000, Timestamp::from_millis(5_000));
+    lowered.former_lease_durations.record_change(60_000, 30_000, Timestamp::from_millis(5_000));
     golden.value("topic-with-former-lease", lowered, Topic::encode, |kept| Topic::decode(id, &kept).unwrap());
     golden.value("topic-deleted", topic, Topic::encode, |kept| Topic::decode(id, &kept).unwrap());
-    golden.bytes("key-deleted-version", &keys::deleted_version());
+    golden.bytes("key-deleted-version", &keys::deleted_topic_version());
     let decode = |kept: Bytes| decode_deleted_version(&kept).unwrap();
     golden.value("deleted-version", 5, |version| encode_deleted_version(*version), decode);
-    golden.bytes("key-erased", &keys::erased(5));
-    let decode = |kept: Bytes| crate::record::decode_erased(&kept).unwrap();
-    golden.value("erased", Timestamp::from_millis(7), |time| crate::record::encode_erased(*time), decode);
+    golden.bytes("key-erased", &keys::erasure(5));
+    let decode = |kept: Bytes| crate::record::decode_erasure_time(&kept).unwrap();
+    golden.value("erased", Timestamp::from_millis(7), |time| crate::record::encode_erasure_time(*time), decode);
 }
 
 /// Fails if any field of a record, key or command changes its position, number or width.

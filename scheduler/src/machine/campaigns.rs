@@ -107,7 +107,7 @@ impl CampaignChanges {
         if !partition.cache.may_have_campaigns(record.lane.topic()) {
             return Ok(());
         }
-        let row = trigger_state::encoded_row(partition.overlay, record.lane, record.position)?;
+        let row = trigger_state::read_encoded_row(partition.overlay, record.lane, record.position)?;
         if let Some(name) = decode_campaign(&row)? {
             let from = if record.stage == Stage::Dead { CampaignCount::Dead } else { CampaignCount::Waiting };
             self.move_in_campaign(partition.cache, record.lane.topic(), name, Some(from), to);
@@ -169,7 +169,7 @@ fn store_campaign(partition: &mut PartitionWriter<'_, '_>, changes: &[CountChang
     if let Some(until) = stored.and_then(|stored| stored.visible_until) {
         partition.overlay.delete(&keys::campaign_expiry(Timestamp::from_millis(until), &key));
     }
-    let new_campaign = Campaign { created: partition.now.as_millis(), ..Campaign::default() };
+    let new_campaign = Campaign { created_ms: partition.now.as_millis(), ..Campaign::default() };
     let mut campaign = stored.filter(|stored| stored.is_visible(partition.now)).unwrap_or(new_campaign);
     let unfinished_before = campaign.unfinished();
     for change in changes {
@@ -180,9 +180,10 @@ fn store_campaign(partition: &mut PartitionWriter<'_, '_>, changes: &[CountChang
         }
     }
     if campaign.unfinished() != unfinished_before {
-        partition
-            .overlay
-            .add(&keys::in_campaigns_counter(*topic_id), campaign.unfinished().wrapping_sub(unfinished_before) as i64);
+        partition.overlay.add_to_counter(
+            &keys::in_campaigns_counter(*topic_id),
+            campaign.unfinished().wrapping_sub(unfinished_before) as i64,
+        );
     }
     if campaign.is_empty() {
         partition.overlay.delete(&key);
@@ -201,7 +202,7 @@ fn store_campaign(partition: &mut PartitionWriter<'_, '_>, changes: &[CountChang
 /// Deletes up to `max` campaigns that are past their retention. Returns whether none is left.
 pub(super) fn sweep_campaigns(partition: &mut PartitionWriter<'_, '_>, max: usize) -> Result<bool, StoreError> {
     let mut expired_keys = Vec::new();
-    if partition.level >= LEVEL_0_4 {
+    if partition.feature_level >= LEVEL_0_4 {
         let end = keys::campaign_expiry(partition.now.next(), &[]);
         partition.overlay.scan(&[keys::CAMPAIGN_EXPIRY], &end, &mut |key, _| {
             expired_keys.push(key.to_vec());

@@ -3,7 +3,9 @@
 //! Most functions are named for the field that they validate, as in `check::namespace`. `level` is the feature level in
 //! force, and a constant such as `LEVEL_0_2` is the level that release 0.2.0 introduced.
 
-use crate::command::{DeliveryRef, Label, Links, LocalTime, RetryPolicy, Schedule, TopicSettings, When, sealed};
+use crate::command::{
+    DeliveryRef, Label, Links, LocalTime, RetryPolicy, Schedule, TopicSettings, When, encrypted_payload,
+};
 use crate::lane::Class;
 use crate::reply::Refusal;
 use crate::upgrade::{LEVEL_0_2, LEVEL_0_4};
@@ -25,13 +27,14 @@ fn has_at_most_chars(text: &str, max: usize) -> bool {
 /// Validates a Schedule, and returns its class and due time.
 pub(super) fn schedule(command: &Schedule, level: u32) -> Result<(Class, When), Refusal> {
     names(&command.namespace, &command.id, &command.topic)?;
-    let payload_bytes = if level < LEVEL_0_2 { command.payload.len() } else { sealed::plain_len(&command.payload) };
+    let payload_bytes =
+        if level < LEVEL_0_2 { command.payload.len() } else { encrypted_payload::plaintext_len(&command.payload) };
     sizes(&command.shard_key, payload_bytes, command.labels.len())?;
     labels(&command.labels)?;
     let class = Class::from_priority(command.priority)
         .ok_or(Refusal::Invalid { field: "priority", expected: "high, normal or low" })?;
     if let Some(policy) = &command.retry {
-        retry(policy, true)?;
+        retry_policy(policy, true)?;
     }
     let lateness_max_ms = command.skip_when_later_ms;
     require(
@@ -39,7 +42,7 @@ pub(super) fn schedule(command: &Schedule, level: u32) -> Result<(Class, When), 
         "late.skip_when_later_than",
         "1 s..30 d",
     )?;
-    local(command.local.as_ref())?;
+    local_time(command.local_time.as_ref())?;
     traceparent(&command.traceparent)?;
     if let Some(requested_links) = command.links.as_deref().filter(|_| level >= LEVEL_0_4) {
         links(&command.id, requested_links)?;
@@ -76,11 +79,11 @@ fn links(own_id: &str, links: &Links) -> Result<(), Refusal> {
     }
     let Some(concurrency) = &links.concurrency else { return Ok(()) };
     id_syntax("concurrency.key", &concurrency.key)?;
-    require((1..=Links::KEY_LIMIT_MAX).contains(&concurrency.limit), "concurrency.limit", "1..100")
+    require((1..=Links::CONCURRENCY_LIMIT_MAX).contains(&concurrency.limit), "concurrency.limit", "1..100")
 }
 
 pub(super) fn output(output: &[u8]) -> Result<(), Refusal> {
-    require(sealed::plain_len(output) <= 64 << 10, "output", "at most 64 KiB")
+    require(encrypted_payload::plaintext_len(output) <= 64 << 10, "output", "at most 64 KiB")
 }
 
 pub(super) fn sizes(shard_key: &str, payload_bytes: usize, label_count: usize) -> Result<(), Refusal> {
@@ -97,8 +100,9 @@ pub(super) fn when(when: Option<When>) -> Result<When, Refusal> {
     when.ok_or(Refusal::Invalid { field: "when", expected: "a moment or a delay" })
 }
 
-pub(super) fn local(local: Option<&LocalTime>) -> Result<(), Refusal> {
-    let is_short = |local: &LocalTime| local.date_time.len() <= 64 && local.zone.len() <= 64 && local.tzdb.len() <= 64;
+pub(super) fn local_time(local: Option<&LocalTime>) -> Result<(), Refusal> {
+    let is_short =
+        |local: &LocalTime| local.date_time.len() <= 64 && local.zone.len() <= 64 && local.tzdb_version.len() <= 64;
     require(local.is_none_or(is_short), "when.local", "at most 64 characters in each field")
 }
 
@@ -112,18 +116,18 @@ pub(super) fn topic_name(topic: &str) -> Result<(), Refusal> {
     require((1..=64).contains(&topic.len()) && allowed, "topic", "1..64 characters of [A-Za-z0-9._-]")
 }
 
-pub(super) fn is_label(key: &str, value: &str) -> bool {
+pub(super) fn is_valid_label(key: &str, value: &str) -> bool {
     !key.is_empty() && has_at_most_chars(key, 63) && has_at_most_chars(value, 255)
 }
 
 fn labels(labels: &[Label]) -> Result<(), Refusal> {
-    let is_valid = |label: &Label| is_label(&label.key, &label.value);
+    let is_valid = |label: &Label| is_valid_label(&label.key, &label.value);
     require(labels.iter().all(is_valid), "labels", "keys of 1..63 and values of 0..255 characters")?;
     require(labels.is_sorted_by(|one, next| one.key < next.key), "labels", "each key once, in order")
 }
 
 /// Validates a retry policy. If `may_inherit`, a field may be 0, which means the topic's value.
-pub(super) fn retry(policy: &RetryPolicy, may_inherit: bool) -> Result<(), Refusal> {
+pub(super) fn retry_policy(policy: &RetryPolicy, may_inherit: bool) -> Result<(), Refusal> {
     let is_inherited = |value: u64| may_inherit && value == 0;
     let attempts = policy.max_attempts;
     require(is_inherited(attempts.into()) || (1..=100).contains(&attempts), "retry.max_attempts", "1..100")?;
@@ -141,11 +145,11 @@ pub(super) fn retry(policy: &RetryPolicy, may_inherit: bool) -> Result<(), Refus
     require(is_inherited(jitter.into()) || (1..=101).contains(&jitter), "retry.jitter_percent", "0..100")
 }
 
-pub(super) fn settings(settings: &TopicSettings) -> Result<(), Refusal> {
+pub(super) fn topic_settings(settings: &TopicSettings) -> Result<(), Refusal> {
     require((1_000..=12 * HOUR_MS).contains(&settings.lease_ms), "limits.lease", "1 s..12 h")?;
     let policy =
         settings.retry.as_ref().ok_or(Refusal::Invalid { field: "limits.retry", expected: "every field set" })?;
-    retry(policy, false)?;
+    retry_policy(policy, false)?;
     let max_run = settings.max_run_ms;
     require(max_run == 0 || (1_000..=7 * DAY_MS).contains(&max_run), "limits.max_run_time", "0, or 1 s..7 d")?;
     require(settings.rate_milli_per_second <= 1_000_000_000, "limits.rate_per_second", "at most 1,000,000")?;
@@ -153,14 +157,14 @@ pub(super) fn settings(settings: &TopicSettings) -> Result<(), Refusal> {
 }
 
 /// Validates the part of an outcome that identifies its delivery and its executor.
-pub(super) fn report(report: Option<DeliveryRef>) -> Result<DeliveryRef, Refusal> {
+pub(super) fn delivery_ref(report: Option<DeliveryRef>) -> Result<DeliveryRef, Refusal> {
     let report = report.ok_or(Refusal::Invalid { field: "report", expected: "present" })?;
     require(report.attempt >= 1, "attempt", "counted from 1")?;
-    executor(&report.executor)?;
+    executor_name(&report.executor)?;
     Ok(report)
 }
 
-pub(super) fn executor(name: &str) -> Result<(), Refusal> {
+pub(super) fn executor_name(name: &str) -> Result<(), Refusal> {
     require(has_at_most_chars(name, 128), "executor", "at most 128 characters")
 }
 

@@ -21,18 +21,18 @@ use super::{CommandError, PartitionWriter};
 pub(crate) struct ApplyContext<'s, 'o> {
     pub(super) partition: &'s mut PartitionWriter<'s, 'o>,
     pub(super) follow_ups: FollowUpQueue,
-    pub(super) campaigns: CampaignChanges,
-    pub(super) requests: RequestWindow,
+    pub(super) campaign_changes: CampaignChanges,
+    pub(super) request_window: RequestWindow,
 }
 
 impl<'s, 'o> ApplyContext<'s, 'o> {
     pub fn new(partition: &'s mut PartitionWriter<'s, 'o>) -> Self {
-        let requests = RequestWindow { now: partition.now, level: partition.level };
+        let request_window = RequestWindow { now: partition.now, feature_level: partition.feature_level };
         ApplyContext {
             partition,
             follow_ups: FollowUpQueue::default(),
-            campaigns: CampaignChanges::default(),
-            requests,
+            campaign_changes: CampaignChanges::default(),
+            request_window,
         }
     }
 
@@ -48,7 +48,7 @@ impl<'s, 'o> ApplyContext<'s, 'o> {
     ) -> Result<Reply, String> {
         let partition_savepoint = self.partition.savepoint();
         let follow_ups_savepoint = self.follow_ups.savepoint();
-        let campaigns_savepoint = self.campaigns.savepoint();
+        let campaigns_savepoint = self.campaign_changes.savepoint();
         match command(self) {
             Ok(reply) => {
                 self.partition.release_savepoint(partition_savepoint);
@@ -57,7 +57,7 @@ impl<'s, 'o> ApplyContext<'s, 'o> {
             Err(CommandError::Refused(refusal)) => {
                 self.partition.rollback(partition_savepoint);
                 self.follow_ups.rollback(follow_ups_savepoint);
-                self.campaigns.rollback(campaigns_savepoint);
+                self.campaign_changes.rollback(campaigns_savepoint);
                 Ok(Reply::Refused(*refusal))
             }
             Err(CommandError::Halt(reason)) => Err(reason),

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::command::{Abort, Cancel, Drop, Reschedule, Schedule};
 use crate::keys;
 use crate::lane::Generation;
-use crate::record::encode_erased;
+use crate::record::encode_erasure_time;
 use crate::reply::{Refusal, Reply};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
@@ -27,7 +27,7 @@ pub trait Domain: Send + Sync + 'static {
 
     /// Like [`apply`](Self::apply), for a command that came with an executor's report. The reply is unused, so it need
     /// not be encoded.
-    fn apply_reported(
+    fn apply_without_reply(
         &self,
         cx: &mut DomainContext<'_, '_, '_>,
         namespace: &str,
@@ -38,7 +38,7 @@ pub trait Domain: Send + Sync + 'static {
 
     /// Calls `visit_key` with each domain key that the command is expected to read, so that the rows can be prefetched
     /// in one batch. This affects only performance.
-    fn reads(&self, namespace: &str, body: &Bytes, visit_key: &mut dyn FnMut(Vec<u8>)) {
+    fn visit_keys_to_prefetch(&self, namespace: &str, body: &Bytes, visit_key: &mut dyn FnMut(Vec<u8>)) {
         let _ = (namespace, body, visit_key);
     }
 
@@ -46,7 +46,7 @@ pub trait Domain: Send + Sync + 'static {
     /// The trigger's work will not be done unless the domain reacts.
     ///
     /// A domain cannot reject a dead letter, so any error halts the replica.
-    fn dead_lettered(&self, cx: &mut DomainContext<'_, '_, '_>, namespace: &str, id: &str) -> Result<(), DomainError> {
+    fn on_dead_letter(&self, cx: &mut DomainContext<'_, '_, '_>, namespace: &str, id: &str) -> Result<(), DomainError> {
         let _ = (cx, namespace, id);
         Ok(())
     }
@@ -97,14 +97,14 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
     }
 
     /// Returns the log index of the entry.
-    pub fn index(&self) -> u64 {
-        self.context.partition.index
+    pub fn log_index(&self) -> u64 {
+        self.context.partition.log_index
     }
 
     /// Returns the feature level in force. Changes of behaviour must depend on this, never on the build
     /// ([`crate::upgrade`]).
-    pub fn level(&self) -> u32 {
-        self.context.partition.level
+    pub fn feature_level(&self) -> u32 {
+        self.context.partition.feature_level
     }
 
     /// Returns the command's current generation number, which is unique in the partition.
@@ -145,32 +145,32 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
     }
 
     /// Adds to a domain counter: a little-endian `i64` that is zero when absent ([`crate::overlay::decode_counter`]).
-    pub fn add(&mut self, key: &[u8], delta: i64) -> Result<(), DomainError> {
+    pub fn add_to_counter(&mut self, key: &[u8], delta: i64) -> Result<(), DomainError> {
         require_domain_key(key)?;
-        self.context.partition.overlay.add(key, delta);
+        self.context.partition.overlay.add_to_counter(key, delta);
         Ok(())
     }
 
     /// Records that this entry has removed personal data, so that nodes remove it from their files too
     /// ([`crate::read::erasure`]). Does nothing below feature level 4.
-    pub fn erased(&mut self) {
-        if self.level() >= LEVEL_0_4 {
-            let key = keys::erased(self.index());
-            let value = encode_erased(self.now());
+    pub fn request_scrub(&mut self) {
+        if self.feature_level() >= LEVEL_0_4 {
+            let key = keys::erasure(self.log_index());
+            let value = encode_erasure_time(self.now());
             self.context.partition.overlay.put(&key, value);
         }
     }
 
     /// Notifies watchers that a domain record changed. The domain chooses `id`. An id with a space cannot collide with
     /// a trigger's id.
-    pub fn changed(&mut self, namespace: &str, id: &str) {
+    pub fn notify_watchers(&mut self, namespace: &str, id: &str) {
         self.context.partition.notify_watchers(namespace, id);
     }
 
     /// Returns whether a trigger has ended or is a dead letter. Returns `None` if it does not exist or its retention
     /// has passed.
-    pub fn has_ended(&self, namespace: &str, id: &str) -> Result<Option<bool>, DomainError> {
-        Ok(self.context.partition.has_ended(namespace, id)?)
+    pub fn has_ended_or_is_dead(&self, namespace: &str, id: &str) -> Result<Option<bool>, DomainError> {
+        Ok(self.context.partition.has_ended_or_is_dead(namespace, id)?)
     }
 
     /// Schedules a trigger, as the Schedule command does.
@@ -181,9 +181,9 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
 
     /// Like [`schedule`](Self::schedule), for an id that contains a [`generation`](Self::generation) of the current
     /// command. No older trigger can have such an id, so the store lookup is skipped.
-    pub fn schedule_numbered(&mut self, command: Schedule) -> CommandResult {
+    pub fn schedule_with_unique_id(&mut self, command: Schedule) -> CommandResult {
         let hash = keys::IdHash::of(&command.namespace, &command.id);
-        self.with_next_generation(|context| context.schedule_numbered(command, hash))
+        self.with_next_generation(|context| context.schedule_with_unique_id(command, hash))
     }
 
     /// Replaces a trigger that has not fired. It never creates one.
@@ -232,7 +232,7 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
         &mut self,
         command: impl FnOnce(&mut ApplyContext<'s, 'o>) -> Result<Reply, CommandError>,
     ) -> CommandResult {
-        if !self.context.partition.next_generation() {
+        if !self.context.partition.try_advance_generation() {
             return Ok(Err(Refusal::Invalid {
                 field: "entry",
                 expected: "fewer triggers scheduled by business commands",
@@ -245,7 +245,7 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
 /// Checks that a key belongs to the domains and not to the scheduler's tables.
 fn require_domain_key(key: &[u8]) -> Result<(), DomainError> {
     match key.first() {
-        Some(&tag) if tag >= keys::DOMAIN_FIRST => Ok(()),
+        Some(&tag) if tag >= keys::FIRST_DOMAIN_TAG => Ok(()),
         tag => Err(DomainError::Halt(format!("a business domain used the reserved table tag {tag:?}"))),
     }
 }

@@ -19,12 +19,12 @@ use crate::upgrade::LEVEL_0_2;
 use super::{ApplyContext, CommandError, REQUEST_WINDOW, invalid};
 
 /// Maximum number of requests remembered per id. They take about 3 KiB.
-pub(crate) const REMEMBERED_MAX: usize = 32;
+pub(crate) const REMEMBERED_REQUESTS_MAX: usize = 32;
 
 /// The same limit below [`LEVEL_0_2`].
-const REMEMBERED_MAX_AT_LEVEL_1: usize = 4;
+const REMEMBERED_REQUESTS_MAX_AT_LEVEL_1: usize = 4;
 
-const REQUEST_BYTES: usize = 16;
+const REQUEST_ID_BYTES: usize = 16;
 
 /// Commands that take a request id, by their number in [`Kind`](crate::command::Kind).
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -42,23 +42,23 @@ pub(crate) enum RequestKind {
 }
 
 /// The reply that a request got when it was first applied.
-pub(crate) struct FirstReply {
+pub(crate) struct OriginalReply {
     pub receipt: Receipt,
     /// Whether the request was a Schedule that kept or replaced a trigger.
-    pub existed: bool,
+    pub trigger_existed: bool,
 }
 
-impl FirstReply {
-    pub fn from_request(past_request: &PastRequest) -> Result<FirstReply, CommandError> {
+impl OriginalReply {
+    pub fn from_request(past_request: &PastRequest) -> Result<OriginalReply, CommandError> {
         let stored = past_request.receipt.as_ref().ok_or_else(|| corrupt("id"))?;
-        Ok(FirstReply { receipt: stored.receipt()?, existed: past_request.existed })
+        Ok(OriginalReply { receipt: stored.receipt()?, trigger_existed: past_request.trigger_existed })
     }
 
     /// Returns the reply to a duplicate Schedule.
-    pub fn into_schedule_reply(self, local: Option<LocalTime>) -> Reply {
-        match self.existed {
-            true => Reply::Existed { receipt: self.receipt, replayed: true, local },
-            false => Reply::Scheduled { receipt: self.receipt, replayed: true, local },
+    pub fn into_schedule_reply(self, local_time: Option<LocalTime>) -> Reply {
+        match self.trigger_existed {
+            true => Reply::Existed { receipt: self.receipt, replayed: true, local_time },
+            false => Reply::Scheduled { receipt: self.receipt, replayed: true, local_time },
         }
     }
 }
@@ -68,9 +68,9 @@ pub(super) fn request_too_old() -> CommandError {
 }
 
 /// Returns the time in a UUIDv7, or `None` for any other request id.
-fn uuid_time(request: &[u8]) -> Option<Timestamp> {
-    match request {
-        [a, b, c, d, e, f, version, ..] if request.len() == REQUEST_BYTES && version >> 4 == 7 => {
+fn uuid_time(request_id: &[u8]) -> Option<Timestamp> {
+    match request_id {
+        [a, b, c, d, e, f, version, ..] if request_id.len() == REQUEST_ID_BYTES && version >> 4 == 7 => {
             Some(Timestamp::from_millis(u64::from_be_bytes([0, 0, *a, *b, *c, *d, *e, *f])))
         }
         _ => None,
@@ -80,12 +80,12 @@ fn uuid_time(request: &[u8]) -> Option<Timestamp> {
 /// Returns the time at which a request was applied.
 fn applied_at(past_request: &PastRequest) -> Timestamp {
     Timestamp::from_millis(
-        past_request.receipt.as_ref().map_or(0, |receipt| receipt.decided).max(past_request.applied_ms),
+        past_request.receipt.as_ref().map_or(0, |receipt| receipt.decided_ms).max(past_request.applied_ms),
     )
 }
 
 fn is_past_window(past_request: &PastRequest, now: Timestamp) -> bool {
-    let window_start = uuid_time(&past_request.request).unwrap_or_else(|| applied_at(past_request));
+    let window_start = uuid_time(&past_request.request_id).unwrap_or_else(|| applied_at(past_request));
     now.since(window_start) > REQUEST_WINDOW
 }
 
@@ -94,15 +94,15 @@ pub fn remembers_request(
     store: &dyn Read,
     namespace: &str,
     id: &str,
-    request: &[u8],
+    request_id: &[u8],
     now: Timestamp,
 ) -> Result<bool, StoreError> {
     let Some(record) = IdRecord::load(store, IdHash::of(namespace, id))? else { return Ok(false) };
     Ok(record
         .extras
-        .requests
+        .recent_requests
         .iter()
-        .any(|past_request| past_request.request == request && !is_past_window(past_request, now)))
+        .any(|past_request| past_request.request_id == request_id && !is_past_window(past_request, now)))
 }
 
 /// Recognises and records request ids in an id row, as of one entry.
@@ -110,86 +110,87 @@ pub(super) struct RequestWindow {
     /// The time of the entry.
     pub now: Timestamp,
     /// The feature level in force.
-    pub level: u32,
+    pub feature_level: u32,
 }
 
 impl RequestWindow {
     /// Rejects a request id that is malformed, or so old that its reply may have been forgotten.
-    pub(super) fn validate(&self, request: &[u8]) -> Result<(), CommandError> {
-        match uuid_time(request) {
-            _ if request.is_empty() => Ok(()),
+    pub(super) fn validate(&self, request_id: &[u8]) -> Result<(), CommandError> {
+        match uuid_time(request_id) {
+            _ if request_id.is_empty() => Ok(()),
             Some(time) if self.now.since(time) > REQUEST_WINDOW => Err(request_too_old()),
             Some(_) => Ok(()),
-            None if self.level < LEVEL_0_2 => {
+            None if self.feature_level < LEVEL_0_2 => {
                 let expected = "a UUIDv7; others are taken once every node of the cluster runs the newer version";
                 Err(invalid("request_id", expected))
             }
-            None if request.len() == REQUEST_BYTES => Ok(()),
+            None if request_id.len() == REQUEST_ID_BYTES => Ok(()),
             None => Err(invalid("request_id", "16 bytes")),
         }
     }
 
     /// Returns the original receipt if the request is a duplicate.
-    pub(super) fn first_receipt(
+    pub(super) fn receipt_if_duplicate(
         &self,
         record: &IdRecord,
-        request: &[u8],
+        request_id: &[u8],
         kind: RequestKind,
     ) -> Result<Option<Receipt>, CommandError> {
         // A request without content has the fingerprint 0.
-        Ok(self.first_reply(record, request, kind, 0)?.map(|first| first.receipt))
+        Ok(self.reply_if_duplicate(record, request_id, kind, 0)?.map(|first| first.receipt))
     }
 
-    /// Like [`first_receipt`](Self::first_receipt), for a request with content. Different content under the same
-    /// request id is rejected, because it would be silently lost.
-    pub(super) fn first_reply(
+    /// Like [`receipt_if_duplicate`](Self::receipt_if_duplicate), for a request with content. Different content under
+    /// the same request id is rejected, because it would be silently lost.
+    pub(super) fn reply_if_duplicate(
         &self,
         record: &IdRecord,
-        request: &[u8],
+        request_id: &[u8],
         kind: RequestKind,
         fingerprint: u64,
-    ) -> Result<Option<FirstReply>, CommandError> {
-        if request.is_empty() {
+    ) -> Result<Option<OriginalReply>, CommandError> {
+        if request_id.is_empty() {
             return Ok(None);
         }
-        let mut recent_requests = record.extras.requests.iter().filter(|past_request| !self.has_expired(past_request));
-        let Some(past_request) = recent_requests.find(|past_request| past_request.request == request) else {
+        let mut recent_requests =
+            record.extras.recent_requests.iter().filter(|past_request| !self.has_expired(past_request));
+        let Some(past_request) = recent_requests.find(|past_request| past_request.request_id == request_id) else {
             // If the request is no newer than an evicted one, it may have been evicted too, so its outcome is unknown.
             let may_be_evicted =
-                uuid_time(request).is_some_and(|time| time.as_millis() < record.extras.forgotten_before_ms);
+                uuid_time(request_id).is_some_and(|time| time.as_millis() < record.extras.requests_evicted_before_ms);
             return if may_be_evicted { Err(request_too_old()) } else { Ok(None) };
         };
         if past_request.kind != kind as u32 || past_request.fingerprint != fingerprint {
             return Err(invalid("request_id", "one that no other command has used"));
         }
-        FirstReply::from_request(past_request).map(Some)
+        OriginalReply::from_request(past_request).map(Some)
     }
 
     /// Stores the reply to a request, evicting the oldest one if necessary.
-    pub(super) fn remember(&self, extras: &mut IdExtras, request: &Bytes, kind: RequestKind, receipt: &Receipt) {
-        if request.is_empty() {
+    pub(super) fn remember(&self, extras: &mut IdExtras, request_id: &Bytes, kind: RequestKind, receipt: &Receipt) {
+        if request_id.is_empty() {
             return;
         }
-        extras.requests.retain(|past_request| !self.has_expired(past_request));
-        let has_level_2_rules = self.level >= LEVEL_0_2;
-        let max = if has_level_2_rules { REMEMBERED_MAX } else { REMEMBERED_MAX_AT_LEVEL_1 };
-        if extras.requests.len() >= max {
-            let evicted_request = extras.requests.remove(0);
-            if let Some(time) = uuid_time(&evicted_request.request) {
+        extras.recent_requests.retain(|past_request| !self.has_expired(past_request));
+        let has_level_2_rules = self.feature_level >= LEVEL_0_2;
+        let max = if has_level_2_rules { REMEMBERED_REQUESTS_MAX } else { REMEMBERED_REQUESTS_MAX_AT_LEVEL_1 };
+        if extras.recent_requests.len() >= max {
+            let evicted_request = extras.recent_requests.remove(0);
+            if let Some(time) = uuid_time(&evicted_request.request_id) {
                 // One client with a fast clock must not make the requests of all others too old.
                 let time = if has_level_2_rules { time.min(applied_at(&evicted_request)) } else { time };
-                extras.forgotten_before_ms = extras.forgotten_before_ms.max(time.as_millis() + 1);
+                extras.requests_evicted_before_ms = extras.requests_evicted_before_ms.max(time.as_millis() + 1);
             }
         }
         let receipt = Some(StoredReceipt::from(receipt));
         // Copied, because the command's bytes share the memory of the whole entry.
-        let request = Bytes::copy_from_slice(request);
-        extras.requests.push(PastRequest { request, kind: kind as u32, receipt, ..PastRequest::default() });
+        let request_id = Bytes::copy_from_slice(request_id);
+        extras.recent_requests.push(PastRequest { request_id, kind: kind as u32, receipt, ..PastRequest::default() });
     }
 
     /// Returns whether the deduplication window of this request has passed.
     fn has_expired(&self, past_request: &PastRequest) -> bool {
-        self.level >= LEVEL_0_2 && is_past_window(past_request, self.now)
+        self.feature_level >= LEVEL_0_2 && is_past_window(past_request, self.now)
     }
 }
 
@@ -198,27 +199,27 @@ impl ApplyContext<'_, '_> {
     pub(super) fn remember_reply(
         &mut self,
         hash: IdHash,
-        request: &Bytes,
+        request_id: &Bytes,
         kind: RequestKind,
         fingerprint: u64,
         reply: &Reply,
     ) -> Result<(), CommandError> {
-        if request.is_empty() {
+        if request_id.is_empty() {
             return Ok(());
         }
-        let (receipt, existed) = match reply {
+        let (receipt, trigger_existed) = match reply {
             Reply::Existed { receipt, .. } => (receipt, true),
             Reply::Scheduled { receipt, .. } | Reply::Moved(receipt) | Reply::Ended(receipt) => (receipt, false),
             other => return Err(CommandError::Halt(format!("{other:?} is not a reply about one trigger"))),
         };
         let mut record = IdRecord::load(self.partition.overlay, hash)?.ok_or_else(|| corrupt("id"))?;
-        self.requests.remember(&mut record.extras, request, kind, receipt);
-        if let Some(newest) = record.extras.requests.last_mut() {
+        self.request_window.remember(&mut record.extras, request_id, kind, receipt);
+        if let Some(newest) = record.extras.recent_requests.last_mut() {
             newest.fingerprint = fingerprint;
-            newest.existed = existed;
+            newest.trigger_existed = trigger_existed;
             newest.applied_ms = self.partition.now.as_millis();
         }
-        self.partition.put_id(hash, &record);
+        self.partition.put_id_record(hash, &record);
         Ok(())
     }
 }

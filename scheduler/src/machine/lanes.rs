@@ -1,13 +1,13 @@
 //! The leader's commands that move the marks of a lane and delete its ended rows: RaiseFloor, ClearCompleted and
 //! Release. [`crate::lane`] explains the marks.
 
-use crate::command::{Clear, RaiseFloor, Release};
+use crate::command::{ClearCompleted, RaiseFloor, Release};
+use crate::injected_bugs::{self, Bug};
 use crate::keys;
 use crate::lane::{Class, LaneId, Position};
-use crate::planted::{self, Bug};
 use crate::read;
 use crate::record::{LaneMarks, encode_release};
-use crate::reply::{Fired, Reply};
+use crate::reply::{FiringEntry, Reply};
 use crate::upgrade::LEVEL_0_4;
 
 use super::{CommandError, PartitionWriter, invalid};
@@ -21,10 +21,10 @@ pub(super) fn require_lane(
     number: u32,
 ) -> Result<(LaneId, LaneMarks), CommandError> {
     let lane = LaneId::from_number(number).filter(|lane| partition.topics.topic(lane.topic()).is_some());
-    let lane = lane.filter(|lane| partition.level >= LEVEL_0_4 || !lane.class().needs_level_0_4());
+    let lane = lane.filter(|lane| partition.feature_level >= LEVEL_0_4 || !lane.class().needs_level_0_4());
     let lane = lane.filter(|lane| lane.class() != Class::Blocked);
     let lane = lane.ok_or_else(|| invalid("lane", "of a topic of this partition"))?;
-    Ok((lane, partition.topics.lane(lane)))
+    Ok((lane, partition.topics.lane_marks(lane)))
 }
 
 /// Raises a lane's floor, after checking that every row before the new floor has ended.
@@ -41,7 +41,7 @@ pub(super) fn raise_floor(partition: &mut PartitionWriter<'_, '_>, command: Rais
     if floor > partition.current_position() {
         return Err(invalid("due", "not after the watermark"));
     }
-    let must_check = !planted::is(Bug::RaisesFloorTooFar);
+    let must_check = !injected_bugs::is_enabled(Bug::RaisesFloorTooFar);
     if must_check && !read::all_ended(partition.overlay, lane, marks.floor, floor, FLOOR_ROWS_MAX)? {
         return Err(invalid("due", "behind at most 100,000 rows, all of them ended"));
     }
@@ -49,12 +49,15 @@ pub(super) fn raise_floor(partition: &mut PartitionWriter<'_, '_>, command: Rais
     if read::has_key_between(partition.overlay, &keys::release(lane, Position::MIN), &keys::release(lane, floor))? {
         partition.overlay.delete_range(&keys::release(lane, Position::MIN), &keys::release(lane, floor));
     }
-    partition.set_marks(lane, LaneMarks { floor, ..marks });
+    partition.set_lane_marks(lane, LaneMarks { floor, ..marks });
     Ok(Reply::Done)
 }
 
 /// Removes completed rows that lie between unfinished ones. Their outcomes stay in their runs.
-pub(super) fn clear_completed(partition: &mut PartitionWriter<'_, '_>, command: Clear) -> Result<Reply, CommandError> {
+pub(super) fn clear_completed(
+    partition: &mut PartitionWriter<'_, '_>,
+    command: ClearCompleted,
+) -> Result<Reply, CommandError> {
     let (lane, marks) = require_lane(partition, command.lane)?;
     if !lane.class().is_first_attempt() {
         return Err(invalid("lane", "of first attempts"));
@@ -71,7 +74,7 @@ pub(super) fn clear_completed(partition: &mut PartitionWriter<'_, '_>, command: 
     for stretch in rows.chunk_by(|(_, is_completed), (_, next)| is_completed == next) {
         let (first, is_completed) = stretch[0];
         let (last, _) = stretch[stretch.len() - 1];
-        if is_completed && stretch.len() >= command.together_min as usize {
+        if is_completed && stretch.len() >= command.consecutive_rows_min as usize {
             partition.overlay.delete_range(&keys::trigger(lane, first), &keys::trigger(lane, last.next()));
             partition.cache.record_removal(lane, last.next());
         }
@@ -92,7 +95,7 @@ pub(super) fn release_lane(partition: &mut PartitionWriter<'_, '_>, command: Rel
     let new_mark = Position::from_numbers(command.due, command.generation).min(partition.current_position());
     if new_mark > old_mark {
         record_release(partition, lane, old_mark, new_mark);
-        partition.set_marks(lane, LaneMarks { released: Some(new_mark), ..marks });
+        partition.set_lane_marks(lane, LaneMarks { released: Some(new_mark), ..marks });
     }
     Ok(Reply::Done)
 }
@@ -106,7 +109,7 @@ pub(super) fn record_release(
 ) {
     // Rows in a retry lane store their first firing themselves.
     if !lane.class().is_retry() {
-        let fired = Fired { time: partition.now, index: partition.index };
+        let fired = FiringEntry { time: partition.now, index: partition.log_index };
         partition.overlay.put(&keys::release(lane, new_mark), encode_release(old_mark, fired));
         partition.cache.record_release(lane);
     }

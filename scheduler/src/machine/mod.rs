@@ -10,6 +10,7 @@
 
 mod campaigns;
 mod check;
+mod complete_run;
 mod context;
 pub mod domain;
 pub(crate) mod idempotency;
@@ -17,7 +18,6 @@ mod lanes;
 mod links;
 mod prune;
 pub mod retry;
-mod run;
 mod sweep;
 mod topics;
 mod triggers;
@@ -27,18 +27,18 @@ use bytes::Bytes;
 use prost::Message;
 
 use crate::command::{Cancel, Command, DeliveryRef, Kind, Reschedule, RunNow};
+use crate::injected_bugs;
 use crate::keys::{self, IdHash};
 use crate::lane::Generation;
 use crate::overlay::Overlay;
-use crate::planted;
 use crate::read::erasure;
-use crate::record::{Meta, encode_erased, encode_fired};
-use crate::reply::{Effect, Fired, Outcome, Refusal, Reply};
+use crate::record::{Meta, encode_erasure_time, encode_fire_record};
+use crate::reply::{Effect, FiringEntry, Outcome, Refusal, Reply};
 use crate::state::cache::ApplyCache;
 use crate::state::topics::Topics;
 use crate::store::{Read, StoreError};
 use crate::time::{Delay, Timestamp};
-use crate::upgrade::{LEVEL_0_1, LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, build_level, is_next_release};
+use crate::upgrade::{LEVEL_0_1, LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, is_next_release, max_supported_level};
 
 use context::ApplyContext;
 use domain::{Domain, DomainContext, DomainError, NoDomain};
@@ -49,12 +49,12 @@ use topics::share::set_share;
 use triggers::fast_path::SimpleSchedule;
 use writer::PartitionWriter;
 
-pub use crate::time::HORIZON;
+pub use crate::time::SCHEDULING_HORIZON;
 pub use crate::upgrade::FEATURE_LEVEL;
 pub use idempotency::remembers_request;
 pub(crate) use topics::limits::topic_numbers_max;
 pub use topics::limits::{
-    NAMESPACES_MAX, TOPICS_PER_NAMESPACE_MAX, TOPICS_RESERVED, TOPICS_SHARED_MAX, check_new_topic,
+    NAMESPACES_MAX, TOPICS_PER_NAMESPACE_MAX, TOPICS_RESERVED_PER_NAMESPACE, TOPICS_SHARED_MAX, check_new_topic,
 };
 
 /// How long the reply to a request id is remembered, counted from the time in the id.
@@ -84,7 +84,7 @@ pub struct Applied {
     pub index: u64,
     pub watermark: Timestamp,
     /// The feature level in force after the entry.
-    pub level: u32,
+    pub feature_level: u32,
     /// One for each command, in order.
     pub replies: Vec<Reply>,
     /// In the order in which they happened. They are not replicated, and only point readers to what changed.
@@ -96,7 +96,7 @@ pub struct Applied {
 
 /// The replica must stop, because it cannot interpret an entry or a row and must not skip it.
 ///
-/// The caller must discard the entry's writes. The machine is unusable until [`Machine::restored`] is called.
+/// The caller must discard the entry's writes. The machine is unusable until [`Machine::reload_from_store`] is called.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("halted at index {index}: {reason}")]
 pub struct Halt {
@@ -106,13 +106,13 @@ pub struct Halt {
 
 /// An [`Entry`](crate::command::Entry) whose commands are not decoded yet.
 #[derive(Message)]
-struct Framed {
+struct RawEntry {
     #[prost(uint64, tag = "1")]
     time: u64,
     #[prost(bytes = "bytes", repeated, tag = "2")]
     commands: Vec<Bytes>,
     #[prost(uint32, tag = "3")]
-    level: u32,
+    feature_level: u32,
 }
 
 /// A command of an entry, decoded for the fast path of simple Schedules or for the general path.
@@ -150,15 +150,15 @@ impl From<StoreError> for CommandError {
 impl<D: Domain> Machine<D> {
     /// Creates the machine of an empty partition.
     pub fn new(domain: D) -> Self {
-        Machine::of_build(domain, build_level())
+        Machine::with_supported_level(domain, max_supported_level())
     }
 
     /// Like [`Machine::new`], but acts as a build with this feature level. For tests of clusters with mixed versions.
-    pub fn of_build(domain: D, level: u32) -> Self {
+    pub fn with_supported_level(domain: D, level: u32) -> Self {
         Machine {
             domain,
             supported_level: level,
-            meta: Meta::first(),
+            meta: Meta::initial(),
             topics: Topics::default(),
             cache: ApplyCache::default(),
         }
@@ -167,13 +167,13 @@ impl<D: Domain> Machine<D> {
     /// Creates the machine of a partition from its rows.
     pub fn open(domain: D, store: &dyn Read) -> Result<Self, StoreError> {
         let mut machine = Machine::new(domain);
-        machine.restored(store)?;
+        machine.reload_from_store(store)?;
         Ok(machine)
     }
 
     /// Reloads the state from a store, after a start, a snapshot or a [`Halt`]. Fails if the rows cannot be read, or
     /// need a higher feature level than this build supports.
-    pub fn restored(&mut self, store: &dyn Read) -> Result<(), StoreError> {
+    pub fn reload_from_store(&mut self, store: &dyn Read) -> Result<(), StoreError> {
         let meta = crate::read::meta(store)?;
         if meta.feature_level > self.supported_level {
             return Err(StoreError(format!(
@@ -193,12 +193,12 @@ impl<D: Domain> Machine<D> {
     }
 
     /// Returns the index of the latest applied entry, or 0 if there is none.
-    pub fn applied(&self) -> u64 {
-        self.meta.applied
+    pub fn applied_index(&self) -> u64 {
+        self.meta.applied_index
     }
 
     /// Returns the feature level in force: the highest of any applied entry, and at least [`LEVEL_0_1`].
-    pub fn level(&self) -> u32 {
+    pub fn feature_level(&self) -> u32 {
         self.meta.feature_level.max(LEVEL_0_1)
     }
 
@@ -224,32 +224,32 @@ impl<D: Domain> Machine<D> {
     }
 
     fn apply_entry(&mut self, index: u64, entry: Bytes, overlay: &mut Overlay<'_>) -> Result<Applied, String> {
-        let entry = Framed::decode(entry).map_err(undecodable)?;
+        let entry = RawEntry::decode(entry).map_err(undecodable)?;
         let commands = decode_commands(&entry)?;
         let old_watermark = self.meta.watermark();
         let now = self.validate_entry(index, &entry)?;
-        self.advance(index, now, entry.level, overlay).map_err(halt_reason)?;
-        self.cache.ids.continue_rebuild(commands.len(), &*overlay).map_err(halt_reason)?;
-        let hashes = prefetch(&self.domain, &self.cache, &commands, overlay).map_err(halt_reason)?;
+        self.advance_to_entry(index, now, entry.feature_level, overlay).map_err(halt_reason)?;
+        self.cache.id_filter.continue_rebuild(commands.len(), &*overlay).map_err(halt_reason)?;
+        let id_hashes = prefetch(&self.domain, &self.cache, &commands, overlay).map_err(halt_reason)?;
 
-        let level = self.level();
+        let level = self.feature_level();
         let mut effects = Vec::new();
         let mut partition =
             PartitionWriter::new(overlay, &mut self.topics, &mut self.cache, &mut effects, now, index, level);
         sweep::continue_sweep(&mut partition, &mut self.meta, old_watermark, commands.len()).map_err(halt_reason)?;
         let mut context = ApplyContext::new(&mut partition);
-        let replies = apply_commands(&self.domain, &mut context, &entry, commands, hashes)?;
+        let replies = apply_commands(&self.domain, &mut context, &entry, commands, id_hashes)?;
         context.run_follow_ups(&mut self.meta).map_err(halt_reason)?;
-        context.campaigns.write(context.partition).map_err(halt_reason)?;
+        context.campaign_changes.write(context.partition).map_err(halt_reason)?;
 
         self.topics.commit();
         overlay.put(&keys::meta(), self.meta.to_value());
         let has_unfinished_work = self.meta.sweep.is_some() || self.meta.follow_ups_end > 0;
-        Ok(Applied { index, watermark: now, level, replies, effects, has_unfinished_work })
+        Ok(Applied { index, watermark: now, feature_level: level, replies, effects, has_unfinished_work })
     }
 
     /// Advances the applied index, the watermark and the feature level to those of an entry. This fires what is due.
-    fn advance(
+    fn advance_to_entry(
         &mut self,
         index: u64,
         now: Timestamp,
@@ -258,30 +258,33 @@ impl<D: Domain> Machine<D> {
     ) -> Result<(), StoreError> {
         let old_meta = self.meta;
         self.meta.watermark_ms = now.as_millis();
-        self.meta.applied = index;
+        self.meta.applied_index = index;
         self.meta.feature_level = old_meta.feature_level.max(entry_level);
-        if now > old_meta.watermark() || old_meta.applied == 0 {
-            overlay.put(&keys::fire_record(now), encode_fired(index));
-            self.cache.record_firing(Fired { time: now, index });
+        if now > old_meta.watermark() || old_meta.applied_index == 0 {
+            overlay.put(&keys::fire_record(now), encode_fire_record(index));
+            self.cache.record_firing(FiringEntry { time: now, index });
         }
         // Lower levels did not record their erasures, so the entry that reaches level 4 counts as one.
-        if (old_meta.feature_level + 1..=entry_level).contains(&LEVEL_0_4) && erasure::is_possible(&*overlay)? {
-            overlay.put(&keys::erased(index), encode_erased(now));
+        if (old_meta.feature_level + 1..=entry_level).contains(&LEVEL_0_4) && erasure::may_have_happened(&*overlay)? {
+            overlay.put(&keys::erasure(index), encode_erasure_time(now));
         }
         if is_next_release() {
-            apply_test_level(self.level(), index, overlay);
+            apply_test_level(self.feature_level(), index, overlay);
         }
         Ok(())
     }
 
     /// Validates the parts of an entry that do not depend on rows, before anything is written. Returns the entry's
     /// time.
-    fn validate_entry(&self, index: u64, entry: &Framed) -> Result<Timestamp, String> {
-        let applied = self.meta.applied;
+    fn validate_entry(&self, index: u64, entry: &RawEntry) -> Result<Timestamp, String> {
+        let applied = self.meta.applied_index;
         let watermark = self.meta.watermark();
-        let now = planted::now(Timestamp::from_millis(entry.time));
-        if entry.level > self.supported_level {
-            return Err(format!("entry needs feature level {}, this build has {}", entry.level, self.supported_level));
+        let now = injected_bugs::maybe_use_node_clock(Timestamp::from_millis(entry.time));
+        if entry.feature_level > self.supported_level {
+            return Err(format!(
+                "entry needs feature level {}, this build has {}",
+                entry.feature_level, self.supported_level
+            ));
         }
         if index <= applied || index >= 1 << 52 {
             return Err(format!("entry has index {index}, after {applied}"));
@@ -300,7 +303,7 @@ impl<D: Domain> Machine<D> {
     }
 }
 
-fn decode_commands(entry: &Framed) -> Result<Vec<DecodedCommand<'_>>, String> {
+fn decode_commands(entry: &RawEntry) -> Result<Vec<DecodedCommand<'_>>, String> {
     let mut commands = Vec::with_capacity(entry.commands.len());
     for bytes in &entry.commands {
         commands.push(match SimpleSchedule::parse(bytes) {
@@ -315,18 +318,18 @@ fn decode_commands(entry: &Framed) -> Result<Vec<DecodedCommand<'_>>, String> {
 fn apply_commands(
     domain: &dyn Domain,
     context: &mut ApplyContext<'_, '_>,
-    entry: &Framed,
+    entry: &RawEntry,
     commands: Vec<DecodedCommand<'_>>,
-    hashes: Vec<Option<IdHash>>,
+    id_hashes: Vec<Option<IdHash>>,
 ) -> Result<Vec<Reply>, String> {
     let count = commands.len();
     let mut replies = Vec::with_capacity(count);
-    for (number, (command, hash)) in commands.into_iter().zip(hashes).enumerate() {
+    for (number, (command, hash)) in commands.into_iter().zip(id_hashes).enumerate() {
         context.partition.begin_command(count - number - 1);
         let command = match command {
             DecodedCommand::General(command) => command,
             DecodedCommand::Fast(schedule) => {
-                if let Some(reply) = context.schedule_fast(&schedule) {
+                if let Some(reply) = context.try_schedule_fast(&schedule) {
                     replies.push(reply);
                     continue;
                 }
@@ -353,7 +356,7 @@ fn undecodable(error: prost::DecodeError) -> String {
 /// The behaviour of the test-only next level: it stores the index of the latest entry in an extra row.
 fn apply_test_level(level: u32, index: u64, overlay: &mut Overlay<'_>) {
     if level > FEATURE_LEVEL {
-        overlay.put(&[keys::DOMAIN_FIRST, b'n'], index.to_be_bytes().to_vec());
+        overlay.put(&[keys::FIRST_DOMAIN_TAG, b'n'], index.to_be_bytes().to_vec());
     }
 }
 
@@ -370,10 +373,10 @@ fn prefetch(
     for command in commands {
         let hash = match command {
             DecodedCommand::Fast(schedule) => Some(schedule.hash),
-            DecodedCommand::General(command) => expected_reads(domain, command, &mut keys),
+            DecodedCommand::General(command) => collect_expected_reads(domain, command, &mut keys),
         };
         if let Some(hash) = hash
-            && !cache.ids.is_new(hash)
+            && !cache.id_filter.is_certainly_unused(hash)
         {
             keys.push(keys::id(hash).to_vec());
         }
@@ -384,21 +387,21 @@ fn prefetch(
 }
 
 /// Appends the domain keys that a command will read, and returns the hash of its id if it is of a common kind.
-fn expected_reads(domain: &dyn Domain, command: &Command, keys: &mut Vec<Vec<u8>>) -> Option<IdHash> {
+fn collect_expected_reads(domain: &dyn Domain, command: &Command, keys: &mut Vec<Vec<u8>>) -> Option<IdHash> {
     Some(match command.kind.as_ref()? {
         Kind::Schedule(schedule) => IdHash::of(&schedule.namespace, &schedule.id),
         Kind::Cancel(Cancel { namespace, id, .. })
         | Kind::Reschedule(Reschedule { namespace, id, .. })
         | Kind::RunNow(RunNow { namespace, id, .. }) => IdHash::of(namespace, id),
         Kind::Complete(complete) => {
-            let report = complete.report.as_ref()?;
-            if !complete.business.is_empty() {
-                domain.reads(&report.namespace, &complete.business, &mut |key| keys.push(key));
+            let report = complete.delivery.as_ref()?;
+            if !complete.business_command.is_empty() {
+                domain.visit_keys_to_prefetch(&report.namespace, &complete.business_command, &mut |key| keys.push(key));
             }
             IdHash::of(&report.namespace, &report.id)
         }
         Kind::Business(business) => {
-            domain.reads(&business.namespace, &business.body, &mut |key| keys.push(key));
+            domain.visit_keys_to_prefetch(&business.namespace, &business.body, &mut |key| keys.push(key));
             return None;
         }
         _ => return None,
@@ -421,26 +424,26 @@ fn apply_command(
         Kind::Reschedule(command) => context.reschedule(command),
         Kind::RunNow(command) => context.run_now(command),
         Kind::Complete(command) => {
-            let namespace = command.report.as_ref().map(|report| report.namespace.clone());
-            let business = command.business.clone();
+            let namespace = command.delivery.as_ref().map(|report| report.namespace.clone());
+            let business = command.business_command.clone();
             let reply = context.complete(command, hash)?;
             if let Some(namespace) = namespace
                 && !business.is_empty()
                 && matches!(reply, Reply::Decided(_))
             {
                 domain
-                    .apply_reported(&mut DomainContext::new(context), &namespace, &business)
+                    .apply_without_reply(&mut DomainContext::new(context), &namespace, &business)
                     .map_err(from_domain_error)?;
             }
             Ok(reply)
         }
         Kind::Retry(command) => {
-            let namespace_and_id = reported_trigger(command.report.as_ref());
+            let namespace_and_id = reported_trigger(command.delivery.as_ref());
             let reply = context.retry(command)?;
             notify_if_dead_lettered(domain, context, namespace_and_id, reply)
         }
         Kind::Fail(command) => {
-            let namespace_and_id = reported_trigger(command.report.as_ref());
+            let namespace_and_id = reported_trigger(command.delivery.as_ref());
             let reply = context.fail(command)?;
             notify_if_dead_lettered(domain, context, namespace_and_id, reply)
         }
@@ -455,24 +458,34 @@ fn apply_command(
         Kind::Requeue(command) => context.requeue(command),
         Kind::Drop(command) => context.drop_dead_letter(command),
         Kind::RaiseFloor(command) => raise_floor(context.partition, command),
-        Kind::Clear(command) if context.partition.level >= LEVEL_0_2 => clear_completed(context.partition, command),
-        Kind::SetNamespace(command) if context.partition.level >= LEVEL_0_2 => {
+        Kind::ClearCompleted(command) if context.partition.feature_level >= LEVEL_0_2 => {
+            clear_completed(context.partition, command)
+        }
+        Kind::SetNamespace(command) if context.partition.feature_level >= LEVEL_0_2 => {
             set_namespace(context.partition, command)
         }
-        Kind::Skip(command) if context.partition.level >= LEVEL_0_2 => {
+        Kind::Skip(command) if context.partition.feature_level >= LEVEL_0_2 => {
             let namespace_and_id = Some((command.namespace.clone(), command.id.clone()));
             let reply = context.skip(command)?;
             notify_if_dead_lettered(domain, context, namespace_and_id, reply)
         }
-        Kind::Transact(command) if context.partition.level >= LEVEL_0_2 => context.transact(command),
-        Kind::Abort(command) if context.partition.level >= LEVEL_0_3 => context.abort(command),
-        Kind::RetryNow(command) if context.partition.level >= LEVEL_0_3 => context.retry_now(command),
-        Kind::SetShare(command) if context.partition.level >= LEVEL_0_3 => set_share(context.partition, command),
-        Kind::SetPause(command) if context.partition.level >= LEVEL_0_4 => set_pause(context.partition, &command),
-        Kind::DeleteTopic(command) if context.partition.level >= LEVEL_0_4 => delete_topic(context.partition, &command),
-        Kind::CloseChildren(command) if context.partition.level >= LEVEL_0_4 => context.close_children(&command),
+        Kind::Transact(command) if context.partition.feature_level >= LEVEL_0_2 => context.transact(command),
+        Kind::Abort(command) if context.partition.feature_level >= LEVEL_0_3 => context.abort(command),
+        Kind::RetryNow(command) if context.partition.feature_level >= LEVEL_0_3 => context.retry_now(command),
+        Kind::SetShare(command) if context.partition.feature_level >= LEVEL_0_3 => {
+            set_share(context.partition, command)
+        }
+        Kind::SetPause(command) if context.partition.feature_level >= LEVEL_0_4 => {
+            set_pause(context.partition, &command)
+        }
+        Kind::DeleteTopic(command) if context.partition.feature_level >= LEVEL_0_4 => {
+            delete_topic(context.partition, &command)
+        }
+        Kind::CloseChildren(command) if context.partition.feature_level >= LEVEL_0_4 => {
+            context.close_children(&command)
+        }
         // Halt, as a build that supports only this level would.
-        Kind::Clear(_)
+        Kind::ClearCompleted(_)
         | Kind::SetNamespace(_)
         | Kind::Skip(_)
         | Kind::Transact(_)
@@ -508,7 +521,7 @@ fn notify_if_dead_lettered(
         _ => return Ok(reply),
     };
     if let (Some((namespace, id)), Outcome::DeadLettered) = (namespace_and_id, receipt.outcome) {
-        domain.dead_lettered(&mut DomainContext::new(context), &namespace, &id).map_err(|error| match error {
+        domain.on_dead_letter(&mut DomainContext::new(context), &namespace, &id).map_err(|error| match error {
             DomainError::Refused(_) => CommandError::Halt(format!("a business domain rejected the dead letter {id}")),
             DomainError::Halt(reason) => CommandError::Halt(reason),
         })?;

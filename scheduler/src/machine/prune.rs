@@ -24,7 +24,7 @@ use super::PartitionWriter;
 use super::sweep::first_due;
 
 /// Maximum number of iterations per pass. Each costs at most three seeks and a range delete.
-const STEPS_MAX: usize = 256;
+const ITERATIONS_PER_PASS_MAX: usize = 256;
 
 /// Pruning starts at this age. Most triggers end sooner, and the sweep then removes their records with one range
 /// delete.
@@ -39,7 +39,7 @@ pub(super) fn prune_fire_records(
     if partition.now.since(from) < PRUNE_AGE_MIN {
         return Ok(Timestamp::MIN);
     }
-    let mut last_kept_record = fire_record_from(partition, from)?;
+    let mut last_kept_record = first_fire_time_from(partition, from)?;
     // For each lane, the first due time that the records kept so far do not cover.
     let mut next_dues: BTreeSet<(Timestamp, LaneId)> = BTreeSet::new();
     for lane in partition
@@ -49,14 +49,14 @@ pub(super) fn prune_fire_records(
     {
         next_dues.extend(first_due(partition, lane, last_kept_record.next())?.map(|due| (due, lane)));
     }
-    for _ in 0..STEPS_MAX {
+    for _ in 0..ITERATIONS_PER_PASS_MAX {
         let earliest = next_dues.pop_first().filter(|(due, _)| *due < partition.now);
         let due = earliest.map_or(partition.now, |(due, _)| due);
         if due > last_kept_record {
-            if fire_record_from(partition, last_kept_record.next())? < due {
+            if first_fire_time_from(partition, last_kept_record.next())? < due {
                 partition.overlay.delete_range(&keys::fire_record(last_kept_record.next()), &keys::fire_record(due));
             }
-            last_kept_record = fire_record_from(partition, due)?;
+            last_kept_record = first_fire_time_from(partition, due)?;
         }
         let Some((_, lane)) = earliest else { return Ok(Timestamp::MIN) };
         next_dues.extend(first_due(partition, lane, last_kept_record.next())?.map(|due| (due, lane)));
@@ -65,7 +65,8 @@ pub(super) fn prune_fire_records(
 }
 
 /// Returns the time of the first fire record at or after `time`. A record for the current time always exists.
-fn fire_record_from(partition: &PartitionWriter<'_, '_>, time: Timestamp) -> Result<Timestamp, StoreError> {
+fn first_fire_time_from(partition: &PartitionWriter<'_, '_>, time: Timestamp) -> Result<Timestamp, StoreError> {
     let read_time = |key: &[u8], _: &[u8]| keys::fire_record_time(key).ok_or_else(|| corrupt("fired"));
-    Ok(first_row(partition.overlay, &keys::fire_record(time), &[keys::FIRED + 1], read_time)?.unwrap_or(partition.now))
+    Ok(first_row(partition.overlay, &keys::fire_record(time), &[keys::FIRE_RECORD + 1], read_time)?
+        .unwrap_or(partition.now))
 }

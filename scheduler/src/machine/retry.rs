@@ -53,7 +53,7 @@ pub fn backoff(policy: &RetryPolicy, generation: Generation, attempt: u32) -> De
 ///
 /// The backoff grows by one step whenever that number doubles. So a receiver that stays overloaded is asked less and
 /// less often, and a few throttles in a burst delay the work only a little.
-pub fn backoff_step(attempt: u32, throttles: u32) -> u32 {
+pub fn backoff_attempt_after_throttles(attempt: u32, throttles: u32) -> u32 {
     attempt.saturating_add(throttles.checked_ilog2().unwrap_or(0).min(THROTTLE_STEPS_MAX))
 }
 
@@ -89,7 +89,7 @@ mod tests {
     #[test]
     fn throttles_raise_the_backoff_slowly_and_up_to_a_bound() {
         assert_eq!(
-            [0, 1, 2, 3, 4, 63, 64, 1_000].map(|throttles| backoff_step(2, throttles)),
+            [0, 1, 2, 3, 4, 63, 64, 1_000].map(|throttles| backoff_attempt_after_throttles(2, throttles)),
             [2, 2, 3, 3, 4, 7, 8, 8]
         );
     }

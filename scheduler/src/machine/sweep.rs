@@ -26,7 +26,7 @@ const SEEK_COST: usize = 8;
 
 /// Number of ids deleted per entry. Each costs a get and three writes. A large entry deletes more, so that the sweep
 /// keeps up with the triggers that end.
-const IDS_MAX: usize = 256;
+const IDS_PER_ENTRY: usize = 256;
 
 /// Number of ids deleted per command of an entry, if that is more than `IDS_PER_ENTRY`.
 const IDS_PER_COMMAND: usize = 2;
@@ -46,18 +46,18 @@ pub(super) fn continue_sweep(
             .overlay
             .delete_range(&keys::minute_counter(old_minute, first_lane), &keys::minute_counter(minute, first_lane));
         partition.cache.refresh_topics(partition.overlay)?;
-        meta.sweep.get_or_insert(SweepProgress { lane: 0, oldest_due_ms: partition.now.as_millis() });
+        meta.sweep.get_or_insert(SweepProgress { next_lane_number: 0, oldest_due_ms: partition.now.as_millis() });
     }
     let Some(sweep) = &mut meta.sweep else { return Ok(()) };
-    let ids_for_commands = if partition.level >= LEVEL_0_2 { IDS_PER_COMMAND * command_count } else { 0 };
-    let ids_done = sweep_ids(partition, IDS_MAX.max(ids_for_commands))?;
-    let campaigns_done = sweep_campaigns(partition, IDS_MAX.max(ids_for_commands))?;
+    let ids_for_commands = if partition.feature_level >= LEVEL_0_2 { IDS_PER_COMMAND * command_count } else { 0 };
+    let ids_done = sweep_ids(partition, IDS_PER_ENTRY.max(ids_for_commands))?;
+    let campaigns_done = sweep_campaigns(partition, IDS_PER_ENTRY.max(ids_for_commands))?;
     let lanes_done = sweep_lanes(partition, sweep)?;
     if lanes_done && ids_done && campaigns_done {
         let oldest_due = Timestamp::from_millis(sweep.oldest_due_ms);
         partition.overlay.delete_range(&keys::fire_record(Timestamp::MIN), &keys::fire_record(oldest_due));
         meta.sweep = None;
-        if partition.level >= LEVEL_0_2 {
+        if partition.feature_level >= LEVEL_0_2 {
             let from = oldest_due.max(Timestamp::from_millis(meta.prune_from_ms));
             meta.prune_from_ms = prune_fire_records(partition, from)?.as_millis();
         }
@@ -69,7 +69,7 @@ pub(super) fn continue_sweep(
 fn sweep_ids(partition: &mut PartitionWriter<'_, '_>, max: usize) -> Result<bool, StoreError> {
     let mut expired_ids: Vec<(Timestamp, IdHash, Vec<u8>)> = Vec::new();
     let end = keys::expiry(partition.now.next(), IdHash([0; 16]));
-    try_scan(partition.overlay, &[keys::ENDED], &end, |key, value| {
+    try_scan(partition.overlay, &[keys::EXPIRY], &end, |key, value| {
         let (visible_until, hash) = keys::expiry_fields(key).ok_or_else(|| corrupt("ended"))?;
         expired_ids.push((visible_until, hash, value.to_vec()));
         Ok(break_if(expired_ids.len() == max))
@@ -109,7 +109,7 @@ fn sweep_lanes(partition: &mut PartitionWriter<'_, '_>, sweep: &mut SweepProgres
         if !sweep_runs(partition, lane, &mut budget)? {
             return Ok(false);
         }
-        sweep.lane = lane.number() + 1;
+        sweep.next_lane_number = lane.number() + 1;
     }
     Ok(true)
 }
@@ -117,10 +117,10 @@ fn sweep_lanes(partition: &mut PartitionWriter<'_, '_>, sweep: &mut SweepProgres
 /// Returns the first-attempt lane that the pass has reached.
 fn current_sweep_lane(partition: &PartitionWriter<'_, '_>, sweep: &mut SweepProgress) -> Option<LaneId> {
     let lane = loop {
-        match LaneId::from_number(sweep.lane) {
+        match LaneId::from_number(sweep.next_lane_number) {
             Some(lane) if lane.class().is_first_attempt() => break lane,
             // A topic has eight lane numbers. Skip to the first lane of the next topic.
-            _ => sweep.lane = (sweep.lane | 7).checked_add(1)?,
+            _ => sweep.next_lane_number = (sweep.next_lane_number | 7).checked_add(1)?,
         }
     };
     partition.topics.topic(lane.topic()).map(|_| lane)
@@ -132,9 +132,9 @@ pub(super) fn first_due(
     lane: LaneId,
     from: Timestamp,
 ) -> Result<Option<Timestamp>, StoreError> {
-    let from = keys::trigger(lane, partition.topics.lane(lane).floor.max(Position::start_of(from)));
+    let from = keys::trigger(lane, partition.topics.lane_marks(lane).floor.max(Position::start_of(from)));
     let first =
-        first_row(partition.overlay, &from, &keys::lane_end(keys::DUE, lane), |key, _| Ok(keys::position_of(key)))?;
+        first_row(partition.overlay, &from, &keys::lane_end(keys::TRIGGER, lane), |key, _| Ok(keys::position_of(key)))?;
     Ok(first.flatten().map(|position| position.due))
 }
 
@@ -142,17 +142,17 @@ pub(super) fn first_due(
 /// `forgotten` mark past them. Returns whether it finished within the budget.
 fn sweep_runs(partition: &mut PartitionWriter<'_, '_>, lane: LaneId, budget: &mut usize) -> Result<bool, StoreError> {
     assert!(lane.class() < Class::Retry, "{lane:?} is not a lane of first attempts");
-    let marks = partition.topics.lane(lane);
+    let marks = partition.topics.lane_marks(lane);
     // A run that spans the floor is kept whole.
-    let end = Position { due: marks.floor.due, generation: Generation::new(marks.floor.generation.index(), 0) };
+    let end = Position { due: marks.floor.due, generation: Generation::new(marks.floor.generation.log_index(), 0) };
     if end <= marks.forgotten {
         return Ok(true);
     }
     let mut expired_runs = 0;
     let mut stopped_at = None;
     let mut is_finished = true;
-    let from = keys::run_from(lane, marks.forgotten);
-    let to = keys::run_from(lane, end);
+    let from = keys::first_run_key_for(lane, marks.forgotten);
+    let to = keys::first_run_key_for(lane, end);
     try_scan(partition.overlay, &from, &to, |key, value| {
         let (due, scheduling_index, _) = keys::run_fields(key).ok_or_else(|| corrupt("run"))?;
         let is_budget_spent = *budget == 0;
@@ -168,9 +168,9 @@ fn sweep_runs(partition: &mut PartitionWriter<'_, '_>, lane: LaneId, budget: &mu
     let forgotten = stopped_at.unwrap_or(end);
     if forgotten > marks.forgotten {
         if expired_runs > 0 {
-            partition.overlay.delete_range(&from, &keys::run_from(lane, forgotten));
+            partition.overlay.delete_range(&from, &keys::first_run_key_for(lane, forgotten));
         }
-        partition.set_marks(lane, LaneMarks { forgotten, ..marks });
+        partition.set_lane_marks(lane, LaneMarks { forgotten, ..marks });
     }
     Ok(is_finished)
 }

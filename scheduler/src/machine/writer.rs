@@ -26,12 +26,12 @@ pub(crate) struct PartitionWriter<'s, 'o> {
     pub cache: &'s mut ApplyCache,
     /// The time of the entry, which is the new watermark.
     pub now: Timestamp,
-    pub index: u64,
+    pub log_index: u64,
     /// The feature level in force.
-    pub level: u32,
+    pub feature_level: u32,
     effects: &'s mut Vec<Effect>,
-    /// The number within the entry that a generation created now gets. See [`Generation::place`].
-    place: usize,
+    /// The number within the entry that a generation created now gets. See [`Generation::place_in_entry`].
+    place_in_entry: usize,
     next_place: usize,
     /// The number of commands after the current one. A place must stay free for each.
     commands_left: usize,
@@ -59,18 +59,18 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
         cache: &'s mut ApplyCache,
         effects: &'s mut Vec<Effect>,
         now: Timestamp,
-        index: u64,
-        level: u32,
+        log_index: u64,
+        feature_level: u32,
     ) -> Self {
         PartitionWriter {
             overlay,
             topics,
             cache,
             now,
-            index,
-            level,
+            log_index,
+            feature_level,
             effects,
-            place: 0,
+            place_in_entry: 0,
             next_place: 0,
             commands_left: 0,
         }
@@ -78,16 +78,16 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
 
     /// Gives the next command its generation.
     pub(super) fn begin_command(&mut self, commands_left: usize) {
-        self.place = self.next_place;
+        self.place_in_entry = self.next_place;
         self.next_place += 1;
         self.commands_left = commands_left;
     }
 
     /// Moves to a new generation, for a further trigger of the same command. Returns false if the entry has none left.
-    pub(crate) fn next_generation(&mut self) -> bool {
+    pub(crate) fn try_advance_generation(&mut self) -> bool {
         let has_room = self.next_place + self.commands_left < Generation::COMMANDS_PER_ENTRY_MAX;
         if has_room {
-            self.place = self.next_place;
+            self.place_in_entry = self.next_place;
             self.next_place += 1;
         }
         has_room
@@ -95,7 +95,7 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
 
     /// Returns the generation that this command creates.
     pub(crate) fn generation(&self) -> Generation {
-        Generation::new(self.index, self.place)
+        Generation::new(self.log_index, self.place_in_entry)
     }
 
     /// Returns the position of a trigger that this command would create, due now. It is after every trigger that was
@@ -122,7 +122,7 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
 
     /// Keeps the changes since the savepoint.
     pub(super) fn release_savepoint(&mut self, savepoint: Savepoint) {
-        self.overlay.release(savepoint.overlay);
+        self.overlay.release_savepoint(savepoint.overlay);
     }
 
     pub(crate) fn push_effect(&mut self, effect: Effect) {
@@ -134,7 +134,7 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
     }
 
     pub(super) fn notify_watchers(&mut self, namespace: &str, id: &str) {
-        self.effects.push(Effect::Changed { namespace: namespace.into(), id: id.to_owned() });
+        self.effects.push(Effect::NotifyWatchers { namespace: namespace.into(), id: id.to_owned() });
     }
 
     /// Returns the topic of a lane that a row refers to. A missing topic means corruption.
@@ -142,92 +142,95 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
         self.topics.topic(lane.topic()).ok_or_else(|| corrupt("topic"))
     }
 
-    pub(super) fn set_marks(&mut self, lane: LaneId, marks: LaneMarks) {
+    pub(super) fn set_lane_marks(&mut self, lane: LaneId, marks: LaneMarks) {
         self.overlay.put(&keys::lane(lane), marks.encode());
-        self.topics.change(lane.topic(), |topic| topic.lanes[lane.class() as usize] = marks);
+        self.topics.change(lane.topic(), |topic| topic.lane_marks[lane.class() as usize] = marks);
         self.push_effect(Effect::LaneChanged { lane });
     }
 
     /// Returns an id's row and its trigger's state, or `None` if the id does not exist or its retention has passed.
-    pub(super) fn look_up(&self, hash: IdHash) -> Result<Option<IdLookup>, StoreError> {
-        if self.cache.ids.is_new(hash) {
+    pub(super) fn look_up_id(&self, hash: IdHash) -> Result<Option<IdLookup>, StoreError> {
+        if self.cache.id_filter.is_certainly_unused(hash) {
             return Ok(None);
         }
         self.decode_lookup(hash, self.overlay.get(&keys::id(hash))?)
     }
 
-    /// Like [`look_up`](Self::look_up), for an id that cannot have been used before this entry. It reads only the
+    /// Like [`look_up_id`](Self::look_up_id), for an id that cannot have been used before this entry. It reads only the
     /// overlay.
-    pub(super) fn look_up_in_overlay(&self, hash: IdHash) -> Result<Option<IdLookup>, StoreError> {
-        self.decode_lookup(hash, self.overlay.written(&keys::id(hash)))
+    pub(super) fn look_up_id_in_overlay(&self, hash: IdHash) -> Result<Option<IdLookup>, StoreError> {
+        self.decode_lookup(hash, self.overlay.buffered_value(&keys::id(hash)))
     }
 
     fn decode_lookup(&self, hash: IdHash, value: Option<Bytes>) -> Result<Option<IdLookup>, StoreError> {
         let Some(value) = value else { return Ok(None) };
         let record = IdRecord::decode(&value)?;
-        let partition =
-            PartitionState { watermark: self.now, lane: self.topics.lane(record.lane), cache: Some(self.cache) };
+        let partition = PartitionState {
+            watermark: self.now,
+            lane_marks: self.topics.lane_marks(record.lane),
+            cache: Some(self.cache),
+        };
         let state = trigger_state::state_of(self.overlay, partition, &record)?;
         Ok(state.map(|state| IdLookup { hash, record, state }))
     }
 
     /// Returns the trigger with this id, or rejects the command with `NotFound`.
     pub(super) fn require_trigger(&self, namespace: &str, id: &str) -> Result<IdLookup, CommandError> {
-        self.look_up(IdHash::of(namespace, id))?.ok_or_else(|| Refusal::NotFound.into())
+        self.look_up_id(IdHash::of(namespace, id))?.ok_or_else(|| Refusal::NotFound.into())
     }
 
     /// Returns whether a trigger has ended or is a dead letter, or `None` if it does not exist.
-    pub(crate) fn has_ended(&self, namespace: &str, id: &str) -> Result<Option<bool>, StoreError> {
-        let lookup = self.look_up(IdHash::of(namespace, id))?;
+    pub(crate) fn has_ended_or_is_dead(&self, namespace: &str, id: &str) -> Result<Option<bool>, StoreError> {
+        let lookup = self.look_up_id(IdHash::of(namespace, id))?;
         Ok(lookup.map(|lookup| lookup.state.has_ended_or_is_dead()))
     }
 
     /// Returns whether a trigger is in the dead lane.
     pub(crate) fn is_dead_letter(&self, namespace: &str, id: &str) -> Result<bool, StoreError> {
-        Ok(self.look_up(IdHash::of(namespace, id))?.is_some_and(|lookup| matches!(lookup.state, TriggerState::Dead)))
+        Ok(self.look_up_id(IdHash::of(namespace, id))?.is_some_and(|lookup| matches!(lookup.state, TriggerState::Dead)))
     }
 
-    pub(super) fn receipt(&self, lookup: &IdLookup) -> Result<Receipt, StoreError> {
-        trigger_state::receipt(self.overlay, &lookup.record, &lookup.state)
+    pub(super) fn current_receipt(&self, lookup: &IdLookup) -> Result<Receipt, StoreError> {
+        trigger_state::current_receipt(self.overlay, &lookup.record, &lookup.state)
     }
 
     /// Reads the id and the content of the trigger that an id row points to.
     pub(super) fn read_trigger(&self, record: &IdRecord) -> Result<(String, Trigger), StoreError> {
-        trigger_state::row(self.overlay, record.lane, record.position)
+        trigger_state::read_row(self.overlay, record.lane, record.position)
     }
 
     /// Inserts a trigger's row into a lane, and updates the counters.
-    pub(super) fn insert_row(&mut self, lane: LaneId, position: Position, id: &str, trigger: &Trigger) {
-        self.insert_encoded(lane, position, encode_trigger(id, trigger));
+    pub(super) fn insert_trigger_row(&mut self, lane: LaneId, position: Position, id: &str, trigger: &Trigger) {
+        self.insert_encoded_trigger_row(lane, position, encode_trigger(id, trigger));
     }
 
-    /// Like [`insert_row`](Self::insert_row), for a row that is already encoded.
-    pub(super) fn insert_encoded(&mut self, lane: LaneId, position: Position, row: Vec<u8>) {
+    /// Like [`insert_trigger_row`](Self::insert_trigger_row), for a row that is already encoded.
+    pub(super) fn insert_encoded_trigger_row(&mut self, lane: LaneId, position: Position, row: Vec<u8>) {
         self.overlay.put(&keys::trigger(lane, position), row);
-        self.overlay.add(&keys::unfinished_counter(lane), 1);
+        self.overlay.add_to_counter(&keys::unfinished_counter(lane), 1);
         if position.due > self.now && lane.class() != Class::Dead {
-            self.overlay.add(&keys::minute_counter(keys::minute_of(position.due), lane), 1);
+            self.overlay.add_to_counter(&keys::minute_counter(keys::minute_of(position.due), lane), 1);
         }
         self.push_effect(Effect::Inserted { lane, position });
     }
 
     /// Removes a trigger's row from its lane, and updates the counters.
-    pub(super) fn remove_row(&mut self, lane: LaneId, position: Position) {
+    pub(super) fn remove_trigger_row(&mut self, lane: LaneId, position: Position) {
         self.overlay.delete(&keys::trigger(lane, position));
-        self.overlay.add(&keys::unfinished_counter(lane), -1);
+        self.overlay.add_to_counter(&keys::unfinished_counter(lane), -1);
         // A minute that has passed no longer has a counter.
         if position.due > self.now && lane.class() != Class::Dead {
-            self.overlay.add(&keys::minute_counter(keys::minute_of(position.due), lane), -1);
+            self.overlay.add_to_counter(&keys::minute_counter(keys::minute_of(position.due), lane), -1);
         }
         if position.due <= self.now {
             self.cache.record_removal(lane, position.next());
         }
-        let has_fired = lane.class() != Class::Blocked && self.topics.lane(lane).has_fired(position, self.now);
+        let has_fired = lane.class() != Class::Blocked && self.topics.lane_marks(lane).has_fired(position, self.now);
         self.push_effect(if has_fired { Effect::Ended { lane, position } } else { Effect::Removed { lane, position } });
     }
 
-    pub(super) fn put_id(&mut self, hash: IdHash, record: &IdRecord) {
-        self.cache.ids.insert(hash);
+    pub(super) fn put_id_record(&mut self, hash: IdHash, record: &IdRecord) {
+        self.cache.id_filter.insert(hash);
         self.overlay.put(&keys::id(hash), record.encode());
     }
 
@@ -256,7 +259,7 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
 
 /// Saves the trigger's first generation and due time, which are needed to answer a duplicate of the request that
 /// created it.
-pub(super) fn save_first_version(record: &mut IdRecord, due: Timestamp) {
+pub(super) fn remember_first_generation_and_due(record: &mut IdRecord, due: Timestamp) {
     record
         .extras
         .first_version

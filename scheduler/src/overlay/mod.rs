@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
-use crate::store::{Change, Read, StoreError, Write};
+use crate::store::{Read, StoreError, Write, WriteRef};
 
 use self::key::OverlayKey;
 
@@ -19,13 +19,13 @@ use self::key::OverlayKey;
 /// are summed, so each key yields at most one write.
 pub struct Overlay<'a> {
     base: &'a dyn Read,
-    rows: BTreeMap<OverlayKey, PendingWrite>,
+    pending_writes: BTreeMap<OverlayKey, PendingWrite>,
     /// Ranges deleted from the base. A range delete also removes earlier writes from `pending_writes`, so those that
     /// remain always take precedence.
     deleted_ranges: Vec<(Vec<u8>, Vec<u8>)>,
     /// The results of `prefetch`, sorted by key.
     prefetched: Vec<(OverlayKey, Option<Bytes>)>,
-    undo: Vec<UndoStep>,
+    undo_log: Vec<UndoStep>,
     open_savepoints: usize,
 }
 
@@ -33,7 +33,7 @@ pub struct Overlay<'a> {
 #[must_use = "a savepoint is either rolled back or released"]
 #[derive(Debug)]
 pub struct Savepoint {
-    undo: usize,
+    undo_log_len: usize,
 }
 
 /// The buffered change of one key.
@@ -48,7 +48,7 @@ enum PendingWrite {
 impl PendingWrite {
     /// Returns the row's value after this write. `base_counter` is the value in the base store, if the row is a
     /// counter.
-    fn value_over(&self, base_counter: i64) -> Option<Cow<'_, [u8]>> {
+    fn resulting_value(&self, base_counter: i64) -> Option<Cow<'_, [u8]>> {
         match self {
             PendingWrite::Put(value) => Some(Cow::Borrowed(value)),
             PendingWrite::Deleted => None,
@@ -69,10 +69,10 @@ impl<'a> Overlay<'a> {
     pub fn new(base: &'a dyn Read) -> Self {
         Overlay {
             base,
-            rows: BTreeMap::new(),
+            pending_writes: BTreeMap::new(),
             deleted_ranges: Vec::new(),
             prefetched: Vec::new(),
-            undo: Vec::new(),
+            undo_log: Vec::new(),
             open_savepoints: 0,
         }
     }
@@ -91,17 +91,17 @@ impl<'a> Overlay<'a> {
         if from >= to {
             return;
         }
-        let mut discarded_writes = self.rows.split_off(&OverlayKey::from(from));
-        self.rows.append(&mut discarded_writes.split_off(&OverlayKey::from(to)));
+        let mut discarded_writes = self.pending_writes.split_off(&OverlayKey::from(from));
+        self.pending_writes.append(&mut discarded_writes.split_off(&OverlayKey::from(to)));
         if self.open_savepoints > 0 {
-            self.undo.push(UndoStep::Range(discarded_writes.into_iter().collect()));
+            self.undo_log.push(UndoStep::Range(discarded_writes.into_iter().collect()));
         }
         self.deleted_ranges.push((from.to_vec(), to.to_vec()));
     }
 
-    pub fn add(&mut self, key: &[u8], delta: i64) {
+    pub fn add_to_counter(&mut self, key: &[u8], delta: i64) {
         let key = OverlayKey::from(key);
-        let old_write = match self.rows.entry(key.clone()) {
+        let old_write = match self.pending_writes.entry(key.clone()) {
             Entry::Occupied(mut row) => {
                 let write = row.get_mut();
                 let old_write = write.clone();
@@ -122,13 +122,13 @@ impl<'a> Overlay<'a> {
 
     fn set(&mut self, key: &[u8], write: PendingWrite) {
         let key = OverlayKey::from(key);
-        let old_write = self.rows.insert(key.clone(), write);
+        let old_write = self.pending_writes.insert(key.clone(), write);
         self.log_undo(key, old_write);
     }
 
     fn log_undo(&mut self, key: OverlayKey, old_write: Option<PendingWrite>) {
         if self.open_savepoints > 0 {
-            self.undo.push(UndoStep::Row(key, old_write));
+            self.undo_log.push(UndoStep::Row(key, old_write));
         }
     }
 
@@ -151,8 +151,8 @@ impl<'a> Overlay<'a> {
     }
 
     /// Returns the value written to this overlay, ignoring the base.
-    pub fn written(&self, key: &[u8]) -> Option<Bytes> {
-        match self.rows.get(&OverlayKey::from(key)) {
+    pub fn buffered_value(&self, key: &[u8]) -> Option<Bytes> {
+        match self.pending_writes.get(&OverlayKey::from(key)) {
             Some(PendingWrite::Put(value)) => Some(Bytes::copy_from_slice(value)),
             _ => None,
         }
@@ -160,18 +160,18 @@ impl<'a> Overlay<'a> {
 
     pub fn savepoint(&mut self) -> Savepoint {
         self.open_savepoints += 1;
-        Savepoint { undo: self.undo.len() }
+        Savepoint { undo_log_len: self.undo_log.len() }
     }
 
     /// Undoes every write since the savepoint.
     pub fn rollback(&mut self, savepoint: Savepoint) {
-        for undo in self.undo.drain(savepoint.undo..).rev() {
+        for undo in self.undo_log.drain(savepoint.undo_log_len..).rev() {
             match undo {
-                UndoStep::Row(key, Some(write)) => drop(self.rows.insert(key, write)),
-                UndoStep::Row(key, None) => drop(self.rows.remove(&key)),
+                UndoStep::Row(key, Some(write)) => drop(self.pending_writes.insert(key, write)),
+                UndoStep::Row(key, None) => drop(self.pending_writes.remove(&key)),
                 UndoStep::Range(rows) => {
                     self.deleted_ranges.pop();
-                    self.rows.extend(rows);
+                    self.pending_writes.extend(rows);
                 }
             }
         }
@@ -179,42 +179,45 @@ impl<'a> Overlay<'a> {
     }
 
     /// Keeps the writes since the savepoint. An outer savepoint can still undo them.
-    pub fn release(&mut self, savepoint: Savepoint) {
+    pub fn release_savepoint(&mut self, savepoint: Savepoint) {
         let _ = savepoint;
         self.open_savepoints -= 1;
         if self.open_savepoints == 0 {
-            self.undo.clear();
+            self.undo_log.clear();
         }
     }
 
     pub fn is_empty(&self) -> bool {
-        self.rows.is_empty() && self.deleted_ranges.is_empty()
+        self.pending_writes.is_empty() && self.deleted_ranges.is_empty()
     }
 
     /// Returns the writes in the order in which they must be applied: range deletes first, then the others by key.
     pub fn into_writes(self) -> Vec<Write> {
-        let mut writes = Vec::with_capacity(self.deleted_ranges.len() + self.rows.len());
-        self.each_change(|change| writes.push(change.into()));
+        let mut writes = Vec::with_capacity(self.deleted_ranges.len() + self.pending_writes.len());
+        self.for_each_change(|change| writes.push(change.into()));
         writes
     }
 
     /// Calls `visit` with every write, in the order of [`into_writes`](Self::into_writes).
-    pub fn each_change(&self, mut visit: impl FnMut(Change<'_>)) {
+    pub fn for_each_change(&self, mut visit: impl FnMut(WriteRef<'_>)) {
         for (from, to) in &self.deleted_ranges {
-            visit(Change::DeleteRange { from, to });
+            visit(WriteRef::DeleteRange { from, to });
         }
-        for (key, write) in &self.rows {
+        for (key, write) in &self.pending_writes {
             key.with_bytes(|key| match write {
-                PendingWrite::Put(value) => visit(Change::Put { key, value }),
-                PendingWrite::Deleted => visit(Change::Delete { key }),
-                PendingWrite::Add(delta) => visit(Change::Add { key, delta: *delta }),
+                PendingWrite::Put(value) => visit(WriteRef::Put { key, value }),
+                PendingWrite::Deleted => visit(WriteRef::Delete { key }),
+                PendingWrite::Add(delta) => visit(WriteRef::Add { key, delta: *delta }),
             });
         }
     }
 
     /// Returns the approximate size of the writes, including their keys.
-    pub fn bytes(&self) -> usize {
-        self.rows.values().map(|write| if let PendingWrite::Put(value) = write { 64 + value.len() } else { 64 }).sum()
+    pub fn approximate_bytes(&self) -> usize {
+        self.pending_writes
+            .values()
+            .map(|write| if let PendingWrite::Put(value) = write { 64 + value.len() } else { 64 })
+            .sum()
     }
 
     fn is_range_deleted(&self, key: &[u8]) -> bool {
@@ -235,7 +238,7 @@ impl<'a> Overlay<'a> {
 impl Read for Overlay<'_> {
     fn get(&self, bytes: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let key = OverlayKey::from(bytes);
-        match self.rows.get(&key) {
+        match self.pending_writes.get(&key) {
             Some(PendingWrite::Put(value)) => Ok(Some(Bytes::copy_from_slice(value))),
             Some(PendingWrite::Deleted) => Ok(None),
             Some(PendingWrite::Add(delta)) => {
@@ -256,7 +259,7 @@ impl Read for Overlay<'_> {
             return Ok(());
         }
         // Merges two sorted sequences: the rows of the base, and the buffered writes, which take precedence.
-        let mut buffered_writes = self.rows.range(OverlayKey::from(from)..OverlayKey::from(to)).peekable();
+        let mut buffered_writes = self.pending_writes.range(OverlayKey::from(from)..OverlayKey::from(to)).peekable();
         let mut stopped = false;
         self.base.scan(from, to, &mut |key, value| {
             let is_range_deleted = self.is_range_deleted(key);
@@ -277,7 +280,7 @@ impl Read for Overlay<'_> {
             let flow = match buffered_writes.next_if(|(buffered_key, _)| **buffered_key == base_key) {
                 Some((_, write)) => {
                     let base_counter = if is_range_deleted { 0 } else { decode_counter(value) };
-                    write.value_over(base_counter).map_or(ControlFlow::Continue(()), |value| visit(key, &value))
+                    write.resulting_value(base_counter).map_or(ControlFlow::Continue(()), |value| visit(key, &value))
                 }
                 None if is_range_deleted => ControlFlow::Continue(()),
                 None => visit(key, value),
@@ -299,7 +302,7 @@ fn visit_buffered(
     write: &PendingWrite,
     mut visit: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>,
 ) -> ControlFlow<()> {
-    match write.value_over(0) {
+    match write.resulting_value(0) {
         Some(value) => key.with_bytes(|key| visit(key, &value)),
         None => ControlFlow::Continue(()),
     }
@@ -386,14 +389,14 @@ mod tests {
                     Step::Put(key, value) => overlay.put(&[key], vec![value]),
                     Step::Delete(key) => overlay.delete(&[key]),
                     Step::DeleteRange(from, to) => overlay.delete_range(&[from], &[to]),
-                    Step::Add(key, delta) => overlay.add(&[key], delta.into()),
+                    Step::Add(key, delta) => overlay.add_to_counter(&[key], delta.into()),
                     Step::Savepoint => saved.push((overlay.savepoint(), plain.clone())),
                     Step::Rollback => if let Some((savepoint, then)) = saved.pop() {
                         overlay.rollback(savepoint);
                         plain = then;
                     },
                     Step::Release => if let Some((savepoint, _)) = saved.pop() {
-                        overlay.release(savepoint);
+                        overlay.release_savepoint(savepoint);
                     },
                 }
                 prop_assert_eq!(rows(&overlay), rows(&plain));

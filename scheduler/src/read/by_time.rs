@@ -23,7 +23,7 @@ pub struct TimePage {
     pub items: Vec<TriggerView>,
     /// The position up to which the list is complete. `None` on the last page.
     pub next: Option<Position>,
-    pub rows: usize,
+    pub rows_read: usize,
 }
 
 /// Lists the triggers after a position, in the order of their positions. The page ends early after about `rows_max`
@@ -40,7 +40,7 @@ pub fn list_by_time(
     // of its first match, or else the start of its unread part.
     let mut lanes = Vec::new();
     let mut heap = BinaryHeap::new();
-    for mut scan in LaneScan::all(store, &topics, query)? {
+    for mut scan in LaneScan::of_matching_lanes(store, &topics, query)? {
         scan.from = scan.from.max(from);
         if scan.seek(store)? {
             heap.push(Reverse((scan.from, lanes.len())));
@@ -49,30 +49,30 @@ pub fn list_by_time(
     }
     let rows_per_lane = query.limit.div_ceil(lanes.len().max(1));
     let mut items = Vec::<TriggerView>::new();
-    let mut rows = 0;
+    let mut rows_read = 0;
     let mut bytes = 0;
     while let Some(Reverse((first, lane_index))) = heap.pop() {
-        if query.is_full(&items, bytes) {
-            return Ok(TimePage { next: items.last().map(|view| view.position), items, rows });
+        if query.is_page_full(&items, bytes) {
+            return Ok(TimePage { next: items.last().map(|view| view.position), items, rows_read });
         }
         let (scan, matches) = &mut lanes[lane_index];
         if let Some(view) = matches.pop_front() {
             let view = add_link_state(store, view)?;
-            bytes += view.weight();
+            bytes += view.approximate_bytes();
             items.push(view);
-        } else if rows > 0 && first > from && (rows >= rows_max || store.is_out_of_time()) {
+        } else if rows_read > 0 && first > from && (rows_read >= rows_max || store.is_out_of_time()) {
             // The unread part of this lane may begin at the position of the last item, which is in another lane.
             let next = Some(position_before(first)).max(items.last().map(|view| view.position));
-            return Ok(TimePage { items, next, rows });
+            return Ok(TimePage { items, next, rows_read });
         } else {
-            let chunk = scan.read(store, rows_per_lane.min(rows_max))?;
-            rows += chunk.rows;
+            let chunk = scan.read_chunk(store, rows_per_lane.min(rows_max))?;
+            rows_read += chunk.rows_read;
             matches.extend(chunk.views);
         }
         let next = matches.front().map(|view| view.position).or((scan.from < scan.to).then_some(scan.from));
         heap.extend(next.map(|position| Reverse((position, lane_index))));
     }
-    Ok(TimePage { items, next: None, rows })
+    Ok(TimePage { items, next: None, rows_read })
 }
 
 /// Returns the position immediately before one that is not the first.

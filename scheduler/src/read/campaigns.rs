@@ -12,7 +12,7 @@ type TopicAndName = (String, String);
 pub struct CampaignQuery<'a> {
     pub namespace: &'a str,
     /// Selects the topics, by name.
-    pub has_topic: &'a dyn Fn(&str) -> bool,
+    pub includes_topic: &'a dyn Fn(&str) -> bool,
     /// Empty for all names.
     pub name: &'a str,
     /// The topic and the name after which the list begins. Both are empty at its start.
@@ -25,7 +25,7 @@ pub struct CampaignQuery<'a> {
 /// A row that is past its retention and not swept yet is returned as an empty campaign, so that `limit` bounds the
 /// work.
 pub fn campaigns(store: &dyn Read, query: &CampaignQuery<'_>) -> Result<Vec<(TopicAndName, Campaign)>, StoreError> {
-    let CampaignQuery { namespace, has_topic, name, after, limit } = *query;
+    let CampaignQuery { namespace, includes_topic, name, after, limit } = *query;
     let just_after = |key: Vec<u8>| [key, vec![0]].concat();
     let mut from = just_after(keys::campaign(namespace, after.0, after.1));
     let mut rows: Vec<(Vec<u8>, Vec<u8>)> = Vec::new();
@@ -36,7 +36,7 @@ pub fn campaigns(store: &dyn Read, query: &CampaignQuery<'_>) -> Result<Vec<(Top
         let named_key = keys::campaign(namespace, &topic, name);
         let to = if name.is_empty() { topic_end.clone() } else { just_after(named_key.clone()) };
         from = from.max(named_key);
-        if has_topic(&topic) && from < to {
+        if includes_topic(&topic) && from < to {
             store.scan(&from, &to, &mut |key, value| {
                 rows.push((key.to_vec(), value.to_vec()));
                 break_if(rows.len() == limit)

@@ -44,7 +44,7 @@ pub struct TopicCounts {
 /// Returns the counts for the watermark's minute and all later ones, ordered by minute and lane.
 ///
 /// Future minutes are exact. The watermark's minute also includes triggers that have fired since they were scheduled.
-/// Use [`count_dues`] to correct it.
+/// Use [`count_by_due_time`] to correct it.
 pub fn minute_counts(store: &dyn Read) -> Result<Vec<MinuteCount>, StoreError> {
     minute_counts_between(store, Timestamp::MIN, Timestamp::MAX)
 }
@@ -74,7 +74,7 @@ pub fn minute_counts_between(store: &dyn Read, from: Timestamp, to: Timestamp) -
 /// omits dead lanes.
 ///
 /// At or before the watermark, the counts include completed rows that are still above the floor.
-pub fn count_dues(
+pub fn count_by_due_time(
     store: &dyn Read,
     from: Timestamp,
     to: Timestamp,
@@ -86,21 +86,21 @@ pub fn count_dues(
         Ok(())
     })?;
     let lanes = topics.into_iter().flat_map(|topic| Class::ALL.map(|class| LaneId::new(topic, class)));
-    count_dues_in(store, lanes.filter(|lane| lane.class() != Class::Dead), from, to)
+    count_lanes_by_due_time(store, lanes.filter(|lane| lane.class() != Class::Dead), from, to)
 }
 
-/// Like [`count_dues`], for a range within one minute. It scans only the lanes that have a count in that minute, so it
-/// may omit rows at or before the watermark.
-pub fn count_pending_dues(
+/// Like [`count_by_due_time`], for a range within one minute. It scans only the lanes that have a count in that minute,
+/// so it may omit rows at or before the watermark.
+pub fn count_pending_by_due_time(
     store: &dyn Read,
     from: Timestamp,
     to: Timestamp,
 ) -> Result<Vec<(Timestamp, LaneId, u64)>, StoreError> {
     let lanes = minute_counts_between(store, from, to)?.into_iter().map(|count| count.lane);
-    count_dues_in(store, lanes, from, to)
+    count_lanes_by_due_time(store, lanes, from, to)
 }
 
-fn count_dues_in(
+fn count_lanes_by_due_time(
     store: &dyn Read,
     lanes: impl Iterator<Item = LaneId>,
     from: Timestamp,
@@ -143,11 +143,11 @@ pub fn dead_letter_count(store: &dyn Read, topic: TopicId) -> Result<u64, StoreE
 
 /// Returns the number of a lane's triggers that have not ended.
 pub(super) fn unfinished_in_lane(store: &dyn Read, lane: LaneId) -> Result<u64, StoreError> {
-    lane_counts(store, lane).map(|(unfinished, _)| unfinished)
+    unfinished_and_completed_counts(store, lane).map(|(unfinished, _)| unfinished)
 }
 
 /// Returns a lane's counters: the triggers that have not ended, and the completions since the partition was created.
-pub fn lane_counts(store: &dyn Read, lane: LaneId) -> Result<(u64, u64), StoreError> {
+pub fn unfinished_and_completed_counts(store: &dyn Read, lane: LaneId) -> Result<(u64, u64), StoreError> {
     let counter = |key: [u8; 5]| read_counter(store, &key).map(|value| u64::try_from(value).unwrap_or(0));
     Ok((counter(keys::unfinished_counter(lane))?, counter(keys::completions_counter(lane))?))
 }
@@ -159,7 +159,7 @@ pub fn topic_counts(store: &dyn Read, topic: TopicId) -> Result<TopicCounts, Sto
     for class in [Class::High, Class::Normal, Class::Low] {
         let lane = LaneId::new(topic, class);
         let marks = lane_marks(store, lane)?;
-        let (unfinished, completions) = lane_counts(store, lane)?;
+        let (unfinished, completions) = unfinished_and_completed_counts(store, lane)?;
         let fired = if unfinished == 0 {
             0
         } else {

@@ -11,10 +11,10 @@ use crate::dispatcher::{Row, ScanProgress, shard_of};
 use crate::keys;
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::record::{Run, Trigger, TriggerRef, corrupt, decode_trigger, trigger_id};
-use crate::reply::Fired;
+use crate::reply::FiringEntry;
 use crate::state::trigger_state::{self, FireRecordReader};
 use crate::store::{Read, StoreError, break_if, try_scan};
-use crate::time::{Delay, HORIZON, Timestamp};
+use crate::time::{Delay, SCHEDULING_HORIZON, Timestamp};
 
 use super::{lane as lane_marks, meta, sparse, topics};
 
@@ -28,9 +28,9 @@ pub struct DueRow {
     /// The due time of this generation. In a retry lane, it differs from the position's time.
     pub due: Timestamp,
     /// The entry that first fired it.
-    pub fired: Fired,
+    pub fired: FiringEntry,
     /// The next delivery is attempt `failed_attempts + 1`.
-    pub attempt: u32,
+    pub failed_attempts: u32,
     pub trigger: Trigger,
 }
 
@@ -39,7 +39,7 @@ pub struct DueRow {
 pub struct DueRows {
     pub rows: Vec<DueRow>,
     /// The last position scanned, even if its row was omitted.
-    pub last: Option<Position>,
+    pub last_scanned: Option<Position>,
     /// The `after` argument for the next call, or `None` if the whole range has been read.
     pub next: Option<Position>,
 }
@@ -59,10 +59,10 @@ pub fn due_rows(
     let copy = |_, value: &[u8]| Ok(Bytes::copy_from_slice(value));
     let (matches, scanned) = unfinished_rows(store, lane, after.next()..=up_to, rows_max, bytes_max, copy)?;
     let mut fire_records = FireRecordReader::new(lane);
-    let rows = matches.iter().map(|(position, value)| due_row(store, &mut fire_records, lane, *position, value));
-    let last = scanned.last;
-    let next = scanned.last.filter(|_| scanned.more);
-    Ok(DueRows { rows: rows.collect::<Result<_, _>>()?, last, next })
+    let rows = matches.iter().map(|(position, value)| decode_due_row(store, &mut fire_records, lane, *position, value));
+    let last_scanned = scanned.last;
+    let next = scanned.last.filter(|_| scanned.has_more);
+    Ok(DueRows { rows: rows.collect::<Result<_, _>>()?, last_scanned, next })
 }
 
 /// Like [`due_rows`], but appends the rows in the dispatcher's form, and decodes only what that needs.
@@ -95,13 +95,13 @@ fn dispatcher_row(position: Position, value: &[u8]) -> Result<(Row, bool), Store
         position,
         id: id.into(),
         shard: shard_of(if trigger.shard_key.is_empty() { id } else { trigger.shard_key }.as_bytes()),
-        attempt: progress.map_or(0, |progress| progress.attempt) + 1,
+        attempt: progress.map_or(0, |progress| progress.failed_attempts) + 1,
         max_attempts: trigger.retry.map_or(0, |policy| policy.max_attempts),
         expired_leases: progress.map_or(0, |progress| progress.expired_leases),
         snoozes: progress.map_or(0, |progress| progress.snoozes),
-        fired: progress.map_or(Fired { time: Timestamp::MIN, index: 0 }, trigger_state::first_fired),
+        fired: progress.map_or(FiringEntry { time: Timestamp::MIN, index: 0 }, trigger_state::first_fired),
         skip_when_later: Delay::from_millis(trigger.skip_when_later_ms),
-        blocked: Delay::from_millis(trigger.blocked_ms),
+        delay_by_links: Delay::from_millis(trigger.blocked_ms),
         has_links: trigger.has_links,
         has_concurrency_key: trigger.has_concurrency_key,
         value: Bytes::copy_from_slice(value),
@@ -139,11 +139,11 @@ fn unfinished_rows<T>(
     let positions: Vec<_> = matches.iter().map(|&(position, _)| position).collect();
     let mut completed = completed_in_runs(store, lane, &positions)?.into_iter();
     matches.retain(|_| completed.next() == Some(false));
-    Ok((matches, ScanProgress { last: positions.last().copied(), more }))
+    Ok((matches, ScanProgress { last: positions.last().copied(), has_more: more }))
 }
 
 /// Decodes the row of a trigger that has fired and not ended. Call it in order of position within a lane.
-pub(super) fn due_row(
+pub(super) fn decode_due_row(
     store: &dyn Read,
     fire_records: &mut FireRecordReader<'_>,
     lane: LaneId,
@@ -151,13 +151,15 @@ pub(super) fn due_row(
     value: &Bytes,
 ) -> Result<DueRow, StoreError> {
     let (id, trigger) = decode_trigger(value)?;
-    let (due, fired, attempt) = match &trigger.progress {
-        Some(progress) => {
-            (Timestamp::from_millis(progress.due), trigger_state::first_fired(progress), progress.attempt)
-        }
+    let (due, fired, failed_attempts) = match &trigger.progress {
+        Some(progress) => (
+            Timestamp::from_millis(progress.first_due_ms),
+            trigger_state::first_fired(progress),
+            progress.failed_attempts,
+        ),
         None => (position.due, fire_records.firing_of(store, position)?, 0),
     };
-    Ok(DueRow { lane, position, id, due, fired, attempt, trigger })
+    Ok(DueRow { lane, position, id, due, fired, failed_attempts, trigger })
 }
 
 /// Returns up to `max` positions of a lane with `after < position <= up_to`, in order. They include held-back rows, and
@@ -183,7 +185,7 @@ pub fn due_positions(
 
 /// Returns the positions and ids of at most `max` rows of a lane, from `from` on, that are due before `end`. It does
 /// not read runs, so a fired row in the result may have completed.
-pub fn ids_before(
+pub fn ids_due_before(
     store: &dyn Read,
     lane: LaneId,
     from: Position,
@@ -211,9 +213,9 @@ pub fn pending_with_prefix(
     let due = Position::end_of(meta(store)?.watermark());
     let mut matches = Vec::new();
     for topic in topics(store)?.iter().filter(|topic| topic.namespace == namespace) {
-        for class in Class::DELIVERED {
-            let up_to = if class.is_retry() { Position::end_of(due.due.after(HORIZON)) } else { due };
-            scan_lane(store, topic.lane(class), topic.lanes[class as usize].floor, up_to, |position, value| {
+        for class in Class::DELIVERABLE {
+            let up_to = if class.is_retry() { Position::end_of(due.due.after(SCHEDULING_HORIZON)) } else { due };
+            scan_lane(store, topic.lane(class), topic.lane_marks[class as usize].floor, up_to, |position, value| {
                 let id = trigger_id(value).ok().filter(|id| id.starts_with(prefix));
                 matches.extend(id.map(|id| (id.to_owned(), position.generation)));
                 ControlFlow::Continue(())
@@ -225,7 +227,7 @@ pub fn pending_with_prefix(
 
 /// Returns the positions at or after `from` that were completed in runs, in order. It stops after `max` positions plus
 /// the rest of the last run. A new leader starts at the lane's floor.
-pub fn ended_positions(
+pub fn positions_completed_in_runs(
     store: &dyn Read,
     lane: LaneId,
     from: Position,
@@ -240,7 +242,7 @@ pub fn ended_positions(
             return ControlFlow::Break(());
         }
         last = Some((due, scheduling_index));
-        positions.extend(positions_of(due, scheduling_index, run).filter(|&position| position >= from));
+        positions.extend(positions_in_run(due, scheduling_index, run).filter(|&position| position >= from));
         ControlFlow::Continue(())
     })?;
     positions.sort_unstable();
@@ -298,7 +300,7 @@ pub(crate) fn completed_in_runs(
     if !lane.class().is_first_attempt() {
         return Ok(completed);
     }
-    let origin = |position: &Position| (position.due, position.generation.index());
+    let origin = |position: &Position| (position.due, position.generation.log_index());
     let mut ranges = Vec::new();
     let mut origins = Vec::new();
     let mut offset = 0;
@@ -307,10 +309,12 @@ pub(crate) fn completed_in_runs(
         origins.push((offset, positions));
         offset += positions.len();
     }
-    sparse::visit(store, &ranges, |range_index, _, value| {
+    sparse::visit_ranges(store, &ranges, |range_index, _, value| {
         let (offset, positions) = origins[range_index];
         for place in Run::decode(value)?.places() {
-            if let Ok(index) = positions.binary_search_by_key(&place, |position| position.generation.place().into()) {
+            if let Ok(index) =
+                positions.binary_search_by_key(&place, |position| position.generation.place_in_entry().into())
+            {
                 completed[offset + index] = true;
             }
         }
@@ -319,7 +323,7 @@ pub(crate) fn completed_in_runs(
     Ok(completed)
 }
 
-pub(super) fn positions_of(due: Timestamp, scheduling_index: u64, run: &Run) -> impl Iterator<Item = Position> {
+pub(super) fn positions_in_run(due: Timestamp, scheduling_index: u64, run: &Run) -> impl Iterator<Item = Position> {
     // A place above the limit is corrupt, and no generation can refer to it.
     let places = run.places().filter(|&place| (place as usize) < Generation::COMMANDS_PER_ENTRY_MAX);
     places.map(move |place| Position { due, generation: Generation::new(scheduling_index, place as usize) })
@@ -345,7 +349,7 @@ pub(super) fn scan_runs(
     to: &[u8],
     mut visit: impl FnMut(Timestamp, u64, &Run) -> ControlFlow<()>,
 ) -> Result<(), StoreError> {
-    try_scan(store, &keys::run_from(lane, from), to, |key, value| {
+    try_scan(store, &keys::first_run_key_for(lane, from), to, |key, value| {
         let (due, scheduling_index, _) = keys::run_fields(key).ok_or_else(|| corrupt("run"))?;
         Ok(visit(due, scheduling_index, &Run::decode(value)?))
     })

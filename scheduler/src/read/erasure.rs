@@ -8,7 +8,7 @@ use std::ops::Range;
 use crate::keys;
 use crate::lane::Class;
 use crate::read;
-use crate::record::{decode_erased, is_built_in};
+use crate::record::{decode_erasure_time, is_built_in_topic};
 use crate::store::{Read, StoreError, first_row};
 use crate::time::Timestamp;
 
@@ -21,13 +21,15 @@ const LARGE_LANE_TRIGGERS: u64 = 10_000;
 const LAST_KEY: [u8; 64] = [u8::MAX; 64];
 
 /// Returns whether the partition has rows of a business. Without them, nothing was ever erased in it.
-pub fn is_possible(store: &dyn Read) -> Result<bool, StoreError> {
-    read::has_key_between(store, &[keys::DOMAIN_FIRST], &LAST_KEY)
+pub fn may_have_happened(store: &dyn Read) -> Result<bool, StoreError> {
+    read::has_key_between(store, &[keys::FIRST_DOMAIN_TAG], &LAST_KEY)
 }
 
 /// Returns the time of the first erasure after the entry `index`.
-pub fn first_after(store: &dyn Read, index: u64) -> Result<Option<Timestamp>, StoreError> {
-    first_row(store, &keys::erased(index.saturating_add(1)), &[keys::ERASED + 1], |_, value| decode_erased(value))
+pub fn first_time_after_index(store: &dyn Read, index: u64) -> Result<Option<Timestamp>, StoreError> {
+    first_row(store, &keys::erasure(index.saturating_add(1)), &[keys::ERASURE + 1], |_, value| {
+        decode_erasure_time(value)
+    })
 }
 
 /// Returns the keys whose old versions may hold erased data, in order: the rows of all businesses, and of the triggers
@@ -35,18 +37,18 @@ pub fn first_after(store: &dyn Read, index: u64) -> Result<Option<Timestamp>, St
 ///
 /// Compacting a large lane is expensive, so its waiting triggers are left out if its topic is not built in. Small lanes
 /// are always included: they cost little, and their topic may have taken over the number of a built-in one.
-pub fn ranges(store: &dyn Read) -> Result<Vec<Range<Vec<u8>>>, StoreError> {
+pub fn key_ranges_to_scrub(store: &dyn Read) -> Result<Vec<Range<Vec<u8>>>, StoreError> {
     let mut ranges = Vec::new();
-    let mut from = vec![keys::DUE];
-    for topic in read::topics(store)?.iter().filter(|topic| !is_built_in(&topic.name)) {
+    let mut from = vec![keys::TRIGGER];
+    for topic in read::topics(store)?.iter().filter(|topic| !is_built_in_topic(&topic.name)) {
         for class in Class::ALL {
             let lane = topic.lane(class);
             if unfinished_in_lane(store, lane)? >= LARGE_LANE_TRIGGERS {
-                ranges.push(from..keys::trigger(lane, topic.lanes[class as usize].floor).to_vec());
-                from = keys::lane_end(keys::DUE, lane);
+                ranges.push(from..keys::trigger(lane, topic.lane_marks[class as usize].floor).to_vec());
+                from = keys::lane_end(keys::TRIGGER, lane);
             }
         }
     }
-    ranges.extend([from..vec![keys::DUE + 1], vec![keys::DOMAIN_FIRST]..LAST_KEY.to_vec()]);
+    ranges.extend([from..vec![keys::TRIGGER + 1], vec![keys::FIRST_DOMAIN_TAG]..LAST_KEY.to_vec()]);
     Ok(ranges)
 }

@@ -4,7 +4,7 @@ use crate::keys::{self, IdHash};
 use crate::lane::Class;
 use crate::record::links::{self, ConcurrencyKey, Dependent, Parent, TriggerLinks};
 use crate::record::{IdRecord, Stage, decode_links};
-use crate::state::trigger_state::encoded_row;
+use crate::state::trigger_state::read_encoded_row;
 use crate::store::{Read, StoreError};
 
 use super::view::TriggerView;
@@ -16,7 +16,7 @@ pub struct Obstacles {
     /// The ids of the dependencies that it waits for.
     pub dependencies: Vec<String>,
     /// Whether it is a parent that waits for its children, or for the caller to declare that all are scheduled.
-    pub children: bool,
+    pub waits_for_children: bool,
     /// The ids that hold the slots of its concurrency key, once it waits for nothing else.
     pub key_holders: Vec<String>,
 }
@@ -27,10 +27,10 @@ pub(super) fn add_link_state(store: &dyn Read, mut view: TriggerView) -> Result<
     let namespace = &view.namespace;
     view.child_counts = match links.waits_for_children() {
         true => read_parent(store, namespace, &view.id)?.map(|parent| parent.counts),
-        false => links.final_counts,
+        false => links.final_child_counts,
     };
     match view.lane.class() {
-        Class::Blocked => view.blocked = Some(obstacles(store, namespace, links)?),
+        Class::Blocked => view.blocked_by = Some(obstacles(store, namespace, links)?),
         Class::Dead => view.blocks_others = blocks_others(store, namespace, &view.id, links)?,
         _ => {}
     }
@@ -42,7 +42,7 @@ fn obstacles(store: &dyn Read, namespace: &str, links: &TriggerLinks) -> Result<
     let key = if links.waits_for_triggers() { None } else { read_concurrency_key(store, namespace, links)? };
     Ok(Obstacles {
         dependencies: awaited.map(|dependency| dependency.id.clone()).collect(),
-        children: links.waits_for_children(),
+        waits_for_children: links.waits_for_children(),
         key_holders: key.into_iter().flat_map(|key| key.holders).map(|holder| holder.id).collect(),
     })
 }
@@ -50,7 +50,7 @@ fn obstacles(store: &dyn Read, namespace: &str, links: &TriggerLinks) -> Result<
 /// Returns whether other triggers wait until this dead letter is requeued or dropped.
 fn blocks_others(store: &dyn Read, namespace: &str, id: &str, links: &TriggerLinks) -> Result<bool, StoreError> {
     let is_strict = links.concurrency.as_ref().is_some_and(|concurrency| concurrency.strict);
-    if is_strict && read_concurrency_key(store, namespace, links)?.is_some_and(|key| key.queued > 0) {
+    if is_strict && read_concurrency_key(store, namespace, links)?.is_some_and(|key| key.queue_length > 0) {
         return Ok(true);
     }
     let waits_for_this = |parent: Parent| parent.wait_for_dead_letters && parent.has_child(links);
@@ -73,9 +73,9 @@ fn waits_for(
 ) -> Result<bool, StoreError> {
     let Some(value) = store.get(&keys::id(IdHash::of(namespace, &dependent.id)))? else { return Ok(false) };
     let (Stage::Blocked, lane, position) = IdRecord::decode_location(&value)? else { return Ok(false) };
-    let links = decode_links(&encoded_row(store, lane, position)?)?;
+    let links = decode_links(&read_encoded_row(store, lane, position)?)?;
     Ok(links.is_some_and(|links| {
-        links.first_generation == dependent.first_generation && links.awaited_index(dependency_id).is_some()
+        links.first_generation == dependent.first_generation && links.awaited_dependency_index(dependency_id).is_some()
     }))
 }
 

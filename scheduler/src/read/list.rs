@@ -32,15 +32,15 @@ pub struct ListQuery {
     /// Labels that must all be present with these values. Ended triggers match only the label of their parent.
     pub labels: Vec<Label>,
     /// Matches only triggers in a blocked lane.
-    pub blocked: bool,
+    pub only_blocked: bool,
     /// Matches only the dead letters that meet these conditions, and have not been dropped.
     pub dead_letters: Option<DeadLetterFilter>,
     /// Maximum number of triggers on a page.
     pub limit: usize,
     /// The size at which a page ends. It may be exceeded by one trigger.
-    pub bytes: usize,
+    pub page_bytes_max: usize,
     /// The time at which retention is evaluated, if it is later than the watermark.
-    pub present: Timestamp,
+    pub current_time: Timestamp,
 }
 
 /// The conditions on a dead letter. The default matches all.
@@ -82,7 +82,7 @@ impl Cursor {
 
     /// Decodes a cursor, or returns `None` if the bytes are invalid.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        let mut key = vec![keys::DUE];
+        let mut key = vec![keys::TRIGGER];
         key.extend_from_slice(bytes);
         Some(Cursor { lane: keys::lane_of(&key)?, position: keys::position_of(&key)? })
     }
@@ -107,11 +107,11 @@ impl Default for ListQuery {
             due_from: None,
             due_to: None,
             labels: Vec::new(),
-            blocked: false,
+            only_blocked: false,
             dead_letters: None,
             limit: 100,
-            bytes: usize::MAX,
-            present: Timestamp::MIN,
+            page_bytes_max: usize::MAX,
+            current_time: Timestamp::MIN,
         }
     }
 }
@@ -130,23 +130,23 @@ impl ListQuery {
             None => label.key == PARENT_LABEL && !label.value.is_empty() && label.value == view.former_parent,
         };
         let due = view.requested_due.unwrap_or(view.due);
-        self.has_state(view.state)
+        self.includes_state(view.state)
             && self.due_from.is_none_or(|from| due >= from)
             && self.due_to.is_none_or(|to| due < to)
             && self.labels.iter().all(has_label)
-            && (!self.blocked || view.lane.class() == Class::Blocked)
+            && (!self.only_blocked || view.lane.class() == Class::Blocked)
             && self.dead_letters.as_ref().is_none_or(|filter| filter.matches(view))
     }
 
-    pub(super) fn has_state(&self, state: Outcome) -> bool {
+    pub(super) fn includes_state(&self, state: Outcome) -> bool {
         self.states.is_empty()
             || self.states.contains(&state)
             || state == Outcome::Retrying && self.states.contains(&Outcome::Fired)
     }
 
     /// Returns whether a page with these items, whose total size is `bytes`, has no room for more.
-    pub(super) fn is_full(&self, items: &[TriggerView], bytes: usize) -> bool {
-        !items.is_empty() && (items.len() >= self.limit || bytes >= self.bytes)
+    pub(super) fn is_page_full(&self, items: &[TriggerView], bytes: usize) -> bool {
+        !items.is_empty() && (items.len() >= self.limit || bytes >= self.page_bytes_max)
     }
 }
 
@@ -159,7 +159,7 @@ fn list_order(lane: LaneId) -> (TopicId, bool, Class) {
 /// Lists triggers by topic, lane and position. Ended triggers are included while they are retained.
 pub fn list(store: &dyn Read, query: &ListQuery, after: Option<Cursor>) -> Result<Page, StoreError> {
     let topics = Topics::load(store)?;
-    let mut scans = LaneScan::all(store, &topics, query)?;
+    let mut scans = LaneScan::of_matching_lanes(store, &topics, query)?;
     scans.retain(|scan| after.is_none_or(|cursor| list_order(scan.lane) >= list_order(cursor.lane)));
     scans.sort_by_key(|scan| list_order(scan.lane));
     let mut items = Vec::new();
@@ -175,14 +175,14 @@ pub fn list(store: &dyn Read, query: &ListQuery, after: Option<Cursor>) -> Resul
             if rows_read >= ROWS_MAX || rows_read > 0 && store.is_out_of_time() {
                 return Ok(Page { items, next: Some(Cursor { lane, position: read_up_to }) });
             }
-            let chunk = scan.read(store, query.limit)?;
-            rows_read += chunk.rows;
+            let chunk = scan.read_chunk(store, query.limit)?;
+            rows_read += chunk.rows_read;
             for view in chunk.views {
                 let position = view.position;
                 let view = add_link_state(store, view)?;
-                bytes += view.weight();
+                bytes += view.approximate_bytes();
                 items.push(view);
-                if query.is_full(&items, bytes) {
+                if query.is_page_full(&items, bytes) {
                     return Ok(Page { items, next: Some(Cursor { lane, position }) });
                 }
             }

@@ -8,10 +8,10 @@ mod campaigns;
 mod counts;
 mod dispatch;
 pub mod erasure;
-mod held;
+mod leased;
 mod links;
 mod list;
-mod local;
+mod local_time;
 mod namespace;
 mod scan;
 pub(crate) mod sparse;
@@ -35,25 +35,26 @@ use crate::time::Timestamp;
 pub use by_time::{TimePage, list_by_time};
 pub use campaigns::{CampaignQuery, campaigns};
 pub use counts::{
-    MinuteCount, TopicCounts, count_dues, count_pending_dues, dead_letter_count, lane_counts, minute_count,
-    minute_counts, minute_counts_between, retry_count, topic_counts, unfinished_count,
+    MinuteCount, TopicCounts, count_by_due_time, count_pending_by_due_time, dead_letter_count, minute_count,
+    minute_counts, minute_counts_between, retry_count, topic_counts, unfinished_and_completed_counts, unfinished_count,
 };
 pub use dispatch::{
-    DueRow, DueRows, due_positions, due_rows, ended_positions, ids_before, pending_with_prefix, rows_to_deliver,
+    DueRow, DueRows, due_positions, due_rows, ids_due_before, pending_with_prefix, positions_completed_in_runs,
+    rows_to_deliver,
 };
 pub(crate) use dispatch::{all_ended, completed_in_runs, positions_between};
-pub use held::held_rows;
+pub use leased::visit_leased_rows;
 pub use links::Obstacles;
 pub use list::{Cursor, DeadLetterFilter, ListQuery, Page, list};
-pub use local::{LocalTrigger, local_triggers};
+pub use local_time::{LocalTimeTrigger, local_time_triggers};
 pub use namespace::{namespace, namespaces, paused_namespace};
-pub use total::{Total, total, visit_matches};
-pub use view::{TriggerView, first_reply, get, get_at, has_fingerprint};
-pub use waits::{first_blocked, open_parents};
+pub use total::{Total, count_matches, visit_matches};
+pub use view::{TriggerView, get, get_at, has_fingerprint, original_fingerprint_and_reply};
+pub use waits::{first_blocked, oldest_unclosed_parents};
 
 /// Returns the partition's metadata, such as the watermark and the applied index.
 pub fn meta(store: &dyn Read) -> Result<Meta, StoreError> {
-    store.get(&keys::meta())?.map_or_else(|| Ok(Meta::first()), |value| Meta::from_value(&value))
+    store.get(&keys::meta())?.map_or_else(|| Ok(Meta::initial()), |value| Meta::from_value(&value))
 }
 
 /// Returns all topics, including deleted ones, in order of their numbers.
@@ -66,7 +67,7 @@ pub fn topic(store: &dyn Read, topic: TopicId) -> Result<Option<Topic>, StoreErr
     let Some(value) = store.get(&keys::topic(topic))? else { return Ok(None) };
     let mut topic = Topic::decode(topic, &value)?;
     for class in Class::ALL {
-        topic.lanes[class as usize] = lane(store, topic.lane(class))?;
+        topic.lane_marks[class as usize] = lane(store, topic.lane(class))?;
     }
     Ok(Some(topic))
 }
@@ -85,15 +86,15 @@ pub fn find_topic(store: &dyn Read, namespace: &str, name: &str) -> Result<Optio
 /// with this name, while another partition still has it and would ignore a lower version.
 pub fn next_topic_version(store: &dyn Read, stored: Option<&Topic>) -> Result<u64, StoreError> {
     let version = match stored.map_or(0, |topic| topic.version) {
-        0 => deleted_version(store)?,
+        0 => deleted_topic_version(store)?,
         version => version,
     };
     Ok(version.saturating_add(1))
 }
 
 /// Returns the highest version of any deleted topic, or 0.
-pub(crate) fn deleted_version(store: &dyn Read) -> Result<u64, StoreError> {
-    store.get(&keys::deleted_version())?.map_or(Ok(0), |value| decode_deleted_version(&value))
+pub(crate) fn deleted_topic_version(store: &dyn Read) -> Result<u64, StoreError> {
+    store.get(&keys::deleted_topic_version())?.map_or(Ok(0), |value| decode_deleted_version(&value))
 }
 
 /// Returns whether a topic has no waiting triggers and no ended triggers that are still retained.
@@ -101,14 +102,14 @@ pub fn is_topic_empty(store: &dyn Read, id: TopicId, now: Timestamp) -> Result<b
     let first_lane = LaneId::new(id, Class::High);
     let last_lane = LaneId::new(id, Class::LAST);
     let has_rows = |from: &[u8], tag| has_key_between(store, from, &keys::lane_end(tag, last_lane));
-    if has_rows(&keys::trigger(first_lane, Position::MIN), keys::DUE)?
+    if has_rows(&keys::trigger(first_lane, Position::MIN), keys::TRIGGER)?
         || has_rows(&keys::history(first_lane, Position::MIN), keys::HISTORY)?
     {
         return Ok(false);
     }
     // The last run of a lane is not swept until the floor passes it, so check its retention.
     let mut has_visible_run = false;
-    let from = keys::run_from(first_lane, Position::MIN);
+    let from = keys::first_run_key_for(first_lane, Position::MIN);
     let to = keys::lane_end(keys::RUN, last_lane);
     try_scan(store, &from, &to, |_, value| {
         has_visible_run = run_visible_until(value)? > now;
@@ -129,10 +130,10 @@ pub(crate) fn has_key_between(store: &dyn Read, from: &[u8], to: &[u8]) -> Resul
 
 /// Hashes all rows except those that a compaction may drop. The result is equal on all replicas at the same index.
 pub fn digest(store: &dyn Read) -> Result<[u8; 32], StoreError> {
-    let marks = retention::marks(store)?;
+    let marks = retention::read_marks(store)?;
     let mut hasher = Sha256::new();
     store.scan(&[], &[0xff; 8], &mut |key, value| {
-        if !marks.drops(key, value) {
+        if !marks.may_drop_row(key, value) {
             for part in [key, value] {
                 hasher.update((part.len() as u64).to_be_bytes());
                 hasher.update(part);

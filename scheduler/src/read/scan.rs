@@ -21,7 +21,7 @@ use crate::store::{Read, StoreError, try_scan};
 use crate::time::{Delay, Timestamp};
 
 use super::counts::unfinished_in_lane;
-use super::dispatch::{completed_in_runs, positions_of};
+use super::dispatch::{completed_in_runs, positions_in_run};
 use super::list::ListQuery;
 use super::meta;
 use super::view::{TriggerView, assemble_view, get};
@@ -61,7 +61,7 @@ pub(super) struct ScanChunk {
     /// The triggers that match, in order.
     pub views: Vec<TriggerView>,
     /// The number of rows read, and at least 1.
-    pub rows: usize,
+    pub rows_read: usize,
     /// The last position covered, or `None` if the scan is complete.
     pub end: Option<Position>,
 }
@@ -77,7 +77,7 @@ enum TriggerSource {
 /// of a parent are in its partition, and are newer than it.
 fn oldest_ended(store: &dyn Read, query: &ListQuery) -> Result<Option<Position>, StoreError> {
     Ok(match &query.labels[..] {
-        _ if !ENDED_STATES.iter().any(|state| query.has_state(*state)) => None,
+        _ if !ENDED_STATES.iter().any(|state| query.includes_state(*state)) => None,
         [] => Some(Position::MIN),
         [label] if label.key == PARENT_LABEL => get(store, &query.namespace, &label.value)?.map(|parent| {
             let links = parent.content.and_then(|content| content.links);
@@ -90,7 +90,11 @@ fn oldest_ended(store: &dyn Read, query: &ListQuery) -> Result<Option<Position>,
 
 impl<'a> LaneScan<'a> {
     /// Returns a scan of each lane in which triggers may match.
-    pub fn all(store: &dyn Read, topics: &'a Topics, query: &'a ListQuery) -> Result<Vec<LaneScan<'a>>, StoreError> {
+    pub fn of_matching_lanes(
+        store: &dyn Read,
+        topics: &'a Topics,
+        query: &'a ListQuery,
+    ) -> Result<Vec<LaneScan<'a>>, StoreError> {
         let watermark = meta(store)?.watermark();
         let from = Position::MIN;
         let to = Position::start_of(Timestamp::MAX);
@@ -124,15 +128,15 @@ impl<'a> LaneScan<'a> {
     fn narrowed(mut self, store: &dyn Read) -> Result<Option<Self>, StoreError> {
         let query = self.query;
         let class = self.lane.class();
-        if query.blocked && class != Class::Blocked || query.dead_letters.is_some() && class != Class::Dead {
+        if query.only_blocked && class != Class::Blocked || query.dead_letters.is_some() && class != Class::Dead {
             return Ok(None);
         }
-        let wants_scheduled = query.has_state(Outcome::Scheduled);
-        let wants_fired = query.has_state(Outcome::Fired);
+        let wants_scheduled = query.includes_state(Outcome::Scheduled);
+        let wants_fired = query.includes_state(Outcome::Fired);
         let wants_unfinished = match class {
             Class::High | Class::Normal | Class::Low => wants_scheduled || wants_fired,
-            Class::Retry | Class::HighRetry | Class::LowRetry => query.has_state(Outcome::Retrying),
-            Class::Dead => query.has_state(Outcome::DeadLettered),
+            Class::Retry | Class::HighRetry | Class::LowRetry => query.includes_state(Outcome::Retrying),
+            Class::Dead => query.includes_state(Outcome::DeadLettered),
             Class::Blocked => wants_scheduled,
         };
         self.unfinished_count = if wants_unfinished { unfinished_in_lane(store, self.lane)? } else { 0 };
@@ -161,7 +165,7 @@ impl<'a> LaneScan<'a> {
     }
 
     pub fn marks(&self) -> LaneMarks {
-        self.topic.lanes[self.lane.class() as usize]
+        self.topic.lane_marks[self.lane.class() as usize]
     }
 
     /// Returns the part of the range in which unfinished triggers can match.
@@ -173,8 +177,8 @@ impl<'a> LaneScan<'a> {
             return (self.from, self.to);
         }
         let unfired = self.marks().fired_up_to(self.watermark).next();
-        let from = if self.query.has_state(Outcome::Fired) { self.marks().floor } else { unfired };
-        let to = if self.query.has_state(Outcome::Scheduled) { self.to } else { unfired };
+        let from = if self.query.includes_state(Outcome::Fired) { self.marks().floor } else { unfired };
+        let to = if self.query.includes_state(Outcome::Scheduled) { self.to } else { unfired };
         (self.from.max(from), self.to.min(to))
     }
 
@@ -186,7 +190,7 @@ impl<'a> LaneScan<'a> {
     }
 
     fn needs_runs(&self) -> bool {
-        self.query.labels.is_empty() && self.query.has_state(Outcome::Completed)
+        self.query.labels.is_empty() && self.query.includes_state(Outcome::Completed)
     }
 
     /// Skips to the first row, by reading only keys. Returns false if there is none.
@@ -207,19 +211,19 @@ impl<'a> LaneScan<'a> {
             store.scan(&keys::history(lane, from), &keys::history(lane, to), &mut visit)?;
         }
         if let Some((from, to)) = self.ended_range().filter(|_| self.needs_runs()) {
-            store.scan(&keys::run_from(lane, from), &keys::run_from(lane, to), &mut visit)?;
+            store.scan(&keys::first_run_key_for(lane, from), &keys::first_run_key_for(lane, to), &mut visit)?;
         }
         self.from = self.from.max(first);
         Ok(self.from < self.to)
     }
 
     /// Reads the next chunk. It has about `rows_wanted` rows, or twice as many as the last one.
-    pub fn read(&mut self, store: &dyn Read, rows_wanted: usize) -> Result<ScanChunk, StoreError> {
+    pub fn read_chunk(&mut self, store: &dyn Read, rows_wanted: usize) -> Result<ScanChunk, StoreError> {
         self.chunk_size = rows_wanted.max(2 * self.chunk_size).clamp(1, CHUNK_ROWS);
         let lane = self.lane;
         let mut sources = BTreeMap::new();
         let mut table_ends = Vec::new();
-        let mut rows = 0;
+        let mut rows_read = 0;
         let (from, to) = self.unfinished_range();
         if self.unfinished_count > 0 && from < to {
             let (trigger_rows, end) = self.read_keyed(store, &keys::trigger(lane, from), &keys::trigger(lane, to))?;
@@ -229,7 +233,7 @@ impl<'a> LaneScan<'a> {
                 .map(|row| row.0)
                 .take_while(|position| self.marks().has_fired(*position, self.watermark));
             let mut is_completed = completed_in_runs(store, lane, &fired_positions.collect::<Vec<_>>())?.into_iter();
-            rows = trigger_rows.len();
+            rows_read = trigger_rows.len();
             let unfinished_rows = trigger_rows.into_iter().filter(|_| is_completed.next() != Some(true));
             sources.extend(unfinished_rows.map(|(position, value)| (position, TriggerSource::Row(value))));
             table_ends.extend(end);
@@ -245,7 +249,8 @@ impl<'a> LaneScan<'a> {
         }
         table_ends.extend(sources.keys().nth(self.chunk_size - 1).filter(|_| sources.len() > self.chunk_size));
         let end = table_ends.into_iter().min();
-        let mut chunk = ScanChunk { views: Vec::new(), rows: rows.max(sources.len()).clamp(1, self.chunk_size), end };
+        let mut chunk =
+            ScanChunk { views: Vec::new(), rows_read: rows_read.max(sources.len()).clamp(1, self.chunk_size), end };
         let mut fire_records = FireRecordReader::new(lane);
         for (position, source) in sources.into_iter().take_while(|(position, _)| end.is_none_or(|end| *position <= end))
         {
@@ -291,20 +296,26 @@ impl<'a> LaneScan<'a> {
         let mut count = 0;
         let mut last_origin = None;
         let mut end = None;
-        try_scan(store, &keys::run_from(self.lane, self.from), &keys::run_from(self.lane, to), |key, value| {
-            let (due, scheduling_index, completing_index) = keys::run_fields(key).ok_or_else(|| corrupt("run"))?;
-            if count >= self.chunk_size && last_origin != Some((due, scheduling_index)) {
-                end = last_origin;
-                return Ok(ControlFlow::Break(()));
-            }
-            last_origin = Some((due, scheduling_index));
-            let run = Rc::new(Run::decode(value)?);
-            for position in positions_of(due, scheduling_index, &run).filter(|position| *position >= self.from) {
-                sources.insert(position, TriggerSource::Run { completing_index, run: run.clone() });
-                count += 1;
-            }
-            Ok(ControlFlow::Continue(()))
-        })?;
+        try_scan(
+            store,
+            &keys::first_run_key_for(self.lane, self.from),
+            &keys::first_run_key_for(self.lane, to),
+            |key, value| {
+                let (due, scheduling_index, completing_index) = keys::run_fields(key).ok_or_else(|| corrupt("run"))?;
+                if count >= self.chunk_size && last_origin != Some((due, scheduling_index)) {
+                    end = last_origin;
+                    return Ok(ControlFlow::Break(()));
+                }
+                last_origin = Some((due, scheduling_index));
+                let run = Rc::new(Run::decode(value)?);
+                for position in positions_in_run(due, scheduling_index, &run).filter(|position| *position >= self.from)
+                {
+                    sources.insert(position, TriggerSource::Run { completing_index, run: run.clone() });
+                    count += 1;
+                }
+                Ok(ControlFlow::Continue(()))
+            },
+        )?;
         let last_place = Generation::COMMANDS_PER_ENTRY_MAX - 1;
         Ok(end
             .map(|(due, scheduling_index)| Position { due, generation: Generation::new(scheduling_index, last_place) }))
@@ -320,24 +331,25 @@ impl<'a> LaneScan<'a> {
     ) -> Result<Option<TriggerView>, StoreError> {
         let topic = self.topic;
         let lane = self.lane;
-        let present = self.query.present.max(self.watermark);
+        let current_time = self.query.current_time.max(self.watermark);
         match source {
             TriggerSource::Row(value) => {
                 let (id, trigger) = decode_trigger(&value)?;
                 let receipt = if !self.is_in_due_order() {
                     let outcome = if lane.class() == Class::Dead { Outcome::DeadLettered } else { Outcome::Retrying };
-                    trigger_state::progress_receipt(position, trigger_state::progress(&trigger)?, outcome)
+                    trigger_state::failed_attempt_receipt(position, trigger_state::attempt_progress(&trigger)?, outcome)
                 } else if lane.class() == Class::Blocked || !self.marks().has_fired(position, self.watermark) {
                     trigger_state::scheduled_receipt(position, &trigger)
                 } else {
                     trigger_state::fired_receipt(position, fire_records.firing_of(store, position)?)
                 };
-                let created = Timestamp::from_millis(trigger.created);
+                let created = Timestamp::from_millis(trigger.created_ms);
                 assemble_view(topic, &id, lane, position, created, Some(trigger), receipt).map(Some)
             }
-            TriggerSource::Run { run, .. } if run.visible_until <= present => Ok(None),
+            TriggerSource::Run { run, .. } if run.visible_until <= current_time => Ok(None),
             TriggerSource::Run { completing_index, run } => {
-                let id = run.find(position.generation.place()).and_then(|(group, item)| group.ids.get(item));
+                let id =
+                    run.find_item(position.generation.place_in_entry()).and_then(|(group, item)| group.ids.get(item));
                 let id = id.ok_or_else(|| corrupt("run"))?;
                 let receipt = trigger_state::run_receipt(position, completing_index, &run)?;
                 assemble_view(topic, id, lane, position, Timestamp::MIN, None, receipt).map(Some)
@@ -348,8 +360,10 @@ impl<'a> LaneScan<'a> {
                 let Some(record) = IdRecord::load(store, IdHash::of(&topic.namespace, id))? else { return Ok(None) };
                 // The id may have been reused.
                 let is_same_trigger =
-                    record.position.generation == position.generation && record.visible_until > present;
-                let Some(stored) = record.extras.ended.as_ref().filter(|_| is_same_trigger) else { return Ok(None) };
+                    record.position.generation == position.generation && record.visible_until > current_time;
+                let Some(stored) = record.extras.final_receipt.as_ref().filter(|_| is_same_trigger) else {
+                    return Ok(None);
+                };
                 let view = assemble_view(topic, id, lane, position, record.created, None, stored.receipt()?)?;
                 Ok(Some(view.with_history(decode_history(&value)?)))
             }

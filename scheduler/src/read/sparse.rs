@@ -14,7 +14,7 @@ const SKIPPED_ROWS_MAX: usize = 16;
 ///
 /// It iterates to nearby ranges and seeks to distant ones. So the cost depends on the number of ranges and of rows in
 /// them, not on the rows between them.
-pub(crate) fn visit<const N: usize>(
+pub(crate) fn visit_ranges<const N: usize>(
     store: &dyn Read,
     ranges: &[([u8; N], [u8; N])],
     mut visit: impl FnMut(usize, &[u8], &[u8]) -> Result<(), StoreError>,
@@ -58,7 +58,7 @@ pub(crate) fn visit_triggers(
 ) -> Result<(), StoreError> {
     let ranges: Vec<_> =
         positions.map(|position| (keys::trigger(lane, position), keys::trigger(lane, position.next()))).collect();
-    visit(store, &ranges, visit_row)
+    visit_ranges(store, &ranges, visit_row)
 }
 
 #[cfg(test)]
@@ -88,7 +88,7 @@ mod tests {
                 }).unwrap();
             }
             let mut found = Vec::new();
-            visit(&store, &ranges, |number, key, _| {
+            visit_ranges(&store, &ranges, |number, key, _| {
                 found.push((number, key.to_vec()));
                 Ok(())
             }).unwrap();

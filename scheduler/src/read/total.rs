@@ -23,12 +23,12 @@ const COUNTERS_PER_ROW: usize = 8;
 pub struct Total {
     pub count: u64,
     /// Whether rows were left unread, so that there may be more.
-    pub at_least: bool,
+    pub is_lower_bound: bool,
 }
 
 /// Counts the triggers that match, by reading about `rows_max` rows at most. `not_due` returns the number of a lane's
 /// triggers that are due after the store's watermark, as the wheel counts them.
-pub fn total(
+pub fn count_matches(
     store: &dyn Read,
     query: &ListQuery,
     not_due: impl Fn(LaneId) -> u64,
@@ -38,8 +38,8 @@ pub fn total(
     let has_range = query.due_from.is_some() || query.due_to.is_some();
     let needs_rows =
         !query.labels.is_empty() || query.dead_letters.as_ref().is_some_and(|filter| *filter != Default::default());
-    let wants_scheduled = query.has_state(Outcome::Scheduled);
-    let wants_fired = query.has_state(Outcome::Fired);
+    let wants_scheduled = query.includes_state(Outcome::Scheduled);
+    let wants_fired = query.includes_state(Outcome::Fired);
     // Whole minutes in the future have counters, and none of their triggers has fired or was delayed by links. A
     // delayed trigger is due at most 1 ms after the watermark, so the future begins 2 ms after it.
     let earliest = meta(store)?.watermark().after(Delay::from_millis(2)).max(query.due_from.unwrap_or(Timestamp::MIN));
@@ -48,7 +48,7 @@ pub fn total(
     let mut sum = Total::default();
     let mut scans = Vec::new();
     let mut counter_lanes = BTreeSet::new();
-    for mut scan in LaneScan::all(store, &topics, query)? {
+    for mut scan in LaneScan::of_matching_lanes(store, &topics, query)? {
         let mut remaining_scan = scan;
         if scan.unfinished_count > 0 && !needs_rows && !has_range {
             // The filter is only on states, so the lane's counter and the wheel give the count of unfinished triggers.
@@ -63,9 +63,9 @@ pub fn total(
                 Some(_) => {
                     let query = ListQuery { states: vec![Outcome::Fired], ..query.clone() };
                     let fired_total = visit_all(store, vec![scan.unfinished_matching(&query)], rows_max, drop)?;
-                    sum.at_least |= fired_total.at_least;
+                    sum.is_lower_bound |= fired_total.is_lower_bound;
                     rows_max = rows_max.saturating_sub(fired_total.count as usize);
-                    match fired_total.at_least {
+                    match fired_total.is_lower_bound {
                         _ if wants_fired => fired_total.count,
                         true => not_due,
                         false => unfinished_count.saturating_sub(fired_total.count),
@@ -96,7 +96,7 @@ pub fn total(
         sum_minutes(store, &counter_lanes, (first_minute, end_minute), rows_max.saturating_mul(COUNTERS_PER_ROW))?,
         visit_all(store, scans, rows_max, drop)?,
     ] {
-        sum = Total { count: sum.count + part.count, at_least: sum.at_least || part.at_least };
+        sum = Total { count: sum.count + part.count, is_lower_bound: sum.is_lower_bound || part.is_lower_bound };
     }
     Ok(sum)
 }
@@ -114,12 +114,12 @@ fn sum_minutes(
     }
     let first_key = keys::minute_counter(from, LaneId::default());
     store.scan(&first_key, &keys::minute_counter(to, LaneId::default()), &mut |key, value| {
-        sum.at_least = rows_max == 0;
+        sum.is_lower_bound = rows_max == 0;
         if keys::minute_counter_fields(key).is_some_and(|(_, lane)| lanes.contains(&lane)) {
             sum.count += u64::try_from(decode_counter(value)).unwrap_or(0);
         }
         rows_max = rows_max.saturating_sub(1);
-        break_if(sum.at_least)
+        break_if(sum.is_lower_bound)
     })?;
     Ok(sum)
 }
@@ -131,7 +131,7 @@ pub fn visit_matches(
     rows_max: usize,
     visit: impl FnMut(TriggerView),
 ) -> Result<Total, StoreError> {
-    visit_all(store, LaneScan::all(store, &Topics::load(store)?, query)?, rows_max, visit)
+    visit_all(store, LaneScan::of_matching_lanes(store, &Topics::load(store)?, query)?, rows_max, visit)
 }
 
 /// Reads the scans in turns, so that a large lane does not use up `rows_max` before the others are read.
@@ -146,13 +146,13 @@ fn visit_all(
     while !scans.is_empty() && rows < rows_max && !store.is_out_of_time() {
         let rows_per_lane = (rows_max / scans.len()).min(CHUNK_ROWS / 4);
         for scan in &mut scans {
-            let chunk = scan.read(store, rows_per_lane)?;
+            let chunk = scan.read_chunk(store, rows_per_lane)?;
             // An empty lane must not use up the limit.
-            rows += chunk.rows - 1 + usize::from(chunk.end.is_some());
+            rows += chunk.rows_read - 1 + usize::from(chunk.end.is_some());
             count += chunk.views.len() as u64;
             chunk.views.into_iter().for_each(&mut visit);
         }
         scans.retain(|scan| scan.from < scan.to);
     }
-    Ok(Total { count, at_least: !scans.is_empty() })
+    Ok(Total { count, is_lower_bound: !scans.is_empty() })
 }

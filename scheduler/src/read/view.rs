@@ -36,7 +36,7 @@ pub struct TriggerView {
     pub requested_due: Option<Timestamp>,
     pub generation: Generation,
     /// For a completed trigger, one less than the number of the successful attempt.
-    pub attempt: u32,
+    pub failed_attempts: u32,
     /// Replicated time of the first Schedule. Runs do not store it, so lists show [`Timestamp::MIN`] for triggers
     /// completed in a run.
     pub created: Timestamp,
@@ -55,7 +55,7 @@ pub struct TriggerView {
     /// The first generation of a parent that has ended. Otherwise 0.
     pub former_first_generation: u64,
     /// Set if it is in the blocked lane.
-    pub blocked: Option<Obstacles>,
+    pub blocked_by: Option<Obstacles>,
     /// Set for a parent that has not ended.
     pub child_counts: Option<ChildCounts>,
     /// Whether it is a dead letter that other triggers wait for.
@@ -64,7 +64,7 @@ pub struct TriggerView {
 
 impl TriggerView {
     /// Returns its approximate size in a message, in bytes.
-    pub fn weight(&self) -> usize {
+    pub fn approximate_bytes(&self) -> usize {
         let content = self.content.as_ref();
         let label_bytes = |label: &crate::command::Label| label.key.len() + label.value.len();
         let content_bytes =
@@ -73,7 +73,7 @@ impl TriggerView {
         let link_bytes = content.and_then(|trigger| trigger.links.as_deref()).map_or(0, |links| {
             links.encoded_len() + links.dependencies.iter().map(|dependency| 2 * dependency.id.len()).sum::<usize>()
         });
-        let holders = self.blocked.iter().flat_map(|blocked| &blocked.key_holders).map(|id| id.len() + 4);
+        let holders = self.blocked_by.iter().flat_map(|blocked| &blocked.key_holders).map(|id| id.len() + 4);
         content_bytes
             + link_bytes
             + holders.sum::<usize>()
@@ -106,15 +106,15 @@ pub fn get_at(
     store: &dyn Read,
     namespace: &str,
     id: &str,
-    present: Timestamp,
+    current_time: Timestamp,
 ) -> Result<Option<TriggerView>, StoreError> {
     let Some(record) = IdRecord::load(store, IdHash::of(namespace, id))? else { return Ok(None) };
     let partition =
-        PartitionState { watermark: meta(store)?.watermark(), lane: lane(store, record.lane)?, cache: None };
+        PartitionState { watermark: meta(store)?.watermark(), lane_marks: lane(store, record.lane)?, cache: None };
     let Some(state) = trigger_state::state_of(store, partition, &record)? else { return Ok(None) };
     if state.has_ended()
-        && present > partition.watermark
-        && trigger_state::state_of(store, PartitionState { watermark: present, ..partition }, &record)?.is_none()
+        && current_time > partition.watermark
+        && trigger_state::state_of(store, PartitionState { watermark: current_time, ..partition }, &record)?.is_none()
     {
         return Ok(None);
     }
@@ -124,10 +124,17 @@ pub fn get_at(
 
 /// Returns the fingerprint (content hash) of the request that created an id, and the reply to a duplicate of that
 /// request.
-pub fn first_reply(store: &dyn Read, namespace: &str, id: &str) -> Result<Option<(u64, Reply)>, StoreError> {
+pub fn original_fingerprint_and_reply(
+    store: &dyn Read,
+    namespace: &str,
+    id: &str,
+) -> Result<Option<(u64, Reply)>, StoreError> {
     let Some(record) = IdRecord::load(store, IdHash::of(namespace, id))? else { return Ok(None) };
-    let receipt = trigger_state::first_receipt(&record);
-    Ok(Some((record.fingerprint, Reply::Scheduled { receipt, replayed: true, local: record.extras.local })))
+    let receipt = trigger_state::creation_receipt(&record);
+    Ok(Some((
+        record.fingerprint,
+        Reply::Scheduled { receipt, replayed: true, local_time: record.extras.first_local_time },
+    )))
 }
 
 /// Returns whether a trigger is visible at `current_time`, and was created by or remembers a request with this
@@ -137,13 +144,13 @@ pub fn has_fingerprint(
     namespace: &str,
     id: &str,
     fingerprint: u64,
-    present: Timestamp,
+    current_time: Timestamp,
 ) -> Result<bool, StoreError> {
     let Some(record) = IdRecord::load(store, IdHash::of(namespace, id))? else { return Ok(false) };
-    let mut later_requests = record.extras.requests.iter().chain(record.extras.replacement.as_deref());
+    let mut later_requests = record.extras.recent_requests.iter().chain(record.extras.latest_replacement.as_deref());
     let is_known =
         record.fingerprint == fingerprint || later_requests.any(|request| request.fingerprint == fingerprint);
-    Ok(is_known && get_at(store, namespace, id, present)?.is_some())
+    Ok(is_known && get_at(store, namespace, id, current_time)?.is_some())
 }
 
 /// Returns the view of a trigger whose state is known.
@@ -155,20 +162,24 @@ pub(super) fn view(
     state: &TriggerState,
 ) -> Result<TriggerView, StoreError> {
     let content =
-        if state.has_ended() { None } else { Some(trigger_state::row(store, record.lane, record.position)?.1) };
+        if state.has_ended() { None } else { Some(trigger_state::read_row(store, record.lane, record.position)?.1) };
     let receipt = match (state, &content) {
         (TriggerState::Scheduled, Some(trigger)) => trigger_state::scheduled_receipt(record.position, trigger),
-        (TriggerState::Retrying, Some(trigger)) => {
-            trigger_state::progress_receipt(record.position, trigger_state::progress(trigger)?, Outcome::Retrying)
-        }
-        (TriggerState::Dead, Some(trigger)) => {
-            trigger_state::progress_receipt(record.position, trigger_state::progress(trigger)?, Outcome::DeadLettered)
-        }
-        _ => trigger_state::receipt(store, record, state)?,
+        (TriggerState::Retrying, Some(trigger)) => trigger_state::failed_attempt_receipt(
+            record.position,
+            trigger_state::attempt_progress(trigger)?,
+            Outcome::Retrying,
+        ),
+        (TriggerState::Dead, Some(trigger)) => trigger_state::failed_attempt_receipt(
+            record.position,
+            trigger_state::attempt_progress(trigger)?,
+            Outcome::DeadLettered,
+        ),
+        _ => trigger_state::current_receipt(store, record, state)?,
     };
     let view = assemble_view(topic, id, record.lane, record.position, record.created, content, receipt)?;
     match state {
-        TriggerState::Ended => Ok(view.with_history(trigger_state::history(store, record)?)),
+        TriggerState::EndedIndividually => Ok(view.with_history(trigger_state::read_history(store, record)?)),
         _ => links::add_link_state(store, view),
     }
 }
@@ -185,12 +196,14 @@ pub(super) fn assemble_view(
 ) -> Result<TriggerView, StoreError> {
     let progress = content.as_ref().and_then(|trigger| trigger.progress.as_ref());
     let class = match (progress, content.as_ref().and_then(|trigger| trigger.links.as_ref())) {
-        (Some(progress), _) => Class::from_priority(progress.class).ok_or_else(|| corrupt("trigger"))?,
-        (None, Some(links)) if lane.class() == Class::Blocked => links.first_class()?,
+        (Some(progress), _) => {
+            Class::from_priority(progress.first_attempt_class_number).ok_or_else(|| corrupt("trigger"))?
+        }
+        (None, Some(links)) if lane.class() == Class::Blocked => links.first_attempt_class()?,
         (None, _) => lane.class(),
     };
-    let attempt = match (progress, receipt.outcome) {
-        (Some(progress), _) => progress.attempt,
+    let failed_attempts = match (progress, receipt.outcome) {
+        (Some(progress), _) => progress.failed_attempts,
         (None, Outcome::Completed) => receipt.attempt.saturating_sub(1),
         (None, _) => receipt.attempt,
     };
@@ -207,7 +220,7 @@ pub(super) fn assemble_view(
         due: receipt.due,
         requested_due: requested,
         generation: position.generation,
-        attempt,
+        failed_attempts,
         created,
         retry_at: (receipt.outcome == Outcome::Retrying).then_some(position.due),
         last_error: progress.map(|progress| progress.error.clone()).unwrap_or_default(),
@@ -216,7 +229,7 @@ pub(super) fn assemble_view(
         output: Bytes::new(),
         former_parent: String::new(),
         former_first_generation: 0,
-        blocked: None,
+        blocked_by: None,
         child_counts: None,
         blocks_others: false,
     })

@@ -27,7 +27,11 @@ pub fn first_blocked(
 /// Returns the ids and creation times of the `max` oldest parents of a namespace that are not closed, which means that
 /// the caller has not yet declared that all children are scheduled. It reads one small row for each parent that still
 /// counts its children, and no other trigger.
-pub fn open_parents(store: &dyn Read, namespace: &str, max: usize) -> Result<Vec<(String, Timestamp)>, StoreError> {
+pub fn oldest_unclosed_parents(
+    store: &dyn Read,
+    namespace: &str,
+    max: usize,
+) -> Result<Vec<(String, Timestamp)>, StoreError> {
     let mut oldest = BTreeSet::new();
     scan_table(store, keys::CHILDREN, |_, value| {
         let parent: Parent = links::decode(value)?;

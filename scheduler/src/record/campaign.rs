@@ -31,7 +31,7 @@ pub struct Campaign {
     pub cancelled: u64,
     /// Replicated time at which its first trigger was scheduled, in milliseconds.
     #[prost(uint64, tag = "6")]
-    pub created: u64,
+    pub created_ms: u64,
     /// The time at which the row stops being visible, in milliseconds. Absent until all triggers have ended.
     #[prost(uint64, optional, tag = "7")]
     pub visible_until: Option<u64>,
@@ -62,6 +62,6 @@ impl Campaign {
 }
 
 /// Returns the campaign that these labels name. An empty value names none.
-pub(crate) fn named_by(labels: &[Label]) -> Option<&str> {
+pub(crate) fn name_from_labels(labels: &[Label]) -> Option<&str> {
     labels.iter().find(|label| label.key == LABEL).map(|label| label.value.as_str()).filter(|name| !name.is_empty())
 }

@@ -27,7 +27,7 @@ pub(super) struct FormerLeaseDuration {
 
 impl LeaseDurationHistory {
     /// Records a change of the lease, if it is a reduction.
-    pub(crate) fn record(&mut self, old_ms: u64, new_ms: u64, now: Timestamp) {
+    pub(crate) fn record_change(&mut self, old_ms: u64, new_ms: u64, now: Timestamp) {
         if new_ms >= old_ms {
             return;
         }
@@ -40,7 +40,7 @@ impl LeaseDurationHistory {
     }
 
     /// Returns the longest former lease that work with this due time may have been delivered with, or zero.
-    pub fn longest(&self, due: Timestamp) -> Delay {
+    pub fn longest_for_due_time(&self, due: Timestamp) -> Delay {
         let former = self.0.iter().find(|former| due.as_millis() <= former.until_ms);
         former.map_or(Delay::ZERO, |former| Delay::from_millis(former.lease_ms))
     }
@@ -61,10 +61,14 @@ mod tests {
         ] {
             let mut leases = LeaseDurationHistory::default();
             for (now, change) in (0..).zip(changes.windows(2)) {
-                leases.record(change[0], change[1], Timestamp::from_millis(now));
+                leases.record_change(change[0], change[1], Timestamp::from_millis(now));
             }
             for (due, expected) in (0..).zip(expected) {
-                assert_eq!(leases.longest(Timestamp::from_millis(due)).as_millis(), *expected, "{changes:?} at {due}");
+                assert_eq!(
+                    leases.longest_for_due_time(Timestamp::from_millis(due)).as_millis(),
+                    *expected,
+                    "{changes:?} at {due}"
+                );
             }
         }
     }

@@ -51,23 +51,23 @@ pub struct IdExtras {
     pub first_version: Option<FirstVersion>,
     /// The local time of the first version, if it had one.
     #[prost(message, optional, tag = "2")]
-    pub local: Option<LocalTime>,
+    pub first_local_time: Option<LocalTime>,
     /// The final receipt, if the trigger ended individually.
     #[prost(message, optional, tag = "3")]
-    pub ended: Option<StoredReceipt>,
+    pub final_receipt: Option<StoredReceipt>,
     /// The latest requests that changed the trigger, oldest first.
     #[prost(message, repeated, tag = "4")]
-    pub requests: Vec<PastRequest>,
+    pub recent_requests: Vec<PastRequest>,
     /// The latest time in any request id that was evicted from `recent_requests`, plus one. An older request that is
     /// not in that list may still be a duplicate.
     #[prost(uint64, tag = "5")]
-    pub forgotten_before_ms: u64,
+    pub requests_evicted_before_ms: u64,
     /// The newest replacement, if its content differs from the first. Since feature level 2.
     #[prost(message, optional, boxed, tag = "6")]
-    pub replacement: Option<Box<PastRequest>>,
+    pub latest_replacement: Option<Box<PastRequest>>,
     /// A trigger was started after an earlier one with this id had ended. Since feature level 3.
     #[prost(bool, tag = "7")]
-    pub restarted: bool,
+    pub was_restarted: bool,
 }
 
 /// The first version of a trigger.
@@ -84,7 +84,7 @@ pub struct FirstVersion {
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PastRequest {
     #[prost(bytes = "bytes", tag = "1")]
-    pub request: Bytes,
+    pub request_id: Bytes,
     /// The kind of command, by its number in [`Kind`](crate::command::Kind).
     #[prost(uint32, tag = "2")]
     pub kind: u32,
@@ -95,7 +95,7 @@ pub struct PastRequest {
     pub fingerprint: u64,
     /// For a Schedule, whether it kept or replaced a trigger. Since feature level 2.
     #[prost(bool, tag = "5")]
-    pub existed: bool,
+    pub trigger_existed: bool,
     /// When the request was applied, in milliseconds. 0 means the time in its receipt. The two differ for a trigger
     /// that was kept, whose receipt is older.
     #[prost(uint64, tag = "6")]

@@ -28,7 +28,7 @@ pub struct TriggerLinks {
     pub first_generation: u64,
     /// The number of the class of its first attempt, which the blocked lane does not show.
     #[prost(uint32, tag = "2")]
-    pub class: u32,
+    pub first_attempt_class_number: u32,
     /// In the order of the request.
     #[prost(message, repeated, tag = "3")]
     pub dependencies: Vec<Dependency>,
@@ -45,12 +45,12 @@ pub struct TriggerLinks {
     pub children: Option<Children>,
     /// The counts of its children once they are final. Until then they are in a [`Parent`] row.
     #[prost(message, optional, tag = "8")]
-    pub final_counts: Option<ChildCounts>,
+    pub final_child_counts: Option<ChildCounts>,
     #[prost(message, optional, tag = "9")]
     pub concurrency: Option<Concurrency>,
     /// The due time by which it is ordered in its key, in milliseconds.
     #[prost(uint64, tag = "10")]
-    pub key_due: u64,
+    pub queue_due_ms: u64,
     /// The generation whose request set the limit of its key.
     #[prost(uint64, tag = "11")]
     pub limit_generation: u64,
@@ -72,21 +72,21 @@ impl TriggerLinks {
     }
 
     pub fn waits_for_children(&self) -> bool {
-        self.children.is_some() && self.final_counts.is_none()
+        self.children.is_some() && self.final_child_counts.is_none()
     }
 
     /// Returns the index of the dependency with this id, if it still waits for it.
-    pub fn awaited_index(&self, id: &str) -> Option<usize> {
+    pub fn awaited_dependency_index(&self, id: &str) -> Option<usize> {
         self.dependencies.iter().position(|dependency| dependency.id == id && dependency.is_awaited())
     }
 
     /// Returns its position in the order of its key.
-    pub fn place(&self) -> Position {
-        Position::from_numbers(self.key_due, self.first_generation)
+    pub fn queue_position(&self) -> Position {
+        Position::from_numbers(self.queue_due_ms, self.first_generation)
     }
 
-    pub fn first_class(&self) -> Result<Class, StoreError> {
-        Class::from_priority(self.class).ok_or_else(|| corrupt("trigger"))
+    pub fn first_attempt_class(&self) -> Result<Class, StoreError> {
+        Class::from_priority(self.first_attempt_class_number).ok_or_else(|| corrupt("trigger"))
     }
 }
 
@@ -174,23 +174,23 @@ pub struct ConcurrencyKey {
     /// The triggers that have a slot, by queue position. After the limit was lowered, they may exceed it, but only if
     /// all have fired.
     #[prost(message, repeated, tag = "5")]
-    pub holders: Vec<KeyMember>,
-    /// The number of its [`Queued`] rows.
+    pub holders: Vec<ConcurrencyKeyMember>,
+    /// The number of its [`QueuedTrigger`] rows.
     #[prost(uint64, tag = "6")]
-    pub queued: u64,
+    pub queue_length: u64,
     /// The first of them. Scans start after it, so that they do not pass the rows that were deleted.
     #[prost(message, optional, tag = "7")]
-    pub head: Option<KeyMember>,
+    pub queue_head: Option<ConcurrencyKeyMember>,
 }
 
 /// A trigger that holds a slot of a key, or waits for one.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct KeyMember {
+pub struct ConcurrencyKeyMember {
     #[prost(string, tag = "1")]
     pub id: String,
-    /// As [`TriggerLinks::key_due`].
+    /// As [`TriggerLinks::queue_due_ms`].
     #[prost(uint64, tag = "2")]
-    pub due: u64,
+    pub queue_due_ms: u64,
     #[prost(uint64, tag = "3")]
     pub first_generation: u64,
     /// The holder is known to have fired, so it never yields its slot.
@@ -198,19 +198,19 @@ pub struct KeyMember {
     pub has_fired: bool,
 }
 
-impl KeyMember {
-    pub fn place(&self) -> Position {
-        Position::from_numbers(self.due, self.first_generation)
+impl ConcurrencyKeyMember {
+    pub fn queue_position(&self) -> Position {
+        Position::from_numbers(self.queue_due_ms, self.first_generation)
     }
 }
 
 /// The row of a trigger in the queue of a key.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Queued {
+pub struct QueuedTrigger {
     #[prost(string, tag = "1")]
     pub namespace: String,
     #[prost(message, required, tag = "2")]
-    pub member: KeyMember,
+    pub member: ConcurrencyKeyMember,
 }
 
 /// Moves of other triggers that a command has made necessary.
@@ -227,13 +227,13 @@ pub struct FollowUp {
 pub enum FollowUpMoves {
     /// Passes the result of a dependency to its dependents.
     #[prost(message, tag = "2")]
-    Dependents(Box<DependencyEnding>),
+    PassResultToDependents(Box<DependencyEnding>),
     /// Makes the counts of the parent with this id final, if it is closed and has no pending child.
     #[prost(string, tag = "3")]
-    Parent(String),
+    FinalizeChildCounts(String),
     /// Gives the free slots of this key to its queue.
     #[prost(string, tag = "4")]
-    Key(String),
+    FillConcurrencySlots(String),
 }
 
 /// The result of a dependency, and the triggers that receive it.
@@ -248,7 +248,7 @@ pub struct DependencyEnding {
     pub dependents: Vec<Dependent>,
 }
 
-/// Encodes a [`Parent`], [`ConcurrencyKey`], [`Queued`] or [`FollowUp`] row.
+/// Encodes a [`Parent`], [`ConcurrencyKey`], [`QueuedTrigger`] or [`FollowUp`] row.
 pub fn encode(row: &impl Message) -> Vec<u8> {
     encode_message(row)
 }

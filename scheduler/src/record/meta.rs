@@ -1,7 +1,7 @@
 //! The partition's metadata, and the values of fire records, releases and erasures.
 
 use crate::lane::Position;
-use crate::reply::Fired;
+use crate::reply::FiringEntry;
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
@@ -15,7 +15,7 @@ pub struct Meta {
     pub watermark_ms: u64,
     /// The index of the latest applied entry.
     #[prost(uint64, tag = "2")]
-    pub applied: u64,
+    pub applied_index: u64,
     /// The highest level of any entry applied.
     #[prost(uint32, tag = "3")]
     pub feature_level: u32,
@@ -42,7 +42,7 @@ pub struct Meta {
 pub struct SweepProgress {
     /// The number of the next lane to sweep.
     #[prost(uint32, tag = "1")]
-    pub lane: u32,
+    pub next_lane_number: u32,
     /// The earliest due time of any row seen in this pass. Earlier fire records are not needed.
     #[prost(uint64, tag = "2")]
     pub oldest_due_ms: u64,
@@ -50,7 +50,7 @@ pub struct SweepProgress {
 
 impl Meta {
     /// Returns the metadata of an empty partition.
-    pub fn first() -> Self {
+    pub fn initial() -> Self {
         Meta { epoch: 1, ..Meta::default() }
     }
 
@@ -69,26 +69,26 @@ impl Meta {
 }
 
 /// Encodes a fire record: the index of the entry that advanced the watermark.
-pub(crate) fn encode_fired(index: u64) -> Vec<u8> {
+pub(crate) fn encode_fire_record(index: u64) -> Vec<u8> {
     encode_u64(index)
 }
 
-pub(crate) fn decode_fired(value: &[u8]) -> Result<u64, StoreError> {
+pub(crate) fn decode_fire_record(value: &[u8]) -> Result<u64, StoreError> {
     FieldReader::new("fired", value)?.u64()
 }
 
 /// Encodes the time of an erasure.
-pub(crate) fn encode_erased(time: Timestamp) -> Vec<u8> {
+pub(crate) fn encode_erasure_time(time: Timestamp) -> Vec<u8> {
     encode_u64(time.as_millis())
 }
 
-pub(crate) fn decode_erased(value: &[u8]) -> Result<Timestamp, StoreError> {
+pub(crate) fn decode_erasure_time(value: &[u8]) -> Result<Timestamp, StoreError> {
     FieldReader::new("erased", value)?.u64().map(Timestamp::from_millis)
 }
 
 /// Encodes a release, a range of a paused or rate-limited lane that was allowed to fire: its exclusive lower position,
 /// and the entry that fired it.
-pub(crate) fn encode_release(lower: Position, fired: Fired) -> Vec<u8> {
+pub(crate) fn encode_release(lower: Position, fired: FiringEntry) -> Vec<u8> {
     let mut value = vec![FORMAT];
     for field in [lower.due.as_millis(), lower.generation.number(), fired.time.as_millis(), fired.index] {
         value.extend_from_slice(&field.to_be_bytes());
@@ -96,8 +96,8 @@ pub(crate) fn encode_release(lower: Position, fired: Fired) -> Vec<u8> {
     value
 }
 
-pub(crate) fn decode_release(value: &[u8]) -> Result<(Position, Fired), StoreError> {
+pub(crate) fn decode_release(value: &[u8]) -> Result<(Position, FiringEntry), StoreError> {
     let mut fields = FieldReader::new("release", value)?;
     let lower = fields.position()?;
-    Ok((lower, Fired { time: Timestamp::from_millis(fields.u64()?), index: fields.u64()? }))
+    Ok((lower, FiringEntry { time: Timestamp::from_millis(fields.u64()?), index: fields.u64()? }))
 }

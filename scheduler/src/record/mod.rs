@@ -21,14 +21,16 @@ pub use error_group::error_group;
 pub use former_leases::LeaseDurationHistory;
 pub use id::{FirstVersion, IdExtras, IdRecord, PastRequest, Stage};
 pub use meta::{Meta, SweepProgress};
-pub(crate) use meta::{decode_erased, decode_fired, decode_release, encode_erased, encode_fired, encode_release};
+pub(crate) use meta::{
+    decode_erasure_time, decode_fire_record, decode_release, encode_erasure_time, encode_fire_record, encode_release,
+};
 pub use namespace::{ALERT_TOPIC, EVERY_NAMESPACE, Namespace, SERIES_TOPIC, pauses_with_namespace};
 pub use receipt::StoredReceipt;
 pub(crate) use run::run_visible_until;
 pub use run::{Run, RunGroup};
-pub use topic::{LaneMarks, Topic, default_settings, is_built_in};
+pub use topic::{LaneMarks, Topic, default_topic_settings, is_built_in_topic};
 pub(crate) use topic::{decode_deleted_version, decode_topic_number, encode_deleted_version, encode_topic_number};
-pub use trigger::{History, Progress, Trigger};
+pub use trigger::{AttemptProgress, History, Trigger};
 pub(crate) use trigger::{
     decode_history, decode_links, decode_trigger, encode_history, encode_row_prefix, encode_trigger, trigger_id,
 };
@@ -132,7 +134,7 @@ mod tests {
             let _ = Topic::decode(crate::lane::TopicId(1), &bytes);
             let _ = decode_trigger(&bytes);
             let _ = (trigger_id(&bytes), decode_campaign(&bytes), campaign::Campaign::from_value(&bytes));
-            let _ = decode_fired(&bytes);
+            let _ = decode_fire_record(&bytes);
             let _ = decode_release(&bytes);
             let _ = decode_topic_number(&bytes);
             let _ = run_visible_until(&bytes);

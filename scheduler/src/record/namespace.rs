@@ -17,14 +17,14 @@ pub type Namespace = SetNamespace;
 
 impl Namespace {
     /// Returns the pause or resume that the row contains.
-    pub fn stamped_pause(&self) -> SetPause {
+    pub fn to_pause_command(&self) -> SetPause {
         let namespace = self.namespace.clone();
         let pause = self.pause.clone();
         SetPause { namespace, topic: String::new(), stamp: self.pause_stamp, pause }
     }
 
     /// Takes a pause or resume of this namespace, if it is newer. Returns whether it was.
-    pub fn update_pause(&mut self, command: &SetPause) -> bool {
+    pub fn apply_pause_if_newer(&mut self, command: &SetPause) -> bool {
         let is_newer = command.stamp > self.pause_stamp;
         if is_newer {
             self.pause = command.pause.clone();

@@ -2,7 +2,7 @@
 
 use crate::command::Token;
 use crate::lane::Generation;
-use crate::reply::{Fired, Outcome, Receipt};
+use crate::reply::{FiringEntry, Outcome, Receipt};
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
@@ -30,7 +30,7 @@ pub struct StoredReceipt {
     pub outcome: u32,
     /// Time of the entry that decided, in milliseconds.
     #[prost(uint64, tag = "7")]
-    pub decided: u64,
+    pub decided_ms: u64,
     /// The executor whose report was accepted.
     #[prost(string, tag = "8")]
     pub executor: String,
@@ -78,7 +78,7 @@ impl From<&Receipt> for StoredReceipt {
             fired_index: receipt.fired.map_or(0, |fired| fired.index),
             fired_time: receipt.fired.map_or(0, |fired| fired.time.as_millis()),
             outcome: outcome_number(receipt.outcome),
-            decided: receipt.decided.as_millis(),
+            decided_ms: receipt.decided_at.as_millis(),
             executor: receipt.executor.clone(),
             attempt: receipt.attempt,
             token: receipt.token,
@@ -93,9 +93,9 @@ impl StoredReceipt {
             generation: Generation::from_number(self.generation),
             due: Timestamp::from_millis(self.due),
             fired: (self.fired_index > 0)
-                .then_some(Fired { time: Timestamp::from_millis(self.fired_time), index: self.fired_index }),
+                .then_some(FiringEntry { time: Timestamp::from_millis(self.fired_time), index: self.fired_index }),
             outcome: outcome_from_number(self.outcome).ok_or_else(|| corrupt("receipt"))?,
-            decided: Timestamp::from_millis(self.decided),
+            decided_at: Timestamp::from_millis(self.decided_ms),
             executor: self.executor.clone(),
             attempt: self.attempt,
             token: self.token,

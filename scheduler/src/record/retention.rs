@@ -15,14 +15,14 @@ use super::{IdRecord, LaneMarks, Stage, corrupt};
 
 /// The `forgotten` marks of a store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Marks {
+pub struct RetentionMarks {
     forgotten: BTreeMap<LaneId, Position>,
 }
 
 /// Reads the marks. `flushed` must be a state that survives a crash (a checkpoint or a completed flush), never the live
 /// store.
-pub fn marks(flushed: &dyn Read) -> Result<Marks, StoreError> {
-    let mut marks = Marks::default();
+pub fn read_marks(flushed: &dyn Read) -> Result<RetentionMarks, StoreError> {
+    let mut marks = RetentionMarks::default();
     scan_table(flushed, keys::LANE, |key, value| {
         let lane = keys::lane_of(key).ok_or_else(|| corrupt("lane"))?;
         marks.forgotten.insert(lane, LaneMarks::decode(value)?.forgotten);
@@ -31,9 +31,9 @@ pub fn marks(flushed: &dyn Read) -> Result<Marks, StoreError> {
     Ok(marks)
 }
 
-impl Marks {
+impl RetentionMarks {
     /// Returns whether this row may be dropped. Unreadable rows are kept.
-    pub fn drops(&self, key: &[u8], value: &[u8]) -> bool {
+    pub fn may_drop_row(&self, key: &[u8], value: &[u8]) -> bool {
         if key.first() != Some(&keys::ID) {
             return false;
         }
@@ -47,6 +47,6 @@ impl Marks {
 }
 
 /// Returns a compaction filter, which returns `true` to drop a row.
-pub fn filter(marks: Marks) -> impl Fn(&[u8], &[u8]) -> bool + Send + Sync {
-    move |key, value| marks.drops(key, value)
+pub fn compaction_filter(marks: RetentionMarks) -> impl Fn(&[u8], &[u8]) -> bool + Send + Sync {
+    move |key, value| marks.may_drop_row(key, value)
 }

@@ -8,7 +8,7 @@ use prost::encoding::{WireType, encode_key, encode_varint};
 
 use crate::command::Token;
 use crate::lane::Generation;
-use crate::reply::Fired;
+use crate::reply::FiringEntry;
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
@@ -20,7 +20,7 @@ pub struct Run {
     /// When they stop being visible.
     pub visible_until: Timestamp,
     /// Time of the entry that reported them.
-    pub decided: Timestamp,
+    pub decided_at: Timestamp,
     /// One group per entry that fired some of them. Only a rate-limited lane has more than one.
     pub groups: Vec<RunGroup>,
 }
@@ -67,7 +67,7 @@ impl Run {
         let mut value = Vec::with_capacity(64);
         value.push(FORMAT);
         value.extend_from_slice(&self.visible_until.as_millis().to_be_bytes());
-        value.extend_from_slice(&self.decided.as_millis().to_be_bytes());
+        value.extend_from_slice(&self.decided_at.as_millis().to_be_bytes());
         for group in &self.groups {
             let length = group.encoded_len();
             value.reserve(1 + prost::length_delimiter_len(length) + length);
@@ -81,12 +81,12 @@ impl Run {
     pub fn decode(value: &[u8]) -> Result<Self, StoreError> {
         let mut fields = FieldReader::new("run", value)?;
         let visible_until = Timestamp::from_millis(fields.u64()?);
-        let decided = Timestamp::from_millis(fields.u64()?);
+        let decided_at = Timestamp::from_millis(fields.u64()?);
         let groups = EncodedGroups::decode(fields.rest).map_err(|_| corrupt("run"))?.groups;
         if !groups.iter().all(RunGroup::has_matching_lengths) {
             return Err(corrupt("run"));
         }
-        Ok(Run { visible_until, decided, groups })
+        Ok(Run { visible_until, decided_at, groups })
     }
 
     /// Returns the places of all items.
@@ -95,7 +95,7 @@ impl Run {
     }
 
     /// Returns the group that has this place, and the item's index in it.
-    pub fn find(&self, place: u16) -> Option<(&RunGroup, usize)> {
+    pub fn find_item(&self, place: u16) -> Option<(&RunGroup, usize)> {
         self.groups.iter().find_map(|group| {
             let item = group.places.iter().position(|&item| item == u32::from(place))?;
             Some((group, item))
@@ -111,8 +111,8 @@ impl RunGroup {
     }
 
     /// Returns the entry that fired them.
-    pub fn fired(&self) -> Fired {
-        Fired { time: Timestamp::from_millis(self.fired_time), index: self.fired_index }
+    pub fn fired(&self) -> FiringEntry {
+        FiringEntry { time: Timestamp::from_millis(self.fired_time), index: self.fired_index }
     }
 
     /// Returns the executor of the item at this index, or an empty string if the row has none.
@@ -136,7 +136,7 @@ impl RunGroup {
 
     /// Adds an item. `counter` is from its token, and `counter_before` from that of the previous item, or 0.
     pub fn push(&mut self, generation: Generation, id: &str, executor: &str, counter: u64, counter_before: u64) {
-        self.places.push(generation.place().into());
+        self.places.push(generation.place_in_entry().into());
         self.ids.push(id.to_owned());
         match (self.executors.last(), self.executor_counts.last_mut()) {
             (Some(last), Some(count)) if last == executor => *count += 1,

@@ -1,8 +1,8 @@
 //! Topics and the marks of their lanes.
 
 use crate::command::{RetryPolicy, Share, TopicSettings};
+use crate::injected_bugs;
 use crate::lane::{Class, LaneId, Position, TopicId};
-use crate::planted;
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
@@ -29,9 +29,9 @@ pub struct Topic {
     pub namespace_paused: bool,
     /// This partition's share of the limits. Absent unless the topic has had a limit at feature level 3.
     pub share: Option<Box<Share>>,
-    pub former_leases: LeaseDurationHistory,
+    pub former_lease_durations: LeaseDurationHistory,
     /// Indexed by class.
-    pub lanes: [LaneMarks; Class::COUNT],
+    pub lane_marks: [LaneMarks; Class::COUNT],
 }
 
 /// The marks of a lane. [`crate::lane`] has a picture.
@@ -64,11 +64,11 @@ struct TopicRow {
     #[prost(bool, tag = "8")]
     deleted: bool,
     #[prost(message, repeated, tag = "9")]
-    former_leases: Vec<FormerLeaseDuration>,
+    former_lease_durations: Vec<FormerLeaseDuration>,
 }
 
 /// The topics outside `bosingak.*` that the server schedules into.
-const BUILT_IN: [&str; 12] = [
+const BUILT_IN_TOPICS: [&str; 12] = [
     ALERT_TOPIC,
     "gift.find",
     "gift.send",
@@ -84,12 +84,12 @@ const BUILT_IN: [&str; 12] = [
 ];
 
 /// Returns whether the server needs this topic itself. The limits on topics do not apply to it.
-pub fn is_built_in(topic: &str) -> bool {
-    topic.starts_with("bosingak.") || BUILT_IN.contains(&topic)
+pub fn is_built_in_topic(topic: &str) -> bool {
+    topic.starts_with("bosingak.") || BUILT_IN_TOPICS.contains(&topic)
 }
 
 /// Returns the settings of a topic that has not been configured.
-pub fn default_settings() -> TopicSettings {
+pub fn default_topic_settings() -> TopicSettings {
     TopicSettings {
         paused: false,
         lease_ms: 30_000,
@@ -101,12 +101,12 @@ pub fn default_settings() -> TopicSettings {
             jitter_percent_plus_one: 21,
         }),
         rate_milli_per_second: 0,
-        concurrency_max: 0,
+        concurrency_per_partition: 0,
         retention_ms: 7 * 86_400_000,
         rate_per_second_total: 0,
         concurrency_total: 0,
         pause: None,
-        target_ms: 0,
+        lateness_target_ms: 0,
         max_run_ms: 0,
         pause_stamp: 0,
     }
@@ -115,7 +115,7 @@ pub fn default_settings() -> TopicSettings {
 impl Topic {
     /// Returns whether it was ever configured, paused or resumed, and is not deleted. It is then kept even if it is
     /// empty.
-    pub fn has_settings(&self) -> bool {
+    pub fn has_explicit_settings(&self) -> bool {
         !self.deleted && (self.version > 0 || self.settings.pause_stamp > 0)
     }
 
@@ -125,7 +125,7 @@ impl Topic {
     }
 
     /// Returns whether its triggers fire only when released, because it is paused or rate-limited.
-    pub fn is_held(&self) -> bool {
+    pub fn is_held_back(&self) -> bool {
         self.is_paused() || self.settings.rate_milli_per_second > 0
     }
 
@@ -145,7 +145,7 @@ impl Topic {
             deleted: self.deleted,
             namespace_paused: self.namespace_paused,
             share: self.share.clone(),
-            former_leases: self.former_leases.0.clone(),
+            former_lease_durations: self.former_lease_durations.0.clone(),
         };
         encode_message(&row)
     }
@@ -163,8 +163,8 @@ impl Topic {
             deleted: row.deleted,
             namespace_paused: row.namespace_paused,
             share: row.share,
-            former_leases: LeaseDurationHistory(row.former_leases),
-            lanes: Default::default(),
+            former_lease_durations: LeaseDurationHistory(row.former_lease_durations),
+            lane_marks: Default::default(),
         })
     }
 
@@ -176,12 +176,13 @@ impl Topic {
 impl LaneMarks {
     /// Returns whether a row at this position has fired at this watermark.
     pub fn has_fired(&self, position: Position, watermark: Timestamp) -> bool {
-        position.due <= planted::due_by(watermark) && self.released.is_none_or(|released| position <= released)
+        position.due <= injected_bugs::maybe_lag_watermark(watermark)
+            && self.released.is_none_or(|released| position <= released)
     }
 
     /// Returns the last position that can have fired at this watermark.
     pub fn fired_up_to(&self, watermark: Timestamp) -> Position {
-        let due = Position::end_of(planted::due_by(watermark));
+        let due = Position::end_of(injected_bugs::maybe_lag_watermark(watermark));
         self.released.map_or(due, |released| released.min(due))
     }
 

@@ -32,27 +32,27 @@ pub struct Trigger {
     pub skip_when_later_ms: u64,
     /// The local time of this generation, if it had one.
     #[prost(message, optional, tag = "6")]
-    pub local: Option<LocalTime>,
+    pub local_time: Option<LocalTime>,
     /// The requested due time in milliseconds plus one, if it was before the watermark. Otherwise 0.
     #[prost(uint64, tag = "7")]
     pub requested_due_plus_one: u64,
     /// Replicated time of the first Schedule, in milliseconds.
     #[prost(uint64, tag = "8")]
-    pub created: u64,
+    pub created_ms: u64,
     /// Replicated time of the command that created this generation, in milliseconds, plus one. 0 if that was the first
     /// Schedule.
     #[prost(uint64, tag = "9")]
-    pub moved_plus_one: u64,
+    pub changed_at_plus_one: u64,
     /// Set in the retry and dead lanes, where the key no longer has the original class and due time.
     #[prost(message, optional, tag = "10")]
-    pub progress: Option<Progress>,
+    pub progress: Option<AttemptProgress>,
     /// W3C trace context of the call that gave it its content, or empty. Since feature level 2.
     #[prost(string, tag = "11")]
     pub traceparent: String,
     /// The generation for the idempotency key, or 0 for the current one. A requeue sets it, so that the key stays the
     /// same. Since feature level 3.
     #[prost(uint64, tag = "12")]
-    pub key_generation: u64,
+    pub idempotency_generation: u64,
     /// Set if it has links, or if a trigger has depended on it. Since feature level 4.
     #[prost(message, optional, boxed, tag = "13")]
     pub links: Option<Box<TriggerLinks>>,
@@ -92,7 +92,7 @@ pub struct History {
 impl Trigger {
     /// Returns the name of the campaign that counts it.
     pub fn campaign(&self) -> Option<&str> {
-        if self.in_campaign { campaign::named_by(&self.labels) } else { None }
+        if self.in_campaign { campaign::name_from_labels(&self.labels) } else { None }
     }
 
     /// Returns the due time of its request, if that is earlier than `due`, the due time of its first attempt.
@@ -106,19 +106,23 @@ impl Trigger {
         let mut key = String::with_capacity(namespace.len() + id.len() + 22);
         key.extend([namespace, "/", id, "/"]);
         // Writing to a string cannot fail.
-        let _ = write!(key, "{}", if self.key_generation == 0 { generation.number() } else { self.key_generation });
+        let _ = write!(
+            key,
+            "{}",
+            if self.idempotency_generation == 0 { generation.number() } else { self.idempotency_generation }
+        );
         key
     }
 }
 
 /// The history of a generation's attempts.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Progress {
+pub struct AttemptProgress {
     #[prost(uint32, tag = "1")]
-    pub class: u32,
+    pub first_attempt_class_number: u32,
     /// Due time of the first attempt, in milliseconds.
     #[prost(uint64, tag = "2")]
-    pub due: u64,
+    pub first_due_ms: u64,
     /// Time of the entry that fired it, in milliseconds.
     #[prost(uint64, tag = "3")]
     pub fired_time: u64,
@@ -126,7 +130,7 @@ pub struct Progress {
     #[prost(uint64, tag = "4")]
     pub fired_index: u64,
     #[prost(uint32, tag = "5")]
-    pub attempt: u32,
+    pub failed_attempts: u32,
     /// The error of the last failed attempt.
     #[prost(string, tag = "6")]
     pub error: String,
@@ -138,7 +142,7 @@ pub struct Progress {
     pub token: Option<Token>,
     /// Time of the entry that recorded the failure, in milliseconds.
     #[prost(uint64, tag = "9")]
-    pub decided: u64,
+    pub decided_ms: u64,
     /// Index of that entry.
     #[prost(uint64, tag = "10")]
     pub log_index: u64,

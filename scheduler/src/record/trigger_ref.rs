@@ -8,7 +8,7 @@ use prost::encoding::{WireType, decode_key, decode_varint};
 use crate::command::RetryPolicy;
 use crate::store::StoreError;
 
-use super::{Progress, campaign, corrupt, trigger_id};
+use super::{AttemptProgress, campaign, corrupt, trigger_id};
 
 /// The fields of an encoded [`Trigger`](super::Trigger) that the dispatcher needs. They have the same meanings.
 #[derive(Debug, Default)]
@@ -16,7 +16,7 @@ pub(crate) struct TriggerRef<'a> {
     pub shard_key: &'a str,
     pub retry: Option<RetryPolicy>,
     pub skip_when_later_ms: u64,
-    pub progress: Option<Box<Progress>>,
+    pub progress: Option<Box<AttemptProgress>>,
     pub has_links: bool,
     pub has_concurrency_key: bool,
     pub blocked_ms: u64,
@@ -32,7 +32,9 @@ impl<'a> TriggerRef<'a> {
                 (3, FieldValue::Bytes(label)) => check_label(label)?,
                 (4, FieldValue::Bytes(bytes)) => trigger.retry = Some(RetryPolicy::decode(bytes).ok()?),
                 (5, FieldValue::Number(number)) => trigger.skip_when_later_ms = number,
-                (10, FieldValue::Bytes(bytes)) => trigger.progress = Some(Box::new(Progress::decode(bytes).ok()?)),
+                (10, FieldValue::Bytes(bytes)) => {
+                    trigger.progress = Some(Box::new(AttemptProgress::decode(bytes).ok()?))
+                }
                 (11, FieldValue::Bytes(bytes)) => _ = std::str::from_utf8(bytes).ok()?,
                 (13, FieldValue::Bytes(mut links)) => {
                     trigger.has_links = true;
@@ -114,13 +116,13 @@ mod tests {
             labels: vec![Label { key: "a".into(), value: String::new() }, Label { key: "b".into(), value: "c".into() }],
             retry: Some(RetryPolicy::default()),
             skip_when_later_ms: 5,
-            local: Some(LocalTime::default()),
+            local_time: Some(LocalTime::default()),
             requested_due_plus_one: 7,
-            created: 8,
-            moved_plus_one: 9,
-            progress: Some(Progress { attempt: 2, error: "no".into(), ..Progress::default() }),
+            created_ms: 8,
+            changed_at_plus_one: 9,
+            progress: Some(AttemptProgress { failed_attempts: 2, error: "no".into(), ..AttemptProgress::default() }),
             traceparent: "00-ab".into(),
-            key_generation: 12,
+            idempotency_generation: 12,
             links: Some(Box::default()),
             blocked_ms: 14,
             in_campaign: true,
@@ -155,7 +157,7 @@ mod tests {
         /// Fails if damage reaches an executor, whose stream would break on every delivery of the row.
         #[test]
         fn a_damaged_row_is_rejected_or_read_as_prost_reads_it(at: prop::sample::Index, byte: u8) {
-            let trigger = Trigger { retry: None, local: None, payload: vec![7; 3].into(), ..full() };
+            let trigger = Trigger { retry: None, local_time: None, payload: vec![7; 3].into(), ..full() };
             let mut row = trigger.encode_to_vec();
             *at.get_mut(&mut row) = byte;
             if let Some(found) = TriggerRef::parse(&row) {

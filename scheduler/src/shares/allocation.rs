@@ -17,25 +17,25 @@ pub(super) struct Claim {
     /// Since when it has wanted a share while owning none.
     pub starved_since: Option<Uptime>,
     /// Whether it must give way to a starved partition.
-    pub is_turn_over: bool,
+    pub must_yield: bool,
     /// Whether its grant must stay as it is, because its last assignment is not confirmed.
-    pub is_fixed: bool,
+    pub is_grant_frozen: bool,
 }
 
 /// Returns the new grant of each partition. Increases use only the amount that no partition owns.
 ///
 /// The units rotate among the partitions if the limit is too small to give one to each that wants it, or if a partition
 /// `has_starved_too_long`.
-pub(super) fn divide(total: u32, claims: &[Claim], is_overdue: bool) -> Vec<u32> {
+pub(super) fn divide(total: u32, claims: &[Claim], has_starved_too_long: bool) -> Vec<u32> {
     let mut targets = fair_shares(total, claims);
     distribute_spare(total, claims, &mut targets);
     let mut free = remaining(total, claims.iter().map(|claim| claim.owned));
     let starved_count = claims.iter().filter(|claim| claim.starved_since.is_some()).count();
     let is_scarce = claims.iter().filter(|claim| claim.wanted > 0).count() > total as usize;
-    if starved_count > free as usize && (is_scarce || is_overdue) {
+    if starved_count > free as usize && (is_scarce || has_starved_too_long) {
         // It is unknown whose work will end first, so every holder that must yield gives up one unit.
         for (target, claim) in targets.iter_mut().zip(claims) {
-            if claim.owned > 0 && claim.is_turn_over {
+            if claim.owned > 0 && claim.must_yield {
                 *target = (*target).min(claim.owned - 1);
             }
         }
@@ -44,9 +44,11 @@ pub(super) fn divide(total: u32, claims: &[Claim], is_overdue: bool) -> Vec<u32>
     let is_exceeded = claims.iter().map(|claim| u64::from(claim.owned)).sum::<u64>() > u64::from(total);
     let mut grants: Vec<u32> = claims.iter().map(|claim| claim.granted).collect();
     // Starved partitions get the free amount first, then those that want more, the smallest grants first.
-    for index in indexes_by(claims, |_, claim| (waiting_order(claim), claim.wanted <= claim.granted, claim.granted)) {
+    for index in indexes_sorted_by(claims, |_, claim| {
+        (longest_starved_first(claim), claim.wanted <= claim.granted, claim.granted)
+    }) {
         let claim = &claims[index];
-        if !claim.is_fixed {
+        if !claim.is_grant_frozen {
             grants[index] = targets[index].min(if is_exceeded { claim.granted } else { claim.owned + free });
             free -= grants[index].saturating_sub(claim.owned);
         }
@@ -70,7 +72,7 @@ fn fair_shares(total: u32, claims: &[Claim]) -> Vec<u32> {
     }
     let mut shares: Vec<u32> = shares_at(level).collect();
     // The remainder stays where it is, or else goes to the partitions that have waited longest.
-    let order = indexes_by(claims, |_, claim| (claim.granted <= level, waiting_order(claim)));
+    let order = indexes_sorted_by(claims, |_, claim| (claim.granted <= level, longest_starved_first(claim)));
     let remainder = remaining(total, shares_at(level)) as usize;
     for index in order.into_iter().filter(|&index| claims[index].wanted > level).take(remainder) {
         shares[index] += 1;
@@ -91,19 +93,19 @@ fn distribute_spare(total: u32, claims: &[Claim], targets: &mut [u32]) {
         }
     }
     // The others keep their surplus, except those with the largest.
-    for index in indexes_by(claims, |index, claim| claim.granted.saturating_sub(targets[index])) {
+    for index in indexes_sorted_by(claims, |index, claim| claim.granted.saturating_sub(targets[index])) {
         let kept_surplus = claims[index].granted.saturating_sub(targets[index]).min(spare);
         targets[index] += kept_surplus;
         spare -= kept_surplus;
     }
     // Whatever is still left is spread evenly, the smallest targets first.
-    let order = indexes_by(claims, |index, claim| (targets[index], Reverse(claim.owned)));
+    let order = indexes_sorted_by(claims, |index, claim| (targets[index], Reverse(claim.owned)));
     for (rank, index) in (0..).zip(order) {
         targets[index] += spare / count + u32::from(rank < spare % count);
     }
 }
 
-fn waiting_order(claim: &Claim) -> Uptime {
+fn longest_starved_first(claim: &Claim) -> Uptime {
     claim.starved_since.unwrap_or(Uptime::MAX)
 }
 
@@ -111,7 +113,7 @@ fn remaining(total: u32, parts: impl Iterator<Item = u32>) -> u32 {
     parts.fold(total, u32::saturating_sub)
 }
 
-fn indexes_by<K: Ord>(claims: &[Claim], key: impl Fn(usize, &Claim) -> K) -> Vec<usize> {
+fn indexes_sorted_by<K: Ord>(claims: &[Claim], key: impl Fn(usize, &Claim) -> K) -> Vec<usize> {
     let mut indexes: Vec<usize> = (0..claims.len()).collect();
     indexes.sort_by_key(|&index| key(index, &claims[index]));
     indexes
@@ -152,7 +154,7 @@ mod tests {
     fn a_scarce_limit_goes_to_the_longest_wait_after_the_holders_turn() {
         let mut held = claims([(1, 1, 1), (0, 0, 1), (0, 0, 1)]);
         assert_eq!(divide(1, &held, false), [1, 0, 0]);
-        held[0].is_turn_over = true;
+        held[0].must_yield = true;
         assert_eq!(divide(1, &held, false), [0, 0, 0]);
         assert_eq!(divide(1, &claims([(0, 0, 1); 3]), false), [0, 0, 1]);
     }
@@ -160,7 +162,7 @@ mod tests {
     #[test]
     fn an_overdue_partition_does_not_depend_on_one_lender() {
         let mut held = claims([(1, 2, 3), (1, 1, 3), (0, 0, 3)]);
-        held.iter_mut().for_each(|claim| claim.is_turn_over = true);
+        held.iter_mut().for_each(|claim| claim.must_yield = true);
         assert_eq!(divide(3, &held, false), [1, 1, 0]);
         assert_eq!(divide(3, &held, true), [1, 0, 0]);
     }

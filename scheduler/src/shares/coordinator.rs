@@ -20,13 +20,13 @@ use super::{Assignment, Grants, Report, ShareState, Usage};
 
 /// How long a partition that delivers keeps a share for which others wait. It is much longer than a move of the share,
 /// which takes a few commits.
-const TURN_LENGTH: Delay = Delay::from_millis(100);
+const YIELD_AFTER: Delay = Delay::from_millis(100);
 /// How long a partition that does not deliver keeps such a share. A partition that has been starved for this long also
 /// makes all holders take turns.
-const WAIT_MAX: Delay = Delay::from_secs(1);
+const STARVATION_MAX: Delay = Delay::from_secs(1);
 
 /// The indexes of the two limits in arrays. Every parameter named `limit` is one of them.
-const SLOTS: usize = 0;
+const CONCURRENCY: usize = 0;
 const RATE: usize = 1;
 
 /// The coordinator of one term of partition 0. See the [module documentation](super).
@@ -35,8 +35,8 @@ const RATE: usize = 1;
 /// those that stay [`unconfirmed`](Self::unconfirmed).
 #[derive(Debug)]
 pub struct Coordinator {
-    last_id: AssignmentId,
-    partitions: u32,
+    last_assignment_id: AssignmentId,
+    partition_count: u32,
     /// By namespace and name.
     topics: BTreeMap<(String, String), TopicDivision>,
 }
@@ -44,7 +44,7 @@ pub struct Coordinator {
 /// The division of the limits in one version of a topic's settings.
 #[derive(Debug)]
 struct TopicDivision {
-    version: u64,
+    settings_version: u64,
     /// By partition.
     partitions: Vec<PartitionView>,
     /// An assignment without grants, which invalidates those of earlier coordinators. All partitions must commit it
@@ -62,36 +62,36 @@ struct PartitionView {
     state: Option<ShareState>,
     /// Its latest assignment, until a report confirms it. A fence has no grants.
     unconfirmed: Option<(AssignmentId, Option<Grants>)>,
-    turn_began: Uptime,
+    share_received_at: Uptime,
     /// For each limit, since when it has wanted a share while owning none.
     starved_since: [Option<Uptime>; 2],
 }
 
 impl Coordinator {
     /// Creates the coordinator for a term of partition 0. A term must have only one.
-    pub fn new(term: u64, partitions: u32) -> Self {
-        Coordinator { last_id: AssignmentId { term, sequence: 0 }, partitions, topics: BTreeMap::new() }
+    pub fn new(term: u64, partition_count: u32) -> Self {
+        Coordinator { last_assignment_id: AssignmentId { term, sequence: 0 }, partition_count, topics: BTreeMap::new() }
     }
 
     pub fn term(&self) -> u64 {
-        self.last_id.term
+        self.last_assignment_id.term
     }
 
     /// Records a report, unless a later one is known.
-    pub fn receive(&mut self, now: Uptime, report: Report) {
+    pub fn receive_report(&mut self, now: Uptime, report: Report) {
         let Report { namespace, topic, partition, term, sequence, state } = report;
-        let partitions = self.partitions as usize;
+        let partition_count = self.partition_count as usize;
         let new_division = || TopicDivision {
-            version: state.version,
-            partitions: vec![PartitionView::default(); partitions],
+            settings_version: state.settings_version,
+            partitions: vec![PartitionView::default(); partition_count],
             fence: None,
             plan_at: None,
         };
         let division = self.topics.entry((namespace, topic)).or_insert_with(new_division);
-        if state.version > division.version {
+        if state.settings_version > division.settings_version {
             *division = new_division();
         }
-        if state.version == division.version
+        if state.settings_version == division.settings_version
             && let Some(view) = division.partitions.get_mut(partition as usize)
             && (term, sequence) > view.last_report
         {
@@ -104,12 +104,12 @@ impl Coordinator {
     /// Returns the new assignments. Call it after reports, and at [`next_wake`](Self::next_wake).
     pub fn plan(&mut self, now: Uptime) -> Vec<Assignment> {
         let mut assignments = Vec::new();
-        for (name, division) in &mut self.topics {
+        for (namespace_and_topic, division) in &mut self.topics {
             if division.plan_at.take_if(|plan_at| *plan_at <= now).is_some() {
-                let id = AssignmentId { sequence: self.last_id.sequence + 1, ..self.last_id };
-                self.last_id = id;
+                let id = AssignmentId { sequence: self.last_assignment_id.sequence + 1, ..self.last_assignment_id };
+                self.last_assignment_id = id;
                 division.plan(now, id);
-                assignments.extend(division.unconfirmed(name).filter(|assignment| assignment.id == id));
+                assignments.extend(division.unconfirmed(namespace_and_topic).filter(|assignment| assignment.id == id));
             }
         }
         assignments
@@ -133,16 +133,16 @@ impl TopicDivision {
             return;
         };
         let Some(fence) = self.fence else {
-            if [SLOTS, RATE].into_iter().any(|limit| needs_assignments(&states, limit)) {
+            if [CONCURRENCY, RATE].into_iter().any(|limit| needs_assignments(&states, limit)) {
                 self.fence = Some(id);
                 self.partitions.iter_mut().for_each(|view| view.unconfirmed = Some((id, None)));
             }
             return;
         };
-        if states.iter().any(|state| state.assignment < fence) {
+        if states.iter().any(|state| state.committed_assignment < fence) {
             return;
         }
-        let [slots, rate] = [SLOTS, RATE].map(|limit| self.divide_limit(now, &states, limit));
+        let [slots, rate] = [CONCURRENCY, RATE].map(|limit| self.divide_limit(now, &states, limit));
         for (index, (view, state)) in self.partitions.iter_mut().zip(&states).enumerate() {
             let grants = Grants { slots: slots[index], rate: rate[index] };
             let current = Grants { slots: state.slots.part.granted, rate: state.rate.part.granted };
@@ -152,10 +152,11 @@ impl TopicDivision {
         }
         let starvation_starts = || self.partitions.iter().flat_map(|view| view.starved_since).flatten();
         if starvation_starts().next().is_some() {
-            let turns = self.partitions.iter().zip(&states).filter(|(_, state)| owns_any(state));
-            let turns = turns.flat_map(|(view, _)| [TURN_LENGTH, WAIT_MAX].map(|delay| view.turn_began.after(delay)));
-            let overdue_at = starvation_starts().min().map(|since| since.after(WAIT_MAX));
-            self.plan_at = turns.chain(overdue_at).filter(|time| *time > now).min();
+            let holders = self.partitions.iter().zip(&states).filter(|(_, state)| owns_any(state));
+            let yield_times = holders
+                .flat_map(|(view, _)| [YIELD_AFTER, STARVATION_MAX].map(|delay| view.share_received_at.after(delay)));
+            let overdue_at = starvation_starts().min().map(|since| since.after(STARVATION_MAX));
+            self.plan_at = yield_times.chain(overdue_at).filter(|time| *time > now).min();
         }
     }
 
@@ -165,8 +166,9 @@ impl TopicDivision {
         // An unused share moves only to a partition that has an executor. Otherwise it would circulate forever.
         let is_awaited = partitions().any(|(view, state)| view.starved_since[limit].is_some() && state.has_executor);
         let claims: Vec<Claim> = partitions().map(|(view, state)| view.claim(now, state, limit, is_awaited)).collect();
-        let is_overdue = claims.iter().filter_map(|claim| claim.starved_since).any(|time| now.since(time) >= WAIT_MAX);
-        divide(total(states, limit), &claims, is_overdue)
+        let has_starved_too_long =
+            claims.iter().filter_map(|claim| claim.starved_since).any(|time| now.since(time) >= STARVATION_MAX);
+        divide(total(states, limit), &claims, has_starved_too_long)
     }
 
     fn unconfirmed(&self, (namespace, topic): &(String, String)) -> impl Iterator<Item = Assignment> {
@@ -176,7 +178,7 @@ impl TopicDivision {
                 namespace: namespace.clone(),
                 topic: topic.clone(),
                 partition,
-                version: self.version,
+                settings_version: self.settings_version,
                 id,
                 grants,
             })
@@ -191,31 +193,31 @@ impl PartitionView {
         let assigned = self.unconfirmed.and_then(|(_, grants)| grants);
         let granted = assigned.map_or(part.granted, |grants| [grants.slots, grants.rate][limit]);
         // Owned is what no other partition may use. That includes an increase that is not confirmed yet.
-        let owned = part.owned.max(granted);
-        let held_for = now.since(self.turn_began);
+        let owned = part.reserved.max(granted);
+        let held_for = now.since(self.share_received_at);
         // A partition keeps its slots while it waits for the rate. Otherwise it might never have both at once.
         let could_deliver = limit == RATE || self.starved_since[RATE].is_none();
-        let is_unused = is_awaited && could_deliver && held_for >= WAIT_MAX;
+        let is_unused = is_awaited && could_deliver && held_for >= STARVATION_MAX;
         Claim {
             granted,
             owned,
             wanted,
             starved_since: self.starved_since[limit].filter(|_| owned == 0),
-            is_turn_over: self.unconfirmed.is_none() && (is_unused || (state.has_delivered && held_for >= TURN_LENGTH)),
-            is_fixed: self.unconfirmed.is_some(),
+            must_yield: self.unconfirmed.is_none() && (is_unused || (state.has_delivered && held_for >= YIELD_AFTER)),
+            is_grant_frozen: self.unconfirmed.is_some(),
         }
     }
 
     fn update(&mut self, now: Uptime, state: ShareState) {
-        for limit in [SLOTS, RATE] {
+        for limit in [CONCURRENCY, RATE] {
             let Usage { part, wanted, .. } = usage(&state, limit);
             if part.granted > 0 && self.state.is_none_or(|old_state| usage(&old_state, limit).part.granted == 0) {
-                self.turn_began = now;
+                self.share_received_at = now;
             }
             let since = &mut self.starved_since[limit];
-            *since = (wanted > 0 && part.owned == 0).then_some(since.unwrap_or(now));
+            *since = (wanted > 0 && part.reserved == 0).then_some(since.unwrap_or(now));
         }
-        self.unconfirmed.take_if(|(id, _)| *id <= state.assignment);
+        self.unconfirmed.take_if(|(id, _)| *id <= state.committed_assignment);
         self.state = Some(state);
     }
 }
@@ -229,7 +231,7 @@ fn total(states: &[ShareState], limit: usize) -> u32 {
 }
 
 fn owns_any(state: &ShareState) -> bool {
-    state.slots.part.owned > 0 || state.rate.part.owned > 0
+    state.slots.part.reserved > 0 || state.rate.part.reserved > 0
 }
 
 /// Returns whether a part of the limit is not granted, or a partition wants more than it has.

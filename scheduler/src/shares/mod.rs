@@ -37,7 +37,7 @@ mod coordinator;
 
 pub use coordinator::Coordinator;
 
-use crate::command::{AssignmentId, Part};
+use crate::command::{AssignmentId, LimitPart};
 
 /// Returns the number of units into which a rate limit is divided, so that partitions can share it.
 ///
@@ -70,10 +70,10 @@ pub struct Report {
 pub struct ShareState {
     /// The version of the topic's settings.
     #[prost(uint64, tag = "1")]
-    pub version: u64,
+    pub settings_version: u64,
     /// The latest assignment that the partition has committed.
     #[prost(message, required, tag = "2")]
-    pub assignment: AssignmentId,
+    pub committed_assignment: AssignmentId,
     #[prost(message, required, tag = "3")]
     pub slots: Usage,
     #[prost(message, required, tag = "4")]
@@ -93,7 +93,7 @@ pub struct Usage {
     #[prost(uint32, tag = "1")]
     pub total: u32,
     #[prost(message, required, tag = "2")]
-    pub part: Part,
+    pub part: LimitPart,
     /// The amount that is in use, and that waiting work could use.
     #[prost(uint32, tag = "3")]
     pub wanted: u32,
@@ -110,7 +110,7 @@ pub struct Assignment {
     pub partition: u32,
     /// The version of the settings whose limits it divides.
     #[prost(uint64, tag = "4")]
-    pub version: u64,
+    pub settings_version: u64,
     #[prost(message, required, tag = "5")]
     pub id: AssignmentId,
     /// Absent in a fence, which keeps the grants as they are and only invalidates all earlier assignments.

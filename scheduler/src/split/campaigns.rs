@@ -27,8 +27,8 @@ pub(super) struct CampaignDivider(BTreeMap<Vec<u8>, BTreeMap<usize, CampaignPart
 
 impl CampaignDivider {
     /// Adds a trigger to a child's part if `delta` is 1, or removes it if `delta` is -1.
-    pub fn count(&mut self, key: Vec<u8>, child: usize, is_dead: bool, due: Timestamp, delta: i64) {
-        let part = self.0.entry(key).or_default().entry(child).or_default();
+    pub fn count_trigger(&mut self, campaign_key: Vec<u8>, child: usize, is_dead: bool, due: Timestamp, delta: i64) {
+        let part = self.0.entry(campaign_key).or_default().entry(child).or_default();
         let count = if is_dead { &mut part.dead } else { &mut part.waiting };
         *count = count.saturating_add_signed(delta);
         part.last_due = part.last_due.max(due);
@@ -36,7 +36,7 @@ impl CampaignDivider {
 
     /// Writes the rows. Call it after all triggers are counted.
     pub fn divide(&mut self, split: &mut Split<'_>) -> Result<(), StoreError> {
-        split.each_row(keys::CAMPAIGN, |split, key, value| {
+        split.for_each_row(keys::CAMPAIGN, |split, key, value| {
             let parent_counts = Campaign::from_value(value)?;
             let mut parts = self.0.remove(key).unwrap_or_default();
             parts.retain(|_, part| part.waiting + part.dead > 0);
@@ -47,7 +47,7 @@ impl CampaignDivider {
                 let ended_counts = if child == last_child {
                     parent_counts
                 } else {
-                    Campaign { created: parent_counts.created, ..Campaign::default() }
+                    Campaign { created_ms: parent_counts.created_ms, ..Campaign::default() }
                 };
                 split.put(child, key, &Campaign { waiting, dead, ..ended_counts }.to_value())
             })

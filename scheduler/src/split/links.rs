@@ -7,35 +7,35 @@ use prost::Message;
 
 use crate::keys;
 use crate::read;
-use crate::record::links::{self, ConcurrencyKey, FollowUp, FollowUpMoves, Parent, Queued};
+use crate::record::links::{self, ConcurrencyKey, FollowUp, FollowUpMoves, Parent, QueuedTrigger};
 use crate::record::{Meta, corrupt};
 use crate::store::StoreError;
 
-use super::{Owner, Split};
+use super::{RowOwner, Split};
 
 impl Split<'_> {
-    pub(super) fn divide_parents(&mut self) -> Result<(), StoreError> {
+    pub(super) fn divide_parent_triggers(&mut self) -> Result<(), StoreError> {
         self.divide_by_id(keys::CHILDREN, |row: Parent| (row.namespace, row.id))
     }
 
-    pub(super) fn divide_keys(&mut self) -> Result<(), StoreError> {
-        self.divide_by_id(keys::KEY, |row: ConcurrencyKey| (row.namespace, row.name))
+    pub(super) fn divide_concurrency_keys(&mut self) -> Result<(), StoreError> {
+        self.divide_by_id(keys::CONCURRENCY_KEY, |row: ConcurrencyKey| (row.namespace, row.name))
     }
 
-    pub(super) fn divide_queues(&mut self) -> Result<(), StoreError> {
-        self.divide_by_id(keys::KEY_QUEUE, |row: Queued| (row.namespace, row.member.id))
+    pub(super) fn divide_concurrency_queues(&mut self) -> Result<(), StoreError> {
+        self.divide_by_id(keys::CONCURRENCY_QUEUE, |row: QueuedTrigger| (row.namespace, row.member.id))
     }
 
     /// Numbers the follow-ups of each child from 0, in their order, and corrects its copy of the metadata.
     pub(super) fn divide_follow_ups(&mut self) -> Result<(), StoreError> {
         let mut follow_up_counts = vec![0; self.children.count()];
-        self.each_row(keys::FOLLOW_UP, |split, _, value| {
+        self.for_each_row(keys::FOLLOW_UP, |split, _, value| {
             let FollowUp { namespace, moves } = links::decode(value)?;
             let id = match moves.ok_or_else(|| corrupt("follow-up"))? {
-                FollowUpMoves::Dependents(ending) => ending.dependency.id,
-                FollowUpMoves::Parent(id) | FollowUpMoves::Key(id) => id,
+                FollowUpMoves::PassResultToDependents(ending) => ending.dependency.id,
+                FollowUpMoves::FinalizeChildCounts(id) | FollowUpMoves::FillConcurrencySlots(id) => id,
             };
-            let child = split.child_of(Owner::Id { namespace: &namespace, id: &id })?;
+            let child = split.child_of(RowOwner::Id { namespace: &namespace, id: &id })?;
             follow_up_counts[child] += 1;
             split.put(child, &keys::follow_up(follow_up_counts[child] - 1), value)
         })?;
@@ -46,10 +46,14 @@ impl Split<'_> {
         Ok(())
     }
 
-    fn divide_by_id<T: Message + Default>(&mut self, tag: u8, id: fn(T) -> (String, String)) -> Result<(), StoreError> {
-        self.each_row(tag, |split, key, value| {
-            let (namespace, id) = id(links::decode(value)?);
-            split.put(split.child_of(Owner::Id { namespace: &namespace, id: &id })?, key, value)
+    fn divide_by_id<T: Message + Default>(
+        &mut self,
+        tag: u8,
+        namespace_and_id: fn(T) -> (String, String),
+    ) -> Result<(), StoreError> {
+        self.for_each_row(tag, |split, key, value| {
+            let (namespace, id) = namespace_and_id(links::decode(value)?);
+            split.put(split.child_of(RowOwner::Id { namespace: &namespace, id: &id })?, key, value)
         })
     }
 }

@@ -30,73 +30,75 @@ use crate::command::TopicSettings;
 use crate::keys;
 use crate::overlay::decode_counter;
 use crate::record::Topic;
-use crate::store::{Change, Read, StoreError, try_scan};
+use crate::store::{Read, StoreError, WriteRef, try_scan};
 
 use triggers::TriggerDivider;
 
 /// The child that has the parent's partition number.
 const FIRST_CHILD: usize = 0;
 /// The number of counters that are summed in memory before they are written.
-const SUMS_MAX: usize = 4_096;
+const PENDING_SUMS_MAX: usize = 4_096;
 
 /// The record or trigger that a row belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Owner<'a> {
+pub enum RowOwner<'a> {
     /// An id whose hash decides the slot.
     Id { namespace: &'a str, id: &'a str },
     /// The hash slot itself, for an id that has its slot encoded in it.
-    Slot(u16),
+    HashSlot(u16),
 }
 
 /// The partitions that replace a parent, numbered from 0. Child 0 has the parent's partition number.
-pub trait Children {
+pub trait ChildPartitions {
     /// Returns the number of children.
     fn count(&self) -> usize;
 
     /// Returns the child that serves this owner, or `None` if the parent did not serve it.
-    fn child_of(&self, owner: Owner<'_>) -> Option<usize>;
+    fn child_of(&self, owner: RowOwner<'_>) -> Option<usize>;
 
     /// Returns the settings of a topic, with this child's share of its limits.
-    fn share(&self, child: usize, settings: &TopicSettings) -> TopicSettings;
+    fn settings_for_child(&self, child: usize, settings: &TopicSettings) -> TopicSettings;
 
     /// Changes a row of a child.
-    fn write(&mut self, child: usize, change: Change<'_>) -> Result<(), StoreError>;
+    fn write(&mut self, child: usize, change: WriteRef<'_>) -> Result<(), StoreError>;
 }
 
 /// Divides all rows of `parent`. `divide_domain_table` divides the table of a business, given its tag, which is the
 /// first byte of its keys.
-pub fn partition(
+pub fn divide_partition(
     parent: &dyn Read,
-    children: &mut dyn Children,
-    domain_table: impl Fn(&mut Split<'_>, u8) -> Result<(), StoreError>,
+    children: &mut dyn ChildPartitions,
+    divide_domain_table: impl Fn(&mut Split<'_>, u8) -> Result<(), StoreError>,
 ) -> Result<(), StoreError> {
     let mut triggers = TriggerDivider::new(parent)?;
     let mut split = Split { parent, children, pending_sums: BTreeMap::new() };
-    for tag in keys::META..keys::DOMAIN_FIRST {
-        match rule(tag) {
-            Some(TableRule::Copied) => split.copy_to_all(tag)?,
-            Some(TableRule::Topics) => split.share_topics(triggers.topics())?,
+    for tag in keys::META..keys::FIRST_DOMAIN_TAG {
+        match rule_for_table(tag) {
+            Some(TableRule::CopiedToAll) => split.copy_to_all(tag)?,
+            Some(TableRule::Topics) => split.divide_topic_limits(triggers.topics())?,
             Some(TableRule::Triggers) => triggers.divide_rows(&mut split)?,
             Some(TableRule::Runs) => triggers.divide_runs(&mut split)?,
             Some(TableRule::History) => triggers.divide_history(&mut split)?,
             Some(TableRule::Expiries) => triggers.divide_expiries(&mut split)?,
             Some(TableRule::Ids) => triggers.count_ids(&mut split)?,
-            Some(TableRule::Parents) => split.divide_parents()?,
-            Some(TableRule::Keys) => split.divide_keys()?,
-            Some(TableRule::Queues) => split.divide_queues()?,
+            Some(TableRule::ParentTriggers) => split.divide_parent_triggers()?,
+            Some(TableRule::ConcurrencyKeys) => split.divide_concurrency_keys()?,
+            Some(TableRule::ConcurrencyQueues) => split.divide_concurrency_queues()?,
             Some(TableRule::FollowUps) => split.divide_follow_ups()?,
             Some(TableRule::Campaigns) => triggers.campaigns.divide(&mut split)?,
-            Some(TableRule::FirstChild) => split.leave_with_parent(tag)?,
+            Some(TableRule::FirstChild) => split.give_to_first_child(tag)?,
             Some(TableRule::Recounted) => {}
             Some(TableRule::Completions) => {
-                split.each_row(tag, |split, key, value| split.add(FIRST_CHILD, key, decode_counter(value)))?;
+                split.for_each_row(tag, |split, key, value| {
+                    split.add_to_counter(FIRST_CHILD, key, decode_counter(value))
+                })?;
             }
             None => split.require_empty(tag)?,
         }
     }
-    triggers.check_ids()?;
-    for tag in keys::DOMAIN_FIRST..=u8::MAX {
-        domain_table(&mut split, tag)?;
+    triggers.check_all_ids_moved()?;
+    for tag in keys::FIRST_DOMAIN_TAG..=u8::MAX {
+        divide_domain_table(&mut split, tag)?;
     }
     split.write_sums()
 }
@@ -104,7 +106,7 @@ pub fn partition(
 /// How a table of the scheduler is divided.
 enum TableRule {
     /// Every child gets every row.
-    Copied,
+    CopiedToAll,
     /// Every child gets every topic under the same number, with its own share of the limits.
     Topics,
     /// By the slot of the trigger.
@@ -118,11 +120,11 @@ enum TableRule {
     /// The key is a hash that hides the slot, so the row goes with the trigger, run item or history row that it names.
     Ids,
     /// By the slot of the trigger whose children are counted.
-    Parents,
+    ParentTriggers,
     /// By the slot of the concurrency key, which is that of its triggers.
-    Keys,
+    ConcurrencyKeys,
     /// By the slot of the trigger that waits.
-    Queues,
+    ConcurrencyQueues,
     /// By the slot of the triggers that must move, with new sequence numbers.
     FollowUps,
     /// By the unfinished triggers of the campaign. One that has ended stays with the first child.
@@ -135,24 +137,28 @@ enum TableRule {
     Completions,
 }
 
-fn rule(tag: u8) -> Option<TableRule> {
+fn rule_for_table(tag: u8) -> Option<TableRule> {
     Some(match tag {
         // Marks, fire records and releases describe ranges of positions, so they hold for any subset of the triggers.
-        keys::META | keys::TOPIC_NAME | keys::LANE | keys::FIRED | keys::RELEASE | keys::NAMESPACE => TableRule::Copied,
-        keys::DELETED_VERSION | keys::ERASED => TableRule::Copied,
+        keys::META | keys::TOPIC_NAME | keys::LANE | keys::FIRE_RECORD | keys::RELEASE | keys::NAMESPACE => {
+            TableRule::CopiedToAll
+        }
+        keys::DELETED_TOPIC_VERSION | keys::ERASURE => TableRule::CopiedToAll,
         keys::TOPIC => TableRule::Topics,
-        keys::DUE => TableRule::Triggers,
+        keys::TRIGGER => TableRule::Triggers,
         keys::RUN => TableRule::Runs,
         keys::HISTORY => TableRule::History,
-        keys::ENDED => TableRule::Expiries,
+        keys::EXPIRY => TableRule::Expiries,
         keys::ID => TableRule::Ids,
-        keys::CHILDREN => TableRule::Parents,
-        keys::KEY => TableRule::Keys,
-        keys::KEY_QUEUE => TableRule::Queues,
+        keys::CHILDREN => TableRule::ParentTriggers,
+        keys::CONCURRENCY_KEY => TableRule::ConcurrencyKeys,
+        keys::CONCURRENCY_QUEUE => TableRule::ConcurrencyQueues,
         keys::FOLLOW_UP => TableRule::FollowUps,
         keys::CAMPAIGN => TableRule::Campaigns,
         keys::CAMPAIGN_EXPIRY => TableRule::FirstChild,
-        keys::MINUTE_COUNT | keys::UNFINISHED | keys::LINKED | keys::IN_CAMPAIGNS => TableRule::Recounted,
+        keys::MINUTE_COUNT | keys::UNFINISHED_COUNT | keys::LINKED_COUNT | keys::IN_CAMPAIGNS_COUNT => {
+            TableRule::Recounted
+        }
         keys::COMPLETIONS => TableRule::Completions,
         _ => return None,
     })
@@ -161,14 +167,14 @@ fn rule(tag: u8) -> Option<TableRule> {
 /// A split in progress, with the operations that rules are made of.
 pub struct Split<'a> {
     parent: &'a dyn Read,
-    children: &'a mut dyn Children,
+    children: &'a mut dyn ChildPartitions,
     /// Additions that are not written yet, by child and key.
     pending_sums: BTreeMap<(usize, Vec<u8>), i64>,
 }
 
 impl Split<'_> {
     /// Visits the parent's rows of a table. An error gets the key of its row.
-    pub fn each_row(
+    pub fn for_each_row(
         &mut self,
         tag: u8,
         mut visit: impl FnMut(&mut Self, &[u8], &[u8]) -> Result<(), StoreError>,
@@ -181,41 +187,42 @@ impl Split<'_> {
     }
 
     /// Returns the child that serves this owner.
-    pub fn child_of(&self, owner: Owner<'_>) -> Result<usize, StoreError> {
+    pub fn child_of(&self, owner: RowOwner<'_>) -> Result<usize, StoreError> {
         self.children.child_of(owner).ok_or_else(|| StoreError(format!("{owner:?} belongs to another partition")))
     }
 
     /// Gives a row to a child.
     pub fn put(&mut self, child: usize, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
-        self.children.write(child, Change::Put { key, value })
+        self.children.write(child, WriteRef::Put { key, value })
     }
 
     /// Adds to a counter of a child.
-    pub fn add(&mut self, child: usize, key: &[u8], delta: i64) -> Result<(), StoreError> {
+    pub fn add_to_counter(&mut self, child: usize, key: &[u8], delta: i64) -> Result<(), StoreError> {
         *self.pending_sums.entry((child, key.to_vec())).or_default() += delta;
-        if self.pending_sums.len() < SUMS_MAX { Ok(()) } else { self.write_sums() }
+        if self.pending_sums.len() < PENDING_SUMS_MAX { Ok(()) } else { self.write_sums() }
     }
 
     /// Gives every child all rows of a table.
     pub fn copy_to_all(&mut self, tag: u8) -> Result<(), StoreError> {
         let count = self.children.count();
-        self.each_row(tag, |split, key, value| (0..count).try_for_each(|child| split.put(child, key, value)))
+        self.for_each_row(tag, |split, key, value| (0..count).try_for_each(|child| split.put(child, key, value)))
     }
 
     /// Gives all rows of a table to the child that has the parent's partition number.
-    pub fn leave_with_parent(&mut self, tag: u8) -> Result<(), StoreError> {
-        self.each_row(tag, |split, key, value| split.put(FIRST_CHILD, key, value))
+    pub fn give_to_first_child(&mut self, tag: u8) -> Result<(), StoreError> {
+        self.for_each_row(tag, |split, key, value| split.put(FIRST_CHILD, key, value))
     }
 
     /// Fails if the parent has a row with this tag, which has no rule.
     pub fn require_empty(&mut self, tag: u8) -> Result<(), StoreError> {
-        self.each_row(tag, |_, _, _| Err(StoreError(format!("this build has no rule to split table {tag:#04x}"))))
+        self.for_each_row(tag, |_, _, _| Err(StoreError(format!("this build has no rule to split table {tag:#04x}"))))
     }
 
-    fn share_topics(&mut self, topics: &[Topic]) -> Result<(), StoreError> {
+    fn divide_topic_limits(&mut self, topics: &[Topic]) -> Result<(), StoreError> {
         for topic in topics {
             for child in 0..self.children.count() {
-                let child_topic = Topic { settings: self.children.share(child, &topic.settings), ..topic.clone() };
+                let child_topic =
+                    Topic { settings: self.children.settings_for_child(child, &topic.settings), ..topic.clone() };
                 self.put(child, &keys::topic(topic.id), &child_topic.encode())?;
             }
         }
@@ -224,7 +231,8 @@ impl Split<'_> {
 
     fn write_sums(&mut self) -> Result<(), StoreError> {
         let mut pending_sums = std::mem::take(&mut self.pending_sums).into_iter();
-        pending_sums.try_for_each(|((child, key), delta)| self.children.write(child, Change::Add { key: &key, delta }))
+        pending_sums
+            .try_for_each(|((child, key), delta)| self.children.write(child, WriteRef::Add { key: &key, delta }))
     }
 }
 
@@ -237,8 +245,8 @@ mod tests {
         let mut tables = ::golden::table_tags(include_str!("../keys.rs"));
         tables.retain(|(name, _)| *name != "DOMAIN_FIRST");
         for (name, tag) in &tables {
-            assert!(rule(*tag).is_some(), "the table {name} needs a rule in split/mod.rs");
+            assert!(rule_for_table(*tag).is_some(), "the table {name} needs a rule in split/mod.rs");
         }
-        assert_eq!(tables.len(), (0..=u8::MAX).filter_map(rule).count());
+        assert_eq!(tables.len(), (0..=u8::MAX).filter_map(rule_for_table).count());
     }
 }

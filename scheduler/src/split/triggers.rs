@@ -10,20 +10,20 @@ use bytes::Bytes;
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::read;
-use crate::record::retention::{self, Marks};
+use crate::record::retention::{self, RetentionMarks};
 use crate::record::{IdRecord, Run, RunGroup, Stage, Topic, corrupt, decode_campaign, decode_links, trigger_id};
 use crate::reply::Outcome;
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
 
 use super::campaigns::CampaignDivider;
-use super::{FIRST_CHILD, Owner, Split};
+use super::{FIRST_CHILD, RowOwner, Split};
 
 /// The state that the tables of triggers share during a split.
 pub(super) struct TriggerDivider {
     /// Indexed by topic number.
     topics: Vec<Topic>,
-    marks: Marks,
+    retention_marks: RetentionMarks,
     watermark: Timestamp,
     /// The parent's id rows, without those that a compaction may drop.
     ids_found: u64,
@@ -44,7 +44,7 @@ impl TriggerDivider {
     pub fn new(parent: &dyn Read) -> Result<TriggerDivider, StoreError> {
         Ok(TriggerDivider {
             topics: read::topics(parent)?,
-            marks: retention::marks(parent)?,
+            retention_marks: retention::read_marks(parent)?,
             watermark: read::meta(parent)?.watermark(),
             ids_found: 0,
             ids_moved: 0,
@@ -58,24 +58,24 @@ impl TriggerDivider {
 
     /// Divides the trigger rows and counts them. [`divide_runs`](Self::divide_runs) subtracts the completed ones.
     pub fn divide_rows(&mut self, split: &mut Split<'_>) -> Result<(), StoreError> {
-        split.each_row(keys::DUE, |split, key, value| {
+        split.for_each_row(keys::TRIGGER, |split, key, value| {
             let trigger = self.route_row(split, key, value)?;
             let RoutedTrigger { lane, position, child, .. } = trigger;
             split.put(child, key, value)?;
-            self.count_row(split, trigger, value, 1)?;
+            self.add_to_unfinished_counters(split, trigger, value, 1)?;
             if position.due > self.watermark && lane.class() != Class::Dead {
-                split.add(child, &keys::minute_counter(keys::minute_of(position.due), lane), 1)?;
+                split.add_to_counter(child, &keys::minute_counter(keys::minute_of(position.due), lane), 1)?;
             }
-            self.move_id(split, trigger, false).map(drop)
+            self.move_id_row(split, trigger, false).map(drop)
         })
     }
 
     /// Gives each child the items of a run that belong to it, under the run's key and with the same receipts.
     pub fn divide_runs(&mut self, split: &mut Split<'_>) -> Result<(), StoreError> {
-        split.each_row(keys::RUN, |split, key, value| {
+        split.for_each_row(keys::RUN, |split, key, value| {
             let (lane, (due, scheduling_index, _)) =
                 keys::lane_of(key).zip(keys::run_fields(key)).ok_or_else(|| corrupt("run"))?;
-            let Run { visible_until, decided, groups } = Run::decode(value)?;
+            let Run { visible_until, decided_at: decided, groups } = Run::decode(value)?;
             let mut parts: BTreeMap<usize, Vec<RunGroup>> = BTreeMap::new();
             for group in &groups {
                 for (child, part) in self.divide_group(split, lane, due, scheduling_index, group)? {
@@ -83,17 +83,18 @@ impl TriggerDivider {
                 }
             }
             let mut parts = parts.into_iter();
-            parts
-                .try_for_each(|(child, groups)| split.put(child, key, &Run { visible_until, decided, groups }.encode()))
+            parts.try_for_each(|(child, groups)| {
+                split.put(child, key, &Run { visible_until, decided_at: decided, groups }.encode())
+            })
         })
     }
 
     pub fn divide_history(&mut self, split: &mut Split<'_>) -> Result<(), StoreError> {
-        split.each_row(keys::HISTORY, |split, key, value| {
+        split.for_each_row(keys::HISTORY, |split, key, value| {
             let trigger = self.route_row(split, key, value)?;
             split.put(trigger.child, key, value)?;
-            if let Some(row) = self.move_id(split, trigger, true)?
-                && let Some(receipt) = IdRecord::decode(&row)?.extras.ended
+            if let Some(row) = self.move_id_row(split, trigger, true)?
+                && let Some(receipt) = IdRecord::decode(&row)?.extras.final_receipt
                 && receipt.receipt()?.outcome == Outcome::Completed
             {
                 move_completion(split, trigger)?;
@@ -104,7 +105,7 @@ impl TriggerDivider {
 
     /// Divides the index of history rows by the end of their retention.
     pub fn divide_expiries(&self, split: &mut Split<'_>) -> Result<(), StoreError> {
-        split.each_row(keys::ENDED, |split, key, history_key| {
+        split.for_each_row(keys::EXPIRY, |split, key, history_key| {
             let row = split.parent.get(history_key)?.ok_or_else(|| corrupt("history"))?;
             let child = self.route_row(split, history_key, &row)?.child;
             split.put(child, key, history_key)
@@ -112,14 +113,14 @@ impl TriggerDivider {
     }
 
     pub fn count_ids(&mut self, split: &mut Split<'_>) -> Result<(), StoreError> {
-        split.each_row(keys::ID, |_, key, value| {
-            self.ids_found += u64::from(!self.marks.drops(key, value));
+        split.for_each_row(keys::ID, |_, key, value| {
+            self.ids_found += u64::from(!self.retention_marks.may_drop_row(key, value));
             Ok(())
         })
     }
 
     /// Fails unless every id row has reached a child. Call it after all tables are divided.
-    pub fn check_ids(&self) -> Result<(), StoreError> {
+    pub fn check_all_ids_moved(&self) -> Result<(), StoreError> {
         let found = self.ids_found;
         let moved = self.ids_moved;
         if found == moved { Ok(()) } else { Err(StoreError(format!("{moved} of {found} id rows have a trigger"))) }
@@ -133,7 +134,7 @@ impl TriggerDivider {
         scheduling_index: u64,
         group: &RunGroup,
     ) -> Result<Vec<(usize, RunGroup)>, StoreError> {
-        let floor = self.topic(lane)?.lanes[lane.class() as usize].floor;
+        let floor = self.topic(lane)?.lane_marks[lane.class() as usize].floor;
         let executor_runs = group.executors.iter().zip(&group.executor_counts);
         let mut executors = executor_runs.flat_map(|(name, &count)| std::iter::repeat_n(name, count as usize));
         let RunGroup { fired_time, fired_index, epoch, term, .. } = *group;
@@ -141,40 +142,42 @@ impl TriggerDivider {
         // For each child: its part of the group, and the fencing token's counter of that part's last item, because
         // counters are stored as differences.
         let mut parts: BTreeMap<usize, (RunGroup, u64)> = BTreeMap::new();
-        let mut counter = 0u64;
-        for ((&place, id), &delta) in group.places.iter().zip(&group.ids).zip(&group.counter_deltas) {
-            let is_valid = (place as usize) < Generation::COMMANDS_PER_ENTRY_MAX;
+        let mut token_counter = 0u64;
+        for ((&command_index, id), &delta) in group.places.iter().zip(&group.ids).zip(&group.counter_deltas) {
+            let is_valid = (command_index as usize) < Generation::COMMANDS_PER_ENTRY_MAX;
             let executor = executors.next().filter(|_| is_valid).ok_or_else(|| corrupt("run"))?;
-            let position = Position { due, generation: Generation::new(scheduling_index, place as usize) };
+            let position = Position { due, generation: Generation::new(scheduling_index, command_index as usize) };
             let trigger = self.route(split, id, lane, position)?;
-            counter = counter.wrapping_add_signed(delta);
+            token_counter = token_counter.wrapping_add_signed(delta);
             let (part, last_counter) = parts.entry(trigger.child).or_insert_with(|| (empty_group(), 0));
-            part.push(position.generation, id, executor, counter, std::mem::replace(last_counter, counter));
+            part.push(position.generation, id, executor, token_counter, std::mem::replace(last_counter, token_counter));
             move_completion(split, trigger)?;
             // If the completed trigger still has its row, `divide_rows` has moved its id row and counted it as
             // unfinished.
             if position >= floor
                 && let Some(row) = split.parent.get(&keys::trigger(lane, position))?
             {
-                self.count_row(split, trigger, &row, -1)?;
+                self.add_to_unfinished_counters(split, trigger, &row, -1)?;
             } else {
-                self.move_id(split, trigger, false)?;
+                self.move_id_row(split, trigger, false)?;
             }
         }
         Ok(parts.into_iter().map(|(child, (part, _))| (child, part)).collect())
     }
 
     /// Moves and returns the id's row if it names this trigger. It may name a later trigger with the same id instead.
-    fn move_id(
+    fn move_id_row(
         &mut self,
         split: &mut Split<'_>,
         trigger: RoutedTrigger<'_>,
-        has_ended: bool,
+        is_history_row: bool,
     ) -> Result<Option<Bytes>, StoreError> {
         let key = keys::id(IdHash::of(&self.topic(trigger.lane)?.namespace, trigger.id));
-        let Some(row) = split.parent.get(&key)?.filter(|row| !self.marks.drops(&key, row)) else { return Ok(None) };
+        let Some(row) = split.parent.get(&key)?.filter(|row| !self.retention_marks.may_drop_row(&key, row)) else {
+            return Ok(None);
+        };
         let (stage, lane, position) = IdRecord::decode_location(&row)?;
-        if (stage == Stage::Ended, lane, position) != (has_ended, trigger.lane, trigger.position) {
+        if (stage == Stage::Ended, lane, position) != (is_history_row, trigger.lane, trigger.position) {
             return Ok(None);
         }
         split.put(trigger.child, &key, &row)?;
@@ -195,7 +198,7 @@ impl TriggerDivider {
         lane: LaneId,
         position: Position,
     ) -> Result<RoutedTrigger<'a>, StoreError> {
-        let child = split.child_of(Owner::Id { namespace: &self.topic(lane)?.namespace, id })?;
+        let child = split.child_of(RowOwner::Id { namespace: &self.topic(lane)?.namespace, id })?;
         Ok(RoutedTrigger { id, lane, position, child })
     }
 
@@ -204,7 +207,7 @@ impl TriggerDivider {
     }
 
     /// Changes the counters of triggers that have not ended.
-    fn count_row(
+    fn add_to_unfinished_counters(
         &mut self,
         split: &mut Split<'_>,
         trigger: RoutedTrigger<'_>,
@@ -213,20 +216,20 @@ impl TriggerDivider {
     ) -> Result<(), StoreError> {
         let RoutedTrigger { lane, position, child, .. } = trigger;
         if decode_links(row)?.is_some() {
-            split.add(child, &keys::linked_counter(lane.topic()), delta)?;
+            split.add_to_counter(child, &keys::linked_counter(lane.topic()), delta)?;
         }
         if let Some(name) = decode_campaign(row)? {
             let topic = self.topic(lane)?;
             let key = keys::campaign(&topic.namespace, &topic.name, name);
-            self.campaigns.count(key, child, lane.class() == Class::Dead, position.due, delta);
-            split.add(child, &keys::in_campaigns_counter(lane.topic()), delta)?;
+            self.campaigns.count_trigger(key, child, lane.class() == Class::Dead, position.due, delta);
+            split.add_to_counter(child, &keys::in_campaigns_counter(lane.topic()), delta)?;
         }
-        split.add(child, &keys::unfinished_counter(lane), delta)
+        split.add_to_counter(child, &keys::unfinished_counter(lane), delta)
     }
 }
 
 /// Moves one completion out of the parent's total, which the first child gets.
 fn move_completion(split: &mut Split<'_>, trigger: RoutedTrigger<'_>) -> Result<(), StoreError> {
-    split.add(FIRST_CHILD, &keys::completions_counter(trigger.lane), -1)?;
-    split.add(trigger.child, &keys::completions_counter(trigger.lane), 1)
+    split.add_to_counter(FIRST_CHILD, &keys::completions_counter(trigger.lane), -1)?;
+    split.add_to_counter(trigger.child, &keys::completions_counter(trigger.lane), 1)
 }

@@ -13,11 +13,11 @@ use crate::store::{Read, StoreError, try_scan};
 pub struct Topics {
     by_number: Vec<Topic>,
     /// By namespace, and then by name.
-    names: BTreeMap<String, BTreeMap<String, TopicId>>,
+    ids_by_name: BTreeMap<String, BTreeMap<String, TopicId>>,
     /// The number of topics that are not deleted, for each namespace that has one.
-    used: BTreeMap<String, usize>,
-    used_total: usize,
-    undo: Vec<UndoStep>,
+    live_counts: BTreeMap<String, usize>,
+    live_total: usize,
+    undo_log: Vec<UndoStep>,
 }
 
 /// A change that a rollback must undo, with the topic as it was before.
@@ -43,7 +43,7 @@ impl Topics {
             let marks = LaneMarks::decode(value)?;
             let lane = keys::lane_of(key).ok_or_else(|| corrupt("lane"))?;
             let topic = topics.by_number.get_mut(lane.topic().0 as usize).ok_or_else(|| corrupt("lane"))?;
-            topic.lanes[lane.class() as usize] = marks;
+            topic.lane_marks[lane.class() as usize] = marks;
             Ok(ControlFlow::Continue(()))
         })?;
         Ok(topics)
@@ -55,25 +55,25 @@ impl Topics {
     }
 
     fn add_to_indexes(&mut self, topic: &Topic) {
-        self.names.entry(topic.namespace.clone()).or_default().insert(topic.name.clone(), topic.id);
+        self.ids_by_name.entry(topic.namespace.clone()).or_default().insert(topic.name.clone(), topic.id);
         if !topic.deleted {
-            *self.used.entry(topic.namespace.clone()).or_default() += 1;
-            self.used_total += 1;
+            *self.live_counts.entry(topic.namespace.clone()).or_default() += 1;
+            self.live_total += 1;
         }
     }
 
     fn remove_from_indexes(&mut self, topic: &Topic) {
-        if let Some(names) = self.names.get_mut(&topic.namespace) {
+        if let Some(names) = self.ids_by_name.get_mut(&topic.namespace) {
             names.remove(&topic.name);
             if names.is_empty() {
-                self.names.remove(&topic.namespace);
+                self.ids_by_name.remove(&topic.namespace);
             }
         }
-        if let Some(used) = self.used.get_mut(&topic.namespace).filter(|_| !topic.deleted) {
-            *used -= 1;
-            self.used_total -= 1;
-            if *used == 0 {
-                self.used.remove(&topic.namespace);
+        if let Some(live_count) = self.live_counts.get_mut(&topic.namespace).filter(|_| !topic.deleted) {
+            *live_count -= 1;
+            self.live_total -= 1;
+            if *live_count == 0 {
+                self.live_counts.remove(&topic.namespace);
             }
         }
     }
@@ -96,23 +96,23 @@ impl Topics {
     }
 
     /// Returns the number of topics that are not deleted.
-    pub fn used(&self) -> usize {
-        self.used_total
+    pub fn live_count(&self) -> usize {
+        self.live_total
     }
 
     /// Returns the number of a namespace's topics that are not deleted.
-    pub fn used_by(&self, namespace: &str) -> usize {
-        self.used.get(namespace).copied().unwrap_or(0)
+    pub fn live_count_in_namespace(&self, namespace: &str) -> usize {
+        self.live_counts.get(namespace).copied().unwrap_or(0)
     }
 
     /// Returns the number of namespaces with a topic that is not deleted.
-    pub fn namespaces(&self) -> usize {
-        self.used.len()
+    pub fn live_namespace_count(&self) -> usize {
+        self.live_counts.len()
     }
 
     /// Returns the number of topics in a namespace, including deleted ones.
     pub fn len_in_namespace(&self, namespace: &str) -> usize {
-        self.names.get(namespace).map_or(0, BTreeMap::len)
+        self.ids_by_name.get(namespace).map_or(0, BTreeMap::len)
     }
 
     /// Returns the topics in order of their numbers.
@@ -125,43 +125,43 @@ impl Topics {
     }
 
     pub fn find(&self, namespace: &str, name: &str) -> Option<&Topic> {
-        self.topic(*self.names.get(namespace)?.get(name)?)
+        self.topic(*self.ids_by_name.get(namespace)?.get(name)?)
     }
 
     /// Returns the marks of a lane, or the initial marks if its topic does not exist.
-    pub fn lane(&self, lane: LaneId) -> LaneMarks {
-        self.topic(lane.topic()).map_or_else(LaneMarks::default, |topic| topic.lanes[lane.class() as usize])
+    pub fn lane_marks(&self, lane: LaneId) -> LaneMarks {
+        self.topic(lane.topic()).map_or_else(LaneMarks::default, |topic| topic.lane_marks[lane.class() as usize])
     }
 
     pub(crate) fn create(&mut self, topic: Topic) {
-        self.undo.push(UndoStep::Created);
+        self.undo_log.push(UndoStep::Created);
         self.insert(topic);
     }
 
     /// Replaces the topic that has the same number, which must exist.
     pub(crate) fn replace(&mut self, topic: Topic) {
         let old = self.swap(topic);
-        self.undo.push(UndoStep::Replaced(Box::new(old)));
+        self.undo_log.push(UndoStep::Replaced(Box::new(old)));
     }
 
     /// Changes a topic, which must exist. A change of its name or of `deleted` needs [`replace`](Self::replace).
     pub(crate) fn change(&mut self, topic: TopicId, change: impl FnOnce(&mut Topic)) {
         let topic = &mut self.by_number[topic.0 as usize];
-        self.undo.push(UndoStep::Changed(Box::new(topic.clone())));
+        self.undo_log.push(UndoStep::Changed(Box::new(topic.clone())));
         change(topic);
     }
 
     /// Makes all changes final, by discarding the undo log.
     pub(crate) fn commit(&mut self) {
-        self.undo.clear();
+        self.undo_log.clear();
     }
 
     pub(crate) fn savepoint(&self) -> usize {
-        self.undo.len()
+        self.undo_log.len()
     }
 
     pub(crate) fn rollback(&mut self, savepoint: usize) {
-        for undo in self.undo.split_off(savepoint).into_iter().rev() {
+        for undo in self.undo_log.split_off(savepoint).into_iter().rev() {
             match undo {
                 UndoStep::Created => {
                     if let Some(topic) = self.by_number.pop() {
@@ -183,11 +183,11 @@ mod tests {
     use super::*;
     use crate::lane::Class;
     use crate::memory::MemoryStore;
-    use crate::record::default_settings;
+    use crate::record::default_topic_settings;
     use crate::store::Write;
 
     fn topic(number: u32, namespace: &str, name: &str) -> Topic {
-        let settings = default_settings();
+        let settings = default_topic_settings();
         let lanes = Default::default();
         let namespace = namespace.to_owned();
         let name = name.to_owned();
@@ -201,8 +201,8 @@ mod tests {
             deleted: false,
             namespace_paused: false,
             share: None,
-            former_leases: Default::default(),
-            lanes,
+            former_lease_durations: Default::default(),
+            lane_marks: lanes,
         }
     }
 
@@ -227,14 +227,22 @@ mod tests {
         topics.change(TopicId(0), |topic| topic.version = 7);
         topics.create(topic(2, "a", "mail"));
         topics.replace(Topic { deleted: true, ..topic(1, "a", "push") });
-        assert_eq!((topics.used(), topics.used_by("a"), topics.namespaces()), (2, 1, 2));
+        assert_eq!(
+            (topics.live_count(), topics.live_count_in_namespace("a"), topics.live_namespace_count()),
+            (2, 1, 2)
+        );
         let number = |topics: &Topics, namespace| topics.find(namespace, "mail").map(|topic| topic.id.0);
         assert_eq!((number(&topics, "a"), number(&topics, "b"), topics.len_in_namespace("a")), (Some(2), Some(0), 2));
         topics.rollback(savepoint);
         assert_eq!((number(&topics, "a"), number(&topics, "b"), topics.len_in_namespace("b")), (Some(0), None, 0));
         assert_eq!((topics.len(), topics.topic(TopicId(0)).map(|topic| topic.version)), (2, Some(0)));
         assert_eq!(
-            (topics.used(), topics.used_by("a"), topics.len_in_namespace("a"), topics.namespaces()),
+            (
+                topics.live_count(),
+                topics.live_count_in_namespace("a"),
+                topics.len_in_namespace("a"),
+                topics.live_namespace_count()
+            ),
             (2, 2, 2, 1)
         );
     }

@@ -15,10 +15,10 @@ use bytes::Bytes;
 use crate::keys;
 use crate::lane::{LaneId, Position};
 use crate::record::{
-    History, IdRecord, LaneMarks, Progress, Run, Stage, Trigger, corrupt, decode_fired, decode_history, decode_release,
-    decode_trigger,
+    AttemptProgress, History, IdRecord, LaneMarks, Run, Stage, Trigger, corrupt, decode_fire_record, decode_history,
+    decode_release, decode_trigger,
 };
-use crate::reply::{Fired, Outcome, Receipt};
+use crate::reply::{FiringEntry, Outcome, Receipt};
 use crate::store::{Read, StoreError, break_if, first_row, try_scan};
 use crate::time::{Delay, Timestamp};
 
@@ -29,7 +29,7 @@ use super::cache::ApplyCache;
 pub(crate) struct PartitionState<'a> {
     pub watermark: Timestamp,
     /// The marks of the trigger's lane.
-    pub lane: LaneMarks,
+    pub lane_marks: LaneMarks,
     /// Available only during apply.
     pub cache: Option<&'a ApplyCache>,
 }
@@ -39,20 +39,20 @@ pub(crate) enum TriggerState {
     /// Not due yet, blocked by its links, or held back by a pause or a rate limit.
     Scheduled,
     /// Fired by this entry, and its first attempt has no outcome yet.
-    Fired(Fired),
+    Fired(FiringEntry),
     /// Completed in a run.
     Completed(Receipt),
     Retrying,
     /// A dead letter that can still be requeued.
     Dead,
     /// Cancelled, aborted, dropped, or completed outside a run.
-    Ended,
+    EndedIndividually,
 }
 
 impl TriggerState {
     /// Returns whether the state is final. That of a dead letter is not, because it can be requeued.
     pub fn has_ended(&self) -> bool {
-        matches!(self, TriggerState::Completed(_) | TriggerState::Ended)
+        matches!(self, TriggerState::Completed(_) | TriggerState::EndedIndividually)
     }
 
     pub fn has_ended_or_is_dead(&self) -> bool {
@@ -73,7 +73,7 @@ pub(crate) fn state_of(
         Stage::Blocked => Ok(Some(TriggerState::Scheduled)),
         Stage::Retry => Ok(Some(TriggerState::Retrying)),
         Stage::Dead => Ok(Some(TriggerState::Dead)),
-        Stage::Ended => Ok((record.visible_until > partition.watermark).then_some(TriggerState::Ended)),
+        Stage::Ended => Ok((record.visible_until > partition.watermark).then_some(TriggerState::EndedIndividually)),
     }
 }
 
@@ -83,14 +83,14 @@ fn first_attempt_state(
     lane: LaneId,
     position: Position,
 ) -> Result<Option<TriggerState>, StoreError> {
-    if !partition.lane.has_fired(position, partition.watermark) {
+    if !partition.lane_marks.has_fired(position, partition.watermark) {
         return Ok(Some(TriggerState::Scheduled));
     }
-    if position < partition.lane.forgotten {
+    if position < partition.lane_marks.forgotten {
         return Ok(None);
     }
-    let has_runs = partition.cache.is_none_or(|cache| cache.may_have_runs(lane));
-    if has_runs && let Some((completing_index, run)) = find_run(store, lane, position)? {
+    let may_have_runs = partition.cache.is_none_or(|cache| cache.may_have_runs(lane));
+    if may_have_runs && let Some((completing_index, run)) = find_run(store, lane, position)? {
         let visible = run.visible_until > partition.watermark;
         return if visible {
             Ok(Some(TriggerState::Completed(run_receipt(position, completing_index, &run)?)))
@@ -98,7 +98,7 @@ fn first_attempt_state(
             Ok(None)
         };
     }
-    if position < partition.lane.floor {
+    if position < partition.lane_marks.floor {
         return Ok(None);
     }
     Ok(Some(TriggerState::Fired(
@@ -108,14 +108,14 @@ fn first_attempt_state(
 
 /// Returns the run that contains this position, with the index of the entry that completed it.
 pub(crate) fn find_run(store: &dyn Read, lane: LaneId, position: Position) -> Result<Option<(u64, Run)>, StoreError> {
-    let index = position.generation.index();
+    let index = position.generation.log_index();
     let mut matching_run = None;
     let from = keys::run(lane, position.due, index, 0);
     let to = keys::run(lane, position.due, index + 1, 0);
     try_scan(store, &from, &to, |key, value| {
         let (_, _, completing_index) = keys::run_fields(key).ok_or_else(|| corrupt("run"))?;
         let run = Run::decode(value)?;
-        if run.find(position.generation.place()).is_some() {
+        if run.find_item(position.generation.place_in_entry()).is_some() {
             matching_run = Some((completing_index, run));
         }
         Ok(break_if(matching_run.is_some()))
@@ -125,14 +125,14 @@ pub(crate) fn find_run(store: &dyn Read, lane: LaneId, position: Position) -> Re
 
 /// Returns the receipt of a trigger that was completed in a run.
 pub(crate) fn run_receipt(position: Position, completing_index: u64, run: &Run) -> Result<Receipt, StoreError> {
-    let (group, item) = run.find(position.generation.place()).ok_or_else(|| corrupt("run"))?;
+    let (group, item) = run.find_item(position.generation.place_in_entry()).ok_or_else(|| corrupt("run"))?;
     Ok(Receipt {
         log_index: completing_index,
         generation: position.generation,
         due: position.due,
         fired: Some(group.fired()),
         outcome: Outcome::Completed,
-        decided: run.decided,
+        decided_at: run.decided_at,
         executor: group.executor(item).to_owned(),
         attempt: 1,
         token: Some(group.token(item)),
@@ -140,54 +140,58 @@ pub(crate) fn run_receipt(position: Position, completing_index: u64, run: &Run) 
 }
 
 /// Reads the id and the trigger from the row that an id row refers to. A missing row means corruption.
-pub(crate) fn row(store: &dyn Read, lane: LaneId, position: Position) -> Result<(String, Trigger), StoreError> {
-    decode_trigger(&encoded_row(store, lane, position)?)
+pub(crate) fn read_row(store: &dyn Read, lane: LaneId, position: Position) -> Result<(String, Trigger), StoreError> {
+    decode_trigger(&read_encoded_row(store, lane, position)?)
 }
 
 /// Like [`read_row`], without decoding it.
-pub(crate) fn encoded_row(store: &dyn Read, lane: LaneId, position: Position) -> Result<Bytes, StoreError> {
+pub(crate) fn read_encoded_row(store: &dyn Read, lane: LaneId, position: Position) -> Result<Bytes, StoreError> {
     store.get(&keys::trigger(lane, position))?.ok_or_else(|| corrupt("trigger"))
 }
 
 /// Reads the history row of a trigger that ended individually.
-pub(crate) fn history(store: &dyn Read, record: &IdRecord) -> Result<History, StoreError> {
+pub(crate) fn read_history(store: &dyn Read, record: &IdRecord) -> Result<History, StoreError> {
     store
         .get(&keys::history(record.lane, record.position))?
         .map_or_else(|| Ok(History::default()), |row| decode_history(&row))
 }
 
 /// Returns the receipt of the id's first Schedule.
-pub(crate) fn first_receipt(record: &IdRecord) -> Receipt {
+pub(crate) fn creation_receipt(record: &IdRecord) -> Receipt {
     let first_position = record.extras.first_version.map(|first| Position::from_numbers(first.due, first.generation));
     base_receipt(first_position.unwrap_or(record.position), record.created)
 }
 
 /// Returns the receipt for a trigger's current state.
-pub(crate) fn receipt(store: &dyn Read, record: &IdRecord, state: &TriggerState) -> Result<Receipt, StoreError> {
+pub(crate) fn current_receipt(
+    store: &dyn Read,
+    record: &IdRecord,
+    state: &TriggerState,
+) -> Result<Receipt, StoreError> {
     match state {
         TriggerState::Completed(receipt) => Ok(receipt.clone()),
         TriggerState::Fired(fired) => Ok(fired_receipt(record.position, *fired)),
-        TriggerState::Ended => record.extras.ended.as_ref().ok_or_else(|| corrupt("id"))?.receipt(),
+        TriggerState::EndedIndividually => record.extras.final_receipt.as_ref().ok_or_else(|| corrupt("id"))?.receipt(),
         TriggerState::Scheduled => {
-            let (_, trigger) = row(store, record.lane, record.position)?;
+            let (_, trigger) = read_row(store, record.lane, record.position)?;
             Ok(scheduled_receipt(record.position, &trigger))
         }
         TriggerState::Retrying | TriggerState::Dead => {
-            let (_, trigger) = row(store, record.lane, record.position)?;
+            let (_, trigger) = read_row(store, record.lane, record.position)?;
             let outcome = if matches!(state, TriggerState::Dead) { Outcome::DeadLettered } else { Outcome::Retrying };
-            Ok(progress_receipt(record.position, progress(&trigger)?, outcome))
+            Ok(failed_attempt_receipt(record.position, attempt_progress(&trigger)?, outcome))
         }
     }
 }
 
 fn base_receipt(position: Position, decided: Timestamp) -> Receipt {
     Receipt {
-        log_index: position.generation.index(),
+        log_index: position.generation.log_index(),
         generation: position.generation,
         due: position.due,
         fired: None,
         outcome: Outcome::Scheduled,
-        decided,
+        decided_at: decided,
         executor: String::new(),
         attempt: 0,
         token: None,
@@ -196,12 +200,12 @@ fn base_receipt(position: Position, decided: Timestamp) -> Receipt {
 
 /// Returns the receipt of a generation that has not fired, which is also that of the command that created it.
 pub(crate) fn scheduled_receipt(position: Position, trigger: &Trigger) -> Receipt {
-    let decided = trigger.moved_plus_one.checked_sub(1).unwrap_or(trigger.created);
+    let decided = trigger.changed_at_plus_one.checked_sub(1).unwrap_or(trigger.created_ms);
     base_receipt(position, Timestamp::from_millis(decided))
 }
 
 /// Returns the receipt of a generation that has fired and has no outcome yet.
-pub(crate) fn fired_receipt(position: Position, fired: Fired) -> Receipt {
+pub(crate) fn fired_receipt(position: Position, fired: FiringEntry) -> Receipt {
     Receipt {
         log_index: fired.index,
         fired: Some(fired),
@@ -211,27 +215,27 @@ pub(crate) fn fired_receipt(position: Position, fired: Fired) -> Receipt {
 }
 
 /// Returns the receipt of a generation whose last attempt failed.
-pub(crate) fn progress_receipt(position: Position, progress: &Progress, outcome: Outcome) -> Receipt {
+pub(crate) fn failed_attempt_receipt(position: Position, progress: &AttemptProgress, outcome: Outcome) -> Receipt {
     Receipt {
         log_index: progress.log_index,
         generation: position.generation,
-        due: Timestamp::from_millis(progress.due),
+        due: Timestamp::from_millis(progress.first_due_ms),
         fired: Some(first_fired(progress)),
         outcome,
-        decided: Timestamp::from_millis(progress.decided),
+        decided_at: Timestamp::from_millis(progress.decided_ms),
         executor: progress.executor.clone(),
-        attempt: progress.attempt,
+        attempt: progress.failed_attempts,
         token: progress.token,
     }
 }
 
 /// Returns the entry that first fired a trigger in a retry or dead lane.
-pub(crate) fn first_fired(progress: &Progress) -> Fired {
-    Fired { time: Timestamp::from_millis(progress.fired_time), index: progress.fired_index }
+pub(crate) fn first_fired(progress: &AttemptProgress) -> FiringEntry {
+    FiringEntry { time: Timestamp::from_millis(progress.fired_time), index: progress.fired_index }
 }
 
 /// Returns the attempt history of a row in a retry or dead lane.
-pub(crate) fn progress(trigger: &Trigger) -> Result<&Progress, StoreError> {
+pub(crate) fn attempt_progress(trigger: &Trigger) -> Result<&AttemptProgress, StoreError> {
     trigger.progress.as_ref().ok_or_else(|| corrupt("trigger"))
 }
 
@@ -241,9 +245,9 @@ pub(crate) struct FireRecordReader<'a> {
     lane: LaneId,
     cache: Option<&'a ApplyCache>,
     /// The position of the last lookup, and the first release at or after it.
-    release: Option<(Position, Option<ReleasedRange>)>,
+    last_release: Option<(Position, Option<ReleasedRange>)>,
     /// The time of the last lookup, and the first fire record at or after it.
-    last_fire_record: Option<(Timestamp, Fired)>,
+    last_fire_record: Option<(Timestamp, FiringEntry)>,
 }
 
 /// The positions of a paused or rate-limited lane that one entry fired: after `lower`, up to and including `upper`.
@@ -251,16 +255,16 @@ pub(crate) struct FireRecordReader<'a> {
 struct ReleasedRange {
     lower: Position,
     upper: Position,
-    fired: Fired,
+    fired: FiringEntry,
 }
 
 impl FireRecordReader<'_> {
     pub fn new(lane: LaneId) -> Self {
-        FireRecordReader { lane, cache: None, release: None, last_fire_record: None }
+        FireRecordReader { lane, cache: None, last_release: None, last_fire_record: None }
     }
 
     /// Returns the entry that fired the row at this position. The row must have fired.
-    pub fn firing_of(&mut self, store: &dyn Read, position: Position) -> Result<Fired, StoreError> {
+    pub fn firing_of(&mut self, store: &dyn Read, position: Position) -> Result<FiringEntry, StoreError> {
         if let Some(release) = self.release_at(store, position)?
             && release.lower < position
         {
@@ -268,14 +272,14 @@ impl FireRecordReader<'_> {
         }
         let fired = self.fire_record_at(store, position.due)?;
         // Several entries can have the same time. A row created by a later one of them was fired by that entry.
-        Ok(Fired { time: fired.time, index: fired.index.max(position.generation.index()) })
+        Ok(FiringEntry { time: fired.time, index: fired.index.max(position.generation.log_index()) })
     }
 
     fn release_at(&mut self, store: &dyn Read, position: Position) -> Result<Option<ReleasedRange>, StoreError> {
         if self.cache.is_some_and(|cache| !cache.may_have_releases(self.lane)) {
             return Ok(None);
         }
-        if let Some((from, release)) = self.release
+        if let Some((from, release)) = self.last_release
             && from <= position
             && release.is_none_or(|release| position <= release.upper)
         {
@@ -288,12 +292,12 @@ impl FireRecordReader<'_> {
             let (lower, fired) = decode_release(value)?;
             Ok(ReleasedRange { lower, upper, fired })
         })?;
-        self.release = Some((position, release));
+        self.last_release = Some((position, release));
         Ok(release)
     }
 
-    fn fire_record_at(&mut self, store: &dyn Read, due: Timestamp) -> Result<Fired, StoreError> {
-        if let Some(fired) = self.cache.and_then(|cache| cache.fired(due)) {
+    fn fire_record_at(&mut self, store: &dyn Read, due: Timestamp) -> Result<FiringEntry, StoreError> {
+        if let Some(fired) = self.cache.and_then(|cache| cache.fire_record_for(due)) {
             return Ok(fired);
         }
         if let Some((from, fired)) = self.last_fire_record
@@ -302,9 +306,9 @@ impl FireRecordReader<'_> {
         {
             return Ok(fired);
         }
-        let record = first_row(store, &keys::fire_record(due), &[keys::FIRED + 1], |key, value| {
+        let record = first_row(store, &keys::fire_record(due), &[keys::FIRE_RECORD + 1], |key, value| {
             let time = keys::fire_record_time(key).ok_or_else(|| corrupt("fired"))?;
-            Ok(Fired { time, index: decode_fired(value)? })
+            Ok(FiringEntry { time, index: decode_fire_record(value)? })
         })?;
         let fired = record.ok_or_else(|| corrupt("fired"))?;
         self.last_fire_record = Some((due, fired));

@@ -22,28 +22,28 @@ impl Verifier<'_> {
         let Some(name) = trigger.campaign() else {
             return self.report(key, "is counted in a campaign, but no label names one", describe::REPLICA_HALTS);
         };
-        let campaign = keys::campaign(&topic.namespace, &topic.name, name);
-        self.unfinished.entry(campaign).or_default()[usize::from(lane.class() == Class::Dead)] += 1;
-        self.tally(lane).in_campaigns += 1;
+        let campaign_key = keys::campaign(&topic.namespace, &topic.name, name);
+        self.unfinished_by_campaign.entry(campaign_key).or_default()[usize::from(lane.class() == Class::Dead)] += 1;
+        self.lane_tally(lane).in_campaigns += 1;
     }
 
     pub(super) fn check_campaigns(&mut self) -> Result<(), StoreError> {
-        self.each_row(keys::CAMPAIGN, Self::check_campaign)?;
-        for key in std::mem::take(&mut self.unfinished).into_keys() {
+        self.for_each_row(keys::CAMPAIGN, Self::check_campaign)?;
+        for key in std::mem::take(&mut self.unfinished_by_campaign).into_keys() {
             self.report(&key, "is missing, although the campaign has unfinished triggers", describe::CAMPAIGN_WRONG);
         }
-        self.each_row(keys::CAMPAIGN_EXPIRY, |verifier, key, _| {
-            let Some((until, campaign)) = keys::campaign_expiry_fields(key) else {
+        self.for_each_row(keys::CAMPAIGN_EXPIRY, |verifier, key, _| {
+            let Some((until, campaign_key)) = keys::campaign_expiry_fields(key) else {
                 return verifier.skip_malformed_key(key);
             };
-            let row = verifier.store.get(campaign)?.and_then(|value| Campaign::from_value(&value).ok());
+            let row = verifier.store.get(campaign_key)?.and_then(|value| Campaign::from_value(&value).ok());
             if row.and_then(|row| row.visible_until) != Some(until.as_millis()) {
                 verifier.report(key, "belongs to no campaign that ends at that time", describe::CAMPAIGN_WRONG);
             }
             Ok(())
         })?;
         self.check_topic_counters(
-            keys::IN_CAMPAIGNS,
+            keys::IN_CAMPAIGNS_COUNT,
             keys::in_campaigns_counter,
             |tally| tally.in_campaigns,
             "are in campaigns",
@@ -52,7 +52,7 @@ impl Verifier<'_> {
     }
 
     fn check_campaign(&mut self, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
-        let [waiting, dead] = self.unfinished.remove(key).unwrap_or_default();
+        let [waiting, dead] = self.unfinished_by_campaign.remove(key).unwrap_or_default();
         let Some(row) = keys::campaign_names(key).and(Campaign::from_value(value).ok()) else {
             self.report_unreadable(key, "its key or its value is malformed");
             return Ok(());

@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, Position};
-use crate::record::links::{self, ConcurrencyKey, KeyMember, Queued, TriggerLinks};
+use crate::record::links::{self, ConcurrencyKey, ConcurrencyKeyMember, QueuedTrigger, TriggerLinks};
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
@@ -24,12 +24,14 @@ impl Verifier<'_> {
         class: Class,
         links: &TriggerLinks,
     ) -> Result<(), StoreError> {
-        let Some(name) = joined_key(class, links) else { return Ok(()) };
+        let Some(name) = required_concurrency_key(class, links) else { return Ok(()) };
         let hash = IdHash::of(namespace, name);
-        let is_this_trigger = |member: &KeyMember| member.id == id && member.place() == links.place();
+        let is_this_trigger =
+            |member: &ConcurrencyKeyMember| member.id == id && member.queue_position() == links.queue_position();
         let row: Option<ConcurrencyKey> = self.get_link_row(&keys::concurrency_key(hash))?;
         if class == Class::Blocked {
-            let queued: Option<Queued> = self.get_link_row(&keys::key_queue(hash, links.place()))?;
+            let queued: Option<QueuedTrigger> =
+                self.get_link_row(&keys::concurrency_queue(hash, links.queue_position()))?;
             if row.is_none() || !queued.is_some_and(|queued| is_this_trigger(&queued.member)) {
                 self.report(
                     key,
@@ -44,10 +46,10 @@ impl Verifier<'_> {
     }
 
     pub(super) fn check_concurrency_keys(&mut self) -> Result<(), StoreError> {
-        self.each_row(keys::KEY, |verifier, key, value| {
+        self.for_each_row(keys::CONCURRENCY_KEY, |verifier, key, value| {
             let Some(row) = verifier.decode_link_row::<ConcurrencyKey>(key, value) else { return Ok(()) };
             let hash = IdHash::of(&row.namespace, &row.name);
-            if key != keys::concurrency_key(hash) || (row.holders.is_empty() && row.head.is_none()) {
+            if key != keys::concurrency_key(hash) || (row.holders.is_empty() && row.queue_head.is_none()) {
                 verifier.report(
                     key,
                     format!("is empty, or has the wrong name {:?}", row.name),
@@ -57,11 +59,13 @@ impl Verifier<'_> {
             verifier.check_holders(key, &row)?;
             verifier.check_queue(key, hash, &row)
         })?;
-        self.each_row(keys::KEY_QUEUE, |verifier, key, value| {
-            let Some(Queued { namespace, member }) = verifier.decode_link_row(key, value) else { return Ok(()) };
+        self.for_each_row(keys::CONCURRENCY_QUEUE, |verifier, key, value| {
+            let Some(QueuedTrigger { namespace, member }) = verifier.decode_link_row(key, value) else { return Ok(()) };
             let trigger = verifier.find_member(&namespace, &member)?.filter(|trigger| trigger.class == Class::Blocked);
-            let name = trigger.as_ref().and_then(|trigger| joined_key(trigger.class, &trigger.links));
-            if name.is_none_or(|name| key != keys::key_queue(IdHash::of(&namespace, name), member.place())) {
+            let name = trigger.as_ref().and_then(|trigger| required_concurrency_key(trigger.class, &trigger.links));
+            if name.is_none_or(|name| {
+                key != keys::concurrency_queue(IdHash::of(&namespace, name), member.queue_position())
+            }) {
                 verifier.report(
                     key,
                     format!("names {:?}, which does not wait at this place", member.id),
@@ -73,12 +77,13 @@ impl Verifier<'_> {
     }
 
     fn check_holders(&mut self, key: &[u8], row: &ConcurrencyKey) -> Result<(), StoreError> {
-        if !row.holders.is_sorted_by(|one, next| one.place() < next.place()) {
+        if !row.holders.is_sorted_by(|one, next| one.queue_position() < next.queue_position()) {
             self.report(key, "has holders that are out of order", describe::FIRES_EARLY);
         }
         for holder in &row.holders {
             let needs_slot = |trigger: &LinkedTrigger| {
-                trigger.class != Class::Blocked && joined_key(trigger.class, &trigger.links) == Some(&row.name)
+                trigger.class != Class::Blocked
+                    && required_concurrency_key(trigger.class, &trigger.links) == Some(&row.name)
             };
             let Some(trigger) = self.find_member(&row.namespace, holder)?.filter(needs_slot) else {
                 self.report(
@@ -88,8 +93,9 @@ impl Verifier<'_> {
                 );
                 continue;
             };
-            let passes_queue = row.head.as_ref().is_some_and(|head| head.place() < holder.place());
-            if !trigger.has_fired && !holder.has_fired && (passes_queue || row.holders.len() > row.limit as usize) {
+            let overtakes_queue =
+                row.queue_head.as_ref().is_some_and(|head| head.queue_position() < holder.queue_position());
+            if !trigger.has_fired && !holder.has_fired && (overtakes_queue || row.holders.len() > row.limit as usize) {
                 let message =
                     format!("has the holder {:?}, which is above the limit or later than the queue", holder.id);
                 self.report(key, message, describe::FIRES_EARLY);
@@ -101,36 +107,40 @@ impl Verifier<'_> {
     fn check_queue(&mut self, key: &[u8], hash: IdHash, row: &ConcurrencyKey) -> Result<(), StoreError> {
         let mut queued = 0;
         let mut head = None;
-        let end = keys::key_queue(hash, Position::end_of(Timestamp::MAX));
-        self.store.scan(&keys::key_queue(hash, Position::MIN), &end, &mut |_, value| {
+        let end = keys::concurrency_queue(hash, Position::end_of(Timestamp::MAX));
+        self.store.scan(&keys::concurrency_queue(hash, Position::MIN), &end, &mut |_, value| {
             if queued == 0 {
-                head = links::decode::<Queued>(value).ok().map(|first| first.member);
+                head = links::decode::<QueuedTrigger>(value).ok().map(|first| first.member);
             }
             queued += 1;
             ControlFlow::Continue(())
         })?;
-        if row.queued != queued || row.head != head {
-            let message =
-                format!("has the wrong length or head: its queue has {queued} rows, and it counts {}", row.queued);
+        if row.queue_length != queued || row.queue_head != head {
+            let message = format!(
+                "has the wrong length or head: its queue has {queued} rows, and it counts {}",
+                row.queue_length
+            );
             self.report(key, message, describe::STAYS_BLOCKED);
         }
         if queued > 0
             && row.holders.len() < row.limit as usize
-            && !self.link_facts.pending_moves.contains(&PendingMove::Key(hash.0))
+            && !self.link_facts.pending_moves.contains(&PendingMove::AdvanceKeyQueue(hash.0))
         {
             self.report(key, "has a free slot, so its queue is blocked without an obstacle", describe::STAYS_BLOCKED);
         }
         Ok(())
     }
 
-    fn find_member(&self, namespace: &str, member: &KeyMember) -> Result<Option<LinkedTrigger>, StoreError> {
-        Ok(self.find_linked(namespace, &member.id)?.filter(|trigger| trigger.links.place() == member.place()))
+    fn find_member(&self, namespace: &str, member: &ConcurrencyKeyMember) -> Result<Option<LinkedTrigger>, StoreError> {
+        Ok(self
+            .find_linked(namespace, &member.id)?
+            .filter(|trigger| trigger.links.queue_position() == member.queue_position()))
     }
 }
 
 /// Returns the concurrency key in which a trigger must hold a slot, or wait for one. A dead letter keeps its slot only
 /// if the key is strict.
-fn joined_key(class: Class, links: &TriggerLinks) -> Option<&str> {
+fn required_concurrency_key(class: Class, links: &TriggerLinks) -> Option<&str> {
     let concurrency = links.concurrency.as_ref().filter(|_| !links.waits_for_triggers())?;
     (class != Class::Dead || concurrency.strict).then_some(&concurrency.key)
 }

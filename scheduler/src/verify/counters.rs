@@ -12,8 +12,8 @@ use super::{LaneTally, Verifier, describe, has_minute_counters};
 impl Verifier<'_> {
     pub(super) fn check_counters(&mut self) -> Result<(), StoreError> {
         self.check_minute_counters()?;
-        for tag in [keys::UNFINISHED, keys::COMPLETIONS] {
-            self.each_row(tag, |verifier, key, value| {
+        for tag in [keys::UNFINISHED_COUNT, keys::COMPLETIONS] {
+            self.for_each_row(tag, |verifier, key, value| {
                 let is_known_lane = verifier.known_lane_of(key).is_some();
                 if is_known_lane && (key.len() != 5 || value.len() != 8) {
                     verifier.report(
@@ -40,11 +40,11 @@ impl Verifier<'_> {
         tag: u8,
         counter_key: fn(TopicId) -> [u8; 5],
         count_in_lane: fn(&LaneTally) -> u64,
-        predicate: &str,
+        counted_phrase: &str,
         consequence: &'static str,
     ) -> Result<(), StoreError> {
-        self.each_row(tag, |verifier, key, value| {
-            let topic = keys::counted_topic(key).and_then(|topic| verifier.topics.get(topic.0 as usize));
+        self.for_each_row(tag, |verifier, key, value| {
+            let topic = keys::topic_of_counter(key).and_then(|topic| verifier.topics.get(topic.0 as usize));
             if topic.is_none() || value.len() != 8 {
                 verifier.report(key, "is malformed, or belongs to an unknown topic", describe::REPLICA_HALTS);
             }
@@ -52,36 +52,36 @@ impl Verifier<'_> {
         })?;
         for topic in self.topics.iter().flatten().map(|topic| topic.id).collect::<Vec<_>>() {
             let rows: u64 =
-                Class::ALL.into_iter().map(|class| count_in_lane(self.tally(LaneId::new(topic, class)))).sum();
+                Class::ALL.into_iter().map(|class| count_in_lane(self.lane_tally(LaneId::new(topic, class)))).sum();
             let key = counter_key(topic);
             let count = read_counter(self.store, &key)?;
             if count != rows as i64 {
-                self.report(&key, format!("is {count}, but {rows} triggers {predicate}"), consequence);
+                self.report(&key, format!("is {count}, but {rows} triggers {counted_phrase}"), consequence);
             }
         }
         Ok(())
     }
 
     fn check_lane_counters(&mut self, lane: LaneId) -> Result<(), StoreError> {
-        let tally = *self.tally(lane);
+        let tally = *self.lane_tally(lane);
         let key = keys::unfinished_counter(lane);
-        let live = read_counter(self.store, &key)?;
-        let waiting = tally.rows as i64 - tally.completed as i64;
-        if live != waiting {
+        let stored_unfinished = read_counter(self.store, &key)?;
+        let actual_unfinished = tally.trigger_rows as i64 - tally.completed as i64;
+        if stored_unfinished != actual_unfinished {
             let message = format!(
-                "is {live} but should be {waiting}: the lane has {} rows, of which {} are completed",
-                tally.rows, tally.completed
+                "is {stored_unfinished} but should be {actual_unfinished}: the lane has {} rows, of which {} are completed",
+                tally.trigger_rows, tally.completed
             );
             self.report(&key, message, describe::COUNTS_WRONG);
         }
         // Old completions leave no row, so only a lower bound can be checked.
         let key = keys::completions_counter(lane);
-        let done = read_counter(self.store, &key)?;
-        let stored_completions = (tally.items + tally.completed_individually) as i64;
-        if done < stored_completions {
+        let completions_counter = read_counter(self.store, &key)?;
+        let stored_completions = (tally.run_items + tally.completed_individually) as i64;
+        if completions_counter < stored_completions {
             self.report(
                 &key,
-                format!("is {done}, but {stored_completions} completions are still stored"),
+                format!("is {completions_counter}, but {stored_completions} completions are still stored"),
                 describe::COUNTS_WRONG,
             );
         }
@@ -92,8 +92,8 @@ impl Verifier<'_> {
     /// triggers.
     fn check_minute_counters(&mut self) -> Result<(), StoreError> {
         let current_minute = keys::minute_of(self.watermark());
-        self.each_row(keys::MINUTE_COUNT, |verifier, key, value| {
-            verifier.summary.minutes += 1;
+        self.for_each_row(keys::MINUTE_COUNT, |verifier, key, value| {
+            verifier.summary.minute_counters += 1;
             let Some((minute, lane)) = keys::minute_counter_fields(key).filter(|_| key.len() == 13) else {
                 return verifier.skip_malformed_key(key);
             };

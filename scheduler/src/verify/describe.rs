@@ -34,12 +34,12 @@ pub fn row(key: &[u8], topics: &[Option<Topic>]) -> String {
             let text = String::from_utf8_lossy(&key[1..]).replace('\0', "/");
             format!("number of the topic {text:?}")
         }
-        Some(&keys::TOPIC) => match topic_number(key) {
+        Some(&keys::TOPIC) => match parse_topic_number(key) {
             Some(number) => format!("settings of {}", topic(number, topics)),
             None => "settings of a topic with a malformed key".to_owned(),
         },
         Some(&keys::LANE) => format!("marks{}", lane()),
-        Some(&keys::DUE) => format!("trigger{}", lane_and_position()),
+        Some(&keys::TRIGGER) => format!("trigger{}", lane_and_position()),
         Some(&keys::ID) => format!("id with the hash {}", hex(&key[1..])),
         Some(&keys::RUN) => match (keys::lane_of(key), keys::run_fields(key)) {
             (Some(lane), Some((due, scheduling, completing))) => {
@@ -48,7 +48,7 @@ pub fn row(key: &[u8], topics: &[Option<Topic>]) -> String {
             }
             _ => "run with a malformed key".to_owned(),
         },
-        Some(&keys::FIRED) => match keys::fire_record_time(key).filter(|_| key.len() == 9) {
+        Some(&keys::FIRE_RECORD) => match keys::fire_record_time(key).filter(|_| key.len() == 9) {
             Some(time) => format!("fire record for {time}"),
             None => "fire record with a malformed key".to_owned(),
         },
@@ -57,27 +57,27 @@ pub fn row(key: &[u8], topics: &[Option<Topic>]) -> String {
             Some((minute, lane)) => format!("count of {} in the minute from {minute}", self::lane(lane, topics)),
             None => "count of a minute with a malformed key".to_owned(),
         },
-        Some(&keys::UNFINISHED) => format!("counter of waiting triggers{}", lane()),
+        Some(&keys::UNFINISHED_COUNT) => format!("counter of waiting triggers{}", lane()),
         Some(&keys::NAMESPACE) => format!("settings of namespace {:?}", String::from_utf8_lossy(&key[1..])),
-        Some(&keys::DELETED_VERSION) => "highest version of a deleted topic".to_owned(),
-        Some(&keys::ERASED) => "time of an erasure".to_owned(),
+        Some(&keys::DELETED_TOPIC_VERSION) => "highest version of a deleted topic".to_owned(),
+        Some(&keys::ERASURE) => "time of an erasure".to_owned(),
         Some(&keys::COMPLETIONS) => format!("counter of completions{}", lane()),
-        Some(&keys::ENDED) => match keys::expiry_fields(key).filter(|_| key.len() == 25) {
+        Some(&keys::EXPIRY) => match keys::expiry_fields(key).filter(|_| key.len() == 25) {
             Some((until, hash)) => format!("expiry of the id with the hash {}, visible until {until}", hex(&hash.0)),
             None => "expiry of an id with a malformed key".to_owned(),
         },
         Some(&keys::HISTORY) => format!("history{}", lane_and_position()),
-        Some(&keys::LINKED) => match topic_number(key) {
+        Some(&keys::LINKED_COUNT) => match parse_topic_number(key) {
             Some(number) => format!("counter of triggers with links of {}", topic(number, topics)),
             None => "counter of triggers with links with a malformed key".to_owned(),
         },
         Some(&keys::CHILDREN) => format!("counts of the parent with the hash {}", hex(&key[1..])),
-        Some(&keys::KEY) => format!("concurrency key with the hash {}", hex(&key[1..])),
-        Some(&keys::KEY_QUEUE) => format!("place {} in the queue of a concurrency key", hex(&key[1..])),
+        Some(&keys::CONCURRENCY_KEY) => format!("concurrency key with the hash {}", hex(&key[1..])),
+        Some(&keys::CONCURRENCY_QUEUE) => format!("place {} in the queue of a concurrency key", hex(&key[1..])),
         Some(&keys::FOLLOW_UP) => format!("follow-up 0x{}", hex(&key[1..])),
         Some(&keys::CAMPAIGN) => format!("counts of {}", campaign(key)),
         Some(&keys::CAMPAIGN_EXPIRY) => format!("expiry of {}", campaign(key.get(9..).unwrap_or_default())),
-        Some(&keys::IN_CAMPAIGNS) => match topic_number(key) {
+        Some(&keys::IN_CAMPAIGNS_COUNT) => match parse_topic_number(key) {
             Some(number) => format!("counter of triggers in campaigns of {}", topic(number, topics)),
             None => "counter of triggers in campaigns with a malformed key".to_owned(),
         },
@@ -87,7 +87,7 @@ pub fn row(key: &[u8], topics: &[Option<Topic>]) -> String {
 }
 
 /// Returns the number in a topic's key.
-pub fn topic_number(key: &[u8]) -> Option<u32> {
+pub fn parse_topic_number(key: &[u8]) -> Option<u32> {
     let number = u32::from_be_bytes(key.get(1..)?.try_into().ok()?);
     (number < 1 << 28).then_some(number)
 }
@@ -124,9 +124,9 @@ fn campaign(key: &[u8]) -> String {
 /// Describes a position.
 pub fn position(position: Position) -> String {
     let Position { due, generation } = position;
-    let index = generation.index();
-    let place = generation.place();
-    format!("due {due}, generation {} (entry {index}, place {place})", generation.number())
+    let index = generation.log_index();
+    let command_index = generation.place_in_entry();
+    format!("due {due}, generation {} (entry {index}, place {command_index})", generation.number())
 }
 
 fn hex(bytes: &[u8]) -> String {

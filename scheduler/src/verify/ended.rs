@@ -12,7 +12,7 @@ use super::{Verifier, describe};
 impl Verifier<'_> {
     pub(super) fn check_ended_triggers(&mut self) -> Result<(), StoreError> {
         let mut referenced_count = 0;
-        self.each_row(keys::ENDED, |verifier, key, history_key| {
+        self.for_each_row(keys::EXPIRY, |verifier, key, history_key| {
             verifier.check_expiry(key, history_key, &mut referenced_count)
         })?;
         let rows = self.check_history()?;
@@ -21,7 +21,7 @@ impl Verifier<'_> {
 
     /// Checks one expiry row, and adds one to `referenced_count` if its history row exists.
     fn check_expiry(&mut self, key: &[u8], history_key: &[u8], referenced_count: &mut u64) -> Result<(), StoreError> {
-        self.summary.ended += 1;
+        self.summary.ended_individually += 1;
         let Some((visible_until, hash)) = keys::expiry_fields(key).filter(|_| key.len() == 25) else {
             return self.skip_malformed_key(key);
         };
@@ -48,7 +48,7 @@ impl Verifier<'_> {
         // If a trigger was completed in a run and its id was then restarted, the id row belongs to the new trigger, so
         // it cannot match. The sweep may delete the run a few milliseconds before this row.
         if self.is_restarted(lane, position)?
-            && (position < self.marks(lane).forgotten || self.is_in_a_run(lane, position, hash)?)
+            && (position < self.lane_marks(lane).forgotten || self.is_in_a_run(lane, position, hash)?)
             && !self.id_ended_at(hash, position)?
         {
             return Ok(());
@@ -63,7 +63,7 @@ impl Verifier<'_> {
             && record.visible_until == visible_until
             && (record.lane, record.position) == (lane, position);
         if is_same_trigger {
-            self.references.ended += 1;
+            self.referenced_by_ids.expiry_rows += 1;
         } else if visible_until > self.watermark() {
             let id_position = describe::position(record.position);
             self.report(
@@ -84,7 +84,7 @@ impl Verifier<'_> {
     /// Checks the history rows, and returns their number.
     fn check_history(&mut self) -> Result<u64, StoreError> {
         let mut rows = 0;
-        self.each_row(keys::HISTORY, |verifier, key, value| {
+        self.for_each_row(keys::HISTORY, |verifier, key, value| {
             rows += 1;
             let Some(lane) = verifier.known_lane_of(key) else { return Ok(()) };
             if keys::position_of(key).is_none() {
@@ -105,7 +105,7 @@ impl Verifier<'_> {
     fn report_history_without_expiry(&mut self) -> Result<(), StoreError> {
         let mut has_reported = false;
         let mut first_candidate = None;
-        self.each_row(keys::HISTORY, |verifier, key, value| {
+        self.for_each_row(keys::HISTORY, |verifier, key, value| {
             // The first scan of this table has already counted the row.
             verifier.summary.rows -= 1;
             let (Some(lane), Some(position), Ok(id)) = (keys::lane_of(key), keys::position_of(key), trigger_id(value))

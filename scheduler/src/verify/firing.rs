@@ -2,7 +2,7 @@
 //! entry that set it. A **release** has the positions that one entry fired in a paused or rate-limited lane.
 
 use crate::keys;
-use crate::record::{decode_fired, decode_release};
+use crate::record::{decode_fire_record, decode_release};
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
@@ -10,17 +10,17 @@ use super::{Verifier, describe};
 
 impl Verifier<'_> {
     pub(super) fn check_fire_records(&mut self) -> Result<(), StoreError> {
-        let applied = self.meta.applied;
+        let applied_index = self.meta.applied_index;
         let watermark = self.watermark();
         let mut previous_record: Option<(Timestamp, u64)> = None;
-        self.each_row(keys::FIRED, |verifier, key, value| {
+        self.for_each_row(keys::FIRE_RECORD, |verifier, key, value| {
             let Some(time) = keys::fire_record_time(key).filter(|_| key.len() == 9) else {
                 return verifier.skip_malformed_key(key);
             };
-            let Some(index) = verifier.ok_or_report(key, decode_fired(value)) else { return Ok(()) };
-            if time > watermark || index > applied {
+            let Some(index) = verifier.ok_or_report(key, decode_fire_record(value)) else { return Ok(()) };
+            if time > watermark || index > applied_index {
                 let message = format!(
-                    "refers to entry {index}, and is newer than the last applied entry ({applied} at {watermark})"
+                    "refers to entry {index}, and is newer than the last applied entry ({applied_index} at {watermark})"
                 );
                 verifier.report(key, message, describe::REPLICA_DIVERGES);
             }
@@ -39,7 +39,7 @@ impl Verifier<'_> {
             previous_record = Some((time, index));
             Ok(())
         })?;
-        if applied > 0 && previous_record.is_none_or(|(time, _)| time < watermark) {
+        if applied_index > 0 && previous_record.is_none_or(|(time, _)| time < watermark) {
             self.report(
                 &keys::fire_record(watermark),
                 "is missing, although the watermark is at that time",
@@ -50,9 +50,9 @@ impl Verifier<'_> {
     }
 
     pub(super) fn check_releases(&mut self) -> Result<(), StoreError> {
-        let applied = self.meta.applied;
+        let applied_index = self.meta.applied_index;
         let watermark = self.watermark();
-        self.each_row(keys::RELEASE, |verifier, key, value| {
+        self.for_each_row(keys::RELEASE, |verifier, key, value| {
             let Some(lane) = verifier.known_lane_of(key) else { return Ok(()) };
             let Some(upper) = keys::position_of(key) else {
                 return verifier.skip_malformed_key(key);
@@ -65,7 +65,7 @@ impl Verifier<'_> {
                     describe::REPLICA_DIVERGES,
                 );
             }
-            if upper.due > watermark || fired.time > watermark || fired.index > applied {
+            if upper.due > watermark || fired.time > watermark || fired.index > applied_index {
                 let message = format!(
                     "is newer than the last applied entry: it was written by entry {} at {}",
                     fired.index, fired.time

@@ -3,7 +3,7 @@
 
 use crate::keys::{self, IdHash};
 use crate::lane::{LaneId, Position};
-use crate::machine::idempotency::REMEMBERED_MAX;
+use crate::machine::idempotency::REMEMBERED_REQUESTS_MAX;
 use crate::record::{IdRecord, Run, Stage, StoredReceipt, trigger_id};
 use crate::reply::Outcome;
 use crate::store::StoreError;
@@ -26,7 +26,7 @@ enum IdTarget {
 impl Verifier<'_> {
     pub(super) fn check_ids(&mut self) -> Result<(), StoreError> {
         let mut id_references = ReferenceCounts::default();
-        self.each_row(keys::ID, |verifier, key, value| {
+        self.for_each_row(keys::ID, |verifier, key, value| {
             verifier.summary.ids += 1;
             let Some(record) = verifier.ok_or_report(key, IdRecord::decode(value)) else { return Ok(()) };
             if key.len() != 17 {
@@ -43,19 +43,19 @@ impl Verifier<'_> {
             }
             verifier.check_id_fields(key, &record);
             match verifier.target_of(&record) {
-                IdTarget::TriggerRow => id_references.rows += 1,
-                IdTarget::RunItem => id_references.items += 1,
-                IdTarget::History => id_references.ended += 1,
+                IdTarget::TriggerRow => id_references.trigger_rows += 1,
+                IdTarget::RunItem => id_references.run_items += 1,
+                IdTarget::History => id_references.expiry_rows += 1,
                 IdTarget::Nothing => {}
             }
             Ok(())
         })?;
         // The earlier scans counted each referenced row that exists, so equal counts mean that none is missing.
-        if id_references == self.references { Ok(()) } else { self.report_dangling_ids() }
+        if id_references == self.referenced_by_ids { Ok(()) } else { self.report_dangling_ids() }
     }
 
     fn target_of(&self, record: &IdRecord) -> IdTarget {
-        let marks = self.marks(record.lane);
+        let marks = self.lane_marks(record.lane);
         match record.stage {
             Stage::Retry | Stage::Dead | Stage::Blocked => IdTarget::TriggerRow,
             Stage::Ended => IdTarget::History,
@@ -67,8 +67,8 @@ impl Verifier<'_> {
 
     fn check_id_fields(&mut self, key: &[u8], record: &IdRecord) {
         let watermark = self.watermark();
-        let applied = self.meta.applied;
-        if record.created > watermark || record.position.generation.index() > applied {
+        let applied_index = self.meta.applied_index;
+        if record.created > watermark || record.position.generation.log_index() > applied_index {
             let location = describe::position(record.position);
             self.report(
                 key,
@@ -77,20 +77,21 @@ impl Verifier<'_> {
             );
         }
         let extras = &record.extras;
-        if extras.requests.len() > REMEMBERED_MAX {
-            let message = format!("stores {} requests, but the limit is {REMEMBERED_MAX}", extras.requests.len());
+        if extras.recent_requests.len() > REMEMBERED_REQUESTS_MAX {
+            let message =
+                format!("stores {} requests, but the limit is {REMEMBERED_REQUESTS_MAX}", extras.recent_requests.len());
             self.report(key, message, describe::REPLICA_DIVERGES);
         }
-        let receipts = extras.requests.iter().map(|remembered| remembered.receipt.as_ref());
+        let receipts = extras.recent_requests.iter().map(|remembered| remembered.receipt.as_ref());
         let is_readable = |receipt: Option<&StoredReceipt>| receipt.is_some_and(|receipt| receipt.receipt().is_ok());
         if !receipts.into_iter().all(is_readable) {
             self.report_unreadable(key, "a stored reply is invalid");
         }
         if record.stage == Stage::Ended {
-            match extras.ended.as_ref().map(StoredReceipt::receipt) {
+            match extras.final_receipt.as_ref().map(StoredReceipt::receipt) {
                 Some(Ok(receipt)) => {
                     let end = Position { due: receipt.due, generation: receipt.generation };
-                    if end != record.position || receipt.decided > watermark || receipt.log_index > applied {
+                    if end != record.position || receipt.decided_at > watermark || receipt.log_index > applied_index {
                         self.report(
                             key,
                             format!(
@@ -101,7 +102,7 @@ impl Verifier<'_> {
                         );
                     }
                     if receipt.outcome == Outcome::Completed {
-                        self.tally(record.lane).completed_individually += 1;
+                        self.lane_tally(record.lane).completed_individually += 1;
                     }
                 }
                 _ => self.report_unreadable(key, "its final receipt is missing or invalid"),
@@ -111,7 +112,7 @@ impl Verifier<'_> {
 
     /// Reports the ids that refer to missing rows.
     fn report_dangling_ids(&mut self) -> Result<(), StoreError> {
-        self.each_row(keys::ID, |verifier, key, value| {
+        self.for_each_row(keys::ID, |verifier, key, value| {
             // The first scan of this table has already counted the row.
             verifier.summary.rows -= 1;
             let Ok(record) = IdRecord::decode(value) else { return Ok(()) };
@@ -124,9 +125,9 @@ impl Verifier<'_> {
             match verifier.target_of(&record) {
                 IdTarget::TriggerRow => {
                     let row = verifier.store.get(&keys::trigger(lane, position))?;
-                    let row_hash = row.as_ref().map(|row| verifier.hash_of(lane, row));
-                    let may_be_cleared = record.stage == Stage::Live && verifier.may_be_cleared();
-                    if row_hash.is_none() && may_be_cleared && verifier.is_in_a_run(lane, position, IdHash(hash))? {
+                    let row_hash = row.as_ref().map(|row| verifier.id_hash_of_row(lane, row));
+                    let may_lack_row = record.stage == Stage::Live && verifier.may_lack_completed_rows();
+                    if row_hash.is_none() && may_lack_row && verifier.is_in_a_run(lane, position, IdHash(hash))? {
                         return Ok(());
                     }
                     if row_hash.is_none() {
@@ -153,9 +154,9 @@ impl Verifier<'_> {
                     }
                 }
                 IdTarget::History => {
-                    let end = verifier.store.get(&keys::expiry(record.visible_until, IdHash(hash)))?;
+                    let expiry_row = verifier.store.get(&keys::expiry(record.visible_until, IdHash(hash)))?;
                     let history = keys::history(lane, position);
-                    if end.as_deref() != Some(&history[..]) || verifier.store.get(&history)?.is_none() {
+                    if expiry_row.as_deref() != Some(&history[..]) || verifier.store.get(&history)?.is_none() {
                         let message =
                             format!("has ended, but its history row or expiry row is missing or wrong: {location}");
                         verifier.report(key, message, describe::LISTS_WRONG);
@@ -167,19 +168,19 @@ impl Verifier<'_> {
         })
     }
 
-    fn hash_of(&self, lane: LaneId, row: &[u8]) -> Option<IdHash> {
+    fn id_hash_of_row(&self, lane: LaneId, row: &[u8]) -> Option<IdHash> {
         let topic = self.topic(lane)?;
         trigger_id(row).ok().map(|id| IdHash::of(&topic.namespace, id))
     }
 
     pub(super) fn is_in_a_run(&self, lane: LaneId, position: Position, hash: IdHash) -> Result<bool, StoreError> {
         let Some(topic) = self.topic(lane) else { return Ok(false) };
-        let place = position.generation.place();
+        let command_index = position.generation.place_in_entry();
         let (from, to) = keys::run_range(lane, position);
         let mut is_in_run = false;
         self.store.scan(&from, &to, &mut |_, value| {
             if let Ok(run) = Run::decode(value)
-                && let Some((group, item)) = run.find(place)
+                && let Some((group, item)) = run.find_item(command_index)
             {
                 is_in_run = IdHash::of(&topic.namespace, &group.ids[item]) == hash;
             }

@@ -19,13 +19,13 @@ use super::{Verifier, describe};
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum PendingMove {
     /// A dependent gets the result of a dependency. Its first generation identifies it, because that never changes.
-    Result {
+    DependencyResult {
         dependency: [u8; 16],
         dependent: u64,
         may_be_requeued: bool,
     },
-    Parent([u8; 16]),
-    Key([u8; 16]),
+    UnblockParent([u8; 16]),
+    AdvanceKeyQueue([u8; 16]),
 }
 
 /// The facts about links that one scan collects for a later one.
@@ -33,7 +33,7 @@ pub(super) enum PendingMove {
 pub(super) struct LinkFacts {
     pub pending_moves: BTreeSet<PendingMove>,
     /// For each parent, its pending children, and the dead letters that it counts as failed.
-    children: BTreeMap<[u8; 16], (u32, u32)>,
+    child_counts: BTreeMap<[u8; 16], (u32, u32)>,
 }
 
 /// A trigger that has links and has not ended.
@@ -49,7 +49,7 @@ impl Verifier<'_> {
         let start = self.meta.follow_ups_start;
         let end = self.meta.follow_ups_end;
         let mut next = self.meta.follow_ups_start;
-        self.each_row(keys::FOLLOW_UP, |verifier, key, value| {
+        self.for_each_row(keys::FOLLOW_UP, |verifier, key, value| {
             if next < end && key == keys::follow_up(next) {
                 next += 1;
             } else {
@@ -63,18 +63,22 @@ impl Verifier<'_> {
             let hash = |id: &str| IdHash::of(&namespace, id).0;
             let pending_moves = &mut verifier.link_facts.pending_moves;
             match moves {
-                Some(FollowUpMoves::Dependents(ending)) if ending.dependency.outcome().is_some() => {
+                Some(FollowUpMoves::PassResultToDependents(ending)) if ending.dependency.outcome().is_some() => {
                     let dependency = hash(&ending.dependency.id);
                     let may_be_requeued = ending.may_be_requeued;
                     let dependents = ending.dependents.iter().map(|dependent| dependent.first_generation);
-                    pending_moves.extend(dependents.map(|dependent| PendingMove::Result {
+                    pending_moves.extend(dependents.map(|dependent| PendingMove::DependencyResult {
                         dependency,
                         dependent,
                         may_be_requeued,
                     }));
                 }
-                Some(FollowUpMoves::Parent(id)) => pending_moves.extend([PendingMove::Parent(hash(&id))]),
-                Some(FollowUpMoves::Key(name)) => pending_moves.extend([PendingMove::Key(hash(&name))]),
+                Some(FollowUpMoves::FinalizeChildCounts(id)) => {
+                    pending_moves.extend([PendingMove::UnblockParent(hash(&id))])
+                }
+                Some(FollowUpMoves::FillConcurrencySlots(name)) => {
+                    pending_moves.extend([PendingMove::AdvanceKeyQueue(hash(&name))])
+                }
                 _ => verifier.report_unreadable(key, "it has no valid move"),
             }
             Ok(())
@@ -95,8 +99,8 @@ impl Verifier<'_> {
         links: &TriggerLinks,
     ) -> Result<(), StoreError> {
         let Some(namespace) = self.topic(lane).map(|topic| topic.namespace.clone()) else { return Ok(()) };
-        self.tally(lane).linked += 1;
-        if let Err(error) = links.first_class() {
+        self.lane_tally(lane).linked += 1;
+        if let Err(error) = links.first_attempt_class() {
             self.report_unreadable(key, error);
         }
         match (lane.class() == Class::Blocked, links.waits_for_triggers()) {
@@ -126,7 +130,7 @@ impl Verifier<'_> {
             let hash = IdHash::of(&namespace, &links.parent);
             let parent: Option<Parent> = self.get_link_row(&keys::children(hash))?;
             if let Some(parent) = parent.filter(|parent| parent.has_child(links)) {
-                let (pending, failed) = self.link_facts.children.entry(hash.0).or_default();
+                let (pending, failed) = self.link_facts.child_counts.entry(hash.0).or_default();
                 *(if lane.class() == Class::Dead && !parent.wait_for_dead_letters { failed } else { pending }) += 1;
             }
         }
@@ -138,7 +142,11 @@ impl Verifier<'_> {
         let dependency = IdHash::of(namespace, dependency_id).0;
         let dependent = links.first_generation;
         let is_pending = |may_be_requeued| {
-            self.link_facts.pending_moves.contains(&PendingMove::Result { dependency, dependent, may_be_requeued })
+            self.link_facts.pending_moves.contains(&PendingMove::DependencyResult {
+                dependency,
+                dependent,
+                may_be_requeued,
+            })
         };
         if is_pending(false) || (links.ignore_failed_dependencies && is_pending(true)) {
             return Ok(true);
@@ -150,7 +158,7 @@ impl Verifier<'_> {
     }
 
     pub(super) fn check_parents(&mut self) -> Result<(), StoreError> {
-        self.each_row(keys::CHILDREN, |verifier, key, value| {
+        self.for_each_row(keys::CHILDREN, |verifier, key, value| {
             let Some(Parent { namespace, id, first_generation, counts, .. }) = verifier.decode_link_row(key, value)
             else {
                 return Ok(());
@@ -166,7 +174,7 @@ impl Verifier<'_> {
                     describe::REPLICA_HALTS,
                 );
             }
-            let (pending, failed) = verifier.link_facts.children.remove(&hash.0).unwrap_or_default();
+            let (pending, failed) = verifier.link_facts.child_counts.remove(&hash.0).unwrap_or_default();
             if counts.pending != pending || counts.failed < failed {
                 let stored = format!("has {} pending and {} failed children", counts.pending, counts.failed);
                 let message = format!("{stored}, but {id:?} has {pending} pending and at least {failed} failed");
@@ -178,7 +186,7 @@ impl Verifier<'_> {
             }
             if counts.closed
                 && counts.pending == 0
-                && !verifier.link_facts.pending_moves.contains(&PendingMove::Parent(hash.0))
+                && !verifier.link_facts.pending_moves.contains(&PendingMove::UnblockParent(hash.0))
             {
                 verifier.report(
                     key,
@@ -193,7 +201,7 @@ impl Verifier<'_> {
     /// Checks each topic's counter of triggers with links.
     pub(super) fn check_link_counters(&mut self) -> Result<(), StoreError> {
         self.check_topic_counters(
-            keys::LINKED,
+            keys::LINKED_COUNT,
             keys::linked_counter,
             |tally| tally.linked,
             "have links",
@@ -209,7 +217,7 @@ impl Verifier<'_> {
             return Ok(None);
         };
         let has_fired = match stage {
-            Stage::Live => self.marks(lane).has_fired(position, self.watermark()),
+            Stage::Live => self.lane_marks(lane).has_fired(position, self.watermark()),
             _ => stage != Stage::Blocked,
         };
         if stage == Stage::Live && has_fired && self.is_in_a_run(lane, position, hash)? {

@@ -37,10 +37,10 @@ use std::ops::ControlFlow;
 use crate::keys;
 use crate::lane::{Class, LaneId};
 use crate::read;
-use crate::record::{LaneMarks, Meta, Topic, decode_erased};
+use crate::record::{LaneMarks, Meta, Topic, decode_erasure_time};
 use crate::store::{Read, StoreError, scan_table};
 use crate::time::Timestamp;
-use crate::upgrade::{LEVEL_0_2, build_level};
+use crate::upgrade::{LEVEL_0_2, max_supported_level};
 
 /// An inconsistency in a row, or between rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,16 +49,16 @@ pub struct Problem {
     /// A description of the row, such as `trigger of shop/mail, normal, due 5 ms, generation 8192 (entry 2, place 0)`.
     pub row: String,
     /// The inconsistency, with the values involved.
-    pub wrong: String,
+    pub message: String,
     /// The consequence if the problem is not repaired.
-    pub means: &'static str,
+    pub consequence: &'static str,
 }
 
 /// The state of the partition, and the number of rows checked.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
     /// The index of the latest applied entry.
-    pub applied: u64,
+    pub applied_index: u64,
     pub watermark: Timestamp,
     pub topics: u64,
     /// Trigger rows, including completed ones above the floor.
@@ -66,10 +66,10 @@ pub struct Summary {
     pub ids: u64,
     pub completed_in_runs: u64,
     /// Triggers that ended individually and are still retained.
-    pub ended: u64,
-    pub minutes: u64,
+    pub ended_individually: u64,
+    pub minute_counters: u64,
     /// Rows of the business domains, which are counted but not checked.
-    pub domain: u64,
+    pub domain_rows: u64,
     /// All rows.
     pub rows: u64,
     pub problems: u64,
@@ -79,25 +79,25 @@ pub struct Summary {
 ///
 /// Fails if the store cannot be read, or needs a higher feature level than this build supports. The problems reported
 /// until then are valid, but the remaining rows are unchecked.
-pub fn rows(store: &dyn Read, on_problem: &mut dyn FnMut(Problem)) -> Result<Summary, StoreError> {
+pub fn check_rows(store: &dyn Read, on_problem: &mut dyn FnMut(Problem)) -> Result<Summary, StoreError> {
     let mut verifier = Verifier {
         store,
         on_problem,
         summary: Summary::default(),
-        meta: Meta::first(),
+        meta: Meta::initial(),
         topics: Vec::new(),
         tallies: BTreeMap::new(),
-        references: ReferenceCounts::default(),
+        referenced_by_ids: ReferenceCounts::default(),
         link_facts: links::LinkFacts::default(),
-        unfinished: BTreeMap::new(),
+        unfinished_by_campaign: BTreeMap::new(),
     };
     verifier.check_meta()?;
     let level = verifier.meta.feature_level;
-    let build = build_level();
-    if level > build {
+    let supported_level = max_supported_level();
+    if level > supported_level {
         // This build cannot interpret such rows, so any result would be a guess.
         return Err(StoreError(format!(
-            "the rows need feature level {level}, this build has {build}: use a newer build"
+            "the rows need feature level {level}, this build has {supported_level}: use a newer build"
         )));
     }
     verifier.check_topics()?;
@@ -124,14 +124,14 @@ pub fn rows(store: &dyn Read, on_problem: &mut dyn FnMut(Problem)) -> Result<Sum
 /// Sums of one lane.
 #[derive(Clone, Copy, Debug, Default)]
 struct LaneTally {
-    rows: u64,
+    trigger_rows: u64,
     /// The part of `trigger_rows` that was completed in a run.
     completed: u64,
     /// The part of `trigger_rows` that has links and has not ended.
     linked: u64,
     /// The part of `trigger_rows` that a campaign counts and that has not ended.
     in_campaigns: u64,
-    items: u64,
+    run_items: u64,
     /// Ids that were completed individually.
     completed_individually: u64,
 }
@@ -140,10 +140,10 @@ struct LaneTally {
 /// then compared.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct ReferenceCounts {
-    rows: u64,
+    trigger_rows: u64,
     /// Run items before the floor.
-    items: u64,
-    ended: u64,
+    run_items: u64,
+    expiry_rows: u64,
 }
 
 /// The state of a verification. The order of its checks matters, because later ones use what earlier ones collected.
@@ -155,16 +155,16 @@ struct Verifier<'a> {
     /// Indexed by topic number. `None` for a topic that cannot be read.
     topics: Vec<Option<Topic>>,
     tallies: BTreeMap<LaneId, LaneTally>,
-    references: ReferenceCounts,
+    referenced_by_ids: ReferenceCounts,
     link_facts: links::LinkFacts,
-    unfinished: campaigns::UnfinishedByCampaign,
+    unfinished_by_campaign: campaigns::UnfinishedByCampaign,
 }
 
 impl Verifier<'_> {
     fn report(&mut self, key: &[u8], message: impl Into<String>, consequence: &'static str) {
         self.summary.problems += 1;
         let row = describe::row(key, &self.topics);
-        (self.on_problem)(Problem { key: key.to_vec(), row, wrong: message.into(), means: consequence });
+        (self.on_problem)(Problem { key: key.to_vec(), row, message: message.into(), consequence });
     }
 
     /// Reports a row that cannot be decoded.
@@ -184,7 +184,7 @@ impl Verifier<'_> {
     }
 
     /// Visits the rows of a table. The visitor may read other rows.
-    fn each_row(
+    fn for_each_row(
         &mut self,
         tag: u8,
         mut visit: impl FnMut(&mut Self, &[u8], &[u8]) -> Result<(), StoreError>,
@@ -199,12 +199,12 @@ impl Verifier<'_> {
         self.topics.get(lane.topic().0 as usize)?.as_ref()
     }
 
-    fn marks(&self, lane: LaneId) -> LaneMarks {
-        self.topic(lane).map_or_else(LaneMarks::default, |topic| topic.lanes[lane.class() as usize])
+    fn lane_marks(&self, lane: LaneId) -> LaneMarks {
+        self.topic(lane).map_or_else(LaneMarks::default, |topic| topic.lane_marks[lane.class() as usize])
     }
 
     /// Returns whether completed rows above a floor may have been removed.
-    fn may_be_cleared(&self) -> bool {
+    fn may_lack_completed_rows(&self) -> bool {
         self.meta.feature_level >= LEVEL_0_2
     }
 
@@ -212,7 +212,7 @@ impl Verifier<'_> {
         self.meta.watermark()
     }
 
-    fn tally(&mut self, lane: LaneId) -> &mut LaneTally {
+    fn lane_tally(&mut self, lane: LaneId) -> &mut LaneTally {
         self.tallies.entry(lane).or_default()
     }
 
@@ -239,12 +239,12 @@ impl Verifier<'_> {
             }
         }
         self.summary.rows += u64::from(value.is_some());
-        self.summary.applied = self.meta.applied;
+        self.summary.applied_index = self.meta.applied_index;
         self.summary.watermark = self.meta.watermark();
-        if self.meta.applied >= 1 << 52 || self.meta.epoch == 0 {
+        if self.meta.applied_index >= 1 << 52 || self.meta.epoch == 0 {
             let message = format!(
                 "has an impossible applied index or epoch: index {}, epoch {}",
-                self.meta.applied, self.meta.epoch
+                self.meta.applied_index, self.meta.epoch
             );
             self.report(&keys::meta(), message, describe::REPLICA_HALTS);
         }
@@ -261,8 +261,8 @@ impl Verifier<'_> {
     }
 
     fn check_erasures(&mut self) -> Result<(), StoreError> {
-        self.each_row(keys::ERASED, |verifier, key, value| {
-            if let Err(error) = decode_erased(value) {
+        self.for_each_row(keys::ERASURE, |verifier, key, value| {
+            if let Err(error) = decode_erasure_time(value) {
                 verifier.report_unreadable(key, error);
             }
             Ok(())
@@ -272,8 +272,9 @@ impl Verifier<'_> {
     /// Reports rows that belong to no known table, and counts the domain rows.
     fn check_unknown_rows(&mut self) -> Result<(), StoreError> {
         let store = self.store;
-        let first_unused_tag = keys::IN_CAMPAIGNS + 1;
-        for (from, to) in [(0, keys::META), (keys::LANE + 1, keys::DUE), (first_unused_tag, keys::DOMAIN_FIRST)] {
+        let first_unused_tag = keys::IN_CAMPAIGNS_COUNT + 1;
+        for (from, to) in [(0, keys::META), (keys::LANE + 1, keys::TRIGGER), (first_unused_tag, keys::FIRST_DOMAIN_TAG)]
+        {
             store.scan(&[from], &[to], &mut |key, _| {
                 self.summary.rows += 1;
                 self.report(
@@ -292,11 +293,11 @@ impl Verifier<'_> {
             }
             ControlFlow::Continue(())
         })?;
-        store.scan(&[keys::DOMAIN_FIRST], &[0xff; 64], &mut |_, _| {
-            self.summary.domain += 1;
+        store.scan(&[keys::FIRST_DOMAIN_TAG], &[0xff; 64], &mut |_, _| {
+            self.summary.domain_rows += 1;
             ControlFlow::Continue(())
         })?;
-        self.summary.rows += long_meta_keys + self.summary.domain;
+        self.summary.rows += long_meta_keys + self.summary.domain_rows;
         Ok(())
     }
 }

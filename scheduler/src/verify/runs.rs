@@ -15,16 +15,16 @@ use super::{Verifier, describe};
 impl Verifier<'_> {
     pub(super) fn check_runs(&mut self) -> Result<(), StoreError> {
         // The places completed by all runs with the current lane, due time and scheduling entry.
-        let mut origin: Option<(LaneId, Timestamp, u64)> = None;
+        let mut key_prefix: Option<(LaneId, Timestamp, u64)> = None;
         let mut places = BTreeSet::new();
-        self.each_row(keys::RUN, |verifier, key, value| {
+        self.for_each_row(keys::RUN, |verifier, key, value| {
             let Some(lane) = verifier.known_lane_of(key) else { return Ok(()) };
             let Some((due, scheduling_index, completing_index)) = keys::run_fields(key) else {
                 return verifier.skip_malformed_key(key);
             };
             let Some(run) = verifier.ok_or_report(key, Run::decode(value)) else { return Ok(()) };
             verifier.check_run_fields(key, lane, due, scheduling_index, completing_index, &run);
-            if origin.replace((lane, due, scheduling_index)) != Some((lane, due, scheduling_index)) {
+            if key_prefix.replace((lane, due, scheduling_index)) != Some((lane, due, scheduling_index)) {
                 places.clear();
             }
             for group in &run.groups {
@@ -65,15 +65,17 @@ impl Verifier<'_> {
         if !lane.class().is_first_attempt() {
             self.report(key, "is in a retry or dead lane, which stores no runs", describe::REPLICA_DIVERGES);
         }
-        if scheduling_index > completing_index || completing_index > self.meta.applied || run.decided > self.watermark()
+        if scheduling_index > completing_index
+            || completing_index > self.meta.applied_index
+            || run.decided_at > self.watermark()
         {
             let message = format!(
                 "has an impossible time or entry index: decided at {}, last applied entry {}",
-                run.decided, self.meta.applied
+                run.decided_at, self.meta.applied_index
             );
             self.report(key, message, describe::REPLICA_DIVERGES);
         }
-        if run.visible_until < run.decided || run.groups.is_empty() {
+        if run.visible_until < run.decided_at || run.groups.is_empty() {
             let message = format!(
                 "is empty or expires before it was decided: {} groups, visible until {}",
                 run.groups.len(),
@@ -81,7 +83,7 @@ impl Verifier<'_> {
             );
             self.report(key, message, describe::REPLICA_DIVERGES);
         }
-        let forgotten = self.marks(lane).forgotten;
+        let forgotten = self.lane_marks(lane).forgotten;
         if (Position { due, generation: Generation::new(scheduling_index, 0) }) < forgotten {
             let message = format!(
                 "should have been deleted: it lies before the forgotten mark at {}",
@@ -90,7 +92,7 @@ impl Verifier<'_> {
             self.report(key, message, describe::ROW_UNREACHABLE);
         }
         for group in &run.groups {
-            if group.fired_index > completing_index || group.fired_time > run.decided.as_millis() {
+            if group.fired_index > completing_index || group.fired_time > run.decided_at.as_millis() {
                 self.report(
                     key,
                     format!("was fired by entry {}, after it was completed", group.fired_index),
@@ -122,8 +124,8 @@ impl Verifier<'_> {
         visible_until: Timestamp,
     ) -> Result<(), StoreError> {
         self.summary.completed_in_runs += 1;
-        self.tally(lane).items += 1;
-        let marks = self.marks(lane);
+        self.lane_tally(lane).run_items += 1;
+        let marks = self.lane_marks(lane);
         if !marks.has_fired(position, self.watermark()) {
             self.report(
                 key,
@@ -133,7 +135,7 @@ impl Verifier<'_> {
         }
         let is_above_floor = position >= marks.floor;
         let row = if is_above_floor { self.store.get(&keys::trigger(lane, position))? } else { None };
-        if is_above_floor && (row.is_some() || !self.may_be_cleared()) {
+        if is_above_floor && (row.is_some() || !self.may_lack_completed_rows()) {
             // The scan of triggers has already checked this row's id row.
             let has_same_id = row.as_ref().map(|row| trigger_id(row).is_ok_and(|row_id| row_id == id));
             if has_same_id != Some(true) {
@@ -152,7 +154,11 @@ impl Verifier<'_> {
             None => None,
         };
         if location == Some((Stage::Live, lane, position)) {
-            *(if is_above_floor { &mut self.references.rows } else { &mut self.references.items }) += 1;
+            *(if is_above_floor {
+                &mut self.referenced_by_ids.trigger_rows
+            } else {
+                &mut self.referenced_by_ids.run_items
+            }) += 1;
         } else if visible_until > self.watermark() && !self.is_restarted(lane, position)? {
             let defect = if location.is_some() { "does not match" } else { "is missing" };
             let message =

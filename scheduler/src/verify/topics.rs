@@ -10,7 +10,7 @@ use super::{Verifier, describe};
 impl Verifier<'_> {
     /// Checks the settings of namespaces, and that each topic's pause flag matches them.
     pub(super) fn check_namespaces(&mut self) -> Result<(), StoreError> {
-        self.each_row(keys::NAMESPACE, |verifier, key, value| {
+        self.for_each_row(keys::NAMESPACE, |verifier, key, value| {
             match Namespace::from_value(value) {
                 Ok(settings) if keys::namespace(&settings.namespace) == key => {}
                 Ok(_) => verifier.report(
@@ -36,10 +36,10 @@ impl Verifier<'_> {
     }
 
     pub(super) fn check_topics(&mut self) -> Result<(), StoreError> {
-        self.each_row(keys::TOPIC, |verifier, key, value| {
+        self.for_each_row(keys::TOPIC, |verifier, key, value| {
             let expected = verifier.topics.len() as u32;
             let max = crate::machine::topic_numbers_max(verifier.meta.feature_level);
-            let Some(number) = describe::topic_number(key).filter(|number| *number < max) else {
+            let Some(number) = describe::parse_topic_number(key).filter(|number| *number < max) else {
                 verifier.report(key, "the key is malformed, or the topic number is too large", describe::REPLICA_HALTS);
                 return Ok(());
             };
@@ -68,9 +68,9 @@ impl Verifier<'_> {
     /// Checks that deleted topics have only ended triggers, and that the stored highest version covers theirs.
     pub(super) fn check_deleted_topics(&mut self) -> Result<(), StoreError> {
         let mut highest_version = 0;
-        self.each_row(keys::DELETED_VERSION, |verifier, key, value| {
+        self.for_each_row(keys::DELETED_TOPIC_VERSION, |verifier, key, value| {
             match decode_deleted_version(value) {
-                Ok(version) if key == keys::deleted_version() => highest_version = version,
+                Ok(version) if key == keys::deleted_topic_version() => highest_version = version,
                 Ok(_) => verifier.report(key, "has a key longer than one byte", describe::ROW_UNREACHABLE),
                 Err(error) => verifier.report_unreadable(key, error),
             }
@@ -97,7 +97,7 @@ impl Verifier<'_> {
 
     fn check_topic_names(&mut self) -> Result<(), StoreError> {
         let mut valid_names = 0;
-        self.each_row(keys::TOPIC_NAME, |verifier, key, value| {
+        self.for_each_row(keys::TOPIC_NAME, |verifier, key, value| {
             match decode_topic_number(value) {
                 Ok(number) => {
                     let topic = verifier.topics.get(number.0 as usize).and_then(Option::as_ref);
@@ -134,12 +134,12 @@ impl Verifier<'_> {
     }
 
     pub(super) fn check_lanes(&mut self) -> Result<(), StoreError> {
-        self.each_row(keys::LANE, |verifier, key, value| {
+        self.for_each_row(keys::LANE, |verifier, key, value| {
             let Some(lane) = verifier.known_lane_of(key).filter(|_| key.len() == 5) else { return Ok(()) };
             match LaneMarks::decode(value) {
                 Ok(marks) if marks.encode() == value => {
                     if let Some(Some(topic)) = verifier.topics.get_mut(lane.topic().0 as usize) {
-                        topic.lanes[lane.class() as usize] = marks;
+                        topic.lane_marks[lane.class() as usize] = marks;
                     }
                 }
                 Ok(_) => verifier.report(
@@ -163,7 +163,7 @@ impl Verifier<'_> {
     fn check_lane_marks(&mut self, topic: &Topic, class: Class) {
         let lane = LaneId::new(topic.id, class);
         let key = keys::lane(lane);
-        let LaneMarks { floor, forgotten, released } = topic.lanes[class as usize];
+        let LaneMarks { floor, forgotten, released } = topic.lane_marks[class as usize];
         let watermark = Position::end_of(self.watermark());
         if floor > watermark {
             let message =
@@ -176,7 +176,7 @@ impl Verifier<'_> {
             let message = format!("the forgotten mark at {forgotten} is beyond the floor at {floor}");
             self.report(&key, message, describe::TRIGGER_LOST);
         }
-        if !class.is_delivered() && floor > Position::MIN {
+        if !class.is_deliverable() && floor > Position::MIN {
             self.report(&key, "a dead or blocked lane must not have a floor", describe::TRIGGER_LOST);
         }
         if class >= Class::Retry && forgotten > Position::MIN {
@@ -187,12 +187,15 @@ impl Verifier<'_> {
             self.report(&key, message, describe::REPLICA_DIVERGES);
         }
 
-        let is_held = class.is_delivered() && topic.is_held();
+        let is_paused_or_rate_limited = class.is_deliverable() && topic.is_held_back();
         // Feature level 4 added lanes. If the topic was paused or rate-limited before that level, such a lane gets its
         // released mark only with its first row.
-        let is_unused = || crate::read::lane_counts(self.store, lane).is_ok_and(|(live, _)| live == 0);
-        if is_held != released.is_some() && !(is_held && class.needs_level_0_4() && is_unused()) {
-            let message = match is_held {
+        let is_unused =
+            || crate::read::unfinished_and_completed_counts(self.store, lane).is_ok_and(|(live, _)| live == 0);
+        if is_paused_or_rate_limited != released.is_some()
+            && !(is_paused_or_rate_limited && class.needs_level_0_4() && is_unused())
+        {
+            let message = match is_paused_or_rate_limited {
                 true => "the released mark is missing, although the topic is paused or rate-limited",
                 false => "the released mark is set, although the lane is neither paused nor rate-limited",
             };

@@ -17,9 +17,9 @@ use super::{Verifier, describe, has_minute_counters};
 #[derive(Default)]
 struct RunCache {
     /// The lane, due time and scheduling entry of those runs.
-    origin: Option<(LaneId, Timestamp, u64)>,
+    key_prefix: Option<(LaneId, Timestamp, u64)>,
     /// By place in the scheduling entry: the end of the item's visibility, and its id.
-    places: BTreeMap<u32, (Timestamp, String)>,
+    items: BTreeMap<u32, (Timestamp, String)>,
 }
 
 impl RunCache {
@@ -30,22 +30,22 @@ impl RunCache {
         lane: LaneId,
         position: Position,
     ) -> Result<Option<(Timestamp, &str)>, StoreError> {
-        let origin = Some((lane, position.due, position.generation.index()));
-        if self.origin != origin {
-            self.places.clear();
-            self.origin = origin;
+        let key_prefix = Some((lane, position.due, position.generation.log_index()));
+        if self.key_prefix != key_prefix {
+            self.items.clear();
+            self.key_prefix = key_prefix;
             let (from, to) = keys::run_range(lane, position);
             store.scan(&from, &to, &mut |_, value| {
                 // The scan of runs reports unreadable runs.
                 if let Ok(Run { visible_until, groups, .. }) = Run::decode(value) {
                     for (place, id) in groups.into_iter().flat_map(|group| group.places.into_iter().zip(group.ids)) {
-                        self.places.insert(place, (visible_until, id));
+                        self.items.insert(place, (visible_until, id));
                     }
                 }
                 ControlFlow::Continue(())
             })?;
         }
-        let item = self.places.get(&u32::from(position.generation.place()));
+        let item = self.items.get(&u32::from(position.generation.place_in_entry()));
         Ok(item.map(|(until, id)| (*until, id.as_str())))
     }
 }
@@ -63,13 +63,13 @@ impl Verifier<'_> {
     pub(super) fn check_triggers(&mut self) -> Result<(), StoreError> {
         let mut runs = RunCache::default();
         let mut minute = MinuteTally::default();
-        self.each_row(keys::DUE, |verifier, key, value| {
+        self.for_each_row(keys::TRIGGER, |verifier, key, value| {
             verifier.summary.triggers += 1;
             let Some(lane) = verifier.known_lane_of(key) else { return Ok(()) };
             let Some(position) = keys::position_of(key) else {
                 return verifier.skip_malformed_key(key);
             };
-            verifier.tally(lane).rows += 1;
+            verifier.lane_tally(lane).trigger_rows += 1;
             let lane_and_start = (lane, keys::minute_of(position.due));
             if minute.lane_and_start != Some(lane_and_start) {
                 verifier.check_minute_counter(&std::mem::take(&mut minute))?;
@@ -90,14 +90,14 @@ impl Verifier<'_> {
         position: Position,
         runs: &mut RunCache,
     ) -> Result<(), StoreError> {
-        if position.generation.index() > self.meta.applied {
+        if position.generation.log_index() > self.meta.applied_index {
             self.report(
                 key,
-                format!("was created after the last applied entry, {}", self.meta.applied),
+                format!("was created after the last applied entry, {}", self.meta.applied_index),
                 describe::REPLICA_DIVERGES,
             );
         }
-        let marks = self.marks(lane);
+        let marks = self.lane_marks(lane);
         if position < marks.floor {
             let message = format!("lies before the floor of its lane at {}", describe::position(marks.floor));
             self.report(key, message, describe::TRIGGER_LOST);
@@ -105,7 +105,7 @@ impl Verifier<'_> {
         let Some((id, trigger)) = self.ok_or_report(key, decode_trigger(&bytes::Bytes::copy_from_slice(value))) else {
             return Ok(());
         };
-        self.check_progress(key, lane, &trigger);
+        self.check_attempt_history(key, lane, &trigger);
         let mut run = None;
         if lane.class().is_first_attempt() && marks.has_fired(position, self.watermark()) {
             run = runs.find(self.store, lane, position)?;
@@ -117,7 +117,7 @@ impl Verifier<'_> {
                 describe::REPLICA_DIVERGES,
             );
         }
-        self.tally(lane).completed += u64::from(run.is_some());
+        self.lane_tally(lane).completed += u64::from(run.is_some());
         if run.is_none() {
             self.count_in_campaign(key, lane, &trigger);
         }
@@ -137,7 +137,7 @@ impl Verifier<'_> {
     }
 
     /// Checks that a row's attempt history matches the class of its lane.
-    fn check_progress(&mut self, key: &[u8], lane: LaneId, trigger: &Trigger) {
+    fn check_attempt_history(&mut self, key: &[u8], lane: LaneId, trigger: &Trigger) {
         let watermark = self.meta.watermark_ms;
         match (&trigger.progress, lane.class().is_first_attempt() || lane.class() == Class::Blocked) {
             (None, true) => {}
@@ -150,16 +150,16 @@ impl Verifier<'_> {
                 describe::REPLICA_DIVERGES,
             ),
             (Some(progress), false) => {
-                if Class::from_priority(progress.class).is_none() {
+                if Class::from_priority(progress.first_attempt_class_number).is_none() {
                     self.report(
                         key,
-                        format!("has the invalid original class {}", progress.class),
+                        format!("has the invalid original class {}", progress.first_attempt_class_number),
                         describe::REPLICA_HALTS,
                     );
                 }
                 if progress.fired_time > watermark
-                    || progress.decided > watermark
-                    || progress.log_index > self.meta.applied
+                    || progress.decided_ms > watermark
+                    || progress.log_index > self.meta.applied_index
                 {
                     self.report(
                         key,
@@ -169,10 +169,10 @@ impl Verifier<'_> {
                 }
             }
         }
-        if trigger.created > watermark {
+        if trigger.created_ms > watermark {
             self.report(
                 key,
-                format!("was created at {} ms, after the watermark", trigger.created),
+                format!("was created at {} ms, after the watermark", trigger.created_ms),
                 describe::REPLICA_DIVERGES,
             );
         }
@@ -199,7 +199,7 @@ impl Verifier<'_> {
             // The scan of ids reports unreadable id rows.
             Some(Err(_)) => return Ok(()),
             Some(Ok(location)) if location == (stage, lane, position) => {
-                self.references.rows += 1;
+                self.referenced_by_ids.trigger_rows += 1;
                 return Ok(());
             }
             _ if !must_match => return Ok(()),

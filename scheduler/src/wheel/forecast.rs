@@ -15,9 +15,9 @@ use super::{Level, Wheel};
 /// The cells of a forecast. They are adjacent and equally wide, and start at a multiple of their width since the epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Grid {
-    start: u64,
-    step: u64,
-    cells: u64,
+    start_ms: u64,
+    cell_width_ms: u64,
+    cell_count: u64,
 }
 
 /// The reason why a grid is invalid. The messages use the field names of the request.
@@ -33,7 +33,7 @@ pub enum Error {
 
 /// One partition's contribution to a forecast.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Part {
+pub struct PartitionForecast {
     grid: Grid,
     /// `None` means all topics.
     topic: Option<TopicId>,
@@ -41,7 +41,7 @@ pub struct Part {
     /// By cell number.
     cells: BTreeMap<u64, BTreeMap<TopicId, i64>>,
     /// The triggers that are due after the last cell.
-    beyond: BTreeMap<TopicId, i64>,
+    after_last_cell: BTreeMap<TopicId, i64>,
     gaps: Vec<Gap>,
 }
 
@@ -61,7 +61,7 @@ pub struct Forecast {
     as_of: Option<Timestamp>,
     /// By cell number.
     cells: BTreeMap<u64, BTreeMap<String, u64>>,
-    beyond: u64,
+    after_last_cell: u64,
 }
 
 /// The triggers that are due within one cell.
@@ -84,7 +84,8 @@ impl Grid {
     /// be above zero and at most 1,440 cells. It is also limited to an hour for steps below a minute, and to a day for
     /// steps below an hour.
     pub fn new(from: Timestamp, step: Delay, span: Delay) -> Result<Grid, Error> {
-        let [second, minute, hour] = [Level::Second, Level::Minute, Level::Hour].map(|level| level.step().as_millis());
+        let [second, minute, hour] =
+            [Level::Second, Level::Minute, Level::Hour].map(|level| level.slot_width().as_millis());
         let width = step.as_millis();
         let (unit, span_limit_ms) = match width {
             _ if width < minute => (second, hour),
@@ -99,36 +100,36 @@ impl Grid {
             return Err(Error::Span { span, step, span_max });
         }
         let start = from.as_millis() / width * width;
-        Ok(Grid { start, step: width, cells: span.as_millis().div_ceil(width) })
+        Ok(Grid { start_ms: start, cell_width_ms: width, cell_count: span.as_millis().div_ceil(width) })
     }
 
     /// Returns the first millisecond of the first cell.
     pub fn start(&self) -> Timestamp {
-        Timestamp::from_millis(self.start)
+        Timestamp::from_millis(self.start_ms)
     }
 
     /// Returns the first millisecond after the last cell.
     pub fn end(&self) -> Timestamp {
-        self.cell_start(self.cells)
+        self.cell_start(self.cell_count)
     }
 
     /// Returns the number of the cell that contains `time`, if any.
-    fn cell(&self, time: Timestamp) -> Option<u64> {
-        let cell = time.as_millis().checked_sub(self.start)? / self.step;
-        (cell < self.cells).then_some(cell)
+    fn cell_number_at(&self, time: Timestamp) -> Option<u64> {
+        let cell = time.as_millis().checked_sub(self.start_ms)? / self.cell_width_ms;
+        (cell < self.cell_count).then_some(cell)
     }
 
     fn cell_start(&self, cell: u64) -> Timestamp {
-        Timestamp::from_millis(self.start.saturating_add(cell.saturating_mul(self.step)))
+        Timestamp::from_millis(self.start_ms.saturating_add(cell.saturating_mul(self.cell_width_ms)))
     }
 }
 
 impl Wheel {
     /// Counts the triggers due before `until` in the lanes that `is_selected` accepts, by topic. A slot that begins
     /// before `until` counts in full.
-    pub fn by_topic(&self, until: Timestamp, is_selected: impl Fn(LaneId) -> bool) -> BTreeMap<TopicId, u64> {
+    pub fn count_by_topic(&self, until: Timestamp, is_selected: impl Fn(LaneId) -> bool) -> BTreeMap<TopicId, u64> {
         let mut counts = BTreeMap::new();
-        self.visit(until, |_, lane, count| {
+        self.for_each_count(until, |_, lane, count| {
             if is_selected(lane) {
                 *counts.entry(lane.topic()).or_insert(0) += count;
             }
@@ -138,13 +139,13 @@ impl Wheel {
 
     /// Counts the triggers of the selected lanes, by topic and slot, for the slots that begin before `until`. Each
     /// topic has the first millisecond, the last millisecond and the count of its slots, in order.
-    pub fn by_slot(
+    pub fn count_by_slot(
         &self,
         until: Timestamp,
         is_selected: impl Fn(LaneId) -> bool,
     ) -> BTreeMap<TopicId, Vec<(u64, u64, u64)>> {
         let mut counts = BTreeMap::new();
-        self.visit(until, |range, lane, count| {
+        self.for_each_count(until, |range, lane, count| {
             if is_selected(lane) {
                 *counts.entry((lane.topic(), range.from.as_millis(), range.to.as_millis() - 1)).or_insert(0) += count;
             }
@@ -160,9 +161,15 @@ impl Wheel {
     ///
     /// Triggers due before the first cell are not counted. A grid that starts at the oldest watermark of all partitions
     /// omits none. The cost is proportional to the slots in use up to the end of the grid.
-    pub fn forecast(&self, grid: Grid, topic: Option<TopicId>) -> Part {
-        let mut part =
-            Part { grid, topic, as_of: self.now(), cells: BTreeMap::new(), beyond: BTreeMap::new(), gaps: Vec::new() };
+    pub fn forecast(&self, grid: Grid, topic: Option<TopicId>) -> PartitionForecast {
+        let mut part = PartitionForecast {
+            grid,
+            topic,
+            as_of: self.now(),
+            cells: BTreeMap::new(),
+            after_last_cell: BTreeMap::new(),
+            gaps: Vec::new(),
+        };
         // At first all triggers count as after the last cell, which `None` stands for. The visit below takes those
         // within the grid out again.
         for (lane, count) in self.pending_by_lane().iter() {
@@ -170,17 +177,22 @@ impl Wheel {
         }
         // Round up to a whole hour, so that a slot that extends past the end is visited together with the finer slots
         // within it.
-        let hour = Level::Hour.step().as_millis();
+        let hour = Level::Hour.slot_width().as_millis();
         let to = Timestamp::from_millis(grid.end().as_millis().div_ceil(hour).saturating_mul(hour));
-        self.visit(to, |range, lane, count| {
+        self.for_each_count(to, |range, lane, count| {
             if range.from >= grid.end() || !part.includes(lane) {
                 return;
             }
             let last = Timestamp::from_millis(range.to.as_millis() - 1);
             let is_all_pending = range.from > self.now() || range.level == Level::Millisecond;
-            let cell = grid.cell(range.from).filter(|cell| is_all_pending && grid.cell(last) == Some(*cell));
+            let cell = grid
+                .cell_number_at(range.from)
+                .filter(|cell| is_all_pending && grid.cell_number_at(last) == Some(*cell));
             if cell.is_none() && range.to > grid.start() {
-                part.gaps.push(Gap { from: range.from.max(self.now().after(Level::Millisecond.step())), to: range.to });
+                part.gaps.push(Gap {
+                    from: range.from.max(self.now().after(Level::Millisecond.slot_width())),
+                    to: range.to,
+                });
             }
             part.add(None, lane, -count);
             if cell.is_some() {
@@ -196,10 +208,10 @@ impl Wheel {
     ///
     /// Overdue triggers count in the first hour. A coarse slot counts at its start. That is at most an hour early, and
     /// that much only for triggers due more than a day after the wheel was last advanced.
-    pub fn by_hour(&self, now: Timestamp, is_selected: impl Fn(LaneId) -> bool) -> [u64; 24] {
-        let hour = Level::Hour.step().as_millis();
+    pub fn count_by_hour(&self, now: Timestamp, is_selected: impl Fn(LaneId) -> bool) -> [u64; 24] {
+        let hour = Level::Hour.slot_width().as_millis();
         let mut counts = [0i64; 24];
-        self.visit(now.after(Delay::from_millis(24 * hour)), |range, lane, count| {
+        self.for_each_count(now.after(Delay::from_millis(24 * hour)), |range, lane, count| {
             let hours_ahead = range.from.since(now).as_millis() / hour;
             if is_selected(lane)
                 && let Some(sum) = counts.get_mut(hours_ahead as usize)
@@ -211,7 +223,7 @@ impl Wheel {
     }
 }
 
-impl Part {
+impl PartitionForecast {
     /// Returns the ranges that must still be counted, in order and without overlap.
     pub fn gaps(&self) -> &[Gap] {
         &self.gaps
@@ -221,23 +233,23 @@ impl Part {
     /// the entries that the wheel had when this part was taken. A due time may occur more than once.
     ///
     /// Panics if there is no such gap, or a due time is outside it.
-    pub fn recounted(&mut self, gap: Gap, counts: impl IntoIterator<Item = (LaneId, Timestamp, u64)>) {
+    pub fn fill_gap(&mut self, gap: Gap, counts: impl IntoIterator<Item = (LaneId, Timestamp, u64)>) {
         let index = self.gaps.iter().position(|open| *open == gap);
         self.gaps.remove(index.unwrap_or_else(|| panic!("no gap from {} to {} is open", gap.from, gap.to)));
         for (lane, due, count) in counts {
             assert!(gap.from <= due && due < gap.to, "due {due} in the gap from {} to {}", gap.from, gap.to);
             if due >= self.grid.start() {
-                self.add(self.grid.cell(due), lane, count as i64);
+                self.add(self.grid.cell_number_at(due), lane, count as i64);
             }
         }
     }
 
     /// Removes the triggers of a topic. Call it after filling the gaps.
-    pub fn leave_out(&mut self, topic: TopicId) {
+    pub fn remove_topic(&mut self, topic: TopicId) {
         for topics in self.cells.values_mut() {
             topics.remove(&topic);
         }
-        self.beyond.remove(&topic);
+        self.after_last_cell.remove(&topic);
     }
 
     fn includes(&self, lane: LaneId) -> bool {
@@ -247,7 +259,7 @@ impl Part {
     /// Adds to a cell, or to the count beyond all cells if `cell` is `None`.
     fn add(&mut self, cell: Option<u64>, lane: LaneId, count: i64) {
         if self.includes(lane) {
-            let topics = cell.map_or(&mut self.beyond, |cell| self.cells.entry(cell).or_default());
+            let topics = cell.map_or(&mut self.after_last_cell, |cell| self.cells.entry(cell).or_default());
             *topics.entry(lane.topic()).or_insert(0) += count;
         }
     }
@@ -255,13 +267,13 @@ impl Part {
 
 impl Forecast {
     pub fn new(grid: Grid) -> Self {
-        Forecast { grid, as_of: None, cells: BTreeMap::new(), beyond: 0 }
+        Forecast { grid, as_of: None, cells: BTreeMap::new(), after_last_cell: 0 }
     }
 
     /// Adds a partition's part. `name` returns the names of that partition's topics.
     ///
     /// Panics if the part has gaps or a different grid.
-    pub fn add(&mut self, part: &Part, name: impl Fn(TopicId) -> String) {
+    pub fn add(&mut self, part: &PartitionForecast, name: impl Fn(TopicId) -> String) {
         assert!(part.gaps.is_empty(), "{} gaps of a forecast were not counted", part.gaps.len());
         assert!(part.grid == self.grid, "a part on {:?} for a forecast on {:?}", part.grid, self.grid);
         self.as_of = Some(self.as_of.map_or(part.as_of, |oldest| oldest.min(part.as_of)));
@@ -270,22 +282,22 @@ impl Forecast {
                 *self.cells.entry(*cell).or_default().entry(name(*topic)).or_insert(0) += *count as u64;
             }
         }
-        self.beyond += part.beyond.values().map(|count| (*count).max(0) as u64).sum::<u64>();
+        self.after_last_cell += part.after_last_cell.values().map(|count| (*count).max(0) as u64).sum::<u64>();
     }
 
     /// Returns the non-empty cells, in order.
     pub fn cells(&self) -> impl Iterator<Item = Cell> + '_ {
         self.cells.iter().map(|(number, topics)| Cell {
             start: self.grid.cell_start(*number),
-            width: Delay::from_millis(self.grid.step),
+            width: Delay::from_millis(self.grid.cell_width_ms),
             count: topics.values().sum(),
             topics: topics.iter().map(|(name, count)| (name.clone(), *count)).collect(),
         })
     }
 
     /// Returns the number of triggers due after the last cell.
-    pub fn beyond(&self) -> u64 {
-        self.beyond
+    pub fn count_after_last_cell(&self) -> u64 {
+        self.after_last_cell
     }
 
     /// Returns the time of the oldest part, or `None` if there are no parts.
@@ -344,7 +356,7 @@ mod tests {
         }
         wheel.insert(other, at(hour / 2));
         let by_hour = |now| {
-            let counts = wheel.by_hour(at(now), |lane| lane == mine);
+            let counts = wheel.count_by_hour(at(now), |lane| lane == mine);
             let used = counts.iter().enumerate().filter(|(_, count)| **count > 0);
             used.map(|(hour, count)| (hour, *count)).collect::<Vec<_>>()
         };
@@ -371,7 +383,7 @@ mod tests {
         forecast.add(&part, |topic| ["gift", "sms"][topic.0 as usize].into());
         let mut part = second.forecast(grid, None);
         assert_eq!(part.gaps(), [Gap { from: at(1), to: at(60_000) }]);
-        part.recounted(Gap { from: at(1), to: at(60_000) }, [(sms, at(999), 1), (sms, at(59_999), 1)]);
+        part.fill_gap(Gap { from: at(1), to: at(60_000) }, [(sms, at(999), 1), (sms, at(59_999), 1)]);
         forecast.add(&part, |_| "sms".into());
 
         let seen: Vec<_> = forecast.cells().map(|c| (c.start.as_millis() - START, c.count, c.topics)).collect();
@@ -381,13 +393,17 @@ mod tests {
             (61_000, 1, vec![("sms".to_owned(), 1)]),
         ];
         assert_eq!(seen, expected);
-        assert_eq!((forecast.beyond(), forecast.as_of()), (5, Some(at(0))));
+        assert_eq!((forecast.count_after_last_cell(), forecast.as_of()), (5, Some(at(0))));
         let mut without = Forecast::new(Grid::new(at(0), Delay::from_secs(1), Delay::from_secs(30)).unwrap());
         let mut part = first.forecast(without.grid, None);
-        part.leave_out(TopicId(0));
-        part.leave_out(TopicId(1));
+        part.remove_topic(TopicId(0));
+        part.remove_topic(TopicId(1));
         without.add(&part, |_| "gift".into());
-        assert_eq!((without.cells().count(), without.beyond()), (0, 0), "within the cells and beyond them");
+        assert_eq!(
+            (without.cells().count(), without.count_after_last_cell()),
+            (0, 0),
+            "within the cells and beyond them"
+        );
         let only_gift = first.forecast(grid, Some(TopicId(0)));
         assert_eq!(only_gift.cells.values().flat_map(|topics| topics.keys()).collect::<Vec<_>>(), [&TopicId(0)]);
     }

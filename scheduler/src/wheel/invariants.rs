@@ -10,7 +10,7 @@ impl Wheel {
         for level in Level::ALL {
             let window_end = self.window_ends[level as usize];
             let mut from = 0;
-            while let Some((number, slot)) = self.levels[level as usize].next(from) {
+            while let Some((number, slot)) = self.levels[level as usize].next_in_use(from) {
                 let range = level.slot_range(number);
                 assert!(range.to > self.earliest_due(), "{range:?} has passed at {}", self.now);
                 assert!(range.from.as_millis() < window_end, "{range:?} is beyond its window at {}", self.now);
@@ -22,7 +22,7 @@ impl Wheel {
         assert_eq!(self.pending.lanes, lane_totals, "pending triggers by lane");
         assert_eq!(self.pending.total, lane_totals.iter().sum::<i64>(), "pending triggers");
         for split in self.active_splits.iter().map(|active| active.split) {
-            let slot = self.levels[split.level as usize].get(split.level.slot(split.from));
+            let slot = self.levels[split.level as usize].get(split.level.slot_number_at(split.from));
             assert!(slot.is_some(), "{split:?} is being split, but has no slot");
         }
     }

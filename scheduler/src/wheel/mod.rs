@@ -49,8 +49,8 @@ mod recount;
 mod slot;
 mod slots;
 
+use crate::injected_bugs::{self, Bug};
 use crate::lane::LaneId;
-use crate::planted::{self, Bug};
 use crate::time::{Delay, Timestamp};
 
 use slot::SlotCounts;
@@ -83,7 +83,7 @@ pub enum Level {
 
 /// The level and the due times of a slot. It identifies the slot of a split.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Split {
+pub struct SlotRange {
     /// Never [`Level::Millisecond`] in a split.
     pub level: Level,
     /// The slot's first millisecond. It may be before the wheel's current time.
@@ -99,11 +99,11 @@ pub struct NextDue {
     pub at: Timestamp,
     /// If true, `lanes` is exactly what is due in the millisecond `at`. Otherwise `at` is the start of the earliest
     /// coarse slot, whose triggers may be due anywhere in it.
-    pub exact: bool,
+    pub is_exact: bool,
     /// The time to which the wheel must be advanced to learn more. It equals `at` if `is_exact`. For a slot beyond the
     /// finer level's window, it is up to two seconds earlier, so that the split can finish in time. While
     /// [`Wheel::slots_to_split`] returns any slots, split them before advancing.
-    pub wake: Timestamp,
+    pub wake_at: Timestamp,
     /// The counts of the slot at `at`. Unless `is_exact`, they are only a hint about which lanes to check.
     pub lanes: LaneCounts,
 }
@@ -115,11 +115,11 @@ pub struct LaneCounts(Vec<(LaneId, u64)>);
 /// The differences (rows minus wheel) that a recount found, sorted by lane. A difference indicates a bug: the wheel
 /// missed a change. The recount has already corrected it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Drift(pub Vec<(LaneId, i64)>);
+pub struct CountDrift(pub Vec<(LaneId, i64)>);
 
 #[derive(Debug)]
 struct ActiveSplit {
-    split: Split,
+    split: SlotRange,
     /// The counts to compare with the recount. `None` if the wheel's time was already inside the slot when the split
     /// began, because the slot then includes triggers that have fired.
     expected_counts: Option<Vec<(LaneId, i64)>>,
@@ -159,7 +159,7 @@ impl Wheel {
     /// Panics if `minute` is not a whole minute, or the wheel has been used for anything but loading.
     pub fn load_minute(&mut self, lane: LaneId, minute: Timestamp, count: i64) {
         assert!(self.is_loading, "minute counts are loaded into a fresh wheel, and this one has been used");
-        assert!(minute.as_millis().is_multiple_of(Level::Minute.width()), "{minute} is not a whole minute");
+        assert!(minute.as_millis().is_multiple_of(Level::Minute.slot_width_ms()), "{minute} is not a whole minute");
         if Level::Minute.slot_range_at(minute).to <= self.earliest_due() {
             return;
         }
@@ -203,17 +203,17 @@ impl Wheel {
             let earliest = self.earliest_due();
             self.active_splits.retain(|active| active.split.to > earliest);
         }
-        self.splits_owed().count()
+        self.slots_to_split().count()
     }
 
     /// Returns the slots that must be split, most urgent first. It omits slots that are being split, and the slots
     /// inside them.
-    pub fn splits_owed(&self) -> impl Iterator<Item = Split> + use<> {
+    pub fn slots_to_split(&self) -> impl Iterator<Item = SlotRange> + use<> {
         let mut splits = Vec::new();
         for level in [Level::Hour, Level::Minute, Level::Second] {
             let end = self.finer_window_end(level);
-            let mut from = level.slot(self.earliest_due());
-            while let Some((number, _)) = self.levels[level as usize].next(from) {
+            let mut from = level.slot_number_at(self.earliest_due());
+            while let Some((number, _)) = self.levels[level as usize].next_in_use(from) {
                 let split = level.slot_range(number);
                 if split.from.as_millis() >= end {
                     break;
@@ -233,9 +233,9 @@ impl Wheel {
     ///
     /// The caller must take its snapshot of the store before the wheel's next change. Until the split is finished or
     /// its slot has passed, [`Wheel::next_due`] treats its range as possibly due.
-    pub fn begin_split(&mut self, split: Split) -> bool {
+    pub fn begin_split(&mut self, split: SlotRange) -> bool {
         self.is_loading = false;
-        let number = split.level.slot(split.from);
+        let number = split.level.slot_number_at(split.from);
         let is_needed = split.level != Level::Millisecond
             && split == split.level.slot_range(number)
             && split.from.as_millis() < self.finer_window_end(split.level)
@@ -251,12 +251,16 @@ impl Wheel {
     /// whole slot has passed.
     ///
     /// Panics if a time is outside the range of the split.
-    pub fn finish_split(&mut self, split: Split, counts: impl IntoIterator<Item = (LaneId, Timestamp, i64)>) -> Drift {
+    pub fn finish_split(
+        &mut self,
+        split: SlotRange,
+        counts: impl IntoIterator<Item = (LaneId, Timestamp, i64)>,
+    ) -> CountDrift {
         let Some(index) = self.active_splits.iter().position(|active| active.split == split) else {
-            return Drift::default();
+            return CountDrift::default();
         };
         let expected_counts = self.active_splits.swap_remove(index).expected_counts;
-        let coarse_slot = self.levels[split.level as usize].take(split.level.slot(split.from));
+        let coarse_slot = self.levels[split.level as usize].take(split.level.slot_number_at(split.from));
         self.pending.subtract(&coarse_slot);
 
         let finer = split.level.finer();
@@ -268,9 +272,9 @@ impl Wheel {
             assert!(from <= at && at < to, "a trigger at {at} in the split of {from} to {to}");
             differences.add(lane, count);
             // A finer slot that has begun is kept whole. Unless it is a millisecond, it will be split too.
-            if finer.slot_range_at(at).to > self.earliest_due() && !planted::is(Bug::WheelDropsSplits) {
+            if finer.slot_range_at(at).to > self.earliest_due() && !injected_bugs::is_enabled(Bug::WheelDropsSplits) {
                 future_counts.add(lane, count);
-                self.levels[finer as usize].add(finer.slot(at), lane, count);
+                self.levels[finer as usize].add(finer.slot_number_at(at), lane, count);
             }
         }
         for (lane, count) in future_counts.iter() {
@@ -281,7 +285,7 @@ impl Wheel {
         }
         let mut drift: Vec<_> = expected_counts.map_or_else(Vec::new, |_| differences.iter().collect());
         drift.sort_unstable();
-        Drift(drift)
+        CountDrift(drift)
     }
 
     /// Returns the first time after `after` at which triggers may be due, or `None` if nothing is scheduled. The result
@@ -296,7 +300,7 @@ impl Wheel {
         // millisecond.
         let mut next: Option<(Timestamp, Level, &SlotCounts)> = None;
         for level in Level::ALL {
-            if let Some((number, slot)) = self.levels[level as usize].next(level.slot(earliest)) {
+            if let Some((number, slot)) = self.levels[level as usize].next_in_use(level.slot_number_at(earliest)) {
                 let at = level.slot_range(number).from.max(earliest);
                 if next.is_none_or(|(best, ..)| at <= best) {
                     next = Some((at, level, slot));
@@ -304,14 +308,14 @@ impl Wheel {
             }
         }
         let (at, level, slot) = next?;
-        let exact = level == Level::Millisecond;
-        let is_in_finer_window = exact || at.as_millis() < self.finer_window_end(level);
-        let wake = if is_in_finer_window {
+        let is_exact = level == Level::Millisecond;
+        let is_in_finer_window = is_exact || at.as_millis() < self.finer_window_end(level);
+        let wake_at = if is_in_finer_window {
             at
         } else {
             earliest.max(Timestamp::from_millis(at.as_millis().saturating_sub(SPLIT_LEAD_TIME.as_millis())))
         };
-        Some(NextDue { at, exact, wake, lanes: LaneCounts::from_counts(slot.iter()) })
+        Some(NextDue { at, is_exact, wake_at, lanes: LaneCounts::from_counts(slot.iter()) })
     }
 
     /// Returns the number of triggers due after [`Wheel::now`].
@@ -323,7 +327,7 @@ impl Wheel {
     }
 
     /// Returns [`Wheel::pending`] for one lane.
-    pub fn pending_in(&self, lane: LaneId) -> u64 {
+    pub fn pending_in_lane(&self, lane: LaneId) -> u64 {
         self.pending.lanes.get(lane.number() as usize).map_or(0, |count| (*count).max(0) as u64)
     }
 
@@ -335,10 +339,10 @@ impl Wheel {
 
     /// Visits every count of the slots that begin before `to`, with the slot's range. During a split, the coarse slot
     /// and the finer slots within it are all visited with the split's range, because only their sum is meaningful.
-    pub(crate) fn visit(&self, to: Timestamp, mut visit: impl FnMut(Split, LaneId, i64)) {
+    pub(crate) fn for_each_count(&self, to: Timestamp, mut visit: impl FnMut(SlotRange, LaneId, i64)) {
         for level in Level::ALL {
-            let mut from = level.slot(self.earliest_due());
-            while let Some((number, slot)) = self.levels[level as usize].next(from) {
+            let mut from = level.slot_number_at(self.earliest_due());
+            while let Some((number, slot)) = self.levels[level as usize].next_in_use(from) {
                 let range = level.slot_range(number);
                 if range.from >= to {
                     break;
@@ -369,7 +373,7 @@ impl Wheel {
             if self.active_splits.iter().any(in_flight) {
                 return level.finer();
             }
-            if self.levels[level as usize].get(level.slot(due)).is_some() {
+            if self.levels[level as usize].get(level.slot_number_at(due)).is_some() {
                 return level;
             }
         }
@@ -377,12 +381,12 @@ impl Wheel {
     }
 
     fn add_count(&mut self, level: Level, due: Timestamp, lane: LaneId, delta: i64) {
-        self.levels[level as usize].add(level.slot(due), lane, delta);
+        self.levels[level as usize].add(level.slot_number_at(due), lane, delta);
         self.pending.add(lane, delta);
     }
 
     /// Returns whether this slot, or a coarser one that contains it, is being split.
-    fn is_splitting(&self, split: Split) -> bool {
+    fn is_splitting(&self, split: SlotRange) -> bool {
         self.active_splits.iter().any(|active| active.split.covers(split))
     }
 
@@ -401,11 +405,11 @@ impl Wheel {
         let earliest = self.earliest_due();
         for level in Level::ALL {
             let pending = &mut self.pending;
-            self.levels[level as usize].drop_before(level.slot(earliest), |slot| pending.subtract(slot));
+            self.levels[level as usize].drop_before(level.slot_number_at(earliest), |slot| pending.subtract(slot));
         }
         let end = |level: Level, ahead: u64| {
-            let number = level.slot(self.now) + 1 + ahead;
-            number.saturating_mul(level.width())
+            let number = level.slot_number_at(self.now) + 1 + ahead;
+            number.saturating_mul(level.slot_width_ms())
         };
         // Each window covers the current coarser slot plus its minimum reach. It never moves back, because `now` does
         // not.
@@ -417,11 +421,11 @@ impl Level {
     /// Finest first.
     pub const ALL: [Level; 4] = [Level::Millisecond, Level::Second, Level::Minute, Level::Hour];
 
-    pub const fn step(self) -> Delay {
-        Delay::from_millis(self.width())
+    pub const fn slot_width(self) -> Delay {
+        Delay::from_millis(self.slot_width_ms())
     }
 
-    const fn width(self) -> u64 {
+    const fn slot_width_ms(self) -> u64 {
         match self {
             Level::Millisecond => 1,
             Level::Second => 1_000,
@@ -436,29 +440,29 @@ impl Level {
     }
 
     /// Returns the number of the slot that contains `at`.
-    fn slot(self, at: Timestamp) -> u64 {
+    fn slot_number_at(self, at: Timestamp) -> u64 {
         // Spelled out, so that each division is by a constant.
         match self {
             Level::Millisecond => at.as_millis(),
-            Level::Second => at.as_millis() / const { Level::Second.width() },
-            Level::Minute => at.as_millis() / const { Level::Minute.width() },
-            Level::Hour => at.as_millis() / const { Level::Hour.width() },
+            Level::Second => at.as_millis() / const { Level::Second.slot_width_ms() },
+            Level::Minute => at.as_millis() / const { Level::Minute.slot_width_ms() },
+            Level::Hour => at.as_millis() / const { Level::Hour.slot_width_ms() },
         }
     }
 
     /// Returns the range of a slot.
-    fn slot_range(self, number: u64) -> Split {
-        let edge = |number: u64| Timestamp::from_millis(number.saturating_mul(self.width()));
-        Split { level: self, from: edge(number), to: edge(number.saturating_add(1)) }
+    fn slot_range(self, number: u64) -> SlotRange {
+        let edge = |number: u64| Timestamp::from_millis(number.saturating_mul(self.slot_width_ms()));
+        SlotRange { level: self, from: edge(number), to: edge(number.saturating_add(1)) }
     }
 
-    fn slot_range_at(self, at: Timestamp) -> Split {
-        self.slot_range(self.slot(at))
+    fn slot_range_at(self, at: Timestamp) -> SlotRange {
+        self.slot_range(self.slot_number_at(at))
     }
 }
 
-impl Split {
-    fn covers(&self, other: Split) -> bool {
+impl SlotRange {
+    fn covers(&self, other: SlotRange) -> bool {
         self.from <= other.from && other.to <= self.to
     }
 }

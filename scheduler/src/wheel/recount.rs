@@ -3,7 +3,7 @@
 use crate::lane::LaneId;
 use crate::time::Timestamp;
 
-use super::Split;
+use super::SlotRange;
 
 /// The row counts in the range of a split, by slot of the next finer level.
 ///
@@ -12,12 +12,12 @@ use super::Split;
 /// correct, but uses more memory.
 #[derive(Clone, Debug)]
 pub struct Recount {
-    split: Split,
+    split: SlotRange,
     counts: Vec<(LaneId, Timestamp, i64)>,
 }
 
 impl Recount {
-    pub fn new(split: Split) -> Self {
+    pub fn new(split: SlotRange) -> Self {
         Recount { split, counts: Vec::new() }
     }
 
@@ -25,7 +25,9 @@ impl Recount {
     pub fn add(&mut self, lane: LaneId, due: Timestamp, count: i64) {
         let finer = self.split.level.finer();
         match self.counts.last_mut() {
-            Some((last_lane, last_due, sum)) if *last_lane == lane && finer.slot(*last_due) == finer.slot(due) => {
+            Some((last_lane, last_due, sum))
+                if *last_lane == lane && finer.slot_number_at(*last_due) == finer.slot_number_at(due) =>
+            {
                 *sum += count;
             }
             _ => self.counts.push((lane, due, count)),
@@ -52,7 +54,7 @@ mod tests {
     fn rows_of_one_slot_are_one_count() {
         let [first, second] = [1, 2].map(|topic| LaneId::new(TopicId(topic), Class::Normal));
         let at = Timestamp::from_millis;
-        let mut recount = Recount::new(Split { level: Level::Minute, from: at(60_000), to: at(120_000) });
+        let mut recount = Recount::new(SlotRange { level: Level::Minute, from: at(60_000), to: at(120_000) });
         for (lane, ms) in [(first, 60_000), (first, 60_999), (first, 61_000), (second, 61_001), (second, 61_001)] {
             recount.add(lane, at(ms), 1);
         }

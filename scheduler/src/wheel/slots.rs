@@ -81,7 +81,7 @@ impl LevelSlots {
             page.occupied |= 1 << offset;
         }
         let in_use = page.occupied != 0;
-        self.mark_page(page_number, in_use);
+        self.set_page_in_use(page_number, in_use);
     }
 
     /// Empties a slot and returns what was in it.
@@ -92,12 +92,12 @@ impl LevelSlots {
         page.occupied &= !(1 << offset);
         let in_use = page.occupied != 0;
         let taken = std::mem::take(&mut page.slots[offset as usize]);
-        self.mark_page(page_number, in_use);
+        self.set_page_in_use(page_number, in_use);
         taken
     }
 
     /// Returns the first slot in use whose number is at least `from`.
-    pub(super) fn next(&self, from: u64) -> Option<(u64, &SlotCounts)> {
+    pub(super) fn next_in_use(&self, from: u64) -> Option<(u64, &SlotCounts)> {
         let mut from = from;
         loop {
             let page_number = self.next_page(from / SLOTS_PER_PAGE)?;
@@ -115,7 +115,7 @@ impl LevelSlots {
     /// Empties every slot below `first_kept`, calling `on_drop` for each that was in use. Slots below `first_kept` must
     /// not be accessed afterwards.
     pub(super) fn drop_before(&mut self, first_kept: u64, mut on_drop: impl FnMut(&SlotCounts)) {
-        while let Some((slot, _)) = self.next(0)
+        while let Some((slot, _)) = self.next_in_use(0)
             && slot < first_kept
         {
             on_drop(&self.take(slot));
@@ -160,7 +160,7 @@ impl LevelSlots {
         }
     }
 
-    fn mark_page(&mut self, page_number: u64, in_use: bool) {
+    fn set_page_in_use(&mut self, page_number: u64, in_use: bool) {
         match &mut self.0 {
             Pages::Ring(ring) if in_use => ring.occupied |= 1 << (page_number % PAGES_IN_RING),
             Pages::Ring(ring) => ring.occupied &= !(1 << (page_number % PAGES_IN_RING)),
@@ -190,7 +190,7 @@ mod tests {
     use crate::lane::{Class, TopicId};
 
     fn in_use(slots: &LevelSlots) -> Vec<u64> {
-        std::iter::successors(slots.next(0), |(n, _)| slots.next(n + 1)).map(|(n, _)| n).collect()
+        std::iter::successors(slots.next_in_use(0), |(n, _)| slots.next_in_use(n + 1)).map(|(n, _)| n).collect()
     }
 
     /// In both kinds of level, slots are found in order across pages and across the wrap-around of the ring.
@@ -204,9 +204,9 @@ mod tests {
                 slots.add(n, lane, 1);
             }
             assert_eq!(in_use(&slots), numbers);
-            assert_eq!(slots.next(4_033).map(|(n, _)| n), Some(4_095));
+            assert_eq!(slots.next_in_use(4_033).map(|(n, _)| n), Some(4_095));
             slots.add(4_095, lane, -1);
-            assert_eq!(slots.next(4_033).map(|(n, _)| n), Some(4_096));
+            assert_eq!(slots.next_in_use(4_033).map(|(n, _)| n), Some(4_096));
             assert!(slots.get(4_095).is_none() && slots.get(4_096).is_some());
             assert!(!slots.take(4_100).is_empty());
             let mut dropped = 0;

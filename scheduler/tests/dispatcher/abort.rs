@@ -46,7 +46,7 @@ fn running_work_is_revoked_and_may_have_run() {
     w.settle();
     assert!(!is_never_delivered(&w));
     assert_eq!(w.revoked, [(session, held(&delivered[0]))]);
-    assert_eq!(w.d.extend(w.now(), vec![held(&delivered[0])]).lost.len(), 1);
+    assert_eq!(w.d.extend_leases(w.now(), vec![held(&delivered[0])]).lost.len(), 1);
     w.wait(60_000);
     assert!(w.poll().is_empty() && w.proposals.is_empty(), "no lease is left to expire");
 }

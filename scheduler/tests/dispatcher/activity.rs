@@ -25,7 +25,7 @@ fn outcomes_count_once_and_only_failures_have_errors() {
     let mut w = with_due(6);
     let a = w.open("a", "shop", &["send"], 10);
     let jobs = of(&w.settle(), a);
-    assert_eq!(w.d.holders("shop", "send").into_iter().collect::<Vec<_>>(), [("a".into(), 6)]);
+    assert_eq!(w.d.in_flight_by_executor("shop", "send").into_iter().collect::<Vec<_>>(), [("a".into(), 6)]);
     w.wait(2_500);
     let snooze =
         WorkResult::Snooze { reason: "later".into(), after: Delay::from_secs(600), hints: RetryHints::default() };
@@ -37,7 +37,7 @@ fn outcomes_count_once_and_only_failures_have_errors() {
     w.report(a, &jobs[..1], success());
     w.settle();
     let [minute] = &minutes(&mut w)[..] else { panic!("one minute") };
-    assert_eq!((minute.completed, minute.failed, minute.ended, minute.saturated), (2, 2, 4, 0));
+    assert_eq!((minute.completed, minute.failed, minute.timed_attempts, minute.saturated_attempts), (2, 2, 4, 0));
     assert_eq!(
         (minute.run_ms, minute.first_ms, minute.last_ms, minute.busy_seconds),
         (10_000, 3_000, 5_500, 0b111_000)
@@ -61,7 +61,7 @@ fn attempts_are_saturated_only_while_work_waits_for_the_executors() {
         w.complete(a, &jobs);
     }
     let minute = minutes(&mut w).remove(0);
-    assert_eq!((minute.ended, minute.saturated, minute.handlers), (6, 4, 1));
+    assert_eq!((minute.timed_attempts, minute.saturated_attempts, minute.handlers), (6, 4, 1));
 }
 
 #[test]
@@ -73,5 +73,5 @@ fn an_outcome_from_an_earlier_term_counts_without_a_run_time() {
     w.report(a, &jobs, success());
     w.settle();
     let minute = minutes(&mut w).remove(0);
-    assert_eq!((minute.completed, minute.ended), (1, 0));
+    assert_eq!((minute.completed, minute.timed_attempts), (1, 0));
 }

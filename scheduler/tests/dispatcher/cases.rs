@@ -75,11 +75,11 @@ fn a_topic_without_executors_delays_no_other() {
     assert_eq!(of(&delivered, none).len(), 0);
     assert!(ids(&delivered).is_sorted(), "in due order");
     let status = w.status();
-    let cause = |topic| status.lanes.iter().find(|l| l.lane == LaneId::new(topic, Class::Normal)).unwrap().cause;
+    let cause = |topic| status.lanes.iter().find(|l| l.lane == LaneId::new(topic, Class::Normal)).unwrap().wait_cause;
     assert_eq!((cause(dead), cause(busy)), (Some(WaitCause::NoExecutor), Some(WaitCause::NoCredit)));
     // When an executor arrives, its delivery shows what the row waited for.
     w.open("b", "shop", &["dead"], 1);
-    assert_eq!(w.poll()[0].1.waited, Some(WaitCause::NoExecutor));
+    assert_eq!(w.poll()[0].1.wait_cause, Some(WaitCause::NoExecutor));
 }
 
 /// Fails if `Turn::took` does not move on to the next candidate.
@@ -148,9 +148,9 @@ fn a_rate_limit_holds_and_waiting_triggers_can_still_be_cancelled() {
     // Three seconds' worth, plus a burst of at most a tenth of a second.
     assert!((300..=311).contains(&delivered.len()), "{} in 3 s", delivered.len());
     assert!(ids(&delivered).is_sorted());
-    assert_eq!(delivered[200].1.waited, Some(WaitCause::RateLimit));
+    assert_eq!(delivered[200].1.wait_cause, Some(WaitCause::RateLimit));
     // Without an executor, at most one bucket is released.
-    w.d.drain(a);
+    w.d.drain_session(a);
     for _ in 0..100 {
         w.wait(100);
         w.settle();
@@ -161,8 +161,8 @@ fn a_rate_limit_holds_and_waiting_triggers_can_still_be_cancelled() {
     assert!(ahead <= delivered.len() + 10, "{ahead} released for {}", delivered.len());
 }
 
-/// Fails if `released_ahead` is a running sum of releases minus reads. In the second order of events, it would never
-/// return to zero, and the topic would stall.
+/// Fails if `released_undelivered` is a running sum of releases minus reads. In the second order of events, it would
+/// never return to zero, and the topic would stall.
 #[test]
 fn every_rate_limit_holds_in_any_order_of_events() {
     for (rate, decided_late) in [1, 10, 100, 1_000].into_iter().flat_map(|rate| [(rate, false), (rate, true)]) {
@@ -190,7 +190,8 @@ fn every_rate_limit_holds_in_any_order_of_events() {
     }
 }
 
-/// Fails if `released_ahead` counts the busy executor's ready rows while the other is idle. They fill a whole bucket.
+/// Fails if `released_undelivered` counts the busy executor's ready rows while the other is idle. They fill a whole
+/// bucket.
 #[test]
 fn a_limited_topic_waits_for_no_busy_executor_while_another_is_idle() {
     let mut w = world();
@@ -247,17 +248,17 @@ fn a_paused_topic_does_not_even_deliver_fired_triggers() {
     w.pause(topic, true);
     w.advance(3_000);
     assert!(w.settle().is_empty());
-    assert_eq!(w.status().lanes[0].cause, Some(WaitCause::Paused));
+    assert_eq!(w.status().lanes[0].wait_cause, Some(WaitCause::Paused));
     w.pause(topic, false);
     let delivered = w.settle();
-    assert_eq!((ids(&delivered), delivered[0].1.waited), (vec!["before", "after"], Some(WaitCause::Paused)));
+    assert_eq!((ids(&delivered), delivered[0].1.wait_cause), (vec!["before", "after"], Some(WaitCause::Paused)));
 }
 
 /// Fails if `deliver_topic` leaves `concurrency` out of `max`.
 #[test]
 fn deliveries_in_flight_stay_within_the_concurrency_limit() {
     let mut w = world();
-    let settings = TopicSettings { concurrency_max: 3, ..TopicSettings::default() };
+    let settings = TopicSettings { concurrency_per_partition: 3, ..TopicSettings::default() };
     let topic = w.topic_with("shop", "send", settings);
     for n in 0..10 {
         w.schedule(topic, Class::Normal, 2_000, &format!("{n}"), "");
@@ -267,7 +268,7 @@ fn deliveries_in_flight_stay_within_the_concurrency_limit() {
     w.advance(2_000);
     let delivered = w.settle();
     assert!(distinct(&delivered).iter().eq(["0", "1", "2"]));
-    assert_eq!(w.status().lanes[0].cause, Some(WaitCause::Concurrency));
+    assert_eq!(w.status().lanes[0].wait_cause, Some(WaitCause::Concurrency));
     let session = if of(&delivered, a).is_empty() { b } else { a };
     let done = of(&delivered, session);
     w.complete(session, &done);
@@ -300,7 +301,7 @@ fn shards_move_with_their_undelivered_rows() {
     w.advance(2_000);
     let first = w.poll();
     assert_eq!(first.len(), 60);
-    w.d.drain(sessions[0]);
+    w.d.drain_session(sessions[0]);
     let mut all = first.clone();
     let mut last = first;
     while !last.is_empty() {
@@ -331,7 +332,7 @@ fn a_row_inserted_behind_the_read_cursor_is_delivered_once() {
     w.advance(2_000);
     assert_eq!(ids(&w.poll()), ["x"]);
     w.store.rows.insert(key, live);
-    w.d.effects(w.now(), &[scheduler::reply::Effect::Inserted { lane, position: key.1 }]);
+    w.d.handle_effects(w.now(), &[scheduler::reply::Effect::Inserted { lane, position: key.1 }]);
     assert_eq!(ids(&w.poll()), ["early"]);
 }
 
@@ -386,7 +387,7 @@ fn a_burst_of_a_million_stays_bounded_in_memory() {
     assert_eq!((done, w.store.completed.len(), w.status().held), (1_000_000, 1_000_000, 0));
     assert!(w.store.reads.get() < 5_000, "{} reads", w.store.reads.get());
     let floor = w.store.marks[&LaneId::new(topic, Class::Normal)].floor;
-    assert!(floor.generation.index() > 980_000, "the floor follows, now at {floor:?}");
+    assert!(floor.generation.log_index() > 980_000, "the floor follows, now at {floor:?}");
 }
 
 /// Fails if `read` does not count bytes.
@@ -429,9 +430,9 @@ fn a_session_takes_no_more_than_its_bytes() {
     w.advance(2_000);
     for expected in [3, 3, 3, 1, 0] {
         let hello = w.hello("a", "shop", &["send"], 100);
-        let a = w.open_with(Hello { bytes_max: 130_000, poll: true, ..hello }).session;
+        let a = w.open_with(Hello { bytes_max: 130_000, is_poll: true, ..hello }).session;
         assert_eq!(w.settle().len(), expected);
-        w.d.close(a);
+        w.d.close_session(a);
     }
 }
 
@@ -452,7 +453,7 @@ fn nothing_is_delivered_while_too_much_is_undecided() {
         w.complete(a, &delivered);
     }
     assert_eq!(total, 80, "the bound and what was under way when it was reached");
-    assert_eq!(w.status().lanes[0].cause, Some(WaitCause::Undecided));
+    assert_eq!(w.status().lanes[0].wait_cause, Some(WaitCause::Undecided));
     w.apply();
     assert_eq!(w.poll().len(), 40);
 }

@@ -29,7 +29,7 @@ impl Running {
 
     fn may_defer_first(&self) -> bool {
         let outcomes = [outcome(&self.jobs[0], success())];
-        self.world.d.may_defer(Origin::Session(self.session), &outcomes, &self.world.store).unwrap()
+        self.world.d.may_defer_commit(Origin::Session(self.session), &outcomes, &self.world.store).unwrap()
     }
 }
 
@@ -38,7 +38,7 @@ fn only_a_lone_success_is_deferred() {
     let mut running = Running::new(TopicSettings::default(), 8);
     let both = running.jobs.iter().map(|job| outcome(job, success())).collect();
     for outcomes in [both, vec![outcome(&running.jobs[0], retry())]] {
-        assert!(!running.world.d.may_defer(Origin::Call(1), &outcomes, &running.world.store).unwrap());
+        assert!(!running.world.d.may_defer_commit(Origin::Call(1), &outcomes, &running.world.store).unwrap());
     }
     running.world.complete(running.session, &running.jobs[1..]);
     assert!(!running.may_defer_first(), "another outcome is undecided");
@@ -48,7 +48,7 @@ fn only_a_lone_success_is_deferred() {
 
 #[test]
 fn a_success_that_another_job_may_wait_for_is_not_deferred() {
-    let limited = TopicSettings { concurrency_max: 5, ..TopicSettings::default() };
+    let limited = TopicSettings { concurrency_per_partition: 5, ..TopicSettings::default() };
     assert!(!Running::new(limited, 8).may_defer_first(), "a concurrency limit");
 
     let retry = Some(RetryPolicy { max_attempts: 1, ..RetryPolicy::default() });

@@ -54,7 +54,7 @@ fn a_backlog_of_busy_executors_is_theirs_and_returned_work_counts_once() {
         let jobs = of(&w.settle(), a);
         w.wait(1_500);
         w.report(a, &jobs, if is_returned { WorkResult::Release { no_effect: true } } else { success() });
-        w.d.credit(w.now(), a, 40);
+        w.d.grant_credit(w.now(), a, 40);
     }
     w.settle();
     assert_eq!(noted(&mut w).late_counts, [0, 0, 0, 0, 80, 0]);
@@ -103,7 +103,7 @@ fn due_while_there_was_no_leader() {
     assert_eq!(noted.late.iter().map(seen).collect::<Vec<_>>(), [("a", LateCause::NoLeader, "no leader", 2_010)]);
 }
 
-/// Fails if the commit time from `entry_decided` is ignored.
+/// Fails if the commit time from `record_commit_time` is ignored.
 #[test]
 fn decided_long_after_it_was_stamped() {
     let mut w = world();
@@ -112,7 +112,7 @@ fn decided_long_after_it_was_stamped() {
     w.open("a", "shop", &["send"], 10);
     w.advance(3_000);
     w.wait(1_200);
-    w.d.entry_decided(w.now(), w.store.index, Timestamp::from_millis(3_000));
+    w.d.record_commit_time(w.now(), w.store.index, Timestamp::from_millis(3_000));
     w.wait(100);
     w.settle();
     let noted = noted(&mut w);
@@ -124,8 +124,11 @@ fn decided_long_after_it_was_stamped() {
 fn held_back_by_its_topic() {
     let mut w = world();
     let paused = w.topic("shop", "paused");
-    let full =
-        w.topic_with("shop", "full", TopicSettings { concurrency_max: 1, lease_ms: 30_000, ..Default::default() });
+    let full = w.topic_with(
+        "shop",
+        "full",
+        TopicSettings { concurrency_per_partition: 1, lease_ms: 30_000, ..Default::default() },
+    );
     w.schedule(paused, Class::Normal, 3_000, "p", "");
     w.schedule(full, Class::Normal, 3_000, "f-1", "");
     w.schedule(full, Class::Normal, 3_000, "f-2", "");
@@ -182,9 +185,9 @@ fn completed_late_though_dispatched_in_time() {
     let of_id = |id: &str| first.iter().filter(|delivery| *delivery.row.id == *id).cloned().collect::<Vec<_>>();
     w.report(a, &of_id("failed"), retry());
     w.settle();
-    w.d.extend(w.now(), of_id("slow").iter().map(held).collect());
+    w.d.extend_leases(w.now(), of_id("slow").iter().map(held).collect());
     w.advance(3_900);
-    w.d.extend(w.now(), of_id("slow").iter().map(held).collect());
+    w.d.extend_leases(w.now(), of_id("slow").iter().map(held).collect());
     let again = of(&w.settle(), a);
     assert_eq!(again.iter().map(|delivery| &*delivery.row.id).collect::<Vec<_>>(), ["failed"]);
     w.advance(4_800);
@@ -207,10 +210,10 @@ fn completed_late_though_dispatched_in_time() {
     assert_eq!((late, noted.leases_expired), (expected.to_vec(), 1));
 }
 
-/// Fails if `late_except` is ignored.
+/// Fails if `lateness_excluded_namespace` is ignored.
 #[test]
 fn a_namespace_can_be_left_out() {
-    let mut w = World::new(Config { late_except: Some("own".into()), ..config() });
+    let mut w = World::new(Config { lateness_excluded_namespace: Some("own".into()), ..config() });
     w.advance(2_000);
     for namespace in ["own", "shop"] {
         let topic = w.topic(namespace, "send");

@@ -23,7 +23,7 @@ fn hello_adopts_leases_so_running_work_is_not_redelivered() {
     w.new_term();
     w.wait(10);
     let mut hello = w.hello("a", "shop", &["send"], 12);
-    hello.held = working[..6].iter().map(held).collect();
+    hello.held_leases = working[..6].iter().map(held).collect();
     // Leases of another namespace, another cluster epoch or an unknown id are not adopted.
     let mut foreign = held(&working[6]);
     foreign.namespace = "other".into();
@@ -32,7 +32,7 @@ fn hello_adopts_leases_so_running_work_is_not_redelivered() {
     let mut unknown = held(&working[6]);
     unknown.id = "nothing".into();
     // The last lease is listed twice, and adopted once.
-    hello.held.extend([foreign, forged, unknown, held(&working[5])]);
+    hello.held_leases.extend([foreign, forged, unknown, held(&working[5])]);
     let welcome = w.open_with(hello);
     assert_eq!(welcome.adopted, working[..6].iter().map(held).collect::<Vec<_>>());
     let a = welcome.session;
@@ -71,7 +71,7 @@ fn an_inherited_job_with_a_concurrency_key_waits_longer_and_delays_only_its_shar
     w.advance(2_500);
     assert_eq!(ids(&w.settle()), ["c", "keyed-new"]);
     let mut hello = w.hello("slow", "shop", &[], 1);
-    hello.held = vec![held(&running)];
+    hello.held_leases = vec![held(&running)];
     assert_eq!(w.open_with(hello).adopted.len(), 1);
     assert_eq!(ids(&w.settle()), ["after-held"]);
     assert_eq!(w.d.next_wake(), Some(Uptime::from_millis(3_000)));
@@ -101,7 +101,8 @@ fn triggers_that_fire_in_this_term_skip_the_grace_period() {
 #[test]
 fn a_bound_holds_while_executors_come_back() {
     let mut w = world();
-    let topic = w.topic_with("shop", "send", TopicSettings { concurrency_max: 1, ..TopicSettings::default() });
+    let topic =
+        w.topic_with("shop", "send", TopicSettings { concurrency_per_partition: 1, ..TopicSettings::default() });
     w.schedule(topic, Class::Normal, 2_000, "old", "");
     w.schedule(topic, Class::Normal, 3_000, "new", "");
     w.open("a", "shop", &["send"], 8);
@@ -115,7 +116,7 @@ fn a_bound_holds_while_executors_come_back() {
     (w.now, w.up) = (Timestamp::from_millis(2_100), Uptime::from_millis(2_100));
     assert_eq!(ids(&w.poll()), [""; 0]);
     let mut hello = w.hello("a", "shop", &["send"], 8);
-    hello.held = working.iter().map(held).collect();
+    hello.held_leases = working.iter().map(held).collect();
     let a = w.open_with(hello).session;
     w.wait(1_000);
     assert_eq!(ids(&w.settle()), [""; 0]);
@@ -133,7 +134,7 @@ fn a_trigger_whose_executor_dies_every_time_reaches_the_dead_letters() {
     // First the executor is killed, and its lease expires.
     let a = w.open("a-1", "shop", &["send"], 10);
     attempts.extend(w.settle().iter().map(|(_, d)| d.row.attempt));
-    w.d.close(a);
+    w.d.close_session(a);
     w.open("a-2", "shop", &["send"], 10);
     assert!(w.settle().is_empty(), "the lease runs on: the executor may only have lost its stream");
     w.wait(29_999);
@@ -177,7 +178,7 @@ fn durations_follow_the_monotonic_clock() {
     // An operator accepts a clock that is a day ahead. That must not age the lease.
     w.now = w.now.after(Delay::from_days(1));
     w.settle();
-    assert_eq!(w.status().expired, 0);
+    assert_eq!(w.status().lost_lease_count, 0);
     w.report(a, &working, success());
     w.poll();
     w.refuse();
@@ -197,7 +198,7 @@ fn durations_follow_the_monotonic_clock() {
     w.wait(30_000);
     w.now = stands_at;
     w.settle();
-    assert_eq!(w.status().expired, 1);
+    assert_eq!(w.status().lost_lease_count, 1);
 }
 
 /// An executor of the previous term reports that its work had no effect. Meanwhile another executor may have done it.
@@ -213,7 +214,7 @@ fn a_report_of_no_effect_counts_only_from_the_lease_holder() {
         let first = of(&w.settle(), a);
         w.new_term();
         let mut hello = w.hello("a", "shop", &["send"], 10);
-        hello.held = first.iter().filter(|_| adopted).map(held).collect();
+        hello.held_leases = first.iter().filter(|_| adopted).map(held).collect();
         let a = w.open_with(hello).session;
         w.report(a, &first, nothing());
         w.poll();
@@ -301,7 +302,7 @@ fn a_success_with_a_business_command_is_a_command_of_its_own() {
     let business = Bytes::from_static(b"paid");
     w.report(a, &delivered, WorkResult::success(business.clone()));
     w.poll();
-    assert!(matches!(&w.proposals[0].1, Kind::Complete(complete) if complete.business == business));
+    assert!(matches!(&w.proposals[0].1, Kind::Complete(complete) if complete.business_command == business));
 }
 
 /// Fails if `decided` does not check which attempt a reply is for. The undecided second attempt would be dispatched
@@ -361,14 +362,14 @@ fn leases_are_extended_by_their_token() {
     let first = of(&w.settle(), a);
     w.wait(20_000);
     let leases = vec![held(&first[0])];
-    assert_eq!(w.d.extend(w.now(), leases.clone()).extended, leases);
+    assert_eq!(w.d.extend_leases(w.now(), leases.clone()).extended, leases);
     w.wait(29_999);
     assert!(w.settle().is_empty() && w.store.rows.values().all(|live| live.attempt == 0));
     w.wait(1);
     w.settle();
     w.advance(60_000);
     assert_eq!(of(&w.settle(), a)[0].row.attempt, 2);
-    assert_eq!(w.d.extend(w.now(), leases.clone()).lost, leases);
+    assert_eq!(w.d.extend_leases(w.now(), leases.clone()).lost, leases);
 }
 
 /// Fails if `open` does not look for a stream with the same name.
@@ -382,7 +383,7 @@ fn a_stream_replaces_an_older_one_of_the_same_executor() {
     w.advance(2_000);
     let working = of(&w.settle(), old);
     let mut hello = w.hello("a", "shop", &["send"], 3);
-    hello.held = working.iter().map(held).collect();
+    hello.held_leases = working.iter().map(held).collect();
     let welcome = w.open_with(hello);
     assert_eq!((welcome.replaced, welcome.adopted.len()), (Some(old), 2));
     assert_eq!(ids(&w.settle()), ["2"]);
@@ -391,7 +392,7 @@ fn a_stream_replaces_an_older_one_of_the_same_executor() {
     assert_eq!(w.store.completed.len(), 2);
 }
 
-/// Fails if `close` ends leases. A poll's work outlives its session.
+/// Fails if `close_session` ends leases. A poll's work outlives its session.
 #[test]
 fn polls_dispatch_work_that_is_reported_by_calls() {
     let (mut w, topic) = with_topic();
@@ -402,16 +403,16 @@ fn polls_dispatch_work_that_is_reported_by_calls() {
     let mut got = Vec::new();
     for _ in 0..2 {
         let mut hello = w.hello("a", "shop", &["send"], 2);
-        hello.poll = true;
+        hello.is_poll = true;
         let session = w.open_with(hello).session;
         got.extend(w.settle());
-        w.d.close(session);
+        w.d.close_session(session);
     }
     assert_eq!(ids(&got), ["0", "1", "2", "3"]);
     w.settle();
     assert!(w.store.rows.values().all(|live| live.attempt == 0), "no attempt is over");
     let outcomes = got.iter().map(|(_, delivery)| outcome(delivery, success())).collect();
-    w.d.report(w.now(), Origin::Call(9), &"a".into(), outcomes);
+    w.d.report_outcomes(w.now(), Origin::Call(9), &"a".into(), outcomes);
     w.settle();
     let to: Vec<_> = w.results.iter().map(|(to, result)| (*to, result.verdict.clone())).collect();
     assert_eq!(to, vec![(Origin::Call(9), Verdict::Accepted); 4]);
@@ -430,13 +431,13 @@ fn made_up_reports_are_answered_by_the_log() {
     other.lease.id = "y".into();
     let mut tenant = outcome(&delivered[0], success());
     tenant.lease.namespace = "other".into();
-    w.d.report(w.now(), Origin::Session(a), &"a".into(), vec![other, tenant]);
+    w.d.report_outcomes(w.now(), Origin::Session(a), &"a".into(), vec![other, tenant]);
     w.settle();
     assert!(w.results.iter().all(|(_, result)| result.verdict == Verdict::NotFound), "{:?}", w.results);
     assert_eq!((w.results.len(), w.status().held, w.store.completed.len()), (2, 1, 0));
-    w.d.credit(w.now(), SessionId(99), 5);
-    w.d.close(SessionId(99));
-    w.d.drain(SessionId(99));
+    w.d.grant_credit(w.now(), SessionId(99), 5);
+    w.d.close_session(SessionId(99));
+    w.d.drain_session(SessionId(99));
 }
 
 /// Fails if `decided` takes the row back instead of resuming its lease. The same success would be rejected endlessly.
@@ -490,15 +491,15 @@ fn work_without_a_session_is_counted_as_unattended() {
     let goes = w.open("goes", "shop", &["goes"], 1);
     w.settle();
     let mut poll = w.hello("polls", "shop", &["polls"], 2);
-    poll.poll = true;
+    poll.is_poll = true;
     let polls = w.open_with(poll).session;
     let polled = of(&w.settle(), polls);
-    let of_now = |w: &World| (w.status().held, w.status().left.count, w.status().polled.count);
+    let of_now = |w: &World| (w.status().held, w.status().disconnected_work.count, w.status().polled_work.count);
     assert_eq!((polled.len(), of_now(&w)), (2, (4, 0, 0)));
-    w.d.close(goes);
-    w.d.close(polls);
+    w.d.close_session(goes);
+    w.d.close_session(polls);
     assert_eq!(of_now(&w), (4, 1, 2));
-    assert_eq!(w.status().left.until, Some(Timestamp::from_millis(32_000)));
+    assert_eq!(w.status().disconnected_work.first_expiry, Some(Timestamp::from_millis(32_000)));
     w.complete(stays, &polled);
     assert_eq!(of_now(&w), (4, 1, 0), "its outcome is known, and not decided yet");
     w.settle();

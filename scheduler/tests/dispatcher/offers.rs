@@ -21,7 +21,7 @@ fn delivered(max_attempts: u32, accepts_offers: bool) -> (World, Vec<Delivery>) 
     w.advance(2_000);
     let session = w.open_with(Hello { accepts_offers, ..hello(&w) }).session;
     let deliveries = of(&w.poll(), session);
-    w.d.close(session);
+    w.d.close_session(session);
     (w, deliveries)
 }
 
@@ -36,8 +36,8 @@ fn only_a_last_attempt_is_offered_and_only_on_request() {
 fn a_crash_uses_an_attempt_only_of_a_claimed_offer() {
     for restart_after_ms in [0, 31_000] {
         let (mut w, offers) = delivered(1, true);
-        w.d.claim(w.now(), &[held(&offers[0])]);
-        w.d.not_started(w.now(), &[held(&offers[0]), held(&offers[1])]);
+        w.d.claim_offers(w.now(), &[held(&offers[0])]);
+        w.d.restart_max_run_time(w.now(), &[held(&offers[0]), held(&offers[1])]);
         w.wait(restart_after_ms);
         w.poll();
         w.open_with(hello(&w));
@@ -53,9 +53,10 @@ fn a_new_leader_adopts_only_the_waiting_work_of_a_poll_as_an_offer() {
     for (poll, accepts_offers, failures) in [(true, true, 0), (true, false, 1), (false, true, 1)] {
         let (mut w, offers) = delivered(1, true);
         w.new_term();
-        let welcome = w.open_with(Hello { held: vec![held(&offers[0])], poll, accepts_offers, ..hello(&w) });
+        let welcome =
+            w.open_with(Hello { held_leases: vec![held(&offers[0])], is_poll: poll, accepts_offers, ..hello(&w) });
         assert_eq!(welcome.adopted.len(), 1);
-        w.d.close(welcome.session);
+        w.d.close_session(welcome.session);
         w.wait(31_000);
         w.poll();
         assert_eq!(w.proposals.len(), failures);

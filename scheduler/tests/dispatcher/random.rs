@@ -160,15 +160,15 @@ impl Run {
             namespace_quantum: 3,
             run_rows_max: 3,
             undecided_max: 20,
-            floor_rows: 2,
-            stall: Delay::from_millis(500),
+            rows_per_removal: 2,
+            stall_timeout: Delay::from_millis(500),
             ..Config::default()
         });
         for name in TOPICS {
             let settings = TopicSettings {
                 lease_ms: LEASE_MS,
                 rate_milli_per_second: if name == "limited" { 50_000 } else { 0 },
-                concurrency_max: if name == "narrow" { 2 } else { 0 },
+                concurrency_per_partition: if name == "narrow" { 2 } else { 0 },
                 ..TopicSettings::default()
             };
             w.topic_with(if name == "b" { "other" } else { "shop" }, name, settings);
@@ -225,9 +225,9 @@ impl Run {
             let working = self.executors.iter().find(|e| e.session == Some(session.session)).unwrap();
             assert!(session.in_flight as usize <= working.working.len(), "{session:?}");
         }
-        let bound = match self.w.store.topics[3].settings.concurrency_max {
+        let bound = match self.w.store.topics[3].settings.concurrency_per_partition {
             0 => usize::MAX,
-            bound => bound as usize + self.w.status().undecided + self.adopted.len(),
+            bound => bound as usize + self.w.status().undecided_outcomes + self.adopted.len(),
         };
         let lanes = self.w.status().lanes.into_iter().filter(|lane| &*lane.topic == "narrow");
         let held: usize = lanes.map(|lane| lane.held).sum();
@@ -270,30 +270,30 @@ impl Run {
                     }
                     keeps
                 });
-                hello.held = open.working.iter().map(held).collect();
+                hello.held_leases = open.working.iter().map(held).collect();
                 let welcome = self.w.open_with(hello);
                 assert!(welcome.replaced.is_none() || welcome.replaced == open.session);
                 open.session = Some(welcome.session);
                 open.working.retain(|delivery| welcome.adopted.contains(&held(delivery)));
                 assert_eq!(open.working.len(), welcome.adopted.len());
                 open.credit = in_flight_max.saturating_sub(open.working.len() as u32);
-                let until = now.up.after(Delay::from_millis(LEASE_MS));
+                let until = now.uptime.after(Delay::from_millis(LEASE_MS));
                 self.adopted.extend(welcome.adopted.iter().map(|lease| (lease.generation, until)));
             }
             Event::Close { executor } => {
                 if let Some(session) = self.executors[executor].session.take() {
-                    self.w.d.close(session);
+                    self.w.d.close_session(session);
                 }
             }
             Event::Drain { executor } => {
                 if let Some(session) = self.executors[executor].session {
-                    self.w.d.drain(session);
+                    self.w.d.drain_session(session);
                     self.executors[executor].credit = 0;
                 }
             }
             Event::Credit { executor, deliveries } => {
                 if let Some(session) = self.executors[executor].session {
-                    self.w.d.credit(now, session, deliveries);
+                    self.w.d.grant_credit(now, session, deliveries);
                     self.executors[executor].credit += deliveries;
                 }
             }
@@ -301,7 +301,7 @@ impl Run {
             Event::Extend { executor, place } => {
                 let working = &self.executors[executor].working;
                 if let Some(delivery) = working.get(place % working.len().max(1)) {
-                    self.w.d.extend(now, vec![held(delivery)]);
+                    self.w.d.extend_leases(now, vec![held(delivery)]);
                 }
             }
             Event::Poll => self.poll(),
@@ -317,7 +317,12 @@ impl Run {
             Event::Set { topic, paused, rate, concurrency_max } => {
                 let rate_milli_per_second = RATES[rate] * 1_000;
                 let settings = &self.w.store.topics[topic].settings;
-                let settings = TopicSettings { paused, rate_milli_per_second, concurrency_max, ..settings.clone() };
+                let settings = TopicSettings {
+                    paused,
+                    rate_milli_per_second,
+                    concurrency_per_partition: concurrency_max,
+                    ..settings.clone()
+                };
                 self.w.set(TopicId(topic as u32), settings);
                 self.begin_pace();
             }
@@ -351,7 +356,7 @@ impl Run {
         self.adopted.remove(&delivery.row.position.generation);
         self.w.report(session, &[delivery], result);
         if what.is_multiple_of(2) {
-            self.w.d.credit(self.w.now(), session, 1);
+            self.w.d.grant_credit(self.w.now(), session, 1);
             *credit += 1;
         }
     }
@@ -387,7 +392,7 @@ impl Run {
         ended.sort_unstable();
         assert!(ended.iter().eq(&self.scheduled), "each ends once");
         let status = self.w.status();
-        assert_eq!((status.undecided, status.held, status.ready_bytes), (0, 0, 0));
+        assert_eq!((status.undecided_outcomes, status.held, status.ready_bytes), (0, 0, 0));
         self.w.wait(1);
         self.w.advance(self.w.now.as_millis());
         self.w.d.raise_floors();

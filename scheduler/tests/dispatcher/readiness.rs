@@ -7,7 +7,7 @@ use scheduler::lane::Class;
 use super::world::{World, of};
 
 fn readiness(w: &mut World) -> Readiness {
-    let now = w.now().up;
+    let now = w.now().uptime;
     w.d.record_waiting_polls(now, &"shop".into(), &["unknown".into(), "send".into()]).0
 }
 
@@ -15,7 +15,7 @@ fn readiness(w: &mut World) -> Readiness {
 fn take(w: &mut World, max: u32) -> Vec<scheduler::dispatcher::Delivery> {
     let session = w.open("e", "shop", &["send"], max);
     let taken = of(&w.settle(), session);
-    w.d.close(session);
+    w.d.close_session(session);
     taken
 }
 
@@ -40,7 +40,8 @@ fn readiness_has_the_highest_waiting_priority() {
 #[test]
 fn work_behind_a_concurrency_limit_is_limited() {
     let mut w = World::new(Config::default());
-    let topic = w.topic_with("shop", "send", TopicSettings { concurrency_max: 1, ..TopicSettings::default() });
+    let topic =
+        w.topic_with("shop", "send", TopicSettings { concurrency_per_partition: 1, ..TopicSettings::default() });
     w.schedule(topic, Class::Normal, 2_000, "a", "");
     w.schedule(topic, Class::Normal, 2_000, "b", "");
     w.advance(2_000);
@@ -51,7 +52,7 @@ fn work_behind_a_concurrency_limit_is_limited() {
     w.complete(session, &taken);
     w.settle();
     assert_eq!(readiness(&mut w), Readiness::Ready(1));
-    assert_eq!(take(&mut w, 2)[0].waited, Some(WaitCause::Concurrency), "a worker was polling all the time");
+    assert_eq!(take(&mut w, 2)[0].wait_cause, Some(WaitCause::Concurrency), "a worker was polling all the time");
 }
 
 #[test]

@@ -46,15 +46,15 @@ fn progress_lasts_as_long_as_its_attempt() {
     w.schedule(topic, Class::Normal, 2_000, "x", "");
     w.advance(2_000);
     let first = of(&w.poll(), session).remove(0);
-    w.d.extend(w.now(), vec![with_progress(&first, 1), with_progress(&first, 2), held(&first)]);
+    w.d.extend_leases(w.now(), vec![with_progress(&first, 1), with_progress(&first, 2), held(&first)]);
     w.poll();
     assert_eq!((progress(&w, &first), w.proposals.len()), (Some(2), 0));
 
-    w.open_with(Hello { held: vec![held(&first)], ..w.hello("a", "shop", &["send"], 10) });
+    w.open_with(Hello { held_leases: vec![held(&first)], ..w.hello("a", "shop", &["send"], 10) });
     assert_eq!(progress(&w, &first), Some(2), "a new stream keeps it");
     w.new_term();
     assert_eq!(progress(&w, &first), None);
-    let hello = Hello { held: vec![with_progress(&first, 3)], ..w.hello("a", "shop", &["send"], 10) };
+    let hello = Hello { held_leases: vec![with_progress(&first, 3)], ..w.hello("a", "shop", &["send"], 10) };
     let session = w.open_with(hello).session;
     assert_eq!(progress(&w, &first), Some(3), "a new leader learns it");
 
@@ -63,7 +63,7 @@ fn progress_lasts_as_long_as_its_attempt() {
     assert_eq!(progress(&w, &first), None);
     w.advance(20_000);
     let second = of(&w.poll(), session).remove(0);
-    assert_eq!(w.d.extend(w.now(), vec![with_progress(&first, 4)]).lost.len(), 1);
+    assert_eq!(w.d.extend_leases(w.now(), vec![with_progress(&first, 4)]).lost.len(), 1);
     assert_eq!(progress(&w, &second), None, "a stale token cannot set it");
 }
 

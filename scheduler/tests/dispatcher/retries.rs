@@ -4,7 +4,7 @@ use super::world::*;
 use scheduler::command::{Kind, Token, TopicSettings};
 use scheduler::dispatcher::{Config, Delivery, RetryHints, SessionId, WorkResult};
 use scheduler::lane::{Class, TopicId};
-use scheduler::record::Progress;
+use scheduler::record::AttemptProgress;
 use scheduler::time::Delay;
 
 fn world() -> World {
@@ -34,7 +34,7 @@ fn bottlenecks() -> [(TopicSettings, u32); 3] {
     [
         (TopicSettings::default(), 1),
         (TopicSettings { rate_milli_per_second: 100_000, ..TopicSettings::default() }, 1_000),
-        (TopicSettings { concurrency_max: 1, ..TopicSettings::default() }, 1_000),
+        (TopicSettings { concurrency_per_partition: 1, ..TopicSettings::default() }, 1_000),
     ]
 }
 
@@ -51,7 +51,7 @@ fn a_retry_keeps_its_priority_in_a_campaign() {
             let failed = of(&w.settle(), a);
             assert_eq!(failed.len(), 1);
             w.report(a, &failed, retry());
-            w.d.credit(w.now(), a, 1);
+            w.d.grant_credit(w.now(), a, 1);
             assert!(w.settle().is_empty());
             add(&mut w, topic, class, prefix, if class == Class::High { 1 } else { 50 });
             w.wait(10);
@@ -114,12 +114,12 @@ fn no_effect_is_believed_only_from_the_holder_and_in_its_term() {
     w.apply();
     w.advance(3_000);
 
-    let progress = Progress { no_effect: true, token: Some(first[0].token), ..Progress::default() };
+    let progress = AttemptProgress { no_effect: true, token: Some(first[0].token), ..AttemptProgress::default() };
     let retried = of(&w.settle(), a);
     assert!(retried[0].has_no_earlier_effect(Some(&progress)));
-    assert!(!retried[0].has_no_earlier_effect(Some(&Progress { no_effect: false, ..progress.clone() })));
+    assert!(!retried[0].has_no_earlier_effect(Some(&AttemptProgress { no_effect: false, ..progress.clone() })));
     let earlier_term = Some(Token { term: first[0].token.term - 1, ..first[0].token });
-    assert!(!retried[0].has_no_earlier_effect(Some(&Progress { token: earlier_term, ..progress.clone() })));
+    assert!(!retried[0].has_no_earlier_effect(Some(&AttemptProgress { token: earlier_term, ..progress.clone() })));
     w.report(a, &retried, WorkResult::Release { no_effect: true });
     let retried = of(&w.settle(), a);
     assert!(retried[0].has_no_earlier_effect(Some(&progress)));

@@ -56,7 +56,7 @@ fn a_crash_counts_as_an_expired_lease_also_under_a_maximum_run_time() {
     w.advance(2_000);
     let session = w.open("e", "shop", &["send"], 1);
     w.poll();
-    w.d.close(session);
+    w.d.close_session(session);
     w.wait(3_000);
     w.poll();
     assert!(matches!(&w.proposals[0].1, Kind::Retry(retry) if retry.lease_expired));
@@ -74,9 +74,9 @@ fn no_extension_passes_the_maximum_run_time() {
         let lease = held(&of(&w.poll(), session)[0]);
         let mut elapsed_ms = waited_ms;
         w.wait(waited_ms);
-        w.d.not_started(w.now(), std::slice::from_ref(&lease));
+        w.d.restart_max_run_time(w.now(), std::slice::from_ref(&lease));
         while w.proposals.is_empty() && elapsed_ms < 60_000 {
-            w.d.extend(w.now(), vec![lease.clone()]);
+            w.d.extend_leases(w.now(), vec![lease.clone()]);
             w.wait(500);
             elapsed_ms += 500;
             w.poll();
@@ -98,11 +98,11 @@ fn a_lower_lease_does_not_shorten_the_extensions_of_running_work() {
         let lease = held(&of(&w.poll(), session)[0]);
         w.set(topic, TopicSettings { lease_ms: 2_000, ..TopicSettings::default() });
         if reconnects {
-            w.open_with(Hello { held: vec![lease.clone()], ..w.hello("e", "shop", &["send"], 1) });
+            w.open_with(Hello { held_leases: vec![lease.clone()], ..w.hello("e", "shop", &["send"], 1) });
         }
         w.wait(30_000);
         w.poll();
-        assert_eq!(w.d.extend(w.now(), vec![lease]).extended.len(), 1);
+        assert_eq!(w.d.extend_leases(w.now(), vec![lease]).extended.len(), 1);
         w.wait(59_999);
         w.poll();
         assert!(w.proposals.is_empty());
@@ -119,5 +119,5 @@ fn a_lease_is_no_longer_than_the_maximum_run_time() {
     w.schedule(topic, Class::Normal, 2_000, "a", "");
     w.advance(2_000);
     w.open("e", "shop", &["send"], 1);
-    assert_eq!(w.poll()[0].1.lease, Delay::from_secs(2));
+    assert_eq!(w.poll()[0].1.lease_duration, Delay::from_secs(2));
 }

@@ -9,7 +9,7 @@ use scheduler::command::run_codec;
 use scheduler::command::{DeliveryRef, Kind};
 use scheduler::dispatcher::{Marks, Row, RowLocation, RowSource, ScanProgress, Topic};
 use scheduler::lane::{Generation, LaneId, Position, TopicId};
-use scheduler::reply::{self, Effect, Fired, Receipt, Refusal, Reply};
+use scheduler::reply::{self, Effect, FiringEntry, Receipt, Refusal, Reply};
 use scheduler::store::StoreError;
 use scheduler::time::{Delay, Timestamp};
 
@@ -73,12 +73,12 @@ impl Store {
         Position { due: self.watermark, generation: Generation::new(self.index, 0) }
     }
 
-    fn fired(&self, lane: LaneId, position: Position) -> Fired {
+    fn fired(&self, lane: LaneId, position: Position) -> FiringEntry {
         if let Some((_, &index)) = self.released.range((lane, position)..=(lane, end())).next() {
-            return Fired { time: self.watermark, index };
+            return FiringEntry { time: self.watermark, index };
         }
         let (&time, &index) = self.fired.range(position.due..).next().expect("fired");
-        Fired { time, index }
+        FiringEntry { time, index }
     }
 
     fn fired_to(&self, lane: LaneId) -> Position {
@@ -110,7 +110,7 @@ impl Store {
             due: position.due,
             fired: None,
             outcome,
-            decided: self.watermark,
+            decided_at: self.watermark,
             executor: report.executor.clone(),
             attempt: report.attempt,
             token: report.token,
@@ -143,7 +143,7 @@ impl Store {
             return Reply::Decided(self.receipt(position, reply::Outcome::DeadLettered, report));
         }
         let lane =
-            LaneId::new(lane.topic(), if lane.class().is_retry() { lane.class() } else { lane.class().of_retries() });
+            LaneId::new(lane.topic(), if lane.class().is_retry() { lane.class() } else { lane.class().retry_class() });
         let position = Position { due: self.watermark.after(BACKOFF), generation: position.generation };
         self.rows.insert((lane, position), live);
         effects.push(Effect::Inserted { lane, position });
@@ -153,8 +153,8 @@ impl Store {
     pub fn apply(&mut self, kind: &Kind, effects: &mut Vec<Effect>) -> Reply {
         match kind {
             Kind::Complete(complete) => {
-                let report = complete.report.as_ref().unwrap();
-                if *complete.business == *REFUSED {
+                let report = complete.delivery.as_ref().unwrap();
+                if *complete.business_command == *REFUSED {
                     return Reply::Refused(Refusal::Business(Bytes::new()));
                 }
                 let Some((lane, position)) = self.find(report) else {
@@ -166,8 +166,8 @@ impl Store {
                 Reply::Decided(Receipt { due, ..self.receipt(position, reply::Outcome::Completed, report) })
             }
             Kind::Retry(retry) if retry.error.as_bytes() == REFUSED => Reply::Superseded,
-            Kind::Retry(retry) => self.failed(retry.report.as_ref().unwrap(), false, effects),
-            Kind::Fail(fail) => self.failed(fail.report.as_ref().unwrap(), true, effects),
+            Kind::Retry(retry) => self.failed(retry.delivery.as_ref().unwrap(), false, effects),
+            Kind::Fail(fail) => self.failed(fail.delivery.as_ref().unwrap(), true, effects),
             Kind::CompleteRun(run) => {
                 let items = run_codec::decode(run).expect("a run of ours");
                 let lane = items.lane();
@@ -215,7 +215,7 @@ impl Store {
                 effects.push(Effect::LaneChanged { lane });
                 Reply::Done
             }
-            Kind::Clear(clear) => {
+            Kind::ClearCompleted(clear) => {
                 let lane = LaneId::from_number(clear.lane).unwrap();
                 let (from, to) =
                     (position(clear.from_due, clear.from_generation), position(clear.due, clear.generation));
@@ -286,7 +286,7 @@ impl RowSource for Store {
             let first = ended.next_if(|row| live.peek().is_none_or(|(live, _)| row < live));
             let Some(&(_, position)) = first.or_else(|| live.peek().map(|(row, _)| *row)) else { break };
             if passed == rows_max || bytes >= bytes_max {
-                return Ok(ScanProgress { last, more: true });
+                return Ok(ScanProgress { last, has_more: true });
             }
             passed += 1;
             self.passed.set(self.passed.get() + 1);
@@ -303,13 +303,13 @@ impl RowSource for Store {
                 snoozes: 0,
                 fired: self.fired(lane, position),
                 skip_when_later: live.skip_when_later,
-                blocked: live.blocked,
+                delay_by_links: live.blocked,
                 has_links: self.has_links,
                 has_concurrency_key: live.id.starts_with(KEYED),
                 value: Bytes::from(vec![0; live.bytes]),
             });
         }
-        Ok(ScanProgress { last, more: false })
+        Ok(ScanProgress { last, has_more: false })
     }
 
     fn count(

@@ -2,7 +2,7 @@
 
 use scheduler::dispatcher::{Config, Delivery, Hello, SessionId, Verdict, WorkResult};
 use scheduler::lane::{Class, LaneId};
-use scheduler::record::Progress;
+use scheduler::record::AttemptProgress;
 
 use super::world::{World, held, ids, nothing, of, release};
 
@@ -26,10 +26,10 @@ fn released_work_keeps_its_attempt_and_its_place_in_the_shard() {
     assert!(w.poll().is_empty() && w.proposals.is_empty(), "a release needs no log entry");
     assert!(w.results.iter().all(|(_, result)| result.verdict == Verdict::Accepted));
     w.complete(session, &first[..1]);
-    w.d.credit(w.now(), session, 2);
+    w.d.grant_credit(w.now(), session, 2);
     let again = w.poll();
     assert_eq!(ids(&again), ["b", "c", "d"]);
-    let facts: Vec<_> = again.iter().map(|(_, delivery)| (delivery.row.attempt, delivery.first)).collect();
+    let facts: Vec<_> = again.iter().map(|(_, delivery)| (delivery.row.attempt, delivery.is_certainly_first)).collect();
     assert_eq!(facts, [(1, false), (1, false), (1, true)]);
 
     w.results.clear();
@@ -40,14 +40,15 @@ fn released_work_keeps_its_attempt_and_its_place_in_the_shard() {
 
 /// Returns the ids of the deliveries whose handlers must check whether the work is done.
 fn in_doubt(deliveries: &[Delivery]) -> Vec<&str> {
-    let doubtful = deliveries.iter().filter(|delivery| !delivery.first && !delivery.has_no_earlier_effect(None));
+    let doubtful =
+        deliveries.iter().filter(|delivery| !delivery.is_certainly_first && !delivery.has_no_earlier_effect(None));
     doubtful.map(|delivery| &*delivery.row.id).collect()
 }
 
 /// Releases deliveries with the guarantee, and returns all that follow.
 fn release_all(w: &mut World, session: SessionId, deliveries: &[Delivery]) -> Vec<Delivery> {
     w.report(session, deliveries, release());
-    w.d.credit(w.now(), session, 5);
+    w.d.grant_credit(w.now(), session, 5);
     of(&w.poll(), session)
 }
 
@@ -61,7 +62,7 @@ fn only_a_release_without_the_guarantee_leaves_its_row_in_doubt() {
     for _ in 0..2 {
         delivered = release_all(&mut w, session, &delivered);
         assert_eq!((delivered.len(), in_doubt(&delivered)), (5, vec!["d"]));
-        assert!(delivered.iter().all(|delivery| !delivery.first));
+        assert!(delivered.iter().all(|delivery| !delivery.is_certainly_first));
     }
     w.report(session, &delivered[..1], WorkResult::Fail { error: "never".into() });
     w.complete(session, &delivered[1..]);
@@ -90,19 +91,22 @@ fn a_release_does_not_lift_the_doubt_of_a_lost_stream_or_an_earlier_leader() {
 fn work_is_inherited_until_this_leader_has_a_doubt_of_its_own() {
     let mut w = backlog();
     let session = w.open("e", "shop", &["send"], 5);
-    assert!(!of(&w.poll(), session)[0].is_inherited(None));
+    assert!(!of(&w.poll(), session)[0].is_in_doubt_only_by_failover(None));
     w.new_term();
     w.wait(500);
     let session = w.open("e", "shop", &["send"], 5);
     let mut delivered = of(&w.poll(), session);
     w.report(session, &[delivered.remove(3)], WorkResult::Release { no_effect: false });
     let again = release_all(&mut w, session, &delivered);
-    let inherited: Vec<bool> = again.iter().map(|delivery| delivery.is_inherited(None)).collect();
+    let inherited: Vec<bool> = again.iter().map(|delivery| delivery.is_in_doubt_only_by_failover(None)).collect();
     assert_eq!(inherited, [true, true, true, false, true]);
 
     let retry = Delivery { lane: LaneId::new(again[0].lane.topic(), Class::Retry), ..again[0].clone() };
     for no_effect in [false, true] {
-        assert_eq!(retry.is_inherited(Some(&Progress { no_effect, ..Progress::default() })), no_effect);
+        assert_eq!(
+            retry.is_in_doubt_only_by_failover(Some(&AttemptProgress { no_effect, ..AttemptProgress::default() })),
+            no_effect
+        );
     }
 }
 
@@ -114,16 +118,16 @@ fn a_second_process_with_the_same_name_leaves_the_first_its_leases() {
         let session = w.open_with(first.clone()).session;
         let lease = held(&of(&w.poll(), session)[0]);
         if has_crashed {
-            w.d.close(session);
+            w.d.close_session(session);
         }
         for _ in 0..2 {
             let session = w.open_with(Hello { instance: 8, ..first.clone() }).session;
-            w.d.drain(session);
+            w.d.drain_session(session);
         }
         w.poll();
         assert_eq!(w.proposals.len(), usize::from(has_crashed));
         if returns {
-            assert_eq!(w.open_with(Hello { held: vec![lease], ..first }).adopted.len(), 1);
+            assert_eq!(w.open_with(Hello { held_leases: vec![lease], ..first }).adopted.len(), 1);
         } else {
             w.wait(31_000);
             w.poll();
@@ -139,7 +143,7 @@ fn work_lost_with_a_stream_uses_an_attempt_only_if_the_process_is_new() {
         let hello = Hello { instance: 7, ..w.hello("e", "shop", &["send"], 2) };
         let session = w.open_with(hello.clone()).session;
         let delivered = of(&w.poll(), session);
-        w.open_with(Hello { instance, held: vec![held(&delivered[0])], ..hello });
+        w.open_with(Hello { instance, held_leases: vec![held(&delivered[0])], ..hello });
         let again = w.poll();
         assert_eq!(w.proposals.len(), attempts_used, "instance {instance}");
         assert_eq!(ids(&again), [if attempts_used == 0 { "b" } else { "c" }]);
@@ -150,10 +154,10 @@ fn work_lost_with_a_stream_uses_an_attempt_only_if_the_process_is_new() {
 fn work_of_a_lost_poll_goes_to_the_next_poll_of_that_executor() {
     let mut w = backlog();
     let poll = |w: &mut World, executor: &str, instance: u64, lost_polls: Vec<u64>| {
-        let hello = Hello { poll: true, instance, lost_polls, ..w.hello(executor, "shop", &["send"], 1) };
+        let hello = Hello { is_poll: true, instance, lost_polls, ..w.hello(executor, "shop", &["send"], 1) };
         let session = w.open_with(hello).session;
         let delivered = w.poll();
-        w.d.close(session);
+        w.d.close_session(session);
         (ids(&delivered).join(" "), delivered[0].1.row.attempt)
     };
     assert_eq!(poll(&mut w, "e", 1, vec![]), ("a".into(), 1));
@@ -166,7 +170,7 @@ fn work_of_a_lost_poll_goes_to_the_next_poll_of_that_executor() {
 #[test]
 fn a_lost_poll_whose_session_is_still_open_gets_no_more_work() {
     let mut w = backlog();
-    let hello = Hello { poll: true, ..w.hello("e", "shop", &["send"], 100) };
+    let hello = Hello { is_poll: true, ..w.hello("e", "shop", &["send"], 100) };
     w.open_with(Hello { instance: 1, ..hello.clone() });
     let lost = w.poll();
     let next = w.open_with(Hello { instance: 2, lost_polls: vec![1], ..hello }).session;
@@ -177,9 +181,9 @@ fn a_lost_poll_whose_session_is_still_open_gets_no_more_work() {
 #[test]
 fn work_of_an_abandoned_poll_is_dispatched_again_at_once() {
     let mut w = backlog();
-    let session = w.open_with(Hello { poll: true, ..w.hello("e", "shop", &["send"], 2) }).session;
+    let session = w.open_with(Hello { is_poll: true, ..w.hello("e", "shop", &["send"], 2) }).session;
     assert_eq!(ids(&w.poll()), ["a", "b"]);
-    w.d.abandon(w.now(), session);
+    w.d.abandon_poll(w.now(), session);
     w.open("f", "shop", &["send"], 2);
     assert_eq!(ids(&w.poll()), ["a", "b"]);
     assert!(w.proposals.is_empty());
@@ -190,7 +194,7 @@ fn the_first_credit_may_be_less_than_the_window() {
     let mut w = backlog();
     let session = w.open_with(Hello { credit: 1, ..w.hello("e", "shop", &["send"], 4) }).session;
     assert_eq!(ids(&w.poll()), ["a"]);
-    w.d.credit(w.now(), session, 9);
+    w.d.grant_credit(w.now(), session, 9);
     assert_eq!(ids(&w.poll()), ["b", "c", "d"]);
 }
 
@@ -199,9 +203,9 @@ fn a_session_can_raise_its_limit_and_withdraw_credit() {
     let mut w = backlog();
     let session = w.open("e", "shop", &["send"], 1);
     assert_eq!(ids(&w.poll()), ["a"]);
-    w.d.resize(session, 5, 0);
-    w.d.credit(w.now(), session, 4);
-    w.d.resize(session, 0, 2);
+    w.d.resize_session(session, 5, 0);
+    w.d.grant_credit(w.now(), session, 4);
+    w.d.resize_session(session, 0, 2);
     assert_eq!(ids(&w.poll()), ["b", "c"]);
 }
 
@@ -214,9 +218,9 @@ fn nothing_was_done_counts_only_from_the_previous_term_or_this_one() {
         let session = w.open_with(hello.clone()).session;
         let delivered = of(&w.poll(), session);
         (0..terms).for_each(|_| w.new_term());
-        let session = w.open_with(Hello { held: vec![held(&delivered[0])], ..hello }).session;
+        let session = w.open_with(Hello { held_leases: vec![held(&delivered[0])], ..hello }).session;
         w.report(session, &delivered, nothing());
-        w.d.credit(w.now(), session, 1);
+        w.d.grant_credit(w.now(), session, 1);
         w.wait(500);
         assert_eq!(ids(&w.settle()), [if is_believed { "b" } else { "a" }]);
         assert_eq!(w.results[0].1.verdict, if is_believed { Verdict::Accepted } else { Verdict::Superseded });

@@ -41,7 +41,7 @@ fn work_that_was_ever_delivered_is_not_withdrawn() {
         if let Some(outcome) = outcome {
             w.report(session, &delivered, outcome);
         }
-        w.d.close(session);
+        w.d.close_session(session);
         w.settle();
         assert!(!withdraw(&mut w, generation, b"nothing"));
     }

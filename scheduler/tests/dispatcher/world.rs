@@ -45,7 +45,7 @@ impl World {
         let up = Uptime::from_millis(now.as_millis());
         let term = Term { epoch: EPOCH, term: 1, first_index: 2, watermark: now };
         let mut world = World {
-            d: Dispatcher::new(config.clone(), term, Now { time: now, up }),
+            d: Dispatcher::new(config.clone(), term, Now { time: now, uptime: up }),
             store,
             config,
             term: 1,
@@ -74,7 +74,7 @@ impl World {
             self.d.set_topic(self.now(), topic.clone());
         }
         for (&lane, &marks) in &self.store.marks {
-            self.d.set_lane(lane, marks);
+            self.d.set_lane_marks(lane, marks);
         }
     }
 
@@ -88,11 +88,11 @@ impl World {
         let topic = Topic { id, namespace: namespace.into(), name: name.into(), settings };
         self.store.topics.push(topic.clone());
         self.d.set_topic(self.now(), topic);
-        for class in Class::DELIVERED {
+        for class in Class::DELIVERABLE {
             let released = limited.then(|| self.store.here());
             let marks = Marks { floor: Position::MIN, released };
             self.store.marks.insert(LaneId::new(id, class), marks);
-            self.d.set_lane(LaneId::new(id, class), marks);
+            self.d.set_lane_marks(LaneId::new(id, class), marks);
         }
         id
     }
@@ -109,14 +109,14 @@ impl World {
         let here = self.store.here();
         self.store.topics[id.0 as usize].settings = settings;
         self.d.set_topic(self.now(), self.store.topics[id.0 as usize].clone());
-        for class in Class::DELIVERED {
+        for class in Class::DELIVERABLE {
             let lane = LaneId::new(id, class);
             let marks = self.store.marks.get_mut(&lane).unwrap();
             if !held && marks.released.is_some() {
                 self.store.released.insert((lane, here), self.store.index);
             }
             marks.released = held.then(|| marks.released.unwrap_or(here));
-            self.d.set_lane(lane, *marks);
+            self.d.set_lane_marks(lane, *marks);
         }
     }
 
@@ -147,7 +147,7 @@ impl World {
         let live =
             Live { namespace, id: id.into(), shard, due, attempt: 0, skip_when_later, blocked: Delay::ZERO, bytes };
         self.store.rows.insert((lane, position), live);
-        self.d.effects(self.now(), &[Effect::Inserted { lane, position }]);
+        self.d.handle_effects(self.now(), &[Effect::Inserted { lane, position }]);
         generation
     }
 
@@ -162,7 +162,7 @@ impl World {
         self.store.watermark = to;
         self.store.fired.insert(to, self.store.index);
         self.wait(to.since(self.now).as_millis());
-        self.d.advance(to, lanes);
+        self.d.advance_watermark(to, lanes);
     }
 
     /// Advances the leader's clocks, but not the watermark.
@@ -172,7 +172,7 @@ impl World {
     }
 
     pub fn now(&self) -> Now {
-        Now { time: self.now, up: self.up }
+        Now { time: self.now, uptime: self.up }
     }
 
     pub fn status(&self) -> Status {
@@ -196,7 +196,7 @@ impl World {
     }
 
     pub fn open_with(&mut self, hello: Hello) -> Welcome {
-        self.d.open(self.now(), hello, &self.store).unwrap()
+        self.d.open_session(self.now(), hello, &self.store).unwrap()
     }
 
     /// Polls once, and returns the deliveries and whether there are more. Proposals wait for [`Self::apply`].
@@ -244,10 +244,10 @@ impl World {
         for (ticket, kind) in std::mem::take(&mut self.proposals) {
             let mut effects = Vec::new();
             let reply = self.store.apply(&kind, &mut effects);
-            self.d.effects(self.now(), &effects);
+            self.d.handle_effects(self.now(), &effects);
             for effect in &effects {
                 if let Effect::LaneChanged { lane } = *effect {
-                    self.d.set_lane(lane, self.store.marks[&lane]);
+                    self.d.set_lane_marks(lane, self.store.marks[&lane]);
                 }
             }
             let (index, time) = (self.store.index, self.store.watermark);
@@ -258,14 +258,14 @@ impl World {
     /// Passes the held-back replies to the dispatcher.
     pub fn send_replies(&mut self) {
         for (ticket, decision) in std::mem::take(&mut self.decisions) {
-            self.d.decided(self.now(), ticket, decision);
+            self.d.handle_decision(self.now(), ticket, decision);
         }
     }
 
     /// Fails all proposals.
     pub fn refuse(&mut self) {
         for (ticket, _) in std::mem::take(&mut self.proposals) {
-            self.d.decided(self.now(), ticket, Decision::Again);
+            self.d.handle_decision(self.now(), ticket, Decision::ProposeAgain);
         }
     }
 
@@ -273,7 +273,7 @@ impl World {
     pub fn apply_unknown(&mut self) {
         self.apply_without_replies();
         for (_, decision) in &mut self.decisions {
-            *decision = Decision::Again;
+            *decision = Decision::ProposeAgain;
         }
         self.send_replies();
     }
@@ -292,13 +292,13 @@ impl World {
     pub fn report(&mut self, session: SessionId, deliveries: &[Delivery], result: WorkResult) {
         let executor: Arc<str> = format!("by-{}", session.0).into();
         let outcomes = deliveries.iter().map(|delivery| outcome(delivery, result.clone())).collect();
-        self.d.report(self.now(), Origin::Session(session), &executor, outcomes);
+        self.d.report_outcomes(self.now(), Origin::Session(session), &executor, outcomes);
     }
 
     /// Reports success, and grants the credit again.
     pub fn complete(&mut self, session: SessionId, deliveries: &[Delivery]) {
         self.report(session, deliveries, success());
-        self.d.credit(self.now(), session, deliveries.len() as u32);
+        self.d.grant_credit(self.now(), session, deliveries.len() as u32);
     }
 }
 
@@ -319,7 +319,7 @@ pub fn success() -> WorkResult {
 }
 
 pub fn nothing() -> WorkResult {
-    WorkResult::Nothing { business: Bytes::from_static(b"not reached") }
+    WorkResult::EndedWithoutEffect { business: Bytes::from_static(b"not reached") }
 }
 
 /// Returns the release of an executor that guarantees that the work has not started.

@@ -15,7 +15,7 @@ use crate::machine::model::{Model, State};
 /// Checks that all queries agree with the model, and that the rows are consistent.
 pub fn same_as(model: &Model, store: &MemoryStore) -> Result<(), TestCaseError> {
     let mut problems = Vec::new();
-    let summary = verify::rows(store, &mut |problem| problems.push(problem)).unwrap();
+    let summary = verify::check_rows(store, &mut |problem| problems.push(problem)).unwrap();
     prop_assert_eq!(&problems, &[]);
     prop_assert_eq!(summary.rows, store.rows().len() as u64);
     for number in 0..7 {
@@ -29,7 +29,7 @@ pub fn same_as(model: &Model, store: &MemoryStore) -> Result<(), TestCaseError> 
                 (view.lane.class(), view.position, view.class),
                 (trigger.place.0, trigger.place.1, trigger.class)
             );
-            prop_assert_eq!(view.created, trigger.first.decided);
+            prop_assert_eq!(view.created, trigger.first.decided_at);
             prop_assert_eq!(view.content.is_none(), matches!(trigger.state, State::Ended { .. }));
         }
     }
@@ -59,7 +59,7 @@ pub fn same_as(model: &Model, store: &MemoryStore) -> Result<(), TestCaseError> 
     for (limit, bytes) in [(2, usize::MAX), (100, 1)] {
         let (mut found, mut last, mut after) = (BTreeSet::new(), None, None);
         loop {
-            let query = ListQuery { limit, bytes, ..ListQuery::of_dead_letters(NAMESPACE) };
+            let query = ListQuery { limit, page_bytes_max: bytes, ..ListQuery::of_dead_letters(NAMESPACE) };
             let page = read::list_by_time(store, &query, after, usize::MAX).unwrap();
             let most = if bytes == 1 { 1 } else { limit };
             prop_assert!(page.items.len() <= most);
@@ -101,7 +101,7 @@ pub fn same_as(model: &Model, store: &MemoryStore) -> Result<(), TestCaseError> 
                 for row in rows.rows {
                     let receipt = model.ids[&row.id].receipt();
                     prop_assert_eq!(
-                        (Some(row.fired), row.due, row.attempt),
+                        (Some(row.fired), row.due, row.failed_attempts),
                         (receipt.fired, receipt.due, receipt.attempt)
                     );
                 }
@@ -130,8 +130,8 @@ pub fn same_as(model: &Model, store: &MemoryStore) -> Result<(), TestCaseError> 
     Ok(())
 }
 
-/// Checks that `held_rows` finds leases where the model has them, even if they are listed twice or out of order, and
-/// finds none of another generation.
+/// Checks that `visit_leased_rows` finds leases where the model has them, even if they are listed twice or out of
+/// order, and finds none of another generation.
 fn held_as(model: &Model, store: &MemoryStore) -> Result<(), TestCaseError> {
     let generation = |id: &String| model.ids[id].place.1.generation;
     let known: Vec<(&str, Generation)> = model.ids.keys().map(|id| (id.as_str(), generation(id))).collect();
@@ -139,7 +139,8 @@ fn held_as(model: &Model, store: &MemoryStore) -> Result<(), TestCaseError> {
     let held: Vec<_> =
         known.iter().rev().chain(&known).copied().chain(other).chain([("unheard-of", Generation::new(1, 1))]).collect();
     let mut found = Vec::new();
-    read::held_rows(store, NAMESPACE, &held, |number, row| found.push((number, row.id.clone(), row.position))).unwrap();
+    read::visit_leased_rows(store, NAMESPACE, &held, |number, row| found.push((number, row.id.clone(), row.position)))
+        .unwrap();
     found.sort();
     let ready = |id: &str| matches!(model.ids[id].state, State::Fired(_) | State::Retrying { ready: true, .. });
     let expected = held.iter().enumerate().take(2 * known.len()).filter(|(_, (id, _))| ready(id));

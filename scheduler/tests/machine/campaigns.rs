@@ -8,7 +8,7 @@ use scheduler::lane::{Class, Generation, LaneId, TopicId};
 use scheduler::memory::MemoryStore;
 use scheduler::read::{self, CampaignQuery};
 use scheduler::record::campaign::Campaign;
-use scheduler::record::default_settings;
+use scheduler::record::default_topic_settings;
 use scheduler::reply::Reply;
 use scheduler::upgrade::LEVEL_0_3;
 
@@ -16,7 +16,7 @@ use crate::machine::harness::*;
 use crate::machine::split::divide;
 
 const ALL: CampaignQuery<'_> =
-    CampaignQuery { namespace: NAMESPACE, has_topic: &|_| true, name: "", after: ("", ""), limit: usize::MAX };
+    CampaignQuery { namespace: NAMESPACE, includes_topic: &|_| true, name: "", after: ("", ""), limit: usize::MAX };
 
 pub fn labels(campaign: &str) -> Vec<Label> {
     vec![Label { key: "campaign".into(), value: campaign.into() }]
@@ -29,7 +29,7 @@ pub fn campaigns(store: &MemoryStore) -> BTreeMap<(String, String), Campaign> {
 
 /// Returns the waiting, dead, completed, dropped and cancelled triggers of a campaign in the topic `mail`.
 fn counts(replica: &Partition, name: &str) -> [u64; 5] {
-    scheduler::verify::rows(&replica.store, &mut |problem| panic!("{problem:#?}")).unwrap();
+    scheduler::verify::check_rows(&replica.store, &mut |problem| panic!("{problem:#?}")).unwrap();
     let it = campaigns(&replica.store).remove(&("mail".into(), name.into())).unwrap_or_default();
     [it.waiting, it.dead, it.completed, it.dropped, it.cancelled]
 }
@@ -63,9 +63,9 @@ fn triggers_of_an_earlier_level_are_counted_only_when_they_are_replaced() {
     let old = old.map(|(id, due)| Kind::Schedule(member(id, "spring", due)));
     replica.apply_bytes(1, entry_at_level(LEVEL_0_3, 1_000, old.into())).unwrap();
     replica.at(1_001, Vec::new());
-    assert_eq!(rows_of(&replica, &[keys::CAMPAIGN, keys::CAMPAIGN_EXPIRY, keys::IN_CAMPAIGNS]), 0);
+    assert_eq!(rows_of(&replica, &[keys::CAMPAIGN, keys::CAMPAIGN_EXPIRY, keys::IN_CAMPAIGNS_COUNT]), 0);
 
-    let fail = Kind::Fail(Fail { report: report("dead", Generation::new(1, 1), 1), error: "no".into() });
+    let fail = Kind::Fail(Fail { delivery: report("dead", Generation::new(1, 1), 1), error: "no".into() });
     let requeue = Kind::Requeue(Requeue { namespace: NAMESPACE.into(), id: "dead".into(), ..Requeue::default() });
     let new = Kind::Schedule(member("new", "spring", 9_000));
     accepted(&mut replica, 2_000, [new, run_of_first_entry(0..1), fail, requeue, cancel("cancelled")]);
@@ -83,7 +83,7 @@ fn a_skip_and_a_cancelled_dependency_are_counted() {
     accepted(&mut replica, 1_000, triggers.into_iter().chain([member("nameless", "", 0)]).map(Kind::Schedule));
     assert_eq!((counts(&replica, "a"), campaigns(&replica.store).len()), ([2, 0, 0, 0, 0], 1));
     let skip = Kind::Skip(Skip { namespace: NAMESPACE.into(), id: "due".into(), generation: 0 });
-    let pause = set_topic(TopicSettings { paused: true, ..default_settings() });
+    let pause = set_topic(TopicSettings { paused: true, ..default_topic_settings() });
     accepted(&mut replica, 2_000, [pause, skip, cancel("first")]);
     assert_eq!(counts(&replica, "a"), [0, 1, 0, 0, 1]);
 }
@@ -96,7 +96,7 @@ fn successes_stay_in_one_run_and_every_row_is_swept() {
     accepted(
         &mut replica,
         1_000,
-        own_names.chain([set_topic(TopicSettings { retention_ms: 5_000, ..default_settings() })]),
+        own_names.chain([set_topic(TopicSettings { retention_ms: 5_000, ..default_topic_settings() })]),
     );
     accepted(&mut replica, 2_000, [run_of_first_entry(0..1_000)]);
     assert_eq!([keys::RUN, keys::HISTORY].map(|tag| rows_of(&replica, &[tag])), [1, 0]);
@@ -104,7 +104,11 @@ fn successes_stay_in_one_run_and_every_row_is_swept() {
     assert_eq!(counts(&replica, "c999"), [0, 0, 1, 0, 0]);
     replica.at(7_000, Vec::new());
     assert_eq!((campaigns(&replica.store).len(), rows_of(&replica, &[keys::CAMPAIGN])), (0, 1_000));
-    while replica.apply_bytes(replica.machine.applied() + 1, entry(60_000, Vec::new())).unwrap().has_unfinished_work {}
+    while replica
+        .apply_bytes(replica.machine.applied_index() + 1, entry(60_000, Vec::new()))
+        .unwrap()
+        .has_unfinished_work
+    {}
     assert_eq!(rows_of(&replica, &[keys::CAMPAIGN, keys::CAMPAIGN_EXPIRY]), 0);
 }
 
@@ -138,7 +142,7 @@ fn lists_are_filtered_and_continued() {
         (CampaignQuery { name: "x", after: ("a", "x"), ..ALL }, "a.b x"),
         (CampaignQuery { name: "y", after: ("a", "x"), ..ALL }, "a y, b y"),
         (CampaignQuery { after: ("a", "x"), limit: 3, ..ALL }, "a x\0y, a y, a.b x"),
-        (CampaignQuery { has_topic: &|topic| topic != "a", ..ALL }, "a.b x, b y"),
+        (CampaignQuery { includes_topic: &|topic| topic != "a", ..ALL }, "a.b x, b y"),
         (CampaignQuery { after: ("c", ""), ..ALL }, ""),
     ] {
         let found = read::campaigns(&replica.store, &query).unwrap();

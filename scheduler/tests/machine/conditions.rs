@@ -15,7 +15,7 @@ fn with(id: &str, if_exists: IfExists, payload: &'static str) -> Schedule {
 }
 
 fn replace(request: Bytes, payload: &'static str) -> Kind {
-    Kind::Schedule(Schedule { request, ..with("a", IfExists::Replace, payload) })
+    Kind::Schedule(Schedule { request_id: request, ..with("a", IfExists::Replace, payload) })
 }
 
 fn payload(replica: &Partition, id: &str) -> Bytes {
@@ -30,8 +30,8 @@ fn replace_answered_twice() {
     let requests = requests.map(|(number, text)| replace(request(number, 1_000), text));
     let first = requests.clone().map(|command| receipt(&replica.one(1_000, command)).clone());
     let [created, replaced, _] = requests.map(|command| replica.one(2_000, command));
-    assert_eq!(created, Reply::Scheduled { receipt: first[0].clone(), replayed: true, local: None });
-    assert_eq!(replaced, Reply::Existed { receipt: first[1].clone(), replayed: true, local: None });
+    assert_eq!(created, Reply::Scheduled { receipt: first[0].clone(), replayed: true, local_time: None });
+    assert_eq!(replaced, Reply::Existed { receipt: first[1].clone(), replayed: true, local_time: None });
     assert_eq!(payload(&replica, "a"), "the third");
     assert_eq!(replica.get("a").unwrap().generation, first[2].generation);
 
@@ -68,7 +68,7 @@ fn a_duplicate_transact_gets_its_first_answer_and_no_part_is_applied_twice() {
     ];
     // A request id without a time, used long after the kept trigger was created.
     let (id, now) = (Bytes::from_static(&[1; 16]), 2 * DAY);
-    let command = Kind::Transact(Transact { request: id.clone(), ..transact(operations) });
+    let command = Kind::Transact(Transact { request_id: id.clone(), ..transact(operations) });
     let receipts = |reply: Reply| match reply {
         Reply::Transacted { replies, replayed } => (replies.iter().map(receipt).cloned().collect::<Vec<_>>(), replayed),
         other => panic!("{other:?}"),
@@ -78,12 +78,13 @@ fn a_duplicate_transact_gets_its_first_answer_and_no_part_is_applied_twice() {
     replica.one(now, Kind::Schedule(with("b", IfExists::Replace, "the newest")));
     assert_eq!(receipts(replica.one(now, command.clone())), (first, true));
 
-    let reused = replica.one(now, Kind::Transact(Transact { request: id, ..transact([cancel("c")]) }));
+    let reused = replica.one(now, Kind::Transact(Transact { request_id: id, ..transact([cancel("c")]) }));
     assert!(matches!(reused, Reply::Refused(Refusal::Invalid { field: "request_id", .. })), "{reused:?}");
     // One of the rows evicts the request.
     for number in 2..34 {
         let request = Bytes::from(vec![number; 16]);
-        replica.one(now, Kind::Schedule(Schedule { request, ..with("b", IfExists::Replace, "the newest") }));
+        replica
+            .one(now, Kind::Schedule(Schedule { request_id: request, ..with("b", IfExists::Replace, "the newest") }));
     }
     assert!(matches!(replica.one(now, command), Reply::Refused(Refusal::RequestTooOld { .. })));
     assert_eq!(payload(&replica, "b"), "the newest");

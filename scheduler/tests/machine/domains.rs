@@ -74,7 +74,7 @@ fn a_domain_is_notified_of_dead_letters() {
     replica.one(4_000, retry("hold-a", generation, 1));
     assert_eq!(dead_lettered(&replica), 0, "one attempt of several");
     replica.at(100_000, vec![]);
-    let fail = || Kind::Fail(Fail { report: report("hold-a", generation, 2), error: "never".into() });
+    let fail = || Kind::Fail(Fail { delivery: report("hold-a", generation, 2), error: "never".into() });
     assert_eq!(receipt(&replica.one(100_001, fail())).outcome, Outcome::DeadLettered);
     assert_eq!(dead_lettered(&replica), 1);
     let after = replica.get("after-a").unwrap();
@@ -106,8 +106,8 @@ fn a_domain_is_notified_of_dead_letters() {
 #[test]
 fn a_domain_that_rejects_a_dead_letter_halts() {
     let (mut replica, generation) = held("stubborn");
-    let fail = Kind::Fail(Fail { report: report("hold-stubborn", generation, 1), error: "never".into() });
-    let index = replica.machine.applied() + 1;
+    let fail = Kind::Fail(Fail { delivery: report("hold-stubborn", generation, 1), error: "never".into() });
+    let index = replica.machine.applied_index() + 1;
     let halt = replica.apply_bytes(index, entry(4_000, vec![fail])).unwrap_err();
     assert!(halt.reason.contains("a business domain rejected the dead letter hold-stubborn"), "{}", halt.reason);
 }
@@ -127,7 +127,7 @@ fn a_domain_moves_a_trigger_until_it_fires() {
     let view = replica.get("hold-a").unwrap();
     assert_eq!((view.state, view.due), (Outcome::Scheduled, Timestamp::from_millis(33_000)));
     // Each command uses one place, and each reschedule another.
-    assert_eq!((view.generation.index(), view.generation.place()), (3, 3));
+    assert_eq!((view.generation.log_index(), view.generation.place_in_entry()), (3, 3));
     assert_ne!(view.generation, first);
     let late = replica.one(33_000, business("move a 1000".into()));
     assert_eq!(late, Reply::Refused(Refusal::Business(Bytes::from_static(b"too-late"))));
@@ -142,9 +142,9 @@ fn a_domain_counts_and_notifies_watchers() {
     let mut replica = Partition::default();
     let count = |delta: i64| business(format!("count tea {delta}"));
     replica.at(1_000, vec![count(5), count(-7)]);
-    let index = replica.machine.applied() + 1;
+    let index = replica.machine.applied_index() + 1;
     let applied = replica.apply_bytes(index, entry(2_000, vec![count(1), business("count none 9".into())])).unwrap();
-    let changed = |id: &str| scheduler::reply::Effect::Changed { namespace: NAMESPACE.into(), id: id.into() };
+    let changed = |id: &str| scheduler::reply::Effect::NotifyWatchers { namespace: NAMESPACE.into(), id: id.into() };
     assert_eq!(applied.effects, [changed("item tea")]);
     let rows: Vec<_> = replica.store.rows().iter().filter(|(key, _)| key[0] == COUNTED).collect();
     assert_eq!(rows.len(), 1);

@@ -31,7 +31,7 @@ pub fn entry(time: u64, commands: Vec<Kind>) -> Bytes {
 
 pub fn entry_at_level(level: u32, time: u64, commands: Vec<Kind>) -> Bytes {
     let commands = commands.into_iter().map(|kind| Command { kind: Some(kind) }).collect();
-    Entry { time, commands, level }.encode_to_vec().into()
+    Entry { time, commands, feature_level: level }.encode_to_vec().into()
 }
 
 impl Partition {
@@ -45,7 +45,7 @@ impl Partition {
 
     /// Applies the commands in the next entry.
     pub fn at(&mut self, time: u64, commands: Vec<Kind>) -> Vec<Reply> {
-        let index = self.machine.applied() + 1;
+        let index = self.machine.applied_index() + 1;
         self.apply_bytes(index, entry(time, commands)).unwrap().replies
     }
 
@@ -86,7 +86,7 @@ pub fn transact(commands: impl IntoIterator<Item = Kind>) -> Transact {
         other => panic!("{other:?} is no operation"),
     };
     let operations = commands.into_iter().map(|kind| Operation { change: Some(change(kind)) }).collect();
-    Transact { operations, request: Bytes::new() }
+    Transact { operations, request_id: Bytes::new() }
 }
 
 pub fn token(counter: u64) -> Option<Token> {
@@ -105,11 +105,11 @@ pub fn report(id: &str, generation: Generation, attempt: u32) -> Option<Delivery
 }
 
 pub fn complete(id: &str, generation: Generation, attempt: u32) -> Kind {
-    Kind::Complete(Complete { report: report(id, generation, attempt), ..Complete::default() })
+    Kind::Complete(Complete { delivery: report(id, generation, attempt), ..Complete::default() })
 }
 
 pub fn retry(id: &str, generation: Generation, attempt: u32) -> Kind {
-    Kind::Retry(Retry { report: report(id, generation, attempt), error: "no answer".into(), ..Retry::default() })
+    Kind::Retry(Retry { delivery: report(id, generation, attempt), error: "no answer".into(), ..Retry::default() })
 }
 
 /// Returns a run of successes by one executor.

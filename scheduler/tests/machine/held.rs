@@ -52,7 +52,7 @@ fn a_burst_that_is_worked_on_is_found_at_once() {
     let held: Vec<_> = ids.iter().zip(0..).map(|(id, place)| (id.as_str(), Generation::new(1, place))).collect();
     let store = Counting { store: &replica.store, runs: Cell::new(0) };
     let mut found = Vec::new();
-    read::held_rows(&store, NAMESPACE, &held, |number, row| found.push((number, row.attempt))).unwrap();
+    read::visit_leased_rows(&store, NAMESPACE, &held, |number, row| found.push((number, row.failed_attempts))).unwrap();
     assert_eq!(found, (0..1_000).map(|n| (2 * n + 1, 0)).collect::<Vec<_>>());
     assert!(store.runs.get() <= 2, "the run was read {} times", store.runs.get());
 }

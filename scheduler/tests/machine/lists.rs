@@ -10,7 +10,7 @@ use scheduler::command::{Drop, Fail, Kind, Label, RaiseFloor, Schedule, SetTopic
 use scheduler::lane::{Class, LaneId};
 use scheduler::memory::MemoryStore;
 use scheduler::read::{self, DeadLetterFilter, ListQuery, Total, TriggerView};
-use scheduler::record::default_settings;
+use scheduler::record::default_topic_settings;
 use scheduler::reply::Outcome;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
@@ -43,13 +43,13 @@ fn partition(triggers: &[(usize, u32, usize, bool, usize)]) -> Partition {
         });
         partition.at(1, commands.collect());
     }
-    let settings = Some(TopicSettings { paused: true, ..default_settings() });
+    let settings = Some(TopicSettings { paused: true, ..default_topic_settings() });
     let pause = SetTopic { namespace: NAMESPACE.into(), topic: "paused".into(), version: 1, settings };
     partition.at(1_000, vec![Kind::SetTopic(pause)]);
     for (number, &(.., fate)) in triggers.iter().enumerate() {
         let id = format!("t{number}");
         let view = partition.get(&id).unwrap();
-        let fail = Kind::Fail(Fail { report: report(&id, view.generation, 1), error: ERRORS[number % 3].into() });
+        let fail = Kind::Fail(Fail { delivery: report(&id, view.generation, 1), error: ERRORS[number % 3].into() });
         let commands = match fate {
             0 => vec![cancel(&id)],
             _ if view.state != Outcome::Fired && view.topic == "paused" || view.due.as_millis() > 60_000 => continue,
@@ -115,7 +115,7 @@ proptest! {
             let is_wanted = |view: &&TriggerView| query.matches(view) && query.topic.iter().all(|it| *it == view.topic);
             let mut expected: Vec<_> = all.iter().filter(is_wanted).collect();
             expected.sort_by_key(|view| {
-                let died = (view.lane.class() == Class::Dead).then_some(view.receipt.decided);
+                let died = (view.lane.class() == Class::Dead).then_some(view.receipt.decided_at);
                 (view.retry_at.or(died).unwrap_or(view.due), view.generation)
             });
             let (mut found, mut after) = (Vec::new(), None);
@@ -139,10 +139,10 @@ proptest! {
             }
             prop_assert_eq!(found, ids(expected.iter().copied()), "{:?}", query);
 
-            let exact = Total { count: expected.len() as u64, at_least: false };
-            prop_assert_eq!(read::total(store, &query, not_due, 1_000).unwrap(), exact, "{:?}", query);
-            let bounded = read::total(store, &query, not_due, rows_max).unwrap();
-            prop_assert!(bounded == exact || bounded.at_least && bounded.count <= exact.count, "{:?}", query);
+            let exact = Total { count: expected.len() as u64, is_lower_bound: false };
+            prop_assert_eq!(read::count_matches(store, &query, not_due, 1_000).unwrap(), exact, "{:?}", query);
+            let bounded = read::count_matches(store, &query, not_due, rows_max).unwrap();
+            prop_assert!(bounded == exact || bounded.is_lower_bound && bounded.count <= exact.count, "{:?}", query);
         }
     }
 }
@@ -180,7 +180,7 @@ fn a_page_and_its_total_read_few_rows_of_a_large_partition() {
     partition.at(1, (0..1_000).map(|number| cancel(&format!("cancelled{number}"))).collect());
     for number in 0..1_000 {
         let [done, dead] = ["done", "dead"].map(|name| partition.get(&format!("{name}{number}")).unwrap());
-        let fail = Kind::Fail(Fail { report: report(&dead.id, dead.generation, 1), error: "no".into() });
+        let fail = Kind::Fail(Fail { delivery: report(&dead.id, dead.generation, 1), error: "no".into() });
         partition.at(2_000 + number, vec![run(done.lane.number(), &[done.position]), fail]);
     }
     let lane = partition.get("done0").unwrap().lane.number();
@@ -199,7 +199,10 @@ fn a_page_and_its_total_read_few_rows_of_a_large_partition() {
     ] {
         let store = Counted(&partition.store, Cell::new(0));
         assert_eq!(read::list_by_time(&store, &query, None, 10_000).unwrap().items[0].id, first);
-        assert_eq!(read::total(&store, &query, |_| 2_000, 10_000).unwrap(), Total { count, at_least: false });
+        assert_eq!(
+            read::count_matches(&store, &query, |_| 2_000, 10_000).unwrap(),
+            Total { count, is_lower_bound: false }
+        );
         assert!(store.1.get() < 100, "{} rows for {query:?}", store.1.get());
     }
 }

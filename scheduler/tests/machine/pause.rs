@@ -1,7 +1,7 @@
 //! Tests of namespace pauses, and of Skip for paused triggers.
 
 use scheduler::command::*;
-use scheduler::record::default_settings;
+use scheduler::record::default_topic_settings;
 use scheduler::reply::Outcome::{self, DeadLettered, Fired, Scheduled};
 use scheduler::reply::Reply;
 use scheduler::upgrade::{LEVEL_0_1, LEVEL_0_3};
@@ -18,12 +18,13 @@ fn namespace(name: &str, version: u64, paused: bool) -> Kind {
 }
 
 fn topic(name: &str, version: u64, paused: bool) -> Kind {
-    let settings = TopicSettings { paused, pause: paused.then(Pause::default), target_ms: 5, ..default_settings() };
+    let settings =
+        TopicSettings { paused, pause: paused.then(Pause::default), lateness_target_ms: 5, ..default_topic_settings() };
     Kind::SetTopic(SetTopic { namespace: NAMESPACE.into(), topic: name.into(), version, settings: Some(settings) })
 }
 
 fn states<const N: usize>(replica: &Partition, ids: [&str; N]) -> [Outcome; N] {
-    scheduler::verify::rows(&replica.store, &mut |problem| panic!("{problem:?}")).unwrap();
+    scheduler::verify::check_rows(&replica.store, &mut |problem| panic!("{problem:?}")).unwrap();
     ids.map(|id| replica.get(id).unwrap().state)
 }
 
@@ -77,7 +78,7 @@ fn at_the_first_level_rows_are_those_of_the_first_release() {
     let mut replica = Partition::default();
     replica.apply_bytes(1, entry_at_level(LEVEL_0_1, 1_000, vec![topic("mail", 1, true)])).unwrap();
     let stored = &replica.machine.topics().find(NAMESPACE, "mail").unwrap().settings;
-    assert_eq!(*stored, TopicSettings { paused: true, ..default_settings() });
+    assert_eq!(*stored, TopicSettings { paused: true, ..default_topic_settings() });
     assert!(replica.apply_bytes(2, entry_at_level(LEVEL_0_1, 1_000, vec![namespace("*", 1, true)])).is_err());
 }
 
@@ -93,8 +94,8 @@ fn versioned(pause: &SetPause, version: u64) -> Kind {
         let pause = pause.pause.clone();
         return Kind::SetNamespace(SetNamespace { namespace, version, pause, settings: None, pause_stamp: stamp });
     }
-    let mut settings = TopicSettings { target_ms: version, ..default_settings() };
-    pause.update_topic(&mut settings);
+    let mut settings = TopicSettings { lateness_target_ms: version, ..default_topic_settings() };
+    pause.apply_if_newer(&mut settings);
     Kind::SetTopic(SetTopic { namespace, topic, version, settings: Some(settings) })
 }
 
@@ -122,7 +123,7 @@ fn the_highest_stamp_decides_a_pause_and_the_highest_version_all_other_settings(
         }
         let topic = replica.machine.topics().find(NAMESPACE, "mail").unwrap();
         let version = if name.is_empty() { 0 } else { 3 };
-        assert_eq!((topic.version, topic.settings.target_ms), (version, version));
+        assert_eq!((topic.version, topic.settings.lateness_target_ms), (version, version));
     }
 }
 

@@ -164,7 +164,7 @@ fn resolve(op: &Op, model: &Model, time: u64) -> Kind {
         }
         Op::Retry(number, attempt) => retry(&id(number), generation(number), *attempt),
         Op::Fail(number, attempt) => match retry(&id(number), generation(number), *attempt) {
-            Kind::Retry(command) => Kind::Fail(Fail { report: command.report, error: command.error }),
+            Kind::Retry(command) => Kind::Fail(Fail { delivery: command.delivery, error: command.error }),
             other => other,
         },
         Op::SkipLate(number) => {
@@ -193,13 +193,13 @@ fn resolve(op: &Op, model: &Model, time: u64) -> Kind {
         Op::Clear { topic, class, from, pick } => {
             let (number, lane) = lane(*topic, (*class).into());
             let (from, to) = (pick_one(number, lane, *from), pick_one(number, lane, *pick));
-            Kind::Clear(Clear {
+            Kind::ClearCompleted(ClearCompleted {
                 lane: lane.number(),
                 from_due: from.due.as_millis(),
                 from_generation: from.generation.number(),
                 due: to.due.as_millis(),
                 generation: to.generation.number(),
-                together_min: 1,
+                consecutive_rows_min: 1,
             })
         }
         Op::Release { topic, class, pick } => {
@@ -225,11 +225,11 @@ fn resolve(op: &Op, model: &Model, time: u64) -> Kind {
                 lease_ms: 30_000,
                 retry: Some(retry),
                 rate_milli_per_second: if *rate { 1_000 } else { 0 },
-                concurrency_max: 0,
+                concurrency_per_partition: 0,
                 rate_per_second_total: 0,
                 concurrency_total: 0,
                 pause: None,
-                target_ms: 0,
+                lateness_target_ms: 0,
                 max_run_ms: 0,
                 pause_stamp: 0,
                 retention_ms: if *long { 100_000 } else { 2_000 },
@@ -265,8 +265,8 @@ proptest! {
     #![proptest_config(config())]
 
     /// Fails if `FireRecordReader::firing_of` does not raise the index to that of the generation, if
-    /// `LaneMarks::has_fired` compares with `<` instead of `<=`, or if `remove_row` always decrements the minute
-    /// counter.
+    /// `LaneMarks::has_fired` compares with `<` instead of `<=`, or if `remove_trigger_row` always decrements the
+    /// minute counter.
     #[test]
     fn agrees_with_the_model(log in log()) {
         let mut replica = Partition::default();
@@ -290,7 +290,7 @@ proptest! {
                 }
             }
             wheel.retain(|(due, _), count| *due > now && *count != 0);
-            let dues = read::count_dues(&replica.store, now.after(Delay::from_millis(1)), Timestamp::MAX).unwrap();
+            let dues = read::count_by_due_time(&replica.store, now.after(Delay::from_millis(1)), Timestamp::MAX).unwrap();
             let counted: BTreeMap<_, _> = dues.into_iter().map(|(due, lane, count)| ((due, lane), count as i64)).collect();
             prop_assert_eq!(&counted, &wheel);
         }
@@ -336,7 +336,7 @@ proptest! {
     /// Compactions drop a random part of the rows that the last flush's marks allow, and a crash loses everything since
     /// that flush. Replies and queries must stay the same.
     ///
-    /// Fails if `retention::marks` uses the floor instead of `forgotten`.
+    /// Fails if `retention::read_marks` uses the floor instead of `forgotten`.
     #[test]
     fn a_crash_and_any_compaction_change_no_answer(
         log in log(),
@@ -350,7 +350,7 @@ proptest! {
             let index = number as u64 + 1;
             whole.apply_bytes(index, entry.clone()).unwrap();
             // After a crash everything since the flush is applied again.
-            for again in replica.machine.applied() + 1..=index {
+            for again in replica.machine.applied_index() + 1..=index {
                 let (entry, expected, _) = &entries[again as usize - 1];
                 let replies: Vec<_> = replica.apply_bytes(again, entry.clone()).unwrap().replies.into_iter().map(plain).collect();
                 prop_assert_eq!(&replies, expected);
@@ -360,7 +360,7 @@ proptest! {
             same_as(model, &replica.store)?;
             prop_assert_eq!(read::digest(&replica.store).unwrap(), read::digest(&whole.store).unwrap());
             let (kind, seed) = moves[number % moves.len()];
-            let drops = retention::filter(retention::marks(&flushed).unwrap());
+            let drops = retention::compaction_filter(retention::read_marks(&flushed).unwrap());
             let mut bits = seed;
             let mut compact = |store: &mut MemoryStore| store.retain(|key, value| {
                 bits = bits.rotate_left(7).wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ seed;
@@ -397,13 +397,13 @@ proptest! {
         for (number, (entry, _, _)) in written(&before).into_iter().take(5).enumerate() {
             replica.apply_bytes(number as u64 + 1, entry).unwrap();
         }
-        let index = replica.machine.applied() + 1;
+        let index = replica.machine.applied_index() + 1;
         let store = replica.store.clone();
         if replica.apply_bytes(index, bytes.into()).is_err() {
             prop_assert_eq!(&replica.store, &store);
             replica = Partition::of(store);
         }
-        let index = replica.machine.applied() + 1;
+        let index = replica.machine.applied_index() + 1;
         if let Ok(applied) = replica.apply_bytes(index, wild) {
             let _ = replica.apply_bytes(index + 1, entry(applied.watermark.as_millis() + 61_000, Vec::new()));
         }
@@ -479,50 +479,50 @@ fn wild_command() -> impl Strategy<Value = Kind> {
             })
         ),
         (text(), text(), number(), request()).prop_map(|(namespace, id, expected_generation, request)| Kind::Cancel(
-            Cancel { namespace, id, expected_generation, request }
+            Cancel { namespace, id, expected_generation, request_id: request }
         )),
         (text(), text(), number(), request(), when()).prop_map(
             |(namespace, id, expected_generation, request, when)| Kind::Reschedule(Reschedule {
                 namespace,
                 id,
                 expected_generation,
-                request,
+                request_id: request,
                 when,
                 ..Reschedule::default()
             })
         ),
         (text(), text(), number(), request()).prop_map(|(namespace, id, expected_generation, request)| Kind::RunNow(
-            RunNow { namespace, id, expected_generation, request }
+            RunNow { namespace, id, expected_generation, request_id: request }
         )),
         (text(), when(), -1i32..4, request()).prop_map(|(id, when, if_exists, request)| Kind::Schedule(Schedule {
             when,
             if_exists,
-            request,
+            request_id: request,
             ..schedule(&id, 0)
         })),
         (proptest::collection::vec((text(), when(), -1i32..4), 0..4), request()).prop_map(|(items, request)| {
             let schedules =
                 items.into_iter().map(|(id, when, if_exists)| Schedule { when, if_exists, ..schedule(&id, 0) });
-            Kind::Transact(Transact { request, ..transact(schedules.map(Kind::Schedule)) })
+            Kind::Transact(Transact { request_id: request, ..transact(schedules.map(Kind::Schedule)) })
         }),
         report.clone().prop_map(|report| Kind::Complete(Complete {
-            report,
-            business: Bytes::new(),
+            delivery: report,
+            business_command: Bytes::new(),
             output: Default::default()
         })),
         (report.clone(), number(), any::<bool>()).prop_map(|(report, retry_after_ms, lease_expired)| Kind::Retry(
             Retry {
-                report,
+                delivery: report,
                 error: "é".repeat(2_000),
                 retry_after_ms,
                 lease_expired,
                 snooze: retry_after_ms % 2 == 1,
-                at_least: retry_after_ms % 3 == 1,
+                retry_after_is_minimum: retry_after_ms % 3 == 1,
                 no_effect: lease_expired,
-                at_once: retry_after_ms % 5 == 1
+                retry_immediately: retry_after_ms % 5 == 1
             }
         )),
-        report.prop_map(|report| Kind::Fail(Fail { report, error: String::new() })),
+        report.prop_map(|report| Kind::Fail(Fail { delivery: report, error: String::new() })),
         (
             0u32..50,
             proptest::collection::vec((number(), any::<i64>(), any::<i64>(), any::<u32>()), 0..5),
@@ -540,9 +540,16 @@ fn wild_command() -> impl Strategy<Value = Kind> {
             })),
         position().prop_map(|(lane, due, generation)| Kind::Release(Release { lane, due, generation })),
         position().prop_map(|(lane, due, generation)| Kind::RaiseFloor(RaiseFloor { lane, due, generation })),
-        (position(), position()).prop_map(|((lane, from_due, from_generation), (_, due, generation))| Kind::Clear(
-            Clear { lane, from_due, from_generation, due, generation, together_min: 0 }
-        )),
+        (position(), position()).prop_map(|((lane, from_due, from_generation), (_, due, generation))| {
+            Kind::ClearCompleted(ClearCompleted {
+                lane,
+                from_due,
+                from_generation,
+                due,
+                generation,
+                consecutive_rows_min: 0,
+            })
+        }),
         (text(), text(), number()).prop_map(|(namespace, id, generation)| Kind::SkipLate(SkipLate {
             namespace,
             id,
@@ -557,10 +564,10 @@ fn wild_command() -> impl Strategy<Value = Kind> {
             })
         ),
         (text(), text(), number(), request()).prop_map(|(namespace, id, expected_generation, request)| Kind::Requeue(
-            Requeue { namespace, id, expected_generation, request }
+            Requeue { namespace, id, expected_generation, request_id: request }
         )),
         (text(), text(), number(), request()).prop_map(|(namespace, id, expected_generation, request)| Kind::Drop(
-            Drop { namespace, id, expected_generation, request }
+            Drop { namespace, id, expected_generation, request_id: request }
         )),
         (text(), text(), number(), number()).prop_map(|(namespace, topic, version, pause_stamp)| Kind::DeleteTopic(
             DeleteTopic { namespace, topic, version, pause_stamp }

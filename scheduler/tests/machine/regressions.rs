@@ -51,7 +51,7 @@ fn late_completion_of_occurrence_1_after_the_id_was_rescheduled() {
     let mut replica = Partition::default();
     let first = receipt(&replica.one(1_000, Kind::Schedule(schedule("a", 1_000)))).generation;
     // The first generation is delivered and dead-lettered, and then requeued.
-    let fail = Kind::Fail(Fail { report: report("a", first, 1), error: "refused".into() });
+    let fail = Kind::Fail(Fail { delivery: report("a", first, 1), error: "refused".into() });
     replica.one(2_000, fail);
     let requeue = Kind::Requeue(Requeue { namespace: NAMESPACE.into(), id: "a".into(), ..Requeue::default() });
     let second = receipt(&replica.one(3_000, requeue)).generation;
@@ -80,14 +80,14 @@ fn late_completion_of_occurrence_1_after_the_id_was_rescheduled() {
 fn late_retry_beside_a_newer_attempt() {
     let mut replica = Partition::default();
     let generation = receipt(&replica.one(1_000, Kind::Schedule(schedule("a", 1_000)))).generation;
-    let mut expired = Retry { report: report("a", generation, 1), lease_expired: true, ..Retry::default() };
+    let mut expired = Retry { delivery: report("a", generation, 1), lease_expired: true, ..Retry::default() };
     assert!(matches!(replica.one(31_000, Kind::Retry(expired.clone())), Reply::Decided(_)));
     // The second attempt is in flight when the first executor finally reports, with its own token.
     let due = replica.get("a").unwrap().retry_at.unwrap().as_millis();
-    expired.report.as_mut().unwrap().token.as_mut().unwrap().counter = 99;
+    expired.delivery.as_mut().unwrap().token.as_mut().unwrap().counter = 99;
     expired.lease_expired = false;
     assert_eq!(replica.one(due + 1, Kind::Retry(expired)), Reply::Superseded);
-    assert_eq!(replica.get("a").unwrap().attempt, 1);
+    assert_eq!(replica.get("a").unwrap().failed_attempts, 1);
     let reply = replica.one(due + 2, retry("a", generation, 2));
     assert_eq!((receipt(&reply).outcome, receipt(&reply).attempt), (Outcome::Retrying, 2));
 }
@@ -168,7 +168,7 @@ fn id_reused_after_retention_same_answer_on_every_replica() {
         (62_000, vec![Kind::Schedule(Schedule { fingerprint: 3, ..again })]),
     ];
     let everything_droppable = |store: &mut MemoryStore, flushed: &MemoryStore| {
-        let drops = retention::filter(retention::marks(flushed).unwrap());
+        let drops = retention::compaction_filter(retention::read_marks(flushed).unwrap());
         store.retain(|key, value| !drops(key, value));
     };
     let mut plain = Partition::default();
@@ -224,8 +224,8 @@ fn a_compaction_drops_ids_behind_the_forgotten_mark() {
     replica.one(2_000, run(normal().number(), &[at(1_000, Generation::new(1, 1))]));
     replica.one(3_000, floor(Position::end_of(Timestamp::from_millis(2_500))));
     let droppable = |replica: &Partition| {
-        let marks = retention::marks(&replica.store).unwrap();
-        replica.store.rows().iter().filter(|(key, value)| marks.drops(key, value)).count()
+        let marks = retention::read_marks(&replica.store).unwrap();
+        replica.store.rows().iter().filter(|(key, value)| marks.may_drop_row(key, value)).count()
     };
     assert_eq!(droppable(&replica), 0);
     replica.at(61_000, vec![]);
@@ -280,7 +280,7 @@ fn entries_that_cannot_be_interpreted_halt() {
     halts(2, Bytes::from_static(&[0x08]), "cannot be decoded");
     halts(
         2,
-        Entry { time: 6_000, level: FEATURE_LEVEL + 1, ..Entry::default() }.encode_to_vec().into(),
+        Entry { time: 6_000, feature_level: FEATURE_LEVEL + 1, ..Entry::default() }.encode_to_vec().into(),
         &format!("needs feature level {}, this build has {FEATURE_LEVEL}", FEATURE_LEVEL + 1),
     );
     halts(2, entry(4_999, vec![]), "the watermark is at 5000 ms");
@@ -295,22 +295,22 @@ fn entries_that_cannot_be_interpreted_halt() {
 fn rows_of_a_newer_level_are_not_taken_up() {
     const NEWER: u32 = FEATURE_LEVEL + 1;
     let store = MemoryStore::default();
-    let mut newer = Machine::of_build(scheduler::domain::NoDomain, NEWER);
+    let mut newer = Machine::with_supported_level(scheduler::domain::NoDomain, NEWER);
     let mut overlay = Overlay::new(&store);
-    let entry = Entry { time: 6_000, level: NEWER, ..Entry::default() }.encode_to_vec();
+    let entry = Entry { time: 6_000, feature_level: NEWER, ..Entry::default() }.encode_to_vec();
     let applied = newer.apply(1, entry.into(), &mut overlay).unwrap();
-    assert_eq!((applied.level, newer.level()), (NEWER, NEWER));
+    assert_eq!((applied.feature_level, newer.feature_level()), (NEWER, NEWER));
     let mut store = MemoryStore::default();
     store.write(overlay.into_writes());
     let refused = Machine::open(scheduler::domain::NoDomain, &store).unwrap_err();
     let expected = format!("the rows need feature level {NEWER}, this build has {FEATURE_LEVEL}");
     assert!(refused.to_string().contains(&expected), "{refused}");
-    let mut again = Machine::of_build(scheduler::domain::NoDomain, NEWER);
-    again.restored(&store).unwrap();
+    let mut again = Machine::with_supported_level(scheduler::domain::NoDomain, NEWER);
+    again.reload_from_store(&store).unwrap();
     // The level stays in force, even for entries with a lower level.
     let mut overlay = Overlay::new(&store);
-    let entry = Entry { time: 7_000, level: 1, ..Entry::default() }.encode_to_vec();
-    assert_eq!(again.apply(2, entry.into(), &mut overlay).unwrap().level, NEWER);
+    let entry = Entry { time: 7_000, feature_level: 1, ..Entry::default() }.encode_to_vec();
+    assert_eq!(again.apply(2, entry.into(), &mut overlay).unwrap().feature_level, NEWER);
 }
 
 #[test]
@@ -339,7 +339,7 @@ fn the_sweep_does_a_bounded_amount_per_entry() {
     assert_eq!(left, 1_000);
     let mut entries = 0;
     loop {
-        let index = replica.machine.applied() + 1;
+        let index = replica.machine.applied_index() + 1;
         let applied = replica.apply_bytes(index, entry(61_000, vec![])).unwrap();
         entries += 1;
         let now = rows(&replica);
@@ -351,7 +351,7 @@ fn the_sweep_does_a_bounded_amount_per_entry() {
     }
     assert_eq!((left, entries), (0, 4));
     assert!(
-        !replica.store.rows().keys().any(|key| [scheduler::keys::ENDED, scheduler::keys::HISTORY].contains(&key[0]))
+        !replica.store.rows().keys().any(|key| [scheduler::keys::EXPIRY, scheduler::keys::HISTORY].contains(&key[0]))
     );
 }
 
@@ -374,7 +374,7 @@ fn the_sweep_of_runs_continues_where_it_stopped() {
     let runs = |replica: &Partition| replica.store.rows().keys().filter(|key| key[0] == scheduler::keys::RUN).count();
     assert_eq!(runs(&replica), 6_000);
     let owed = |replica: &mut Partition| {
-        let index = replica.machine.applied() + 1;
+        let index = replica.machine.applied_index() + 1;
         replica.apply_bytes(index, entry(61_000, vec![])).unwrap().has_unfinished_work
     };
     assert!(owed(&mut replica));
@@ -393,7 +393,7 @@ fn a_reopened_machine_goes_on_as_before() {
     replica.one(2_100, set_topic(4, settings(true, 60_000)));
     let mut again = Partition::of(replica.store.clone());
     assert_eq!(again.machine.watermark(), Timestamp::from_millis(2_100));
-    assert_eq!(again.machine.applied(), 3);
+    assert_eq!(again.machine.applied_index(), 3);
     let topics = |replica: &Partition| replica.machine.topics().iter().cloned().collect::<Vec<_>>();
     assert_eq!(topics(&again), topics(&replica));
     assert_eq!(topics(&again), read::topics(&again.store).unwrap());
@@ -411,7 +411,7 @@ fn topics_are_bounded() {
     for (level, max) in [(LEVEL_0_1, 4_096), (LEVEL_0_2, 1_024)] {
         let mut replica = Partition::default();
         let mut one = |time, commands| {
-            let index = replica.machine.applied() + 1;
+            let index = replica.machine.applied_index() + 1;
             replica.apply_bytes(index, entry_at_level(level, time, commands)).unwrap().replies.pop()
         };
         one(1_000, (0..max).map(topic).collect());
@@ -447,7 +447,9 @@ fn empty_topics_give_their_number_to_others() {
     replica.at(3_000, vec![run(lane(0).number(), &[position]), complete("id-1", Generation::new(1, 1), 1)]);
     replica.at(3_000, vec![Kind::RaiseFloor(raise)]);
     let later = |replica: &mut Partition, time| {
-        while replica.apply_bytes(replica.machine.applied() + 1, entry(time, vec![])).unwrap().has_unfinished_work {}
+        while replica.apply_bytes(replica.machine.applied_index() + 1, entry(time, vec![])).unwrap().has_unfinished_work
+        {
+        }
     };
     later(&mut replica, 6 * day);
     assert_eq!(replica.one(6 * day, in_topic(1_024, 30 * day)), refused, "what ended is still known");
@@ -466,7 +468,7 @@ fn empty_topics_give_their_number_to_others() {
     for replica in [&mut replica, &mut again] {
         assert!(matches!(replica.one(9 * day, schedule_in("id-0", "t1024")), Reply::Scheduled { replayed: false, .. }));
         let mut problems = Vec::new();
-        scheduler::verify::rows(&replica.store, &mut |problem| problems.push(problem)).unwrap();
+        scheduler::verify::check_rows(&replica.store, &mut |problem| problems.push(problem)).unwrap();
         assert_eq!(problems, []);
     }
     assert_eq!(replica.store, again.store);
@@ -530,7 +532,7 @@ fn requests_that_are_remembered_stay_bounded() {
             namespace: NAMESPACE.into(),
             id: "a".into(),
             when: Some(When::At(900_000_000 + number)),
-            request,
+            request_id: request,
             ..Reschedule::default()
         })
     };
@@ -560,7 +562,7 @@ fn ids_do_not_end_faster_than_they_are_swept() {
         let commands = (0..500).flat_map(|n| [Kind::Schedule(schedule(&id(n), u64::from(u32::MAX))), cancel(&id(n))]);
         replica.at(minute * 60_000, commands.collect());
     }
-    let kept = replica.store.rows().keys().filter(|key| key[0] == scheduler::keys::ENDED).count();
+    let kept = replica.store.rows().keys().filter(|key| key[0] == scheduler::keys::EXPIRY).count();
     assert!(kept <= 1_000, "{kept} ids are kept");
 }
 
@@ -578,7 +580,7 @@ fn waiting_triggers_keep_only_their_own_fire_records() {
     let views = |replica: &Partition| ids.iter().map(|id| replica.get(id).unwrap()).collect::<Vec<_>>();
     let before = views(&replica);
     (40_000..=3_600_000).step_by(1_000).for_each(|now| drop(replica.at(now, vec![])));
-    let kept = replica.store.rows().keys().filter(|key| key[0] == scheduler::keys::FIRED).count();
+    let kept = replica.store.rows().keys().filter(|key| key[0] == scheduler::keys::FIRE_RECORD).count();
     assert!(kept < 900, "{kept} moments are kept");
     assert_eq!(views(&replica), before);
 }

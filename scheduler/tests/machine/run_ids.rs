@@ -1,7 +1,7 @@
 //! A run that carries its ids must have the same result as one for which apply reads the rows.
 
 use scheduler::command::run_codec::encode_ids;
-use scheduler::command::{Clear, Kind};
+use scheduler::command::{ClearCompleted, Kind};
 use scheduler::lane::{Generation, Position};
 use scheduler::reply::{Refusal, Reply};
 use scheduler::upgrade::LEVEL_0_2;
@@ -30,7 +30,7 @@ fn run_of_all(ids: &[&str]) -> Kind {
 fn a_row_that_ended_meanwhile_is_rejected() {
     let second = position(1).generation;
     let (lane, generation) = (normal().number(), position(2).generation.number());
-    let clear = Kind::Clear(Clear { lane, due: 2_000, generation, ..Clear::default() });
+    let clear = Kind::ClearCompleted(ClearCompleted { lane, due: 2_000, generation, ..ClearCompleted::default() });
     let ways = [vec![complete("b", second, 1)], vec![retry("b", second, 1)], vec![run(lane, &[position(1)]), clear]];
     for way in ways {
         let digests = [(&IDS[..], false), (&IDS[..], true), (&[][..], false)].map(|(ids, restarts)| {
@@ -42,7 +42,7 @@ fn a_row_that_ended_meanwhile_is_rejected() {
             }
             let reply = replica.one(2_001, run_of_all(ids));
             assert_eq!(reply, Reply::RunDecided { rejected: vec![position(1)] }, "{way:?}");
-            scheduler::verify::rows(&replica.store, &mut |problem| panic!("{problem:?}")).unwrap();
+            scheduler::verify::check_rows(&replica.store, &mut |problem| panic!("{problem:?}")).unwrap();
             replica.store.digest()
         });
         assert!(digests.iter().all(|digest| *digest == digests[0]), "{way:?}");

@@ -7,8 +7,8 @@ use scheduler::command::TopicSettings;
 use scheduler::memory::MemoryStore;
 use scheduler::read::{self, ListQuery};
 use scheduler::record::retention;
-use scheduler::split::{self, Children, Owner};
-use scheduler::store::{Change, StoreError};
+use scheduler::split::{self, ChildPartitions, RowOwner};
+use scheduler::store::{StoreError, WriteRef};
 use scheduler::verify;
 
 use crate::machine::campaigns::campaigns;
@@ -19,21 +19,21 @@ const CHILDREN: usize = 3;
 #[derive(Default)]
 struct Stores([MemoryStore; CHILDREN]);
 
-impl Children for Stores {
+impl ChildPartitions for Stores {
     fn count(&self) -> usize {
         CHILDREN
     }
 
-    fn child_of(&self, owner: Owner<'_>) -> Option<usize> {
-        let Owner::Id { namespace: NAMESPACE, id } = owner else { return None };
+    fn child_of(&self, owner: RowOwner<'_>) -> Option<usize> {
+        let RowOwner::Id { namespace: NAMESPACE, id } = owner else { return None };
         Some(child_of(id))
     }
 
-    fn share(&self, _: usize, settings: &TopicSettings) -> TopicSettings {
+    fn settings_for_child(&self, _: usize, settings: &TopicSettings) -> TopicSettings {
         settings.clone()
     }
 
-    fn write(&mut self, child: usize, change: Change<'_>) -> Result<(), StoreError> {
+    fn write(&mut self, child: usize, change: WriteRef<'_>) -> Result<(), StoreError> {
         self.0[child].write(vec![change.into()]);
         Ok(())
     }
@@ -46,14 +46,14 @@ pub fn child_of(id: &str) -> usize {
 
 pub fn divide(parent: &MemoryStore) -> [MemoryStore; CHILDREN] {
     let mut children = Stores::default();
-    split::partition(parent, &mut children, |split, tag| split.require_empty(tag)).unwrap();
+    split::divide_partition(parent, &mut children, |split, tag| split.require_empty(tag)).unwrap();
     children.0
 }
 
 /// Checks that the children of this parent are consistent, and together answer like the parent, now and later.
 pub fn children_match(parent: &MemoryStore) -> Result<(), TestCaseError> {
     let children = divide(parent);
-    let (mut compacted, drops) = (parent.clone(), retention::filter(retention::marks(parent).unwrap()));
+    let (mut compacted, drops) = (parent.clone(), retention::compaction_filter(retention::read_marks(parent).unwrap()));
     compacted.retain(|key, value| !drops(key, value));
     prop_assert_eq!(&divide(&compacted), &children, "replicas that have compacted give the same children");
 
@@ -85,7 +85,7 @@ fn same_answers(parent: &Partition, children: &[Partition]) -> Result<(), TestCa
     let list = |replica: &Partition| read::list(&replica.store, &query, None).unwrap().items;
     for (number, child) in children.iter().enumerate() {
         let mut problems = Vec::new();
-        verify::rows(&child.store, &mut |problem| problems.push(problem)).unwrap();
+        verify::check_rows(&child.store, &mut |problem| problems.push(problem)).unwrap();
         prop_assert_eq!(&problems, &[]);
         let own: Vec<_> = list(parent).into_iter().filter(|view| child_of(&view.id) == number).collect();
         prop_assert_eq!(list(child), own);

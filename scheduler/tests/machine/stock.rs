@@ -85,8 +85,8 @@ impl Domain for Stock {
                 }
             }
             ["count", item, delta] => {
-                cx.add(&key(COUNTED, &[item]), delta.parse().unwrap_or(0))?;
-                cx.changed(namespace, &format!("item {item}"));
+                cx.add_to_counter(&key(COUNTED, &[item]), delta.parse().unwrap_or(0))?;
+                cx.notify_watchers(namespace, &format!("item {item}"));
                 // Write before checking, as in `buy`.
                 if *item == *"none" { refused("none") } else { Ok(Bytes::from_static(b"counted")) }
             }
@@ -95,7 +95,7 @@ impl Domain for Stock {
         }
     }
 
-    fn dead_lettered(&self, cx: &mut DomainContext<'_, '_, '_>, namespace: &str, id: &str) -> Result<(), DomainError> {
+    fn on_dead_letter(&self, cx: &mut DomainContext<'_, '_, '_>, namespace: &str, id: &str) -> Result<(), DomainError> {
         let Some(user) = id.strip_prefix("hold-") else { return Ok(()) };
         cx.put(&key(DEAD_LETTERED, &[user]), vec![1])?;
         if user == "stubborn" {

@@ -3,9 +3,9 @@
 use std::ops::Range;
 
 use scheduler::command::*;
-use scheduler::machine::{NAMESPACES_MAX, TOPICS_PER_NAMESPACE_MAX, TOPICS_RESERVED, TOPICS_SHARED_MAX};
+use scheduler::machine::{NAMESPACES_MAX, TOPICS_PER_NAMESPACE_MAX, TOPICS_RESERVED_PER_NAMESPACE, TOPICS_SHARED_MAX};
 use scheduler::read;
-use scheduler::record::{Topic, default_settings};
+use scheduler::record::{Topic, default_topic_settings};
 use scheduler::reply::{Outcome, Refusal, Reply};
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_3;
@@ -36,11 +36,11 @@ fn stored(replica: &Partition, name: &str) -> Option<Topic> {
 }
 
 fn sweep(replica: &mut Partition, time: u64) {
-    while replica.apply_bytes(replica.machine.applied() + 1, entry(time, vec![])).unwrap().has_unfinished_work {}
+    while replica.apply_bytes(replica.machine.applied_index() + 1, entry(time, vec![])).unwrap().has_unfinished_work {}
 }
 
 fn assert_verified(replica: &Partition) {
-    scheduler::verify::rows(&replica.store, &mut |problem| panic!("{problem:?}")).unwrap();
+    scheduler::verify::check_rows(&replica.store, &mut |problem| panic!("{problem:?}")).unwrap();
 }
 
 #[test]
@@ -50,7 +50,7 @@ fn full_namespaces_leave_a_reserve_and_the_built_in_topics() {
         let replies = replica.at(1_000, triggers(&format!("n{number}"), 0..TOPICS_PER_NAMESPACE_MAX + 1));
         assert_eq!(refusals(replies), [Refusal::TooManyTopics { max: TOPICS_PER_NAMESPACE_MAX }]);
     }
-    let replies = replica.at(1_000, triggers(NAMESPACE, 0..TOPICS_RESERVED + 1));
+    let replies = replica.at(1_000, triggers(NAMESPACE, 0..TOPICS_RESERVED_PER_NAMESPACE + 1));
     assert_eq!(refusals(replies), [Refusal::TooManyTopics { max: TOPICS_SHARED_MAX }]);
     for namespace in ["n0", NAMESPACE] {
         let built_in = ["gift.send", "operator.alert", "bosingak.series"].map(|topic| trigger(namespace, topic));
@@ -110,7 +110,7 @@ fn a_deleted_topic_frees_its_place_at_once_and_its_number_after_the_retention() 
 fn only_newer_settings_and_pauses_bring_a_deleted_topic_back() {
     let (namespace, topic) = (|| NAMESPACE.to_owned(), || "mail".to_owned());
     let set = |version| {
-        let settings = Some(TopicSettings { concurrency_total: 3, ..default_settings() });
+        let settings = Some(TopicSettings { concurrency_total: 3, ..default_topic_settings() });
         Kind::SetTopic(SetTopic { namespace: namespace(), topic: topic(), version, settings })
     };
     let pause = |stamp| {
@@ -141,9 +141,12 @@ fn only_newer_settings_and_pauses_bring_a_deleted_topic_back() {
 #[test]
 fn a_deletion_that_lowers_the_lease_keeps_the_former_one() {
     let mut replica = Partition::default();
-    let settings = Some(TopicSettings { lease_ms: 60_000, ..default_settings() });
+    let settings = Some(TopicSettings { lease_ms: 60_000, ..default_topic_settings() });
     let set = Kind::SetTopic(SetTopic { namespace: NAMESPACE.into(), topic: "t".into(), version: 1, settings });
     assert_eq!(refusals(replica.at(1_000, vec![set, trigger(NAMESPACE, "t"), delete("t", 2, 0)])), []);
-    let leases = stored(&replica, "t").unwrap().former_leases;
-    assert_eq!([1_000, 1_001].map(|due| leases.longest(Timestamp::from_millis(due)).as_millis()), [60_000, 0]);
+    let leases = stored(&replica, "t").unwrap().former_lease_durations;
+    assert_eq!(
+        [1_000, 1_001].map(|due| leases.longest_for_due_time(Timestamp::from_millis(due)).as_millis()),
+        [60_000, 0]
+    );
 }

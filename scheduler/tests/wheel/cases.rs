@@ -2,7 +2,7 @@
 
 use scheduler::lane::{Class, LaneId, TopicId};
 use scheduler::time::{Delay, Timestamp};
-use scheduler::wheel::{Drift, Level, NextDue, Split, Wheel};
+use scheduler::wheel::{CountDrift, Level, NextDue, SlotRange, Wheel};
 
 /// 2030-03-17T00:00:00Z.
 const MIDNIGHT: Timestamp = Timestamp::from_millis(1_899_936_000_000);
@@ -21,10 +21,10 @@ fn next(wheel: &Wheel) -> Option<NextDue> {
 
 /// Finishes all pending splits, counting from a list of rows.
 fn settle(wheel: &mut Wheel, rows: &[Timestamp]) {
-    while let Some(split) = wheel.splits_owed().next() {
+    while let Some(split) = wheel.slots_to_split().next() {
         assert!(wheel.begin_split(split));
         let inside = rows.iter().filter(|due| split.from <= **due && **due < split.to);
-        assert_eq!(wheel.finish_split(split, inside.map(|due| (gift(), *due, 1))), Drift::default());
+        assert_eq!(wheel.finish_split(split, inside.map(|due| (gift(), *due, 1))), CountDrift::default());
     }
 }
 
@@ -42,8 +42,8 @@ fn a_distant_trigger_needs_two_wake_ups() {
     while wheel.now() < due {
         let next = next(&wheel).unwrap();
         assert_eq!(next.lanes.of_lane(gift()), 1);
-        looks.push((next.at, next.exact, next.wake));
-        wheel.advance(next.wake);
+        looks.push((next.at, next.is_exact, next.wake_at));
+        wheel.advance(next.wake_at);
         settle(&mut wheel, &[due]);
     }
     let minute = (at(20, 37, 0, 0), false, at(20, 36, 58, 0));
@@ -62,20 +62,24 @@ fn a_trigger_cancelled_while_its_second_is_split_is_gone() {
         wheel.insert(gift(), due);
     }
     assert_eq!(wheel.advance(at(0, 0, 28, 0)), 1);
-    let split = Split { level: Level::Second, from: at(0, 0, 30, 0), to: at(0, 0, 31, 0) };
-    assert_eq!(wheel.splits_owed().collect::<Vec<_>>(), [split]);
+    let split = SlotRange { level: Level::Second, from: at(0, 0, 30, 0), to: at(0, 0, 31, 0) };
+    assert_eq!(wheel.slots_to_split().collect::<Vec<_>>(), [split]);
     assert!(wheel.begin_split(split));
-    assert_eq!(wheel.splits_owed().next(), None);
+    assert_eq!(wheel.slots_to_split().next(), None);
 
     wheel.remove(gift(), at(0, 0, 30, 400));
     wheel.insert(gift(), at(0, 0, 30, 550));
     let meanwhile = next(&wheel).unwrap();
-    assert_eq!((meanwhile.at, meanwhile.exact), (at(0, 0, 30, 0), false), "may be due at its start while it is split");
+    assert_eq!(
+        (meanwhile.at, meanwhile.is_exact),
+        (at(0, 0, 30, 0), false),
+        "may be due at its start while it is split"
+    );
 
     let snapshot = [(gift(), at(0, 0, 30, 400), 1), (gift(), at(0, 0, 30, 700), 1)];
-    assert_eq!(wheel.finish_split(split, snapshot), Drift::default());
+    assert_eq!(wheel.finish_split(split, snapshot), CountDrift::default());
     let found = next(&wheel).unwrap();
-    assert_eq!((found.at, found.exact, found.lanes.total()), (at(0, 0, 30, 550), true, 1));
+    assert_eq!((found.at, found.is_exact, found.lanes.total()), (at(0, 0, 30, 550), true, 1));
     assert_eq!(wheel.pending(), 2);
 }
 
@@ -85,10 +89,10 @@ fn a_split_that_is_passed_before_it_is_finished_is_void() {
     let mut wheel = Wheel::new(at(0, 0, 0, 0));
     wheel.insert(gift(), at(0, 0, 30, 400));
     wheel.advance(at(0, 0, 28, 0));
-    let split = wheel.splits_owed().next().unwrap();
+    let split = wheel.slots_to_split().next().unwrap();
     assert!(wheel.begin_split(split));
     wheel.advance(at(0, 0, 30, 999));
-    assert_eq!(wheel.finish_split(split, []), Drift::default());
+    assert_eq!(wheel.finish_split(split, []), CountDrift::default());
     assert_eq!((wheel.pending(), next(&wheel)), (0, None));
     assert!(!wheel.begin_split(split), "there is nothing left to split");
 }
@@ -104,11 +108,11 @@ fn a_loaded_wheel_separates_fired_triggers() {
     wheel.load_minute(gift(), at(9, 15, 0, 0), 4);
     wheel.load_minute(gift(), at(11, 0, 0, 0), 1);
     let first = next(&wheel).unwrap();
-    assert_eq!((first.at, first.exact), (at(9, 15, 40, 501), false));
+    assert_eq!((first.at, first.is_exact), (at(9, 15, 40, 501), false));
     settle(&mut wheel, &rows);
     assert_eq!(wheel.pending(), 3);
     let first = next(&wheel).unwrap();
-    assert_eq!((first.at, first.exact), (at(9, 15, 40, 501), true));
+    assert_eq!((first.at, first.is_exact), (at(9, 15, 40, 501), true));
 }
 
 /// A recount reports and corrects counts that differ from the rows, including negative ones.
@@ -119,10 +123,10 @@ fn a_recount_corrects_and_reports_a_drift() {
     assert_eq!(wheel.pending(), 0);
     assert_eq!(next(&wheel).unwrap().at, at(0, 0, 30, 0), "not due later than the rows might say");
     wheel.advance(at(0, 0, 29, 0));
-    let split = wheel.splits_owed().next().unwrap();
+    let split = wheel.slots_to_split().next().unwrap();
     assert!(wheel.begin_split(split));
     let drift = wheel.finish_split(split, [(gift(), at(0, 0, 30, 17), 2)]);
-    assert_eq!(drift, Drift(vec![(gift(), 3)]));
+    assert_eq!(drift, CountDrift(vec![(gift(), 3)]));
     assert_eq!((wheel.pending(), next(&wheel).unwrap().at), (2, at(0, 0, 30, 17)));
 }
 
@@ -139,7 +143,7 @@ fn a_year_passes_at_once() {
     assert_eq!(wheel.advance(year), 1, "tomorrow's trigger is within the next 24 hours");
     assert_eq!(wheel.pending(), 35);
     let next = next(&wheel).unwrap();
-    assert_eq!((next.at, next.exact), (MIDNIGHT.after(Delay::from_days(366)), false));
+    assert_eq!((next.at, next.is_exact), (MIDNIGHT.after(Delay::from_days(366)), false));
 }
 
 /// The wheel itself has no horizon. Its caller rejects due times that are too far away.
@@ -151,7 +155,7 @@ fn no_timestamp_is_too_far() {
     assert!(next(&wheel).unwrap().at <= far);
     wheel.advance(Timestamp::from_millis(u64::MAX - 2));
     settle(&mut wheel, &[far]);
-    assert_eq!(next(&wheel).map(|next| (next.at, next.exact)), Some((far, true)));
+    assert_eq!(next(&wheel).map(|next| (next.at, next.is_exact)), Some((far, true)));
     wheel.advance(far);
     assert_eq!(wheel.pending(), 0);
 }

@@ -8,7 +8,7 @@ use proptest::sample::Index;
 use scheduler::lane::{Class, LaneId, TopicId};
 use scheduler::time::{Delay, Timestamp};
 use scheduler::wheel::forecast::{Forecast, Grid};
-use scheduler::wheel::{Level, Recount, Split, Wheel};
+use scheduler::wheel::{Level, Recount, SlotRange, Wheel};
 
 const SECOND: u64 = 1_000;
 const MINUTE: u64 = 60 * SECOND;
@@ -64,7 +64,7 @@ struct World {
     now: u64,
     rows: Rows,
     /// Splits in progress, each with the time and the rows at its start.
-    splits: Vec<(Split, u64, Rows)>,
+    splits: Vec<(SlotRange, u64, Rows)>,
 }
 
 proptest! {
@@ -135,11 +135,11 @@ impl World {
             Step::Advance(when) => self.advance(self.resolve(when).max(self.now)),
             Step::Wake => {
                 if let Some(next) = self.wheel.next_due(Timestamp::from_millis(self.now)) {
-                    self.advance(next.wake.as_millis());
+                    self.advance(next.wake_at.as_millis());
                 }
             }
             Step::Begin(which) => {
-                let owed: Vec<_> = self.wheel.splits_owed().collect();
+                let owed: Vec<_> = self.wheel.slots_to_split().collect();
                 if !owed.is_empty() {
                     self.begin(*which.get(&owed));
                 }
@@ -168,10 +168,10 @@ impl World {
     fn advance(&mut self, now: u64) {
         self.now = now;
         let owed = self.wheel.advance(Timestamp::from_millis(now));
-        assert_eq!(owed, self.wheel.splits_owed().count());
+        assert_eq!(owed, self.wheel.slots_to_split().count());
     }
 
-    fn begin(&mut self, split: Split) {
+    fn begin(&mut self, split: SlotRange) {
         assert!(self.wheel.begin_split(split), "{split:?} was owed");
         assert!(!self.wheel.begin_split(split), "{split:?} is under way");
         self.splits.push((split, self.now, self.rows.clone()));
@@ -207,7 +207,7 @@ impl World {
             if !self.splits.is_empty() {
                 self.finish(0, CountForm::Rows);
             }
-            match self.wheel.splits_owed().next() {
+            match self.wheel.slots_to_split().next() {
                 Some(split) => self.begin(split),
                 None if self.splits.is_empty() => return,
                 None => {}
@@ -222,8 +222,8 @@ impl World {
         self.wheel.check_invariants();
         self.check_next_due(self.now);
         self.check_next_due(self.now + after);
-        let whole = |split: Split| split.from.as_millis() > self.now;
-        let entered = !self.wheel.splits_owed().all(whole) || !self.splits.iter().all(|(split, ..)| whole(*split));
+        let whole = |split: SlotRange| split.from.as_millis() > self.now;
+        let entered = !self.wheel.slots_to_split().all(whole) || !self.splits.iter().all(|(split, ..)| whole(*split));
         assert!(self.wheel.pending() >= self.scheduled(self.now).map(|(_, count)| count as u64).sum::<u64>());
         if !entered {
             self.check_pending();
@@ -241,8 +241,8 @@ impl World {
         };
         let at = next.at.as_millis();
         assert!(after < at && first.is_none_or(|first| at <= first), "first {first:?} after {after}, {next:?}");
-        assert!(after < next.wake.as_millis() && next.wake <= next.at, "after {after}, {next:?}");
-        if next.exact {
+        assert!(after < next.wake_at.as_millis() && next.wake_at <= next.at, "after {after}, {next:?}");
+        if next.is_exact {
             assert_eq!(Some(at), first);
             let there: Vec<_> = self
                 .scheduled(after)
@@ -261,7 +261,7 @@ impl World {
         assert_eq!(self.wheel.pending_by_lane().iter().collect::<BTreeMap<_, _>>(), lanes);
         assert_eq!(self.wheel.pending(), lanes.values().sum::<u64>());
         for (lane, count) in lanes {
-            assert_eq!(self.wheel.pending_in(lane), count);
+            assert_eq!(self.wheel.pending_in_lane(lane), count);
         }
     }
 
@@ -272,7 +272,7 @@ impl World {
         let mut part = self.wheel.forecast(grid, topic);
         for gap in part.gaps().to_vec() {
             let rows = self.scheduled(self.now).map(|((due, lane), n)| (lane, Timestamp::from_millis(due), n as u64));
-            part.recounted(gap, rows.filter(|(_, due, _)| gap.from <= *due && *due < gap.to));
+            part.fill_gap(gap, rows.filter(|(_, due, _)| gap.from <= *due && *due < gap.to));
         }
         let mut forecast = Forecast::new(grid);
         forecast.add(&part, |topic| format!("{:03}", topic.0));
@@ -293,7 +293,7 @@ impl World {
         let got: BTreeMap<_, _> =
             forecast.cells().map(|cell| (cell.start.as_millis(), cell.topics.into_iter().collect())).collect();
         assert_eq!(got, expected);
-        assert_eq!(forecast.beyond(), beyond);
+        assert_eq!(forecast.count_after_last_cell(), beyond);
     }
 
     /// Checks the properties that hold when no split is pending or in progress: totals are exact, and each level has
@@ -310,7 +310,7 @@ impl World {
         let reach = [(2 * SECOND, 1), (HOUR, SECOND), (DAY, MINUTE), (u64::MAX, HOUR)];
         let (_, width) = *reach.iter().find(|(reach, _)| ahead <= *reach).unwrap();
         assert!(next.at.as_millis() / width == first / width, "first {first}, now {}, {next:?}", self.now);
-        assert!(width > 1 || next.exact, "first {first}, now {}, {next:?}", self.now);
+        assert!(width > 1 || next.is_exact, "first {first}, now {}, {next:?}", self.now);
     }
 
     /// Checks that a caller that follows the wake times and finishes all splits reaches every trigger in its
@@ -320,10 +320,10 @@ impl World {
             let mut looks = 0;
             loop {
                 let next = self.wheel.next_due(Timestamp::from_millis(self.now)).expect("something is due");
-                self.advance(next.wake.as_millis());
+                self.advance(next.wake_at.as_millis());
                 self.settle();
                 self.check_settled();
-                if next.exact {
+                if next.is_exact {
                     break;
                 }
                 looks += 1;

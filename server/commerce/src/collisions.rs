@@ -13,7 +13,7 @@ pub(crate) async fn retry<T, F: Future<Output = Result<T, Error>>>(attempt: impl
     loop {
         match attempt(attempt_number).await {
             Err(Error::Domain { refusal, .. })
-                if refusal.reason() == Reason::Collision && attempt_number < ATTEMPTS_MAX =>
+                if refusal.reason() == Reason::SecretCollision && attempt_number < ATTEMPTS_MAX =>
             {
                 attempt_number += 1
             }

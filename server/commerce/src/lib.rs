@@ -53,12 +53,12 @@ use futures::future::BoxFuture;
 use node::Node;
 use node::metrics::gauges::MetricsPage;
 use node::partition::Replica;
-use rpc::auth::customers::Customers;
+use rpc::auth::commerce_lookups::CommerceLookups;
 use rpc::calls::{CallHandler, Handler};
-use rpc::http::Api;
+use rpc::http::HttpState;
 use rpc::{pagination, routes};
 
-pub use gift::former_secrets;
+pub use gift::pre_restore_secrets;
 use gift::{GiftHandler, KakaoDirectory};
 use notification::NotificationHandler;
 use payment::PaymentHandler;
@@ -66,7 +66,7 @@ use product::ProductHandler;
 use sale::SaleHandler;
 use shop::ShopHandler;
 use steps::StepHandler;
-use steps::fences::Fences;
+use steps::fences::StepFences;
 use users::UserHandler;
 use wallet::WalletHandler;
 
@@ -83,22 +83,22 @@ pub struct Commerce {
 impl Commerce {
     /// Creates the handlers. Fails if the file `gift.kakao_directory` is unreadable or malformed.
     pub fn new(node: &Node) -> anyhow::Result<Commerce> {
-        let directory = node.config().gift_kakao_directory.as_deref().filter(|_| node.gift_vault().is_ok());
+        let directory = node.config().gift_kakao_directory.as_deref().filter(|_| node.commerce_vault().is_ok());
         let directory = KakaoDirectory::open(directory)?;
         let sales = SaleHandler { node: node.clone(), memory: Arc::default() };
         let memory = Arc::new(users::UserMemory::new(node.partitions().len()));
-        gift::serve(node);
-        payment::serve(node);
-        sale::serve(node);
-        users::serve(node);
-        pagination::serve::<product::ProductList>(node);
-        pagination::serve::<shop::ShopList>(node);
+        gift::register_queries(node);
+        payment::register_queries(node);
+        sale::register_queries(node);
+        users::register_queries(node);
+        pagination::register_list::<product::ProductList>(node);
+        pagination::register_list::<shop::ShopList>(node);
         node.queries().serve::<subscription::NextChangeQuery>();
         Ok(Commerce {
             node: node.clone(),
             gifts: GiftHandler {
                 node: node.clone(),
-                directory,
+                kakao_directory: directory,
                 products: ProductHandler { node: node.clone() },
                 settlement_pacer: Default::default(),
             },
@@ -109,7 +109,7 @@ impl Commerce {
     }
 
     /// Returns the tasks that must run for as long as the node serves.
-    pub fn tasks(&self) -> Vec<BoxFuture<'static, ()>> {
+    pub fn background_tasks(&self) -> Vec<BoxFuture<'static, ()>> {
         let mut tasks = Vec::new();
         for partition in self.node.partitions() {
             tasks.push(steps::run(self.steps.clone(), partition.clone()).boxed());
@@ -132,7 +132,7 @@ impl Commerce {
         Box::pin(async move {
             gift::write_gauges(page, node);
             sale::write_gauges(page, led_replicas);
-            node::health::review::write_gauges(page, led_replicas);
+            node::health::manual_review::write_gauges(page, led_replicas);
             sale::write_payment_metrics(page, led_replicas);
             sale::write_readiness_metrics(page, node).await;
             wallet::write_gauges(page, led_replicas);
@@ -158,40 +158,40 @@ impl Commerce {
     }
 
     /// Returns the gRPC routes of the streams.
-    pub fn grpc(&self) -> Router {
+    pub fn grpc_routes(&self) -> Router {
         self.gifts.clone().watch_route().merge(sale::watch_routes(&self.sales))
     }
 
     /// Returns the HTTP routes that are written by hand, which are those of the streams.
-    pub fn http(&self, api: &Api) -> Router {
-        let sales = api.with(&self.sales);
+    pub fn http_routes(&self, api: &HttpState) -> Router {
+        let sales = api.with_handler(&self.sales);
         routes::WATCH_GIFT
-            .serve(gift::http::watch, &api.with(&self.gifts))
-            .merge(routes::WATCH_ORDER.serve(sale::http::watch_order, &sales))
-            .merge(routes::WATCH_PLACE.serve(sale::http::watch_place, &sales))
-            .merge(routes::PLACE_SOCKET.serve(sale::http::place_socket, &sales))
+            .router(gift::http::watch, &api.with_handler(&self.gifts))
+            .merge(routes::WATCH_ORDER.router(sale::http::watch_order, &sales))
+            .merge(routes::WATCH_PLACE.router(sale::http::watch_place, &sales))
+            .merge(routes::PLACE_SOCKET.router(sale::http::watch_place_over_websocket, &sales))
     }
 
     /// Returns the routes of the web pages.
-    pub fn pages(&self) -> Router {
+    pub fn page_routes(&self) -> Router {
         let config = self.node.config();
         let waiting_room = sale::line::waiting_room::router(&config.waiting_room, &config.seller_name);
         let pages = gift::page::router(self.gifts.clone()).merge(waiting_room);
-        if config.trial_page { pages.merge(sale::trial::router()) } else { pages }
+        if config.serves_trial_page { pages.merge(sale::trial::router()) } else { pages }
     }
 
     /// Returns the access to users and their sessions that authentication needs.
-    pub fn customers(&self) -> Arc<dyn Customers> {
+    pub fn customers(&self) -> Arc<dyn CommerceLookups> {
         Arc::new(self.users.clone())
     }
 
     /// Returns the locks with which a backup blocks cross-partition steps.
-    pub fn fences(&self) -> Arc<Fences> {
+    pub fn step_fences(&self) -> Arc<StepFences> {
         self.steps.fences.clone()
     }
 
-    pub fn reload(&self) {
-        if let Err(error) = self.gifts.directory.reload() {
+    pub fn reload_kakao_directory(&self) {
+        if let Err(error) = self.gifts.kakao_directory.reload() {
             tracing::error!(%error, "the Kakao directory is rejected; the previous one stays in use");
         }
     }

@@ -18,67 +18,85 @@ use prost::Message;
 use sha2::{Digest, Sha256};
 
 /// The time after which the leader answers a query although the record has not changed.
-const WAIT_MAX: Duration = Duration::from_secs(30);
+const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause after a query has failed.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
 /// A subscription to one record. Create it before the first read, so that no change is missed.
-pub(crate) struct Subscription {
+pub(crate) struct RecordSubscription {
     node: Node,
     partition: Partition,
     local_changes: RecordWatcher,
     /// The next query for the leader, unless only a local replica is watched.
-    query: Option<NextChangeQuery>,
+    leader_query: Option<NextChangeQuery>,
     /// The future of the row's next digest. It outlives a cancelled call of `changed`.
-    pending: Option<BoxFuture<'static, u64>>,
+    query_in_flight: Option<BoxFuture<'static, u64>>,
 }
 
-impl Subscription {
+impl RecordSubscription {
     /// Subscribes to a record, such as a gift or an order. `watch_id` is the id under which apply reports its changes.
-    pub fn new(node: &Node, partition: &Partition, namespace: &str, record: String, key: Vec<u8>) -> Subscription {
-        let local = Subscription::local(node, partition, namespace, &record);
-        Subscription {
-            query: Some(NextChangeQuery { namespace: namespace.to_owned(), record, key, ..Default::default() }),
+    pub fn new(
+        node: &Node,
+        partition: &Partition,
+        namespace: &str,
+        watch_id: String,
+        row_key: Vec<u8>,
+    ) -> RecordSubscription {
+        let local = RecordSubscription::local_only(node, partition, namespace, &watch_id);
+        RecordSubscription {
+            leader_query: Some(NextChangeQuery {
+                namespace: namespace.to_owned(),
+                watch_id,
+                row_key,
+                ..Default::default()
+            }),
             ..local
         }
     }
 
     /// Adds a second row that holds a part of the record.
-    pub fn with_row(mut self, key: Vec<u8>) -> Subscription {
-        if let Some(query) = &mut self.query {
-            query.second_key = key;
+    pub fn with_second_row(mut self, key: Vec<u8>) -> RecordSubscription {
+        if let Some(query) = &mut self.leader_query {
+            query.second_row_key = key;
         }
         self
     }
 
     /// Subscribes to a record only while this node has a replica of it.
-    pub fn local(node: &Node, partition: &Partition, namespace: &str, record: &str) -> Subscription {
-        let local_changes = partition.record_watchers().watch(namespace, record);
-        Subscription { node: node.clone(), partition: partition.clone(), local_changes, query: None, pending: None }
+    pub fn local_only(node: &Node, partition: &Partition, namespace: &str, watch_id: &str) -> RecordSubscription {
+        let local_changes = partition.record_watchers().watch(namespace, watch_id);
+        RecordSubscription {
+            node: node.clone(),
+            partition: partition.clone(),
+            local_changes,
+            leader_query: None,
+            query_in_flight: None,
+        }
     }
 
     /// Returns the number of other subscriptions to the record on this node.
-    pub fn other_subscribers(&self) -> usize {
-        self.local_changes.other_watchers()
+    pub fn other_subscriber_count(&self) -> usize {
+        self.local_changes.other_watcher_count()
     }
 
     /// Returns whether this node has a replica of the record.
-    pub fn is_local(&self) -> bool {
+    pub fn has_local_replica(&self) -> bool {
         self.partition.complete_replica().is_some()
     }
 
     /// Waits until the record may have changed since the previous call.
     pub async fn changed(&mut self) {
-        let is_local = self.is_local();
-        match &mut self.query {
+        let is_local = self.has_local_replica();
+        match &mut self.leader_query {
             Some(query) if !is_local => {
-                let ask = || next_change(self.node.clone(), self.partition.clone(), query.clone()).boxed();
-                let seen_digest = self.pending.get_or_insert_with(ask).await;
+                let query_leader =
+                    || wait_for_new_digest(self.node.clone(), self.partition.clone(), query.clone()).boxed();
+                let seen_digest = self.query_in_flight.get_or_insert_with(query_leader).await;
                 query.seen_digest = seen_digest;
-                self.pending = None;
+                self.query_in_flight = None;
             }
             _ => {
-                self.pending = None;
+                self.query_in_flight = None;
                 self.local_changes.changed().await;
             }
         }
@@ -86,9 +104,9 @@ impl Subscription {
 }
 
 /// Returns the digest of the row when it differs from the one in the query.
-async fn next_change(node: Node, partition: Partition, query: NextChangeQuery) -> u64 {
+async fn wait_for_new_digest(node: Node, partition: Partition, query: NextChangeQuery) -> u64 {
     loop {
-        match node.query_partition(&partition, &query, Call::with_timeout(WAIT_MAX * 2)).await {
+        match node.query_partition(&partition, &query, Call::with_timeout(LONG_POLL_TIMEOUT * 2)).await {
             Ok(digest) if digest != query.seen_digest => return digest,
             Ok(_) => {}
             Err(_) => tokio::time::sleep(RETRY_AFTER).await,
@@ -102,15 +120,15 @@ pub(crate) struct NextChangeQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
-    record: String,
+    watch_id: String,
     #[prost(bytes = "vec", tag = "3")]
-    key: Vec<u8>,
+    row_key: Vec<u8>,
     /// The digest from the previous response, or 0. If the row has changed since, the query returns immediately.
     #[prost(fixed64, tag = "4")]
     seen_digest: u64,
     /// The key of a second row of the record, or empty.
     #[prost(bytes = "vec", tag = "5")]
-    second_key: Vec<u8>,
+    second_row_key: Vec<u8>,
 }
 
 impl Query for NextChangeQuery {
@@ -118,21 +136,21 @@ impl Query for NextChangeQuery {
     type Response = u64;
 
     async fn run(&self, replica: &Replica) -> Result<u64, Error> {
-        let mut local_changes = replica.record_watchers().watch(&self.namespace, &self.record);
+        let mut local_changes = replica.record_watchers().watch(&self.namespace, &self.watch_id);
         let digest = self.digest(replica)?;
         if digest != self.seen_digest {
             return Ok(digest);
         }
-        let _ = tokio::time::timeout(WAIT_MAX, local_changes.changed()).await;
+        let _ = tokio::time::timeout(LONG_POLL_TIMEOUT, local_changes.changed()).await;
         self.digest(replica)
     }
 }
 
 impl NextChangeQuery {
     fn digest(&self, replica: &Replica) -> Result<u64, Error> {
-        let hash = replica.find_local(|rows| {
+        let hash = replica.point_read_local(|rows| {
             let mut hash = Sha256::new();
-            for key in [&self.key, &self.second_key].into_iter().filter(|key| !key.is_empty()) {
+            for key in [&self.row_key, &self.second_row_key].into_iter().filter(|key| !key.is_empty()) {
                 hash.update(rows.get(key)?.unwrap_or_default());
             }
             Ok(hash.finalize())

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use domain::wallet::{self, Command, Cursor, Kind, Movement, Wallet, Wallets};
 use node::Node;
-use node::error::{Error, invalid};
+use node::error::{Error, invalid_field_from_refusal};
 use node::metrics::gauges::MetricsPage;
 use node::partition::Replica;
 use node::validate::Violations;
@@ -24,7 +24,7 @@ pub(crate) struct WalletHandler {
 rpc::handler!(WalletHandler: WalletService);
 
 /// Won in wallets, by `namespace`.
-const TOTAL_WON: &str = "bosingak_wallet_won";
+const TOTAL_BALANCE_METRIC: &str = "bosingak_wallet_won";
 
 impl LeaderHandler<v1::ChargeWalletRequest> for WalletHandler {
     async fn handle_on_leader(
@@ -32,11 +32,11 @@ impl LeaderHandler<v1::ChargeWalletRequest> for WalletHandler {
         leader: LeaderContext<'_>,
         message: v1::ChargeWalletRequest,
     ) -> Result<v1::ChargeWalletResponse, Error> {
-        require_wallets(&self.node)?;
+        require_wallets_enabled(&self.node)?;
         let v1::ChargeWalletRequest { user_id: user, charge_id: id, amount_won: won, .. } = message;
-        let command = Command { kind: Kind::Charge.into(), user, reference: id.clone(), id, part: 0, won };
-        wallet::check(&command).map_err(invalid)?;
-        let outcome = leader.partition.commit_as::<Wallets>(leader.namespace, command).await?;
+        let command = Command { kind: Kind::Charge.into(), user, reference: id.clone(), id, refund_number: 0, won };
+        wallet::check_command(&command).map_err(invalid_field_from_refusal)?;
+        let outcome = leader.replica.commit_business_command::<Wallets>(leader.namespace, command).await?;
         Ok(v1::ChargeWalletResponse {
             wallet: Some(wallet_to_proto(outcome.answer.wallet)),
             replayed: outcome.replayed,
@@ -50,9 +50,12 @@ impl LeaderHandler<v1::GetWalletRequest> for WalletHandler {
         leader: LeaderContext<'_>,
         message: v1::GetWalletRequest,
     ) -> Result<v1::GetWalletResponse, Error> {
-        require_wallets(&self.node)?;
-        domain::check_user("user_id", &message.user_id).map_err(invalid)?;
-        let stored = leader.partition.find(|rows| wallet::get(rows, leader.namespace, &message.user_id)).await?;
+        require_wallets_enabled(&self.node)?;
+        domain::check_user_id("user_id", &message.user_id).map_err(invalid_field_from_refusal)?;
+        let stored = leader
+            .replica
+            .point_read_linearizable(|rows| wallet::get(rows, leader.namespace, &message.user_id))
+            .await?;
         Ok(v1::GetWalletResponse { wallet: Some(wallet_to_proto(stored)) })
     }
 }
@@ -63,20 +66,20 @@ impl LeaderHandler<v1::DebitWalletRequest> for WalletHandler {
         leader: LeaderContext<'_>,
         message: v1::DebitWalletRequest,
     ) -> Result<v1::DebitWalletResponse, Error> {
-        require_wallets(&self.node)?;
+        require_wallets_enabled(&self.node)?;
         let mut v = Violations::new();
         // Only the audit log stores the reason and the operator.
-        v.name("reason", &message.reason, 1..=200);
-        v.name("operator", &message.operator, 0..=64);
+        v.check_name("reason", &message.reason, 1..=200);
+        v.check_name("operator", &message.operator, 0..=64);
         v.require(!message.request_id.is_empty(), "request_id", || {
             "expected a request id, so that a retry does not debit twice".into()
         });
-        let id = hex::encode(v.request_id("request_id", &message.request_id));
+        let id = hex::encode(v.parse_request_id("request_id", &message.request_id));
         let kind = if message.payout { Kind::Payout } else { Kind::Correction };
         let v1::DebitWalletRequest { user_id: user, request_id: reference, amount_won: won, .. } = message;
-        let command = v.finish(Command { kind: kind.into(), user, reference, id, part: 0, won })?;
-        wallet::check(&command).map_err(invalid)?;
-        let outcome = leader.partition.commit_as::<Wallets>(leader.namespace, command).await?;
+        let command = v.finish(Command { kind: kind.into(), user, reference, id, refund_number: 0, won })?;
+        wallet::check_command(&command).map_err(invalid_field_from_refusal)?;
+        let outcome = leader.replica.commit_business_command::<Wallets>(leader.namespace, command).await?;
         Ok(v1::DebitWalletResponse { wallet: Some(wallet_to_proto(outcome.answer.wallet)), replayed: outcome.replayed })
     }
 }
@@ -87,17 +90,17 @@ impl LeaderHandler<v1::ListMovementsRequest> for WalletHandler {
         leader: LeaderContext<'_>,
         message: v1::ListMovementsRequest,
     ) -> Result<v1::ListMovementsResponse, Error> {
-        require_wallets(&self.node)?;
-        domain::check_user("user_id", &message.user_id).map_err(invalid)?;
+        require_wallets_enabled(&self.node)?;
+        domain::check_user_id("user_id", &message.user_id).map_err(invalid_field_from_refusal)?;
         let mut v = Violations::new();
-        let size = v.page_size("page_size", message.page_size);
+        let size = v.check_page_size("page_size", message.page_size);
         let after =
             if message.page_token.is_empty() { Some(Cursor::START) } else { Cursor::parse(&message.page_token) };
         v.require(after.is_some(), "page_token", || "expected the next_page_token of the previous page".into());
         let after = v.finish(after.unwrap_or(Cursor::START))?;
         // Read one extra movement to find out whether another page follows.
         let read = |rows: &dyn Read| wallet::history(rows, leader.namespace, &message.user_id, after, size + 1);
-        let stored = leader.partition.find(read).await?;
+        let stored = leader.replica.point_read_linearizable(read).await?;
         let next_page_token = if stored.len() > size { stored[size - 1].0.to_string() } else { String::new() };
         let movements = stored.into_iter().take(size).map(|(_, movement)| movement_to_proto(movement)).collect();
         Ok(v1::ListMovementsResponse { movements, next_page_token })
@@ -105,7 +108,7 @@ impl LeaderHandler<v1::ListMovementsRequest> for WalletHandler {
 }
 
 fn wallet_to_proto(wallet: Wallet) -> v1::Wallet {
-    let movements = wallet.movements.into_iter().map(movement_to_proto).collect();
+    let movements = wallet.recent_movements.into_iter().map(movement_to_proto).collect();
     v1::Wallet { user_id: wallet.user, balance_won: wallet.balance_won, movements }
 }
 
@@ -126,18 +129,21 @@ fn movement_to_proto(movement: Movement) -> v1::Movement {
 pub fn write_gauges(page: &mut MetricsPage, led_replicas: &[Replica]) {
     let mut sums = BTreeMap::new();
     for (namespace, won) in
-        led_replicas.iter().flat_map(|partition| partition.read_local(wallet::totals).unwrap_or_default())
+        led_replicas.iter().flat_map(|partition| partition.read_local(wallet::total_balances).unwrap_or_default())
     {
         *sums.entry(namespace).or_insert(0) += won;
     }
-    page.gauge(TOTAL_WON, "Total balance of the wallets in partitions that this node leads. Labels: namespace.");
+    page.begin_gauge(
+        TOTAL_BALANCE_METRIC,
+        "Total balance of the wallets in partitions that this node leads. Labels: namespace.",
+    );
     for (namespace, won) in sums {
-        page.value(&[("namespace", namespace)], won as f64);
+        page.add_sample(&[("namespace", namespace)], won as f64);
     }
 }
 
 /// Fails unless wallets are enabled. Cross-partition steps skip this check, so that money owed to a wallet always
 /// arrives.
-pub(crate) fn require_wallets(node: &Node) -> Result<(), Error> {
+pub(crate) fn require_wallets_enabled(node: &Node) -> Result<(), Error> {
     if node.config().wallet_enabled { Ok(()) } else { Err(Error::NotConfigured { what: "wallet.enabled" }) }
 }

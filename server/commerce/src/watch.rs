@@ -8,7 +8,7 @@ use node::error::Error;
 use node::wire::RetryHorizon;
 use rpc::calls::Handler;
 
-use crate::subscription::Subscription;
+use crate::subscription::RecordSubscription;
 
 /// A stream that reads from another node survives a change of the leader, but ends after an outage of this length.
 const OUTAGE_MAX: Duration = Duration::from_secs(15);
@@ -20,7 +20,7 @@ pub(crate) trait WatchedRecord: Clone + Send + Sync + 'static {
     /// Returns whether this state should be sent after `previous`, the last one that was sent.
     fn supersedes(&self, previous: &Self) -> bool;
     /// Returns whether this state ends the stream.
-    fn is_last(&self) -> bool;
+    fn is_final(&self) -> bool;
     /// Returns the time after which to read the record again, even if its own row has not changed.
     /// Even a versioned record is polled, because a replica that catches up from a snapshot does not notify watchers.
     fn poll_interval(&self) -> Duration {
@@ -32,36 +32,36 @@ pub(crate) trait WatchedRecord: Clone + Send + Sync + 'static {
 /// the call timeout, that counts as the error that `timeout_error` returns.
 pub(crate) fn stream_changes<H: Handler, T: WatchedRecord, F: Future<Output = Result<T, Error>>>(
     handler: H,
-    subscription: Subscription,
-    timed_out: impl Fn() -> Error + Copy,
+    subscription: RecordSubscription,
+    timeout_error: impl Fn() -> Error + Copy,
     read: impl Fn(H, Call, Option<T>) -> F,
 ) -> impl Stream<Item = Result<T, Error>> {
     let start = (handler, subscription, read, None::<T>);
     futures::stream::try_unfold(start, move |(handler, mut subscription, read, previous)| async move {
-        let mut outage: Option<Instant> = None;
+        let mut outage_began_at: Option<Instant> = None;
         loop {
             match &previous {
-                Some(previous) if previous.is_last() => return Ok(None),
+                Some(previous) if previous.is_final() => return Ok(None),
                 Some(previous) => tokio::select! {
                     () = subscription.changed() => {}
-                    () = tokio::time::sleep(if outage.is_some() { RETRY_EVERY } else { previous.poll_interval() }) => {}
+                    () = tokio::time::sleep(if outage_began_at.is_some() { RETRY_EVERY } else { previous.poll_interval() }) => {}
                     () = handler.node().lifecycle().wait_until_stopping() => return Err(Error::ShuttingDown),
                 },
                 None => {}
             }
             let call = Call::with_timeout(handler.node().config().call_timeout);
             let current = tokio::time::timeout(call.time_left(), read(handler.clone(), call, previous.clone())).await;
-            match current.unwrap_or_else(|_| Err(timed_out())) {
+            match current.unwrap_or_else(|_| Err(timeout_error())) {
                 Ok(current) if previous.as_ref().is_none_or(|previous| current.supersedes(previous)) => {
                     return Ok(Some((current.clone(), (handler, subscription, read, Some(current)))));
                 }
-                Ok(_) => outage = None,
+                Ok(_) => outage_began_at = None,
                 Err(error) => {
-                    let is_brief = outage.get_or_insert_with(Instant::now).elapsed() < OUTAGE_MAX;
+                    let is_outage_brief = outage_began_at.get_or_insert_with(Instant::now).elapsed() < OUTAGE_MAX;
                     if previous.is_none()
-                        || !is_brief
-                        || !error.may_retry(RetryHorizon::Later)
-                        || subscription.is_local()
+                        || !is_outage_brief
+                        || !error.may_retry(RetryHorizon::Indefinitely)
+                        || subscription.has_local_replica()
                     {
                         return Err(error);
                     }

@@ -57,7 +57,7 @@ const SCREENS: &[(Option<Tab>, &[Role], &[&str])] = &[
 ];
 
 /// Returns whether a screen is about gifts or sales. `console.commerce = false` hides these.
-pub fn is_commerce(name: &str) -> bool {
+pub fn is_commerce_screen(name: &str) -> bool {
     matches!(find_screen(name), Some(("gifts-today" | "settle", _) | (_, Some(Tab::Sales | Tab::Customers))))
 }
 
@@ -67,7 +67,7 @@ pub fn find_screen(name: &str) -> Option<(&'static str, Option<Tab>)> {
 }
 
 /// Returns whether a caller may open the screen `name`. A caller without an API key is an operator.
-pub fn allows(caller: &Caller, name: &str) -> bool {
+pub fn may_open_screen(caller: &Caller, name: &str) -> bool {
     let role = caller.role().unwrap_or(Role::Operator);
     SCREENS.iter().filter(|(_, _, names)| names.contains(&name)).any(|(tab, roles, _)| {
         let is_about_cluster = matches!(tab, Some(Tab::Cluster | Tab::Audit));
@@ -77,5 +77,5 @@ pub fn allows(caller: &Caller, name: &str) -> bool {
 
 /// Returns whether a caller's API key is valid for all namespaces.
 pub fn sees_all_namespaces(caller: &Caller) -> bool {
-    caller.scope().is_none_or(|scope| scope.namespaces.is_empty())
+    caller.key_scope().is_none_or(|scope| scope.namespaces.is_empty())
 }

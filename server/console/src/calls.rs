@@ -18,8 +18,8 @@ use proto::admin::v1::AuditEntry;
 use proto::calls::Request;
 use rpc::http::Problem;
 
+use crate::cache;
 use crate::context::Cx;
-use crate::memo;
 
 /// The timeout of a live panel's call. A page must load while the cluster has no quorum.
 const PANEL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -29,23 +29,23 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 /// How long a list keeps following pages that are short or empty. A search gets longer, because it has no next page.
 const LIST_TIME_MAX: Duration = Duration::from_millis(500);
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(3);
-const SUBJECT_CHARS_MAX: usize = 512;
+const AUDIT_SUBJECT_CHARS_MAX: usize = 512;
 
 impl Cx {
     /// Makes a call, which is audited as in the API. An empty namespace is replaced by that of the page.
     pub async fn call<R: Request>(&self, request: R) -> Result<R::Response, Error> {
-        decode(self.send(R::CALL.path, self.encode(request), true).await?)
+        decode(self.send(R::CALL.path, self.fill_and_encode(request), true).await?)
     }
 
     /// Makes a call that belongs to an action with an audit entry already, such as the next page of a list.
     pub async fn call_unaudited<R: Request>(&self, request: R) -> Result<R::Response, Error> {
-        decode(self.send(R::CALL.path, self.encode(request), false).await?)
+        decode(self.send(R::CALL.path, self.fill_and_encode(request), false).await?)
     }
 
     /// Makes the call of a live panel. The response is cached briefly, for all callers with the same role.
-    pub async fn call_shared<R: Request>(&self, request: R) -> Result<R::Response, Error> {
+    pub async fn call_cached<R: Request>(&self, request: R) -> Result<R::Response, Error> {
         assert!(R::CALL.roles.contains(&"reader"), "{} is audited", R::CALL.name);
-        decode(self.send_shared(R::CALL.path, self.encode(request)).await?)
+        decode(self.send_cached(R::CALL.path, self.fill_and_encode(request)).await?)
     }
 
     /// Returns up to `count` items of a list, starting at the page `token`, and the page token of the rest.
@@ -53,7 +53,7 @@ impl Cx {
     pub async fn read_list<R: Request, T: Send>(
         &self,
         (mut token, count): (String, u32),
-        request: impl Fn(String, u32) -> R + Send,
+        build_request: impl Fn(String, u32) -> R + Send,
         split_response: impl Fn(R::Response) -> (Vec<T>, String) + Send,
     ) -> Result<(Vec<T>, String), Error> {
         // Audit only the first page, and only for a GET. A POST is a search, which has one audit entry for all its
@@ -61,12 +61,12 @@ impl Cx {
         let mut items = Vec::new();
         let began = Instant::now();
         let mut is_audited = !self.is_post;
-        let limit = if self.is_post { SEARCH_TIME_MAX } else { LIST_TIME_MAX };
+        let time_limit = if self.is_post { SEARCH_TIME_MAX } else { LIST_TIME_MAX };
         loop {
-            let message = self.encode(request(token, count - items.len() as u32));
+            let message = self.fill_and_encode(build_request(token, count - items.len() as u32));
             let (more, next_token) = split_response(decode(self.send(R::CALL.path, message, is_audited).await?)?);
             items.extend(more);
-            if next_token.is_empty() || items.len() >= count as usize || began.elapsed() > limit {
+            if next_token.is_empty() || items.len() >= count as usize || began.elapsed() > time_limit {
                 return Ok((items, next_token));
             }
             token = next_token;
@@ -82,12 +82,13 @@ impl Cx {
         action: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
         let namespace = if self.namespace.is_empty() { String::new() } else { format!("namespace={}", self.namespace) };
-        let subject = input::text::truncate(format!("{namespace} {subject}").trim(), SUBJECT_CHARS_MAX).to_owned();
+        let subject =
+            input::text::truncate(format!("{namespace} {subject}").trim(), AUDIT_SUBJECT_CHARS_MAX).to_owned();
         let details = AuditEntry { method: method.to_owned(), subject, ..AuditEntry::default() };
-        self.console.gateway.audit_action(self.caller()?, self.address, details, action).await
+        self.console.gateway.run_audited_action(self.caller()?, self.client_ip, details, action).await
     }
 
-    fn encode<R: Request>(&self, mut request: R) -> Bytes {
+    fn fill_and_encode<R: Request>(&self, mut request: R) -> Bytes {
         if let Some(namespace) = request.namespace().filter(|namespace| namespace.is_empty()) {
             namespace.clone_from(&self.namespace);
         }
@@ -103,26 +104,26 @@ impl Cx {
         let caller = self.caller()?;
         let served = gateway.authorize(path, caller, &message)?;
         let call = Call::with_timeout(gateway.node.config().call_timeout);
-        let answer = match is_audited && !self.is_audited_refresh {
-            true => gateway.answer(served, caller, self.address, message, call).boxed(),
+        let answer = match is_audited && !self.is_already_audited {
+            true => gateway.answer(served, caller, self.client_ip, message, call).boxed(),
             false => gateway.answer_unaudited(served, caller, message, call).boxed(),
         };
         with_deadline(call, answer).await
     }
 
-    async fn send_shared(&self, path: &'static str, message: Bytes) -> Result<Bytes, Error> {
+    async fn send_cached(&self, path: &'static str, message: Bytes) -> Result<Bytes, Error> {
         let gateway = self.console.gateway.clone();
         let caller = self.caller()?.clone();
         gateway.authorize(path, &caller, &message)?;
         // The response depends on the role: the role `reader` does not get the error texts of jobs.
         let role = caller.role().map_or("", |role| role.name());
-        let key = memo::hash_parts([path.as_bytes(), role.as_bytes(), &message]);
+        let cache_key = cache::hash_parts([path.as_bytes(), role.as_bytes(), &message]);
         let work = async move {
             let served = gateway.authorize(path, &caller, &message)?;
             let call = Call::with_timeout(PANEL_TIMEOUT);
             with_deadline(call, gateway.answer_unaudited(served, &caller, message, call)).await
         };
-        self.console.panel_responses.run(key, work.boxed()).await
+        self.console.panel_responses.get_or_start(cache_key, work.boxed()).await
     }
 }
 
@@ -131,7 +132,7 @@ pub async fn retry<T, F: Future<Output = Result<T, Error>>>(call: impl Fn() -> F
     let began = Instant::now();
     loop {
         match call().await {
-            Err(error) if error.may_retry(RetryHorizon::Soon) && began.elapsed() < RETRY_TIME_MAX => {}
+            Err(error) if error.may_retry(RetryHorizon::ForSeconds) && began.elapsed() < RETRY_TIME_MAX => {}
             result => return result,
         }
         tokio::time::sleep(RETRY_AFTER).await;
@@ -153,7 +154,7 @@ pub fn error_reason(error: &Error) -> &'static str {
 }
 
 /// Turns NOT_FOUND into `None`.
-pub fn if_found<T>(answer: Result<T, Error>) -> Result<Option<T>, Error> {
+pub fn none_if_not_found<T>(answer: Result<T, Error>) -> Result<Option<T>, Error> {
     match answer {
         Err(error) if error_reason(&error) == "NOT_FOUND" => Ok(None),
         answer => answer.map(Some),

@@ -16,7 +16,7 @@ use rpc::gateway::Gateway;
 use tokio::sync::Semaphore;
 
 use crate::access;
-use crate::memo::{ExpiringSet, SharedTasks};
+use crate::cache::{ExpiringSet, TaskCache};
 use crate::upload::{UPLOADS_MAX, Upload};
 use crate::view::{Cell, Link, Page, Reply, Tone};
 use crate::worker::ImportWorker;
@@ -25,26 +25,26 @@ use crate::worker::ImportWorker;
 pub struct Console {
     pub gateway: Arc<Gateway>,
     /// The responses behind live panels, so that ten open consoles cost as much as one.
-    pub panel_responses: SharedTasks<Bytes>,
+    pub panel_responses: TaskCache<Bytes>,
     /// The submitted forms, so that a double click counts once.
-    pub submitted_forms: SharedTasks<Reply>,
+    pub submitted_forms: TaskCache<Reply>,
     /// The live pages that each sign-in has opened with an audit entry. Refreshes of these pages are not audited again.
     pub audited_pages: ExpiringSet,
     /// A node runs one import at a time.
-    pub import: tokio::sync::Mutex<ImportWorker>,
+    pub import_worker: tokio::sync::Mutex<ImportWorker>,
     /// One permit for each uploaded file that the node may hold at once.
-    pub uploads: Arc<Semaphore>,
+    pub upload_permits: Arc<Semaphore>,
 }
 
 impl Console {
     pub fn new(gateway: Arc<Gateway>) -> Console {
         Console {
             gateway,
-            panel_responses: SharedTasks::new(Duration::from_millis(1_500)),
-            submitted_forms: SharedTasks::new(Duration::from_secs(600)),
+            panel_responses: TaskCache::new(Duration::from_millis(1_500)),
+            submitted_forms: TaskCache::new(Duration::from_secs(600)),
             audited_pages: ExpiringSet::new(Duration::from_secs(3_600)),
-            import: tokio::sync::Mutex::default(),
-            uploads: Arc::new(Semaphore::new(UPLOADS_MAX)),
+            import_worker: tokio::sync::Mutex::default(),
+            upload_permits: Arc::new(Semaphore::new(UPLOADS_MAX)),
         }
     }
 }
@@ -55,18 +55,18 @@ pub struct Cx {
     pub console: Arc<Console>,
     pub screen: &'static str,
     /// `None` before the sign-in.
-    pub person: Option<Caller>,
-    pub address: Option<IpAddr>,
+    pub signed_in_caller: Option<Caller>,
+    pub client_ip: Option<IpAddr>,
     pub language: Language,
     pub zone: TimeZone,
     pub namespace: String,
     /// The query of a GET, or the form of a POST.
     pub params: Vec<(String, String)>,
-    pub file: Arc<Upload>,
+    pub uploaded_file: Arc<Upload>,
     pub is_post: bool,
     /// The request refreshes a live page whose calls are in the audit log already.
-    pub is_audited_refresh: bool,
-    pub csrf: String,
+    pub is_already_audited: bool,
+    pub csrf_token: String,
     /// The seconds until the sign-in expires, if there is one.
     pub expires_in_s: Option<u64>,
     /// The reason why the submitted form is shown again.
@@ -80,7 +80,7 @@ impl Cx {
 
     /// Returns the caller for API calls.
     pub fn caller(&self) -> Result<&Caller, Error> {
-        self.person.as_ref().ok_or(Error::Unauthenticated { why: "not signed in" })
+        self.signed_in_caller.as_ref().ok_or(Error::Unauthenticated { why: "not signed in" })
     }
 
     /// Translates a text: returns the one in the request's language.
@@ -112,32 +112,33 @@ impl Cx {
     }
 
     /// Returns whether the node's configuration hides a screen from everyone.
-    pub fn is_hidden(&self, screen: &str) -> bool {
-        !self.node().config().console_commerce && access::is_commerce(screen)
+    pub fn is_screen_disabled(&self, screen: &str) -> bool {
+        !self.node().config().console_commerce && access::is_commerce_screen(screen)
     }
 
     pub fn may_open(&self, screen: &str) -> bool {
-        !self.is_hidden(screen) && self.person.as_ref().is_some_and(|caller| access::allows(caller, screen))
+        !self.is_screen_disabled(screen)
+            && self.signed_in_caller.as_ref().is_some_and(|caller| access::may_open_screen(caller, screen))
     }
 
     /// Returns the person's first screen.
     pub fn home_screen(&self) -> &'static str {
-        let otherwise = if self.person.is_some() { "settings" } else { "sign-in" };
+        let otherwise = if self.signed_in_caller.is_some() { "settings" } else { "sign-in" };
         access::TABS.iter().map(|(_, name, ..)| *name).find(|name| self.may_open(name)).unwrap_or(otherwise)
     }
 
     /// Returns whether to offer the actions that need a right. The API enforces it.
     pub fn has_right(&self, right: Right) -> bool {
-        self.person.as_ref().is_some_and(|caller| !caller.is_denied(right))
+        self.signed_in_caller.as_ref().is_some_and(|caller| !caller.is_denied(right))
     }
 
     pub fn sees_all_namespaces(&self) -> bool {
-        self.person.as_ref().is_some_and(access::sees_all_namespaces)
+        self.signed_in_caller.as_ref().is_some_and(access::sees_all_namespaces)
     }
 
     /// Returns the name under which the history of a gift or an order records a change: the id of the API key.
-    pub fn author(&self) -> &'static str {
-        self.person.as_ref().map(Caller::key_id).filter(|id| !id.is_empty()).unwrap_or("console")
+    pub fn operator_name(&self) -> &'static str {
+        self.signed_in_caller.as_ref().map(Caller::key_id).filter(|id| !id.is_empty()).unwrap_or("console")
     }
 
     /// Returns the relative URL of a screen. It keeps the request's namespace, unless `params` sets another with `ns`.

@@ -37,22 +37,24 @@ impl Cx {
         self.zone.iana_name().unwrap_or("UTC")
     }
 
-    fn zoned(&self, at: OptionalTime) -> Option<Zoned> {
+    fn in_request_zone(&self, at: OptionalTime) -> Option<Zoned> {
         from_proto_time(at).map(|at| at.to_zoned(self.zone.clone()))
     }
 
     /// Formats a time as a form accepts it: `2030-03-01 12:00`. A time that occurs twice because the clocks go back
     /// gets its UTC offset, and a `T` so that it does not look like a range of times.
-    pub fn time_for_input(&self, at: OptionalTime) -> String {
-        let Some(at) = self.zoned(at) else { return String::new() };
+    pub fn format_time_for_input(&self, at: OptionalTime) -> String {
+        let Some(at) = self.in_request_zone(at) else { return String::new() };
         let time = at.strftime(if at.second() == 0 { "%F %R" } else { "%F %T" }).to_string();
-        let is_repeated = self.zone.to_ambiguous_timestamp(at.datetime()).is_ambiguous();
-        if is_repeated { format!("{}{}", time.replace(' ', "T"), at.strftime("%:z")) } else { time }
+        let is_ambiguous = self.zone.to_ambiguous_timestamp(at.datetime()).is_ambiguous();
+        if is_ambiguous { format!("{}{}", time.replace(' ', "T"), at.strftime("%:z")) } else { time }
     }
 
     /// Formats a time with its zone: `2030-03-01 12:00 KST`.
     pub fn format_time(&self, at: OptionalTime) -> String {
-        self.zoned(at).map(|zoned| format!("{} {}", self.time_for_input(at), zoned.strftime("%Z"))).unwrap_or_default()
+        self.in_request_zone(at)
+            .map(|zoned| format!("{} {}", self.format_time_for_input(at), zoned.strftime("%Z")))
+            .unwrap_or_default()
     }
 
     pub fn time_cell(&self, at: OptionalTime) -> Cell {
@@ -61,17 +63,17 @@ impl Cx {
 
     /// Formats a time with its weekday and its distance from now.
     pub fn format_long_time(&self, at: OptionalTime) -> String {
-        let Some(zoned) = self.zoned(at) else { return String::new() };
-        let time = self.time_for_input(at);
+        let Some(zoned) = self.in_request_zone(at) else { return String::new() };
+        let time = self.format_time_for_input(at);
         let zone = self.zone_name();
-        let distance = self.relative_time(at);
+        let distance = self.format_relative_time(at);
         let korean = ["월", "화", "수", "목", "금", "토", "일"][zoned.weekday().to_monday_zero_offset() as usize];
         let english = zoned.strftime("%A");
         tr!(self, "{time} {korean}요일 ({zone}), {distance}", "{english} {time} ({zone}), {distance}")
     }
 
     /// Formats how far a time is from now: `in 5 minutes`.
-    pub fn relative_time(&self, at: OptionalTime) -> String {
+    pub fn format_relative_time(&self, at: OptionalTime) -> String {
         let Some(at) = from_proto_time(at) else { return String::new() };
         let ahead_s = at.duration_since(self.now()).as_secs();
         let duration = self.format_duration(ahead_s.unsigned_abs() * 1_000);

@@ -22,7 +22,7 @@ impl Cx {
         let now = self.now();
         let now = uuid::Timestamp::from_unix(uuid::NoContext, now.as_second() as u64, now.subsec_nanosecond() as u32);
         let request_id = uuid::Uuid::new_v7(now).to_string();
-        let generated = [("csrf", &*self.csrf), ("request", &request_id), ("zone", self.zone_name())];
+        let generated = [("csrf", &*self.csrf_token), ("request", &request_id), ("zone", self.zone_name())];
         let mut form = self.filter_form(screen, &[hidden, &generated].concat(), button);
         form.is_post = true;
         form.tone = Tone::Info;
@@ -74,8 +74,11 @@ impl Cx {
     }
 
     pub fn time_field(&self, name: &str, label: &str, initial: OptionalTime) -> Field {
-        let field =
-            self.field_with_default(name, format!("{label} ({})", self.zone_name()), &self.time_for_input(initial));
+        let field = self.field_with_default(
+            name,
+            format!("{label} ({})", self.zone_name()),
+            &self.format_time_for_input(initial),
+        );
         Field { example: "YYYY-MM-DD HH:MM", ..field }
     }
 
@@ -98,17 +101,17 @@ impl Cx {
     }
 
     /// Returns a page with one form, below the blocks that explain it.
-    pub fn form_page(&self, title: impl Into<String>, mut blocks: Vec<Block>, form: Form, back: String) -> Reply {
-        blocks.push(Form { back: Some(Link::new(self.t("돌아가기", "Back"), back)), ..form }.into());
+    pub fn form_page(&self, title: impl Into<String>, mut blocks: Vec<Block>, form: Form, back_url: String) -> Reply {
+        blocks.push(Form { back: Some(Link::new(self.t("돌아가기", "Back"), back_url)), ..form }.into());
         Page::new(title, vec![Section { is_narrow: true, ..Section::new("", blocks) }]).into()
     }
 
     /// Returns a page that shows a `summary` of the input. Its button sends the same form again with `confirmed=yes`.
-    pub fn confirmation_page(&self, title: impl Into<String>, facts: Block, button: impl Into<String>) -> Reply {
+    pub fn confirmation_page(&self, title: impl Into<String>, summary: Block, button: impl Into<String>) -> Reply {
         let entered = self.params.iter().filter(|(name, _)| !GENERATED_PARAMS.contains(&name.as_str()));
         let entered: Vec<_> = entered.map(|(name, value)| (name.as_str(), value.as_str())).collect();
         let form = self.post_form(self.screen, &[&entered[..], &[("confirmed", "yes")]].concat(), button);
-        self.form_page(title, vec![facts], form, self.url(self.screen, &entered))
+        self.form_page(title, vec![summary], form, self.url(self.screen, &entered))
     }
 
     /// Returns the error for a form field, with a message in the request's language.
@@ -137,7 +140,7 @@ impl Cx {
     }
 
     pub fn required_number<T: TryFrom<u64>>(&self, name: &str) -> Result<T, Error> {
-        let number = input::number::whole(self.param(name).trim_end_matches(['개', '장', '명', '일']))
+        let number = input::number::parse_whole(self.param(name).trim_end_matches(['개', '장', '명', '일']))
             .and_then(|number| T::try_from(number).ok());
         number.ok_or_else(|| {
             self.invalid_field(name, "1,000과 같은 정수를 입력하세요.", "Enter a whole number, such as 1,000.")
@@ -150,13 +153,13 @@ impl Cx {
         let text = self.param(name);
         if text.is_empty() {
             return Ok(None);
-        } else if let Some(at) = input::time::typed_timestamp(text) {
+        } else if let Some(at) = input::time::parse_human_timestamp(text) {
             return Ok(to_proto_time(at));
         }
         let invalid = |text: String| Error::invalid(name, text);
         let unreadable =
             || invalid(tr!(self, "2030-03-01 12:00과 같이 입력하세요.", "Enter a time such as 2030-03-01 12:00."));
-        let (day, time) = input::date_formats::day_and_time(text, None).map_err(|_| unreadable())?;
+        let (day, time) = input::date_formats::parse_date_and_time(text, None).map_err(|_| unreadable())?;
         let time = time.ok_or_else(|| {
             invalid(tr!(
                 self,
@@ -168,8 +171,8 @@ impl Cx {
         let candidates = self.zone.to_ambiguous_timestamp(local);
         let zone = self.zone_name();
         let [earlier, later] = [candidates.earlier(), candidates.later()].map(|at| at.ok().and_then(to_proto_time));
-        let first = self.time_for_input(earlier);
-        let second = self.time_for_input(later);
+        let first = self.format_time_for_input(earlier);
+        let second = self.format_time_for_input(later);
         match candidates.offset() {
             AmbiguousOffset::Unambiguous { .. } => earlier.map(Some).ok_or_else(unreadable),
             AmbiguousOffset::Gap { .. } => Err(invalid(tr!(

@@ -14,11 +14,11 @@ use crate::view::{Cell, Link, NoticeLine, Tone};
 /// A state that is shown as a badge.
 pub trait BadgeState {
     /// Returns the tone, the Korean name and the English name.
-    fn label(self) -> (Tone, &'static str, &'static str);
+    fn tone_and_names(self) -> (Tone, &'static str, &'static str);
 }
 
 impl BadgeState for TriggerState {
-    fn label(self) -> (Tone, &'static str, &'static str) {
+    fn tone_and_names(self) -> (Tone, &'static str, &'static str) {
         match self {
             TriggerState::Unspecified => (Muted, "전체", "Any"),
             TriggerState::Scheduled => (Info, "예약됨", "Scheduled"),
@@ -32,7 +32,7 @@ impl BadgeState for TriggerState {
 }
 
 impl BadgeState for GiftState {
-    fn label(self) -> (Tone, &'static str, &'static str) {
+    fn tone_and_names(self) -> (Tone, &'static str, &'static str) {
         match self {
             GiftState::Unspecified => (Muted, "알 수 없음", "Unknown"),
             GiftState::PendingPayment => (Warning, "결제 대기", "Payment pending"),
@@ -51,7 +51,7 @@ impl BadgeState for GiftState {
 }
 
 impl BadgeState for SaleState {
-    fn label(self) -> (Tone, &'static str, &'static str) {
+    fn tone_and_names(self) -> (Tone, &'static str, &'static str) {
         match self {
             SaleState::Scheduled => (Info, "예정", "Scheduled"),
             SaleState::Open => (Good, "판매 중", "Open"),
@@ -61,7 +61,7 @@ impl BadgeState for SaleState {
 }
 
 impl BadgeState for Availability {
-    fn label(self) -> (Tone, &'static str, &'static str) {
+    fn tone_and_names(self) -> (Tone, &'static str, &'static str) {
         match self {
             Availability::Unspecified => (Muted, "알 수 없음", "Unknown"),
             Availability::OnSale => (Good, "판매 중", "On sale"),
@@ -75,7 +75,7 @@ impl BadgeState for Availability {
 }
 
 impl BadgeState for OrderState {
-    fn label(self) -> (Tone, &'static str, &'static str) {
+    fn tone_and_names(self) -> (Tone, &'static str, &'static str) {
         match self {
             OrderState::Completed => (Good, "완료", "Completed"),
             OrderState::Pending | OrderState::Unspecified => (Warning, "대기", "Pending"),
@@ -87,7 +87,7 @@ impl BadgeState for OrderState {
 }
 
 impl BadgeState for VoucherState {
-    fn label(self) -> (Tone, &'static str, &'static str) {
+    fn tone_and_names(self) -> (Tone, &'static str, &'static str) {
         match self {
             VoucherState::Issued | VoucherState::Unspecified => (Good, "사용 가능", "Valid"),
             VoucherState::Used => (Muted, "사용됨", "Used"),
@@ -98,7 +98,7 @@ impl BadgeState for VoucherState {
 }
 
 impl BadgeState for &Payment {
-    fn label(self) -> (Tone, &'static str, &'static str) {
+    fn tone_and_names(self) -> (Tone, &'static str, &'static str) {
         match (self.refund(), self.state()) {
             (RefundState::Requested, _) => (Warning, "환불 중", "Refund in progress"),
             (RefundState::Done, _) if self.refunded_won < self.captured_won => (Info, "부분 환불됨", "Partly refunded"),
@@ -114,12 +114,12 @@ impl BadgeState for &Payment {
 
 impl Cx {
     pub fn state_name(&self, state: impl BadgeState) -> &'static str {
-        let (_, korean, english) = state.label();
+        let (_, korean, english) = state.tone_and_names();
         self.t(korean, english)
     }
 
     pub fn state_badge(&self, state: impl BadgeState) -> Cell {
-        let (tone, korean, english) = state.label();
+        let (tone, korean, english) = state.tone_and_names();
         self.badge(tone, korean, english)
     }
 
@@ -130,8 +130,8 @@ impl Cx {
     /// Translates an event or a problem of a gift or an order.
     pub fn translate_event(&self, stored: &str) -> String {
         match self.language {
-            Language::Korean => tables::events::korean(stored),
-            Language::English => tables::events::english(stored),
+            Language::Korean => tables::events::to_korean(stored),
+            Language::English => tables::events::to_english(stored),
         }
     }
 

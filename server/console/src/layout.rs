@@ -57,33 +57,33 @@ pub fn render(cx: &Cx, frame: Option<Frame>, page: Page, notice: Option<Notice>)
 
 /// Returns the frame, or `None` before the sign-in.
 pub async fn load_frame(cx: &Cx) -> Option<Frame> {
-    let caller = cx.person.as_ref()?;
-    let current = match access::find_screen(cx.screen).and_then(|(_, tab)| tab) {
+    let caller = cx.signed_in_caller.as_ref()?;
+    let current_tab = match access::find_screen(cx.screen).and_then(|(_, tab)| tab) {
         // Marketers reach bulk changes from their campaigns.
         Some(Tab::Triggers) if !cx.may_open("triggers") => Some(Tab::Campaigns),
         tab => tab,
     };
     let namespaces = async {
         match cx.sees_all_namespaces() {
-            true => cx.call_shared(ListNamespacesRequest {}).await.map(|list| list.namespaces),
+            true => cx.call_cached(ListNamespacesRequest {}).await.map(|list| list.namespaces),
             false => Ok(Vec::new()),
         }
     };
-    let (namespaces, topics) = tokio::join!(namespaces, cx.call_shared(ListTopicsRequest::default()));
+    let (namespaces, topics) = tokio::join!(namespaces, cx.call_cached(ListTopicsRequest::default()));
     let topics = topics.ok().map(|list| list.topics);
     let tabs = TABS.iter().filter_map(|(tab, screen, korean, english)| {
         let link = cx.link(cx.t(korean, english), screen, &[])?;
         Some(NavigationEntry {
             link,
-            is_current: current == Some(*tab),
+            is_current: current_tab == Some(*tab),
             count: tab_count(cx, *tab, topics.as_deref().unwrap_or(&[])),
         })
     });
     Some(Frame {
         tabs: tabs.collect(),
-        session: if caller.role().is_some() { session::short_hash(&cx.csrf) } else { "local".to_owned() },
+        session: if caller.role().is_some() { session::short_hash(&cx.csrf_token) } else { "local".to_owned() },
         pauses: namespaces.ok().zip(topics).map(|(namespaces, topics)| pause_notices(cx, namespaces, topics)),
-        cluster: cx.node().config().cluster.clone(),
+        cluster: cx.node().config().cluster_name.clone(),
         person: if caller.role().is_some() { caller.key_id() } else { cx.t("로컬 접속", "Local access") },
         role: match caller.role() {
             Some(Role::Reader) => cx.t("조회", "reader"),
@@ -118,10 +118,10 @@ fn tab_count(cx: &Cx, tab: Tab, topics: &[Topic]) -> Option<(String, Tone, Strin
 
 /// Returns a notice with the pauses of all namespaces that the person sees, and of this namespace's topics.
 fn pause_notices(cx: &Cx, namespaces: Vec<Namespace>, topics: Vec<Topic>) -> Vec<Notice> {
-    let of_namespaces = namespaces.into_iter().filter_map(|namespace| Some((namespace.pause?, String::new())));
-    let of_topics = topics.into_iter().filter_map(|topic| Some((topic.pause?, topic.name)));
+    let namespace_pauses = namespaces.into_iter().filter_map(|namespace| Some((namespace.pause?, String::new())));
+    let topic_pauses = topics.into_iter().filter_map(|topic| Some((topic.pause?, topic.name)));
     let mut lines: Vec<NoticeLine> = Vec::new();
-    for (pause, topic) in of_namespaces.chain(of_topics) {
+    for (pause, topic) in namespace_pauses.chain(topic_pauses) {
         let line = NoticeLine::new(cx.pause_text(&pause, &topic), cx.resume_link(&pause, &cx.namespace, &topic));
         if !lines.iter().any(|other| other.text == line.text) {
             lines.push(line);

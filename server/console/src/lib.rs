@@ -32,6 +32,7 @@ macro_rules! tr {
 }
 
 mod access;
+mod cache;
 mod calls;
 mod context;
 mod failure;
@@ -39,7 +40,6 @@ mod format;
 mod forms;
 mod labels;
 mod layout;
-mod memo;
 mod screens;
 mod serve;
 mod session;

@@ -14,7 +14,7 @@ use axum::http::{Method, StatusCode};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use futures::FutureExt;
 use node::error::Error;
-use node::ports::meter::{BodyRejection, budget_full};
+use node::ports::meter::{BodyRejection, budget_full_error};
 use node::ports::{BodyMeter, CallerTrust};
 use node::security::api_keys::Role;
 use node::validate::Violations;
@@ -26,7 +26,7 @@ use crate::layout::{self, Frame};
 use crate::session::SignIn;
 use crate::upload::{self, FORM_BYTES_MAX, Upload};
 use crate::view::{Block, Form, Link, Notice, NoticeLine, Page, Reply, Section, Tone};
-use crate::{access, calls, failure, memo, screens, session};
+use crate::{access, cache, calls, failure, screens, session};
 
 const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
 /// The name, content type and content of each static file.
@@ -55,7 +55,7 @@ pub async fn serve(State(console): State<Arc<Console>>, request: Request) -> Res
         None => {
             let mut handler = RequestHandler::new(console, &head);
             let mut response = handler.answer(name, body).await;
-            for cookie in handler.cookies {
+            for cookie in handler.response_cookies {
                 response.headers_mut().append(header::SET_COOKIE, cookie);
             }
             response
@@ -73,80 +73,85 @@ struct RequestHandler<'a> {
     cx: Cx,
     sign_ins: Vec<SignIn>,
     /// The value from which the CSRF token is derived: the cookie of the first sign-in, or a random nonce without one.
-    session: String,
+    session_secret: String,
     /// The `Set-Cookie` headers of the response.
-    cookies: Vec<HeaderValue>,
+    response_cookies: Vec<HeaderValue>,
 }
 
 impl<'a> RequestHandler<'a> {
     fn new(console: Arc<Console>, head: &'a Parts) -> Self {
         let mut cookies = Vec::new();
-        let sign_ins = session::sign_ins(&console.gateway.node, head);
+        let sign_ins = session::valid_sign_ins(&console.gateway.node, head);
         let session = sign_ins
             .first()
-            .map(|sign_in| sign_in.value.clone())
+            .map(|sign_in| sign_in.cookie_value.clone())
             .or_else(|| session::cookie(head, session::SESSION_COOKIE));
         let session = session.unwrap_or_else(|| {
-            let nonce = session::nonce();
+            let nonce = session::generate_nonce();
             // Another site's POST comes without the cookie, and must not replace it.
             if head.method != Method::POST {
-                cookies.push(session::set_cookie(head, session::SESSION_COOKIE, &nonce, YEAR_S));
+                cookies.push(session::set_cookie_header(head, session::SESSION_COOKIE, &nonce, YEAR_S));
             }
             nonce
         });
         let accept_language = head.headers.get(header::ACCEPT_LANGUAGE).and_then(|value| value.to_str().ok());
-        let zone = session::cookie(head, session::ZONE_COOKIE).and_then(|name| input::time::zone(&name));
+        let zone = session::cookie(head, session::ZONE_COOKIE).and_then(|name| input::time::find_zone(&name));
         let cx = Cx {
             screen: "sign-in",
-            person: sign_ins.first().map(|sign_in| Caller::Key(sign_in.key.clone())),
-            address: rpc::address::client_address_of(&console.gateway.node, &head.extensions, &head.headers),
-            language: pages::negotiate(session::cookie(head, session::LANGUAGE_COOKIE).as_deref(), accept_language),
-            zone: zone.or_else(|| input::time::zone(input::time::DEFAULT_ZONE)).unwrap_or(jiff::tz::TimeZone::UTC),
+            signed_in_caller: sign_ins.first().map(|sign_in| Caller::ApiKey(sign_in.api_key.clone())),
+            client_ip: rpc::address::client_address_of(&console.gateway.node, &head.extensions, &head.headers),
+            language: pages::negotiate_language(
+                session::cookie(head, session::LANGUAGE_COOKIE).as_deref(),
+                accept_language,
+            ),
+            zone: zone.or_else(|| input::time::find_zone(input::time::DEFAULT_ZONE)).unwrap_or(jiff::tz::TimeZone::UTC),
             namespace: "default".to_owned(),
             params: parse_params(head.uri.query().unwrap_or_default().as_bytes()),
-            file: Arc::default(),
+            uploaded_file: Arc::default(),
             is_post: head.method == Method::POST,
-            is_audited_refresh: false,
-            csrf: session::csrf_token(&session),
+            is_already_audited: false,
+            csrf_token: session::csrf_token(&session),
             expires_in_s: sign_ins.first().map(|sign_in| sign_in.expires_in_s),
             form_error: None,
             console,
         };
-        RequestHandler { head, cx, sign_ins, session, cookies }
+        RequestHandler { head, cx, sign_ins, session_secret: session, response_cookies: cookies }
     }
 
     async fn answer(&mut self, name: &str, body: Body) -> Response {
-        match self.admit(name, body).await {
+        match self.prepare_and_authorize(name, body).await {
             Err(error) => self.error_page(layout::load_frame(&self.cx).await, &error),
             Ok(Some(url)) => self.redirect(&url),
-            Ok(None) if self.cx.is_post => self.post().await,
-            Ok(None) => self.get().await,
+            Ok(None) if self.cx.is_post => self.handle_post().await,
+            Ok(None) => self.handle_get().await,
         }
     }
 
     /// Completes the context and checks the request. Returns a URL if the browser must go elsewhere.
-    async fn admit(&mut self, name: &str, body: Body) -> Result<Option<String>, Error> {
+    async fn prepare_and_authorize(&mut self, name: &str, body: Body) -> Result<Option<String>, Error> {
         let head = self.head;
         let cx = &mut self.cx;
         if !cx.node().api_keys().has_file() {
-            cx.person = Some(session::local_person(head, cx.address)?);
+            cx.signed_in_caller = Some(session::localhost_caller(head, cx.client_ip)?);
         }
         // The node limits the memory for request bodies by how much it trusts the caller.
-        if let Some((person, meter)) = cx.person.as_ref().zip(head.extensions.get::<BodyMeter>()) {
+        if let Some((person, meter)) = cx.signed_in_caller.as_ref().zip(head.extensions.get::<BodyMeter>()) {
             let is_operator = person.role().is_none_or(|role| role == Role::Operator);
-            meter.set_trust(if is_operator { CallerTrust::Essential } else { CallerTrust::Key });
+            meter.set_trust(if is_operator { CallerTrust::Essential } else { CallerTrust::ApiKey });
         }
-        let choices_result = self.read_choices();
+        let preferences_result = self.read_preferences();
         let cx = &mut self.cx;
         let home = cx.home_screen();
-        if name.is_empty() || name == "sign-in" && cx.person.is_some() && !cx.is_post {
+        if name.is_empty() || name == "sign-in" && cx.signed_in_caller.is_some() && !cx.is_post {
             return Ok(Some(cx.url(home, &[])));
         }
         // If the screen is not found, the error page uses the navigation of the home screen.
         cx.screen = home;
-        cx.screen =
-            access::find_screen(name).filter(|_| !cx.is_hidden(name)).ok_or_else(|| failure::no_such("page"))?.0;
-        if cx.person.is_none() && name != "sign-in" {
+        cx.screen = access::find_screen(name)
+            .filter(|_| !cx.is_screen_disabled(name))
+            .ok_or_else(|| failure::no_such_error("page"))?
+            .0;
+        if cx.signed_in_caller.is_none() && name != "sign-in" {
             let next = head.uri.query().map_or_else(|| name.to_owned(), |query| format!("{name}?{query}"));
             // A GET continues at `next` after the sign-in. A POST is lost, and `form` makes the sign-in page report
             // that.
@@ -157,11 +162,11 @@ impl<'a> RequestHandler<'a> {
             };
             return Ok(Some(cx.url("sign-in", &[param])));
         }
-        if cx.person.is_some() && !cx.may_open(name) {
+        if cx.signed_in_caller.is_some() && !cx.may_open(name) {
             let why = tr!(cx, "이 키로는 열 수 없는 화면입니다.", "This key cannot open this screen.");
             return Err(Error::Forbidden { why });
         }
-        choices_result?;
+        preferences_result?;
         if cx.is_post {
             self.read_posted_form(body).await?;
         }
@@ -184,38 +189,48 @@ impl<'a> RequestHandler<'a> {
             return Err(forged);
         }
         let meter = head.extensions.get::<BodyMeter>();
-        (cx.params, cx.file) =
+        (cx.params, cx.uploaded_file) =
             read_form(cx, head, body).await.map_err(|error| match meter.and_then(BodyMeter::rejection) {
-                Some(BodyRejection::BudgetFull) => budget_full(),
+                Some(BodyRejection::BudgetFull) => budget_full_error(),
                 _ => error,
             })?;
-        if cx.param("csrf") != cx.csrf {
+        if cx.param("csrf") != cx.csrf_token {
             return Err(forged);
         }
-        self.read_choices()
+        self.read_preferences()
     }
 
     /// Reads the namespace, language and zone from the parameters. A GET stores the last two in cookies. After an
     /// error, the request is in the person's first namespace.
-    fn read_choices(&mut self) -> Result<(), Error> {
+    fn read_preferences(&mut self) -> Result<(), Error> {
         let cx = &mut self.cx;
         if let Some(language) = pages::Language::from_tag(cx.param("lang")) {
             cx.language = language;
-            self.cookies.push(session::set_cookie(self.head, session::LANGUAGE_COOKIE, language.tag(), YEAR_S));
+            self.response_cookies.push(session::set_cookie_header(
+                self.head,
+                session::LANGUAGE_COOKIE,
+                language.tag(),
+                YEAR_S,
+            ));
         }
-        if let Some(zone) = input::time::zone(cx.param("zone")) {
+        if let Some(zone) = input::time::find_zone(cx.param("zone")) {
             cx.zone = zone;
             if !cx.is_post {
-                self.cookies.push(session::set_cookie(self.head, session::ZONE_COOKIE, cx.zone_name(), YEAR_S));
+                self.response_cookies.push(session::set_cookie_header(
+                    self.head,
+                    session::ZONE_COOKIE,
+                    cx.zone_name(),
+                    YEAR_S,
+                ));
             }
         }
-        let scope = cx.person.as_ref().and_then(Caller::scope).cloned().unwrap_or_default();
+        let scope = cx.signed_in_caller.as_ref().and_then(Caller::key_scope).cloned().unwrap_or_default();
         cx.namespace = scope.namespaces.first().map_or("default", String::as_str).to_owned();
         if !cx.has_param("ns") {
             return Ok(());
         }
-        let name = Violations::check(|v| v.namespace("namespace", cx.param("ns").to_owned()))?;
-        if !scope.has_namespace(&name) {
+        let name = Violations::collect(|v| v.check_namespace("namespace", cx.param("ns").to_owned()))?;
+        if !scope.allows_namespace(&name) {
             let allowed = scope.namespaces.join(", ");
             return Err(Error::Forbidden {
                 why: tr!(
@@ -229,23 +244,23 @@ impl<'a> RequestHandler<'a> {
         Ok(())
     }
 
-    async fn get(&mut self) -> Response {
+    async fn handle_get(&mut self) -> Response {
         let is_refresh = self.head.headers.contains_key("console-refresh");
         let url = self.cx.current_url();
         // The header alone does not skip the audit log: this node must have audited the same page for this sign-in.
-        let page_key = memo::hash_parts([self.session.as_bytes(), url.as_bytes()]);
-        self.cx.is_audited_refresh = is_refresh && self.cx.console.audited_pages.contains(&page_key);
+        let page_key = cache::hash_parts([self.session_secret.as_bytes(), url.as_bytes()]);
+        self.cx.is_already_audited = is_refresh && self.cx.console.audited_pages.contains(&page_key);
         let (reply, frame) = tokio::join!(screens::show(&self.cx), layout::load_frame(&self.cx));
-        if !self.cx.is_audited_refresh && matches!(&reply, Ok(Reply::Page(page)) if page.refresh_url == url) {
+        if !self.cx.is_already_audited && matches!(&reply, Ok(Reply::Page(page)) if page.refresh_url == url) {
             self.cx.console.audited_pages.insert(page_key);
         }
-        let name = session::notice_cookie_name(&self.session);
+        let name = session::notice_cookie_name(&self.session_secret);
         let notice = session::cookie(self.head, &name).filter(|_| !is_refresh).map(|text| {
-            self.cookies.push(session::set_cookie(self.head, &name, "", 0));
+            self.response_cookies.push(session::set_cookie_header(self.head, &name, "", 0));
             Notice::new(Tone::Good, text, Vec::<NoticeLine>::new())
         });
         match reply {
-            Ok(reply) => self.reply(frame, reply, StatusCode::OK, notice),
+            Ok(reply) => self.render_reply(frame, reply, StatusCode::OK, notice),
             Err(error) if calls::error_reason(&error) == "INVALID_FIELD" => {
                 self.show_form_with_error(frame, error).await
             }
@@ -253,19 +268,19 @@ impl<'a> RequestHandler<'a> {
         }
     }
 
-    async fn post(&mut self) -> Response {
+    async fn handle_post(&mut self) -> Response {
         let result = match self.cx.screen {
             "sign-in" => screens::sign_in::submit(&self.cx)
                 .await
                 .map(|(key, url)| self.replace_session(&session::signed_cookie_value(self.cx.node(), &key), url)),
             "sign-out" => Ok(self.replace_session("", "./".to_owned())),
-            _ if self.cx.file.is_discarded => Err(upload::BUSY),
+            _ if self.cx.uploaded_file.is_discarded => Err(upload::IMPORT_BUSY_ERROR),
             _ => self.submit_once().await,
         };
         let frame =
             if matches!(result, Ok(Reply::Redirect { .. })) { None } else { layout::load_frame(&self.cx).await };
         match result {
-            Ok(reply) => self.reply(frame, reply, StatusCode::OK, None),
+            Ok(reply) => self.render_reply(frame, reply, StatusCode::OK, None),
             // Offer to send the form again, except for forms that only read, or that have a file which a page cannot
             // resend.
             Err(error) if is_outcome_unknown(&error) && !["import", "customers", "gift"].contains(&self.cx.screen) => {
@@ -277,13 +292,14 @@ impl<'a> RequestHandler<'a> {
 
     /// Deletes the cookies of all sign-ins, sets the new one unless `session` is empty, and redirects to `url`.
     fn replace_session(&mut self, session: &str, url: String) -> Reply {
-        self.cookies.extend(self.sign_ins.iter().map(|old| session::set_cookie(self.head, &old.name, "", 0)));
+        self.response_cookies
+            .extend(self.sign_ins.iter().map(|old| session::set_cookie_header(self.head, &old.cookie_name, "", 0)));
         if !session.is_empty() {
-            self.cookies.push(session::set_cookie(
+            self.response_cookies.push(session::set_cookie_header(
                 self.head,
                 &session::session_cookie_name(self.head),
                 session,
-                session::LIFETIME_S,
+                session::SIGN_IN_LIFETIME_S,
             ));
         }
         Reply::Redirect { url, notice: String::new() }
@@ -295,16 +311,16 @@ impl<'a> RequestHandler<'a> {
         let cx = self.cx.clone();
         let console = &self.cx.console;
         let params = cx.params.iter().flat_map(|(name, value)| [name.as_bytes(), value.as_bytes()]);
-        let key = memo::hash_parts(params.chain([cx.screen.as_bytes(), &cx.file.sha256]));
+        let key = cache::hash_parts(params.chain([cx.screen.as_bytes(), &cx.uploaded_file.sha256]));
         let work = async move {
             let result = screens::submit(&cx).await;
             cx.console.panel_responses.clear();
             if screens::TOGGLE_FORMS.contains(&cx.screen) || !matches!(result, Ok(Reply::Redirect { .. })) {
-                cx.console.submitted_forms.forget(&key);
+                cx.console.submitted_forms.remove(&key);
             }
             result
         };
-        console.submitted_forms.run(key, work.boxed()).await
+        console.submitted_forms.get_or_start(key, work.boxed()).await
     }
 
     /// Shows a form again, with its input and the error.
@@ -319,7 +335,7 @@ impl<'a> RequestHandler<'a> {
                 {
                     line.text = format!("{}: {}", field.label, field.error);
                 }
-                self.reply(frame, reply, status_of(&error), Some(notice))
+                self.render_reply(frame, reply, http_status_of(&error), Some(notice))
             }
             Err(_) => self.error_page(frame, &error),
         }
@@ -336,7 +352,7 @@ impl<'a> RequestHandler<'a> {
             Form { hidden: cx.params.clone(), ..cx.post_form(cx.screen, &[], cx.t("다시 보내기", "Send again")) };
         let title = cx.t("결과를 알 수 없습니다", "The outcome is unknown");
         let reply = cx.form_page(title, vec![Block::Text(text.into())], form, cx.url("./", &[]));
-        self.reply(frame, reply, status_of(error), Some(self.cx.error_notice(error)))
+        self.render_reply(frame, reply, http_status_of(error), Some(self.cx.error_notice(error)))
     }
 
     fn error_page(&mut self, frame: Option<Frame>, error: &Error) -> Response {
@@ -345,40 +361,46 @@ impl<'a> RequestHandler<'a> {
         let home = Block::links([Some(Link::new(cx.t("첫 화면으로", "Go to the first screen"), cx.url("./", &[])))]);
         let page = Page::new(&notice.title, vec![Section::new("", vec![home]).without_frame()]);
         // A script that has sent a form shows the notice above that form, without the page's title.
-        let title = if self.is_scripted() { notice.title } else { String::new() };
-        self.reply(frame, page.into(), status_of(error), Some(Notice { title, ..notice }))
+        let title = if self.is_sent_by_script() { notice.title } else { String::new() };
+        self.render_reply(frame, page.into(), http_status_of(error), Some(Notice { title, ..notice }))
     }
 
     /// Returns whether the console's JavaScript sent the request, and not the browser's navigation.
-    fn is_scripted(&self) -> bool {
+    fn is_sent_by_script(&self) -> bool {
         self.head.headers.contains_key("console-script")
     }
 
     /// Redirects to `url`. A script gets the URL in a header instead: `fetch` would follow the redirect, and so consume
     /// the one-time notice that is meant for the next page.
     fn redirect(&self, url: &str) -> Response {
-        match self.is_scripted() {
+        match self.is_sent_by_script() {
             true => (StatusCode::NO_CONTENT, [("console-location", url)]).into_response(),
             false => Redirect::to(url).into_response(),
         }
     }
 
-    fn reply(&mut self, frame: Option<Frame>, reply: Reply, status: StatusCode, notice: Option<Notice>) -> Response {
+    fn render_reply(
+        &mut self,
+        frame: Option<Frame>,
+        reply: Reply,
+        status: StatusCode,
+        notice: Option<Notice>,
+    ) -> Response {
         match reply {
             Reply::Page(page) => match layout::render(&self.cx, frame, page, notice) {
-                Ok(html) => (status, Html(self.cx.file.clone().hold(html))).into_response(),
+                Ok(html) => (status, Html(self.cx.uploaded_file.clone().keep_permit_until_sent(html))).into_response(),
                 Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
             },
             Reply::Redirect { url, notice } => {
-                self.cookies.push(session::set_cookie(
+                self.response_cookies.push(session::set_cookie_header(
                     self.head,
-                    &session::notice_cookie_name(&self.session),
+                    &session::notice_cookie_name(&self.session_secret),
                     &notice,
                     60,
                 ));
                 self.redirect(&url)
             }
-            Reply::Csv { name, content } => {
+            Reply::Csv { file_name: name, content } => {
                 let content_type = "text/csv; charset=utf-8".to_owned();
                 let name = format!("attachment; filename=\"{name}\"");
                 ([(header::CONTENT_TYPE, content_type), (header::CONTENT_DISPOSITION, name)], content).into_response()
@@ -389,10 +411,10 @@ impl<'a> RequestHandler<'a> {
 
 /// Returns whether a form that failed with this error may have taken effect, at least in part.
 fn is_outcome_unknown(error: &Error) -> bool {
-    error.may_retry(RetryHorizon::Soon) || matches!(error, Error::Internal(_))
+    error.may_retry(RetryHorizon::ForSeconds) || matches!(error, Error::Internal(_))
 }
 
-fn status_of(error: &Error) -> StatusCode {
+fn http_status_of(error: &Error) -> StatusCode {
     match calls::error_reason(error) {
         "INVALID_FIELD" => StatusCode::BAD_REQUEST,
         "PERMISSION_DENIED" | "UNAUTHENTICATED" => StatusCode::FORBIDDEN,
@@ -412,10 +434,10 @@ async fn read_form(cx: &Cx, head: &Parts, body: Body) -> Result<(Vec<(String, St
     let content_type =
         head.headers.get(header::CONTENT_TYPE).and_then(|content_type| content_type.to_str().ok()).unwrap_or_default();
     let Some(boundary) = multer::parse_boundary(content_type).ok().filter(|_| cx.screen == "import") else {
-        let form = axum::body::to_bytes(body, FORM_BYTES_MAX).await.map_err(|_| upload::too_large())?;
+        let form = axum::body::to_bytes(body, FORM_BYTES_MAX).await.map_err(|_| upload::form_too_large_error())?;
         return Ok((parse_params(&form), Arc::default()));
     };
     let (params, file) =
-        upload::receive(body, boundary, &cx.console.uploads, head.extensions.get(), cx.language).await?;
+        upload::receive(body, boundary, &cx.console.upload_permits, head.extensions.get(), cx.language).await?;
     Ok((params, Arc::new(file)))
 }

@@ -15,20 +15,20 @@ use node::error::Error;
 use node::security::api_keys::ApiKey;
 use rpc::auth::caller::Caller;
 
-use crate::memo;
+use crate::cache;
 
 /// The name of the session cookie. Before the sign-in, it holds a random nonce for the CSRF token. A sign-in holds
 /// `ID.EXPIRY.CLUSTER-NONCE.SIGNATURE`, under this name with the port appended, if the URL has one.
 pub const SESSION_COOKIE: &str = "bosingak-console";
 pub const LANGUAGE_COOKIE: &str = "bosingak-language";
 pub const ZONE_COOKIE: &str = "bosingak-zone";
-pub const LIFETIME_S: u64 = 12 * 3_600;
+pub const SIGN_IN_LIFETIME_S: u64 = 12 * 3_600;
 
 /// A valid session cookie.
 pub struct SignIn {
-    pub name: String,
-    pub value: String,
-    pub key: Arc<ApiKey>,
+    pub cookie_name: String,
+    pub cookie_value: String,
+    pub api_key: Arc<ApiKey>,
     pub expires_in_s: u64,
 }
 
@@ -60,11 +60,11 @@ pub fn notice_cookie_name(session: &str) -> String {
 
 /// Returns a short id of a text that does not reveal it.
 pub fn short_hash(text: &str) -> String {
-    hex::encode(&memo::hash_parts([&b"tag"[..], text.as_bytes()])[..8])
+    hex::encode(&cache::hash_parts([&b"tag"[..], text.as_bytes()])[..8])
 }
 
 /// Returns a `Set-Cookie` header. An empty value deletes the cookie.
-pub fn set_cookie(request: &Parts, name: &str, value: &str, lifetime_s: u64) -> HeaderValue {
+pub fn set_cookie_header(request: &Parts, name: &str, value: &str, lifetime_s: u64) -> HeaderValue {
     let header_starts_with = |header: &str, start: &str| {
         request.headers.get(header).is_some_and(|value| value.as_bytes().starts_with(start.as_bytes()))
     };
@@ -77,24 +77,24 @@ pub fn set_cookie(request: &Parts, name: &str, value: &str, lifetime_s: u64) -> 
     HeaderValue::try_from(header).expect("the value is percent-encoded")
 }
 
-pub fn nonce() -> String {
+pub fn generate_nonce() -> String {
     hex::encode(rand::random::<[u8; 16]>())
 }
 
 /// Returns the token that the forms of a session carry.
 pub fn csrf_token(session: &str) -> String {
-    hex::encode(memo::hash_parts([&b"csrf"[..], session.as_bytes()]))
+    hex::encode(cache::hash_parts([&b"csrf"[..], session.as_bytes()]))
 }
 
 /// Returns the value of a new session cookie for an API key.
 pub fn signed_cookie_value(node: &Node, key: &ApiKey) -> String {
-    let expiry_s = node.current_time().as_millis() / 1_000 + LIFETIME_S;
-    let text = format!("{expiry_s}.{}-{}", short_hash(&node.config().cluster), nonce());
+    let expiry_s = node.current_time().as_millis() / 1_000 + SIGN_IN_LIFETIME_S;
+    let text = format!("{expiry_s}.{}-{}", short_hash(&node.config().cluster_name), generate_nonce());
     format!("{}.{text}.{}", key.id, node.api_keys().sign(key, &text).unwrap_or_default())
 }
 
 /// Identifies the caller on a node without API keys, which accepts only direct requests from its own machine.
-pub fn local_person(request: &Parts, address: Option<IpAddr>) -> Result<Caller, Error> {
+pub fn localhost_caller(request: &Parts, address: Option<IpAddr>) -> Result<Caller, Error> {
     // A proxy on this machine makes every client look local.
     let is_proxied =
         ["x-forwarded-for", "forwarded", "x-real-ip"].iter().any(|name| request.headers.contains_key(*name));
@@ -106,7 +106,7 @@ pub fn local_person(request: &Parts, address: Option<IpAddr>) -> Result<Caller, 
 }
 
 /// Returns the request's valid sign-ins to this cluster.
-pub fn sign_ins(node: &Node, request: &Parts) -> Vec<SignIn> {
+pub fn valid_sign_ins(node: &Node, request: &Parts) -> Vec<SignIn> {
     let is_session = |name: &str| {
         name.strip_prefix(SESSION_COOKIE)
             .is_some_and(|port| port.bytes().all(|byte| byte == b'-' || byte.is_ascii_digit()))
@@ -124,7 +124,7 @@ fn verify_cookie(node: &Node, name: String, value: String) -> Option<SignIn> {
     let expires_in_s = expiry_s.parse::<u64>().ok()?.saturating_sub(node.current_time().as_millis() / 1_000);
     // Clusters may share a keys file.
     let is_this_cluster =
-        nonce.split_once('-').is_some_and(|(cluster, _)| cluster == short_hash(&node.config().cluster));
+        nonce.split_once('-').is_some_and(|(cluster, _)| cluster == short_hash(&node.config().cluster_name));
     let key = node.api_keys().verify_signature(id, text, signature).filter(|_| is_this_cluster && expires_in_s > 0)?;
-    Some(SignIn { name, value, key, expires_in_s })
+    Some(SignIn { cookie_name: name, cookie_value: value, api_key: key, expires_in_s })
 }

@@ -19,13 +19,13 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 pub const FORM_BYTES_MAX: usize = 64 << 10;
 /// Only one import runs. The other permits are for a double click and for a slow connection.
 pub const UPLOADS_MAX: usize = 3;
-pub const BUSY: Error =
+pub const IMPORT_BUSY_ERROR: Error =
     Error::Overloaded { what: "the node's one place for an import", retry_after: Duration::from_secs(5) };
 const FILE_BYTES_MAX: usize = (tables::spreadsheet::FILE_MIB_MAX as usize) << 20;
 /// The limit on the bytes that the parser buffers while it looks for the start of a field.
 const UNPARSED_BYTES_MAX: usize = 1 << 20;
 /// The bytes that each field counts towards `FORM_BYTES_MAX`, in addition to its name and value.
-const FIELD_BYTES: usize = 64;
+const FIELD_OVERHEAD_BYTES: usize = 64;
 
 /// An uploaded file. It keeps its permit until the import has ended and the response is sent.
 #[derive(Default)]
@@ -40,7 +40,7 @@ pub struct Upload {
 impl Upload {
     /// Turns `page` into a response body that keeps the upload's permit until it is sent. The page embeds the result
     /// file, so it may be large too.
-    pub fn hold(self: Arc<Self>, page: String) -> Bytes {
+    pub fn keep_permit_until_sent(self: Arc<Self>, page: String) -> Bytes {
         struct PageWithUpload(String, #[expect(dead_code, reason = "it is only dropped")] Arc<Upload>);
         impl AsRef<[u8]> for PageWithUpload {
             fn as_ref(&self) -> &[u8] {
@@ -84,7 +84,7 @@ pub async fn receive(
         let Some(mut part) = parts.next_field().await.map_err(unreadable)? else { return Ok((params, upload)) };
         unparsed.store(0, Ordering::Relaxed);
         let name = part.name().unwrap_or_default().to_owned();
-        form_bytes += FIELD_BYTES + name.len();
+        form_bytes += FIELD_OVERHEAD_BYTES + name.len();
         if name == "file" {
             let mut hash = Sha256::new();
             upload.bytes.clear();
@@ -95,7 +95,7 @@ pub async fn receive(
                 if upload.is_discarded {
                     // Release the bytes read so far from the node's budget for request bodies. They would otherwise
                     // crowd out the files that have a permit.
-                    drop(meter.map(BodyMeter::retain));
+                    drop(meter.map(BodyMeter::retain_message));
                 } else {
                     hash.update(&chunk);
                     upload.bytes.extend_from_slice(&chunk);
@@ -108,7 +108,7 @@ pub async fn receive(
             params.push((name, value));
         }
         if form_bytes > FORM_BYTES_MAX {
-            return Err(too_large());
+            return Err(form_too_large_error());
         }
     }
 }
@@ -128,7 +128,7 @@ fn paced_chunks(body: Body, unparsed: Arc<AtomicUsize>) -> impl Stream<Item = Re
     })
 }
 
-pub fn too_large() -> Error {
+pub fn form_too_large_error() -> Error {
     Error::invalid("form", format!("expected at most {} KiB", FORM_BYTES_MAX >> 10))
 }
 
@@ -149,7 +149,7 @@ mod tests {
         let permits = Arc::new(Semaphore::new(1));
         let (_, first) = upload(&[], &permits).await.expect("received");
         assert_eq!((&first.bytes[..], &first.sha256[..]), (&b"id,due"[..], &Sha256::digest(b"id,due")[..]));
-        let response = Arc::new(first).hold("a page".to_owned());
+        let response = Arc::new(first).keep_permit_until_sent("a page".to_owned());
 
         let (fields, second) = upload(&[("campaign", "spring")], &permits).await.expect("received");
         assert_eq!((second.is_discarded, second.bytes.capacity()), (true, 0));

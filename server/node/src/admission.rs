@@ -38,19 +38,19 @@ impl<'a> TriggerIntake<'a> {
         partition: &'a Replica,
         namespace: &'a str,
     ) -> Result<TriggerIntake<'a>, Error> {
-        partition.catch_up().await?;
-        let settings = partition.feed().namespaces().settings(namespace);
+        partition.wait_until_leader_ready().await?;
+        let settings = partition.published_state().namespaces().settings(namespace);
         Ok(TriggerIntake { node, partition, namespace, settings })
     }
 
     /// Returns true if the call certainly needs no encryption and no checks.
     pub fn can_be_skipped(node: &Node, partition: &Replica, namespace: &str, topic: &str) -> bool {
-        partition.has_caught_up()
-            && partition.feed().namespaces().settings(namespace).is_none()
+        partition.is_leader_ready()
+            && partition.published_state().namespaces().settings(namespace).is_none()
             && node.cluster().reserved_topics.contains_locally(node.partitions(), namespace, topic) == Some(false)
     }
 
-    async fn is_reserved(&self, topic: &str) -> bool {
+    async fn is_reserved_topic(&self, topic: &str) -> bool {
         self.node
             .cluster()
             .reserved_topics
@@ -59,8 +59,8 @@ impl<'a> TriggerIntake<'a> {
     }
 
     /// Rejects a topic that a business of the namespace uses. `field` is the path of the topic in the request.
-    pub async fn check_topic(&self, field: &str, topic: &str) -> Result<(), Error> {
-        if !self.is_reserved(topic).await {
+    pub async fn check_topic_not_reserved(&self, field: &str, topic: &str) -> Result<(), Error> {
+        if !self.is_reserved_topic(topic).await {
             return Ok(());
         }
         let namespace = self.namespace;
@@ -76,39 +76,40 @@ impl<'a> TriggerIntake<'a> {
     /// Like [`Self::check_topic_not_reserved`], but accepts a request that cannot create a trigger because its id is
     /// taken. It may be a retry, first sent before the topic was reserved. `field_prefix` starts the field path in the
     /// error.
-    pub async fn check_schedule(&self, prefix: &str, command: &Schedule) -> Result<(), Error> {
-        if !self.is_reserved(&command.topic).await {
+    pub async fn check_schedule_topic(&self, field_prefix: &str, command: &Schedule) -> Result<(), Error> {
+        if !self.is_reserved_topic(&command.topic).await {
             return Ok(());
         }
         let find = |rows: &dyn Read| read::get_at(rows, self.namespace, &command.id, self.partition.current_time());
-        if matches!(command.if_exists(), IfExists::Same | IfExists::Keep) && self.partition.find_local(find)?.is_some()
+        if matches!(command.if_exists(), IfExists::Same | IfExists::Keep)
+            && self.partition.point_read_local(find)?.is_some()
         {
             return Ok(());
         }
-        self.check_topic(&format!("{prefix}topic"), &command.topic).await
+        self.check_topic_not_reserved(&format!("{field_prefix}topic"), &command.topic).await
     }
 
     /// Encrypts the payload of the record `id` if the namespace is sealed, and returns the key that was used. The same
     /// id and payload give the same bytes. Fails if this node lacks the key.
-    pub fn seal(&self, id: &str, payload: &mut Bytes) -> Result<Option<PayloadKey>, Error> {
+    pub fn encrypt_payload(&self, id: &str, payload: &mut Bytes) -> Result<Option<PayloadKey>, Error> {
         let Some(settings) = &self.settings else { return Ok(None) };
-        if settings.key_hash.is_empty() || payload.is_empty() {
+        if settings.encryption_key_hash.is_empty() || payload.is_empty() {
             return Ok(None);
         }
-        let key = self.partition.keyring().key_with_hash(self.namespace, &settings.key_hash);
+        let key = self.partition.payload_keyring().key_with_hash(self.namespace, &settings.encryption_key_hash);
         let key = key.map_err(|why| Error::NoPayloadKey { node: self.node.raft().id(), why })?;
-        *payload = key.seal(id, payload);
+        *payload = key.encrypt(id, payload);
         Ok(Some(key))
     }
 
     /// Like [`Self::encrypt_payload`], and also replaces the request's fingerprint with a keyed hash. With a plain
     /// fingerprint, a reader of the disk could confirm a guessed payload.
-    pub fn seal_schedule(&self, command: &mut Schedule) -> Result<(), Error> {
+    pub fn encrypt_schedule(&self, command: &mut Schedule) -> Result<(), Error> {
         if command.if_exists() != IfExists::Same {
-            return self.seal_operation(command);
+            return self.encrypt_conditional_schedule(command);
         }
-        if let Some(key) = self.seal(&command.id, &mut command.payload)? {
-            command.fingerprint = key.fingerprint(command.fingerprint);
+        if let Some(key) = self.encrypt_payload(&command.id, &mut command.payload)? {
+            command.fingerprint = key.keyed_fingerprint(command.fingerprint);
         }
         Ok(())
     }
@@ -116,15 +117,14 @@ impl<'a> TriggerIntake<'a> {
     /// Like [`Self::encrypt_schedule`], for cases in which only the state machine can detect a retry: conditional
     /// requests and transactions. A request that was first sent before the namespace was sealed keeps its plain
     /// fingerprint, which is already stored.
-    pub fn seal_operation(&self, command: &mut Schedule) -> Result<(), Error> {
-        let Some(key) = self.seal(&command.id, &mut command.payload)? else { return Ok(()) };
+    pub fn encrypt_conditional_schedule(&self, command: &mut Schedule) -> Result<(), Error> {
+        let Some(key) = self.encrypt_payload(&command.id, &mut command.payload)? else { return Ok(()) };
         let plain_fingerprint = command.fingerprint;
         let now = self.partition.current_time();
-        if !self
-            .partition
-            .find_local(|rows| read::has_fingerprint(rows, &command.namespace, &command.id, plain_fingerprint, now))?
-        {
-            command.fingerprint = key.fingerprint(plain_fingerprint);
+        if !self.partition.point_read_local(|rows| {
+            read::has_fingerprint(rows, &command.namespace, &command.id, plain_fingerprint, now)
+        })? {
+            command.fingerprint = key.keyed_fingerprint(plain_fingerprint);
         }
         Ok(())
     }
@@ -133,14 +133,14 @@ impl<'a> TriggerIntake<'a> {
     ///
     /// `count_new` returns their number. It leaves out triggers that exist, so that a retry is never rejected. The
     /// quota of schedules per second counts them all as one schedule.
-    pub async fn admit(
+    pub async fn reserve_quota(
         &self,
         count_new: impl Fn(&dyn Read) -> Result<u64, StoreError> + Sync,
     ) -> Result<QuotaReservation, Error> {
-        self.admit_up_to(1, count_new).await
+        self.reserve_quota_up_to(1, count_new).await
     }
 
-    async fn admit_up_to(
+    async fn reserve_quota_up_to(
         &self,
         schedules_max: u64,
         count_new: impl Fn(&dyn Read) -> Result<u64, StoreError> + Sync,
@@ -148,7 +148,7 @@ impl<'a> TriggerIntake<'a> {
         let Some(settings) = &self.settings else { return Ok(QuotaReservation::default()) };
         let TriggerIntake { node, partition, namespace, .. } = *self;
         let check = quota::QuotaCheck {
-            node: node.raft().id(),
+            own_node_id: node.raft().id(),
             quotas: &node.cluster().quotas,
             queries: node.queries(),
             clock: node.clock(),
@@ -158,18 +158,22 @@ impl<'a> TriggerIntake<'a> {
             settings,
         };
         // The future is large, and most namespaces have no quota.
-        Box::pin(check.admit(schedules_max, &count_new)).await
+        Box::pin(check.reserve_quota(schedules_max, &count_new)).await
     }
 
     /// Like [`Self::reserve_quota`], but each new trigger counts as one schedule. Alerts for operators are never
     /// rejected.
-    pub async fn admit_schedules(&self, commands: &[&Schedule]) -> Result<QuotaReservation, Error> {
-        self.admit_transaction(commands, &[]).await
+    pub async fn reserve_quota_for_schedules(&self, commands: &[&Schedule]) -> Result<QuotaReservation, Error> {
+        self.reserve_quota_for_transaction(commands, &[]).await
     }
 
     /// Like [`Self::reserve_quota_for_schedules`], for commands that share the request id of their transaction. If that
     /// id is empty, each command's own request id is used.
-    pub async fn admit_transaction(&self, commands: &[&Schedule], request: &[u8]) -> Result<QuotaReservation, Error> {
+    pub async fn reserve_quota_for_transaction(
+        &self,
+        commands: &[&Schedule],
+        transaction_request_id: &[u8],
+    ) -> Result<QuotaReservation, Error> {
         let alerts_namespace = self.node.config().alerts_namespace.as_ref();
         let count_new = |rows: &dyn Read| {
             let mut new_triggers = 0;
@@ -177,20 +181,21 @@ impl<'a> TriggerIntake<'a> {
                 .iter()
                 .filter(|command| command.topic != ALERT_TOPIC || Some(&command.namespace) != alerts_namespace)
             {
-                let request = if request.is_empty() { &command.request[..] } else { request };
-                new_triggers += u64::from(adds_trigger(rows, command, request, self.partition.current_time())?);
+                let request_id =
+                    if transaction_request_id.is_empty() { &command.request_id[..] } else { transaction_request_id };
+                new_triggers += u64::from(adds_trigger(rows, command, request_id, self.partition.current_time())?);
             }
             Ok(new_triggers)
         };
-        self.admit_up_to(commands.len() as u64, count_new).await
+        self.reserve_quota_up_to(commands.len() as u64, count_new).await
     }
 }
 
 /// Returns whether a command adds a pending trigger: its id is free, or it restarts an ended trigger and is no retry.
-fn adds_trigger(rows: &dyn Read, command: &Schedule, request: &[u8], now: Timestamp) -> Result<bool, StoreError> {
+fn adds_trigger(rows: &dyn Read, command: &Schedule, request_id: &[u8], now: Timestamp) -> Result<bool, StoreError> {
     let Schedule { namespace, id, .. } = command;
     let Some(existing) = read::get_at(rows, namespace, id, now)? else { return Ok(true) };
     let is_pending = matches!(existing.state, Outcome::Scheduled | Outcome::Fired | Outcome::Retrying);
     let restarts = !is_pending && command.if_exists() == IfExists::Restart;
-    Ok(restarts && !remembers_request(rows, namespace, id, request, now)?)
+    Ok(restarts && !remembers_request(rows, namespace, id, request_id, now)?)
 }

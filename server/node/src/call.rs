@@ -12,7 +12,7 @@ use crate::error::Error;
 use crate::wire::trace::{self, TraceParent};
 
 /// The metadata that forwards [`Call::is_deferrable`].
-const CAN_WAIT: &str = "bosingak-can-wait";
+const DEFERRABLE_HEADER: &str = "bosingak-can-wait";
 
 /// The context of a call, apart from its request message.
 #[derive(Clone, Copy, Debug)]
@@ -20,8 +20,8 @@ pub struct Call {
     pub forwarded: bool,
     /// Whether the call reports outcomes of a worker that is idle. The leader may then
     /// [defer](leader::rounds) them until its next entry.
-    pub can_wait: bool,
-    key_id: &'static str,
+    pub is_deferrable: bool,
+    api_key_id: &'static str,
     /// The whole time that the call may take. See [`Call::time_left`] for the rest of it.
     pub timeout: Duration,
     deadline: Instant,
@@ -32,13 +32,20 @@ impl Call {
     pub fn new(metadata: &MetadataMap, timeout_max: Duration) -> Call {
         let timeout = forward::call_timeout(metadata, timeout_max);
         let trace = TraceParent::from_headers(metadata.as_ref());
-        let can_wait = metadata.contains_key(CAN_WAIT);
-        Call { forwarded: forward::is_forwarded(metadata), can_wait, trace, ..Call::with_timeout(timeout) }
+        let is_deferrable = metadata.contains_key(DEFERRABLE_HEADER);
+        Call { forwarded: forward::is_forwarded(metadata), is_deferrable, trace, ..Call::with_timeout(timeout) }
     }
 
     /// Creates the context of a call that was not forwarded, with the timeout `timeout`.
     pub fn with_timeout(timeout: Duration) -> Call {
-        Call { forwarded: false, can_wait: false, key_id: "", timeout, deadline: Instant::now() + timeout, trace: None }
+        Call {
+            forwarded: false,
+            is_deferrable: false,
+            api_key_id: "",
+            timeout,
+            deadline: Instant::now() + timeout,
+            trace: None,
+        }
     }
 
     /// Creates the context of one item of a stream. Each item gets the full timeout `timeout_max`.
@@ -58,13 +65,13 @@ impl Call {
     }
 
     /// Sets the API key that made the call.
-    pub fn with_key_id(self, key_id: &'static str) -> Call {
-        Call { key_id, ..self }
+    pub fn with_api_key_id(self, api_key_id: &'static str) -> Call {
+        Call { api_key_id, ..self }
     }
 
     /// Returns the id of the API key that made the call, also after forwarding. Empty without a key.
-    pub fn key_id(&self) -> &'static str {
-        self.key_id
+    pub fn api_key_id(&self) -> &'static str {
+        self.api_key_id
     }
 
     /// Sets the trace context.
@@ -90,11 +97,15 @@ impl Call {
     }
 
     /// Runs the work of a call that may read many rows, so that it [ends in time](crate::deadline).
-    pub async fn detach<T: Send + 'static>(
+    pub async fn spawn_with_deadline<T: Send + 'static>(
         self,
         work: impl Future<Output = Result<T, Error>> + Send + 'static,
     ) -> Result<T, Error> {
-        deadline::detach(&tokio::runtime::Handle::current(), deadline::with_time_limit(self.time_left(), work)).await
+        deadline::spawn_cancellable(
+            &tokio::runtime::Handle::current(),
+            deadline::with_time_limit(self.time_left(), work),
+        )
+        .await
     }
 
     /// Returns the address to which the call should be forwarded after this error, or `None` if the caller gets the
@@ -112,7 +123,7 @@ impl Call {
             path: path.into(),
             request,
             timeout_us: self.time_left().as_micros().try_into().unwrap_or(u64::MAX),
-            key_id: self.key_id.into(),
+            api_key_id: self.api_key_id.into(),
             traceparent: self.trace.map(|trace| trace.to_string()).unwrap_or_default(),
             ..ForwardedCall::default()
         }
@@ -121,7 +132,7 @@ impl Call {
     /// Builds a forwarded unary request with the same context as an [item](Self::to_forwarded_call), and
     /// counts it in the metrics.
     pub fn forwarded_request<T>(&self, message: T) -> Request<T> {
-        crate::metrics::increment(crate::metrics::FORWARDED);
+        crate::metrics::increment(crate::metrics::FORWARDED_CALLS);
         self.uncounted_forwarded_request(message)
     }
 
@@ -129,14 +140,14 @@ impl Call {
     pub(crate) fn uncounted_forwarded_request<T>(&self, message: T) -> Request<T> {
         let mut request = forward::mark_as_forwarded(message);
         request.set_timeout(self.time_left());
-        if self.can_wait {
-            request.metadata_mut().insert(CAN_WAIT, MetadataValue::from_static("1"));
+        if self.is_deferrable {
+            request.metadata_mut().insert(DEFERRABLE_HEADER, MetadataValue::from_static("1"));
         }
-        if !self.key_id().is_empty() {
-            request.metadata_mut().insert(forward::KEY_ID, MetadataValue::from_static(self.key_id()));
+        if !self.api_key_id().is_empty() {
+            request.metadata_mut().insert(forward::API_KEY_ID_HEADER, MetadataValue::from_static(self.api_key_id()));
         }
         if let Some(trace) = self.trace.and_then(|trace| trace.to_string().parse().ok()) {
-            request.metadata_mut().insert(trace::HEADER, trace);
+            request.metadata_mut().insert(trace::TRACEPARENT_HEADER, trace);
         }
         request
     }

@@ -33,14 +33,14 @@ tokio::task_local! {
 }
 
 /// Starts `work` in a task of its own, and returns its result. Dropping the future ends the task, even within a read.
-pub fn detach<T, F>(runtime: &Handle, work: F) -> impl Future<Output = Result<T, Error>> + use<T, F>
+pub fn spawn_cancellable<T, F>(runtime: &Handle, work: F) -> impl Future<Output = Result<T, Error>> + use<T, F>
 where
     T: Send + 'static,
     F: Future<Output = Result<T, Error>> + Send + 'static,
 {
-    let caller = CancellationToken::new();
-    let cancel_on_drop = caller.clone().drop_guard();
-    let task = AbortOnDropHandle::new(runtime.spawn(CALLER_GONE.scope(caller, work)));
+    let caller_gone = CancellationToken::new();
+    let cancel_on_drop = caller_gone.clone().drop_guard();
+    let task = AbortOnDropHandle::new(runtime.spawn(CALLER_GONE.scope(caller_gone, work)));
     async move {
         let _cancel_on_drop = cancel_on_drop;
         task.await.unwrap_or_else(|error| match error.is_panic() {
@@ -57,13 +57,13 @@ pub fn with_time_limit<F: Future>(time: Duration, work: F) -> impl Future<Output
 }
 
 /// Returns whether the caller of this task has stopped waiting, so that its result will be discarded.
-pub fn is_abandoned() -> bool {
+pub fn is_caller_gone() -> bool {
     CALLER_GONE.try_with(CancellationToken::is_cancelled).unwrap_or(false)
 }
 
 /// Returns whether a list should return the items that it has, with the token of the next page.
 pub fn is_out_of_time() -> bool {
-    PAGE_DEADLINE.try_with(|end| Instant::now() >= *end).unwrap_or(false) || is_abandoned()
+    PAGE_DEADLINE.try_with(|end| Instant::now() >= *end).unwrap_or(false) || is_caller_gone()
 }
 
 /// Runs work that computes for long or waits for the disk, while another thread takes over this thread's tasks. On a
@@ -83,14 +83,14 @@ pub fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
 }
 
 /// A view of the rows that observes the current task's page deadline and cancellation.
-pub(crate) struct LimitedRows<'a> {
+pub(crate) struct InterruptibleRows<'a> {
     rows: &'a dyn Read,
     is_interrupted: Cell<bool>,
 }
 
-impl<'a> LimitedRows<'a> {
-    pub fn new(rows: &'a dyn Read) -> LimitedRows<'a> {
-        LimitedRows { rows, is_interrupted: Cell::new(false) }
+impl<'a> InterruptibleRows<'a> {
+    pub fn new(rows: &'a dyn Read) -> InterruptibleRows<'a> {
+        InterruptibleRows { rows, is_interrupted: Cell::new(false) }
     }
 
     /// Returns whether a read has failed because of its caller, and not because of the rows.
@@ -98,20 +98,20 @@ impl<'a> LimitedRows<'a> {
         self.is_interrupted.get()
     }
 
-    fn check(&self) -> Result<(), StoreError> {
-        self.is_interrupted.set(is_abandoned());
+    fn fail_if_caller_gone(&self) -> Result<(), StoreError> {
+        self.is_interrupted.set(is_caller_gone());
         if self.is_interrupted() { Err(StoreError("the caller has stopped waiting".into())) } else { Ok(()) }
     }
 }
 
-impl Read for LimitedRows<'_> {
+impl Read for InterruptibleRows<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.check()?;
+        self.fail_if_caller_gone()?;
         self.rows.get(key)
     }
 
     fn get_many(&self, keys: &[Vec<u8>]) -> Result<Option<Vec<Option<Bytes>>>, StoreError> {
-        self.check()?;
+        self.fail_if_caller_gone()?;
         self.rows.get_many(keys)
     }
 
@@ -121,14 +121,14 @@ impl Read for LimitedRows<'_> {
         to: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
     ) -> Result<(), StoreError> {
-        self.check()?;
+        self.fail_if_caller_gone()?;
         let mut visited = 0;
         self.rows.scan(from, to, &mut |key, value| {
             visited = (visited + 1) % CHECK_EVERY_ROWS;
-            if visited == 0 && is_abandoned() { ControlFlow::Break(()) } else { visit(key, value) }
+            if visited == 0 && is_caller_gone() { ControlFlow::Break(()) } else { visit(key, value) }
         })?;
         // A scan that was cut short must not look complete.
-        self.check()
+        self.fail_if_caller_gone()
     }
 
     fn is_out_of_time(&self) -> bool {
@@ -154,10 +154,10 @@ mod tests {
         let (begin, begun) = oneshot::channel();
         let (end, ended) = oneshot::channel();
         let (resume, resumed) = mpsc::channel::<()>();
-        let answer = detach(&Handle::current(), async move {
+        let answer = spawn_cancellable(&Handle::current(), async move {
             let _ = begin.send(());
             run_blocking(move || {
-                let rows = LimitedRows::new(&store);
+                let rows = InterruptibleRows::new(&store);
                 let mut visited = 0;
                 let scan = rows.scan(&[0], &[1], &mut |_, _| {
                     visited += 1;
@@ -179,7 +179,7 @@ mod tests {
     #[tokio::test]
     async fn only_a_call_runs_out_of_time_and_its_rows_stay_readable() {
         let store = MemoryStore::default();
-        let look = async || (LimitedRows::new(&store).is_out_of_time(), LimitedRows::new(&store).get(&[0]));
+        let look = async || (InterruptibleRows::new(&store).is_out_of_time(), InterruptibleRows::new(&store).get(&[0]));
         assert_eq!(look().await, (false, Ok(None)));
         assert_eq!(with_time_limit(Duration::from_secs(3_600), look()).await, (false, Ok(None)));
         assert_eq!(with_time_limit(Duration::ZERO, look()).await, (true, Ok(None)));

@@ -7,7 +7,7 @@ use scheduler::reply::Refusal;
 use crate::error_limits;
 
 /// Converts a field error that a domain found before anything was proposed.
-pub fn invalid(refusal: domain::Refusal) -> Error {
+pub fn invalid_field_from_refusal(refusal: domain::Refusal) -> Error {
     Error::invalid(refusal.field, format!("expected {}", refusal.expected))
 }
 
@@ -155,14 +155,14 @@ impl Error {
 /// others.
 pub fn first_violations(violations: &[Violation]) -> (Vec<Violation>, usize) {
     /// The encoding overhead of one invalid field.
-    const FRAME_BYTES: usize = 9;
+    const OVERHEAD_BYTES: usize = 9;
     let shortened = violations.iter().map(|violation| Violation {
         field: error_limits::shorten(&violation.field, error_limits::PATH_BYTES_MAX).into(),
         description: error_limits::shorten(&violation.description, error_limits::DETAIL_BYTES_MAX).into(),
     });
     let mut bytes = 0;
     let fits = |violation: &Violation| {
-        bytes += violation.field.len() + violation.description.len() + FRAME_BYTES;
+        bytes += violation.field.len() + violation.description.len() + OVERHEAD_BYTES;
         bytes <= error_limits::FIELDS_BYTES_MAX
     };
     let first: Vec<Violation> = shortened.take_while(fits).collect();

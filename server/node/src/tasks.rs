@@ -8,23 +8,23 @@ use tokio::net::TcpListener;
 
 use crate::cluster::{feature_levels, quota, reserved_topics};
 use crate::config::Config;
-use crate::health::{review, warnings, watch};
+use crate::health::{manual_review, warnings, watch};
 use crate::node::Node;
 use crate::partition::Partition;
 use crate::peers::{self, pause_sync, settings_sync};
 use crate::security::api_keys::ApiKeys;
 use crate::security::payload_keys::Keyring;
-use crate::time::clock::{Clock, sleep_until_beat};
+use crate::time::clock::{Clock, sleep_until_aligned_tick};
 
 const DISK_CHECK_EVERY: Duration = Duration::from_secs(2);
 /// How often the client port's limit follows the files that the stores need. Only a few stores open in this time, and
 /// the spare file descriptors are enough for them.
-const FILES_EVERY: Duration = Duration::from_millis(250);
-const API_KEYS_EVERY: Duration = Duration::from_secs(2);
-const TLS_AND_PAYLOAD_KEYS_EVERY: Duration = Duration::from_millis(500);
+const RESERVE_STORE_FILES_EVERY: Duration = Duration::from_millis(250);
+const POLL_API_KEYS_EVERY: Duration = Duration::from_secs(2);
+const POLL_TLS_AND_PAYLOAD_KEYS_EVERY: Duration = Duration::from_millis(500);
 
 /// Opens the data directory, and answers the other nodes on `listener`.
-pub fn open(
+pub fn open_node(
     config: Config,
     member: raft::Member,
     listener: TcpListener,
@@ -32,14 +32,14 @@ pub fn open(
 ) -> BoxFuture<'static, anyhow::Result<Node>> {
     Box::pin(async {
         let node = Node::open(config, member, listener, clock).await?;
-        node.queries().serve::<quota::PendingQuery>();
+        node.queries().serve::<quota::PendingCountQuery>();
         node.queries()
-            .serve_node::<quota::LeaderUsageQuery>((node.cluster().quotas.clone(), node.partitions().to_vec()));
+            .serve_node_query::<quota::LeaderUsageQuery>((node.cluster().quotas.clone(), node.partitions().to_vec()));
         node.queries().serve::<reserved_topics::BusinessesQuery>();
-        node.queries().serve::<settings_sync::VersionsQuery>();
+        node.queries().serve::<settings_sync::SettingsVersionsQuery>();
         node.queries().serve::<settings_sync::DeleteTopicQuery>();
-        pause_sync::serve(&node);
-        peers::topic_allowance::serve(&node);
+        pause_sync::register_queries(&node);
+        peers::topic_allowance::register_queries(&node);
         let responder =
             peers::PeerRequestHandler { node: node.downgrade(), runtime: tokio::runtime::Handle::current() };
         node.raft().set_call_handler(std::sync::Arc::new(responder));
@@ -48,48 +48,53 @@ pub fn open(
 }
 
 /// Returns the tasks that must run for as long as the node serves.
-pub fn background(node: &Node) -> Vec<BoxFuture<'static, ()>> {
+pub fn background_tasks(node: &Node) -> Vec<BoxFuture<'static, ()>> {
     // Export these counters as 0, so that Prometheus sees the first burst as an increase.
     node.partitions().iter().for_each(|partition| crate::metrics::record_target_results(partition.number(), (0, 0)));
     let run_partition = |partition: &Partition| {
         let node = node.clone();
-        let led = partition.clone();
-        partition.clone().run(Box::new(move |is_new_term| pause_sync::find_missed(&node, &led, is_new_term))).boxed()
+        let partition_for_sync = partition.clone();
+        partition
+            .clone()
+            .run(Box::new(move |is_new_term| pause_sync::find_missed_pauses(&node, &partition_for_sync, is_new_term)))
+            .boxed()
     };
     let mut tasks: Vec<_> = node.partitions().iter().map(run_partition).collect();
-    tasks.extend(node.partitions().iter().map(|partition| partition.clone().forget_removed().boxed()));
-    let initial_members = node.config().members.clone();
+    tasks.extend(node.partitions().iter().map(|partition| partition.clone().free_memory_after_removal().boxed()));
+    let initial_members = node.config().initial_members.clone();
     tasks.extend([
         peers::poll_clocks(node.clone()).boxed(),
-        node.cluster().pins.clone().run(node.raft().clone()).boxed(),
+        node.cluster().leader_pins.clone().run(node.raft().clone()).boxed(),
         node.cluster().layout.clone().run(node.raft().clone()).boxed(),
         feature_levels::poll_peers(
             node.raft().clone(),
-            node.cluster().levels.clone(),
+            node.cluster().feature_levels.clone(),
             node.partitions().to_vec(),
             initial_members,
         )
         .boxed(),
-        warnings::exchange(node.clone()).boxed(),
+        warnings::exchange_with_peers(node.clone()).boxed(),
         peers::probes::run(node.clone()).boxed(),
         watch::run(node.clone()).boxed(),
-        review::run(node.clone()).boxed(),
+        manual_review::keep_counts_current(node.clone()).boxed(),
         quota::send_reports(node.cluster().quotas.clone(), node.raft().clone()).boxed(),
         peers::shares::run(node.clone()).boxed(),
-        guard_disk(node.clone()).boxed(),
-        guard_files(node.clone()).boxed(),
-        settings_sync::reconcile(node.clone()).boxed(),
+        monitor_disk_space(node.clone()).boxed(),
+        keep_store_files_reserved(node.clone()).boxed(),
+        settings_sync::reconcile_periodically(node.clone()).boxed(),
         pause_sync::run(node.clone()).boxed(),
     ]);
     let config = node.config();
     if config.api_keys_file.is_some() {
-        tasks.push(poll_files(API_KEYS_EVERY, node.api_keys().clone(), ApiKeys::poll_file).boxed());
+        tasks.push(poll_files(POLL_API_KEYS_EVERY, node.api_keys().clone(), ApiKeys::reload_if_modified).boxed());
     }
     if config.tls.is_some() {
-        tasks.push(poll_files(TLS_AND_PAYLOAD_KEYS_EVERY, node.tls().clone(), |tls| tls.poll_files()).boxed());
+        tasks.push(poll_files(POLL_TLS_AND_PAYLOAD_KEYS_EVERY, node.tls().clone(), |tls| tls.poll_files()).boxed());
     }
     if config.payload_key_directory.is_some() {
-        tasks.push(poll_files(TLS_AND_PAYLOAD_KEYS_EVERY, node.keyring().clone(), Keyring::poll_files).boxed());
+        tasks.push(
+            poll_files(POLL_TLS_AND_PAYLOAD_KEYS_EVERY, node.payload_keyring().clone(), Keyring::poll_files).boxed(),
+        );
     }
     tasks
 }
@@ -97,7 +102,7 @@ pub fn background(node: &Node) -> Vec<BoxFuture<'static, ()>> {
 /// Calls `poll` at this interval, on a thread that may block, so that `owner` picks up changes to its files.
 async fn poll_files<T: Clone + Send + 'static>(interval: Duration, owner: T, poll: fn(&T)) {
     loop {
-        sleep_until_beat(interval).await;
+        sleep_until_aligned_tick(interval).await;
         let owner = owner.clone();
         // This fails only when the process ends.
         let _ = tokio::task::spawn_blocking(move || poll(&owner)).await;
@@ -105,9 +110,9 @@ async fn poll_files<T: Clone + Send + 'static>(interval: Duration, owner: T, pol
 }
 
 /// Keeps the client port from using the files that the replicas on this node need.
-async fn guard_files(node: Node) {
+async fn keep_store_files_reserved(node: Node) {
     loop {
-        sleep_until_beat(FILES_EVERY).await;
+        sleep_until_aligned_tick(RESERVE_STORE_FILES_EVERY).await;
         node.ports().reserve_store_files(node.raft().store_files_max()).await;
     }
 }
@@ -115,11 +120,11 @@ async fn guard_files(node: Node) {
 /// Measures the free disk space. While it is low, this node rejects writes and leaves leadership to the others.
 ///
 /// The loop waits for nothing else, so that writes stop and resume in time.
-async fn guard_disk(node: Node) {
+async fn monitor_disk_space(node: Node) {
     loop {
-        node.disk().measure(&node.config().data);
-        node.raft().set_full(node.disk().check().is_err());
-        node.raft().set_spare_bytes(node.disk().spare_bytes());
-        sleep_until_beat(DISK_CHECK_EVERY).await;
+        node.disk().measure(&node.config().data_dir);
+        node.raft().set_disk_full(node.disk().check_free_space().is_err());
+        node.raft().set_spare_disk_bytes(node.disk().spare_bytes());
+        sleep_until_aligned_tick(DISK_CHECK_EVERY).await;
     }
 }

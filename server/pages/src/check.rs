@@ -2,26 +2,26 @@
 
 use jiff::{Timestamp, tz::TimeZone};
 
-use crate::symbols;
+use crate::barcodes;
 use crate::view::{CodeView, ConfirmView, GiftState, GiftView, ProductView, TransferView};
 
 /// The maximum length of a sender's message, in characters.
-pub const MESSAGE_MAX: usize = 500;
+pub const MESSAGE_CHARS_MAX: usize = 500;
 /// The maximum length of the name of a person, product or brand, in characters.
-pub const NAME_MAX: usize = 100;
+pub const NAME_CHARS_MAX: usize = 100;
 /// The maximum length of the name in the transfer form, in characters.
-pub const NEW_NAME_MAX: usize = 60;
+pub const TRANSFER_NAME_CHARS_MAX: usize = 60;
 /// The check symbols that are not letters or digits (Crockford's base 32, modulo 37).
-const CHECK_SIGNS: &[u8] = b"*~$=";
+const CHECKSUM_SYMBOLS: &[u8] = b"*~$=";
 /// The maximum length of a voucher code. A longer bar code does not fit on a phone.
-pub const CODE_MAX: usize = 24;
-const CODE_MIN: usize = 4;
+pub const CODE_CHARS_MAX: usize = 24;
+const CODE_CHARS_MIN: usize = 4;
 /// The maximum length of an e-mail address (RFC 5321, section 4.5.3.1.3).
-pub const CONTACT_MAX: usize = 254;
+pub const CONTACT_CHARS_MAX: usize = 254;
 /// The maximum length of a token or nonce.
-const SECRET_MAX: usize = 128;
+const SECRET_CHARS_MAX: usize = 128;
 /// The maximum length of an image URL.
-const IMAGE_MAX: usize = 2_048;
+const IMAGE_URL_CHARS_MAX: usize = 2_048;
 
 /// An invalid view. This is a bug in the caller, not an error of the visitor.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -39,41 +39,41 @@ fn invalid<T>(field: &'static str, expected: impl Into<String>) -> Result<T> {
     Err(Error { field, expected: expected.into() })
 }
 
-pub(crate) fn gift(view: &GiftView) -> Result {
-    secret("token", &view.token)?;
-    secret("nonce", &view.nonce)?;
+pub(crate) fn gift_view(view: &GiftView) -> Result {
+    url_safe_token("token", &view.token)?;
+    url_safe_token("nonce", &view.nonce)?;
     zone(&view.zone)?;
     timestamp("now", view.now)?;
-    product(&view.product)?;
-    length("sender_name", &view.sender_name, 0, NAME_MAX)?;
+    check_product(&view.product)?;
+    check_length("sender_name", &view.sender_name, 0, NAME_CHARS_MAX)?;
     if let Some(name) = &view.sender_given_name {
-        length("sender_given_name", name, 1, NAME_MAX)?;
+        check_length("sender_given_name", name, 1, NAME_CHARS_MAX)?;
     }
-    length("message", &view.message, 0, MESSAGE_MAX)?;
+    check_length("message", &view.message, 0, MESSAGE_CHARS_MAX)?;
     match &view.state {
         GiftState::Arrived { expires_at } => timestamp("state.expires_at", *expires_at).map(drop),
         GiftState::Accepted { code: number, expires_at, .. } => {
-            code(number)?;
+            voucher_code(number)?;
             timestamp("state.expires_at", *expires_at).map(drop)
         }
         GiftState::Used { at } | GiftState::Expired { at } => timestamp("state.at", *at).map(drop),
-        GiftState::NotYet | GiftState::Refunded | GiftState::Transferred | GiftState::Cancelled => Ok(()),
+        GiftState::NotSentYet | GiftState::Refunded | GiftState::Transferred | GiftState::Cancelled => Ok(()),
     }
 }
 
 /// Validates everything except the user's input, which is shown again even if it is invalid.
-pub(crate) fn transfer(view: &TransferView) -> Result {
-    secret("token", &view.token)?;
-    secret("nonce", &view.nonce)?;
-    product(&view.product)
+pub(crate) fn transfer_view(view: &TransferView) -> Result {
+    url_safe_token("token", &view.token)?;
+    url_safe_token("nonce", &view.nonce)?;
+    check_product(&view.product)
 }
 
-pub(crate) fn confirm(view: &ConfirmView) -> Result {
-    secret("token", &view.token)?;
-    secret("nonce", &view.nonce)?;
-    product(&view.product)?;
-    length("name", &view.name, 1, NAME_MAX)?;
-    length("contact", &view.contact, 1, CONTACT_MAX)
+pub(crate) fn confirm_view(view: &ConfirmView) -> Result {
+    url_safe_token("token", &view.token)?;
+    url_safe_token("nonce", &view.nonce)?;
+    check_product(&view.product)?;
+    check_length("name", &view.name, 1, NAME_CHARS_MAX)?;
+    check_length("contact", &view.contact, 1, CONTACT_CHARS_MAX)
 }
 
 /// Checks an image URL. It must use `https`, have a host name and no credentials, and consist of at most 2,048
@@ -88,7 +88,7 @@ pub fn check_image(url: &str) -> std::result::Result<(), Error> {
 pub(crate) fn image_origin(url: &str) -> Result<&str> {
     const FIELD: &str = "product.image";
     let expected = "an https address with a host, escaped, of at most 2048 characters";
-    let Some(rest) = url.strip_prefix("https://").filter(|_| url.len() <= IMAGE_MAX) else {
+    let Some(rest) = url.strip_prefix("https://").filter(|_| url.len() <= IMAGE_URL_CHARS_MAX) else {
         return invalid(FIELD, expected);
     };
     let authority = &rest[..rest.find(['/', '?', '#']).unwrap_or(rest.len())];
@@ -105,26 +105,29 @@ pub(crate) fn image_origin(url: &str) -> Result<&str> {
 }
 
 /// Validates a voucher code, and returns it without spaces.
-pub(crate) fn code(code: &CodeView) -> Result<String> {
+pub(crate) fn voucher_code(code: &CodeView) -> Result<String> {
     const FIELD: &str = "state.code.text";
     let number: String = code.text.chars().filter(|character| *character != ' ').collect();
     if code.digits_only && !number.bytes().all(|byte| byte.is_ascii_digit()) {
         return invalid(FIELD, "digits and spaces, since digits_only is set");
     }
-    let is_code_byte = |byte: u8| byte.is_ascii_alphanumeric() || CHECK_SIGNS.contains(&byte);
-    if !(CODE_MIN..=CODE_MAX).contains(&number.len()) || !number.bytes().all(is_code_byte) {
-        return invalid(FIELD, format!("{CODE_MIN} to {CODE_MAX} ASCII letters, digits and *~$=, and spaces between"));
+    let is_code_byte = |byte: u8| byte.is_ascii_alphanumeric() || CHECKSUM_SYMBOLS.contains(&byte);
+    if !(CODE_CHARS_MIN..=CODE_CHARS_MAX).contains(&number.len()) || !number.bytes().all(is_code_byte) {
+        return invalid(
+            FIELD,
+            format!("{CODE_CHARS_MIN} to {CODE_CHARS_MAX} ASCII letters, digits and *~$=, and spaces between"),
+        );
     }
     Ok(number)
 }
 
-pub(crate) fn symbols(number: &str, digits_only: bool) -> Result<symbols::Symbols> {
-    symbols::Symbols::of(number, digits_only)
+pub(crate) fn encode_barcodes(number: &str, digits_only: bool) -> Result<barcodes::Barcodes> {
+    barcodes::Barcodes::draw(number, digits_only)
         .or_else(|why| invalid("state.code.text", format!("something that bar and QR codes can hold: {why}")))
 }
 
 pub(crate) fn zone(name: &str) -> Result<TimeZone> {
-    let known = input::time::zone(name);
+    let known = input::time::find_zone(name);
     known.map_or_else(|| invalid("zone", "the name of an IANA time zone such as Asia/Seoul"), Ok)
 }
 
@@ -135,23 +138,23 @@ pub(crate) fn timestamp(field: &'static str, millis: i64) -> Result<Timestamp> {
     parsed.map_or_else(|| invalid(field, "milliseconds since 1970, before the year 9999 ends"), Ok)
 }
 
-fn product(product: &ProductView) -> Result {
-    length("product.name", &product.name, 1, NAME_MAX)?;
-    length("product.brand", &product.brand, 0, NAME_MAX)?;
+fn check_product(product: &ProductView) -> Result {
+    check_length("product.name", &product.name, 1, NAME_CHARS_MAX)?;
+    check_length("product.brand", &product.brand, 0, NAME_CHARS_MAX)?;
     product.image.as_deref().map_or(Ok(()), check_image)
 }
 
 /// Checks that a token or nonce is safe in a path, a header and an HTML attribute.
-pub(crate) fn secret(field: &'static str, text: &str) -> Result {
+pub(crate) fn url_safe_token(field: &'static str, text: &str) -> Result {
     let is_url_safe = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_');
-    if text.is_empty() || text.len() > SECRET_MAX || !is_url_safe {
-        return invalid(field, format!("1 to {SECRET_MAX} of A-Z a-z 0-9 - _"));
+    if text.is_empty() || text.len() > SECRET_CHARS_MAX || !is_url_safe {
+        return invalid(field, format!("1 to {SECRET_CHARS_MAX} of A-Z a-z 0-9 - _"));
     }
     Ok(())
 }
 
-fn length(field: &'static str, text: &str, min: usize, max: usize) -> Result {
-    let count = input::text::count(text);
+fn check_length(field: &'static str, text: &str, min: usize, max: usize) -> Result {
+    let count = input::text::grapheme_count(text);
     if count > max || text.trim().chars().count() < min {
         return invalid(field, format!("{min} to {max} characters, found {count}"));
     }
@@ -191,7 +194,7 @@ mod tests {
             "https://img.example/\"onerror=",
             "https://img.example/a\r\nSet-Cookie: x",
             "https://그림.example/a.jpg",
-            &format!("https://img.example/{}", "a".repeat(IMAGE_MAX)),
+            &format!("https://img.example/{}", "a".repeat(IMAGE_URL_CHARS_MAX)),
         ] {
             assert_eq!(check_image(url).map_err(|error| error.field), Err("product.image"), "{url}");
         }
@@ -199,7 +202,7 @@ mod tests {
 
     #[test]
     fn a_number_is_letters_and_digits_within_bounds() {
-        let check = |text: &str, digits_only| code(&CodeView { text: text.into(), digits_only });
+        let check = |text: &str, digits_only| voucher_code(&CodeView { text: text.into(), digits_only });
         assert_eq!(check("1234 5678 9012 3456", true).as_deref(), Ok("1234567890123456"));
         assert_eq!(check("ABCD 5678 EF", false).as_deref(), Ok("ABCD5678EF"));
         for (text, digits_only) in [
@@ -213,13 +216,13 @@ mod tests {
             assert!(check(text, digits_only).is_err(), "{text}");
         }
         // About one code in nine ends with one of these, so both the bar code and the QR code must support them.
-        for sign in CHECK_SIGNS {
+        for sign in CHECKSUM_SYMBOLS {
             let number = format!("7QK3 M9XA 20BC 5TR{}", char::from(*sign));
             let number = check(&number, false).unwrap_or_else(|error| panic!("{number}: {error}"));
-            assert!(symbols(&number, false).is_ok(), "{number}");
+            assert!(encode_barcodes(&number, false).is_ok(), "{number}");
         }
-        assert!(check(&"1".repeat(CODE_MAX), true).is_ok());
-        assert!(check(&"1".repeat(CODE_MAX + 1), true).is_err());
+        assert!(check(&"1".repeat(CODE_CHARS_MAX), true).is_ok());
+        assert!(check(&"1".repeat(CODE_CHARS_MAX + 1), true).is_err());
     }
 
     #[test]

@@ -18,16 +18,16 @@ pub(crate) struct FormattedTime {
 }
 
 /// The time zone that shops use.
-const KOREA: &str = "Asia/Seoul";
+const KOREA_ZONE: &str = "Asia/Seoul";
 
 /// Formats a deadline in the recipient's time zone, and then in Korean time if that is another zone. 00:00 is shown as
 /// 24:00 of the previous day, so that it is not mistaken for one more day.
-pub(crate) fn deadline(time: Timestamp, zone: &TimeZone, language: Language) -> Vec<FormattedTime> {
+pub(crate) fn format_deadline(time: Timestamp, zone: &TimeZone, language: Language) -> Vec<FormattedTime> {
     format_in_zones(time, zone, language, true)
 }
 
 /// Formats the time of a past event, in the same zones as [`format_deadline`].
-pub(crate) fn past_event(time: Timestamp, zone: &TimeZone, language: Language) -> Vec<FormattedTime> {
+pub(crate) fn format_past_event(time: Timestamp, zone: &TimeZone, language: Language) -> Vec<FormattedTime> {
     format_in_zones(time, zone, language, false)
 }
 
@@ -44,7 +44,7 @@ pub(crate) fn days_left(now: Timestamp, expires_at: Timestamp, zone: &TimeZone) 
 
 fn format_in_zones(time: Timestamp, zone: &TimeZone, language: Language, is_deadline: bool) -> Vec<FormattedTime> {
     // The time zone database is bundled, so this lookup does not fail.
-    let korea = TimeZone::get(KOREA).unwrap_or_else(|_| TimeZone::fixed(jiff::tz::offset(9)));
+    let korea = TimeZone::get(KOREA_ZONE).unwrap_or_else(|_| TimeZone::fixed(jiff::tz::offset(9)));
     // ROK is an alias of Asia/Seoul, so show only one of them.
     let mut zones = vec![zone.clone(), korea.clone()];
     if is_korea(zone) {
@@ -64,7 +64,7 @@ fn format_in_zone(time: Timestamp, zone: TimeZone, language: Language, is_deadli
 }
 
 fn is_korea(zone: &TimeZone) -> bool {
-    matches!(zone.iana_name(), Some(KOREA | "ROK"))
+    matches!(zone.iana_name(), Some(KOREA_ZONE | "ROK"))
 }
 
 fn day_and_time(zoned: &Zoned, language: Language) -> String {
@@ -196,7 +196,7 @@ mod tests {
     #[test]
     fn machine_readable_times_have_an_offset() {
         let zone = TimeZone::get("Europe/Berlin").unwrap();
-        let readings = deadline("2027-03-15T15:00:00Z".parse().unwrap(), &zone, Language::Korean);
+        let readings = format_deadline("2027-03-15T15:00:00Z".parse().unwrap(), &zone, Language::Korean);
         let read: Vec<_> = readings.iter().map(|reading| reading.datetime.as_str()).collect();
         assert_eq!(read, ["2027-03-15T16:00:00+01:00", "2027-03-16T00:00:00+09:00"]);
     }

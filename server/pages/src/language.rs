@@ -43,7 +43,7 @@ const RANGES_MAX: usize = 32;
 ///
 /// Among equal quality values, the first language wins. `*` matches the languages that are not named, and `q=0`
 /// excludes one (RFC 9110, section 12.5.4). A range with an invalid quality value is ignored.
-pub fn negotiate(query: Option<&str>, accept_language: Option<&str>) -> Language {
+pub fn negotiate_language(query: Option<&str>, accept_language: Option<&str>) -> Language {
     if let Some(language) = query.and_then(Language::from_tag) {
         return language;
     }
@@ -128,13 +128,13 @@ mod tests {
             (None, Some("english"), Korean),
             (None, Some("enm"), Korean),
         ] {
-            assert_eq!(negotiate(query, header), expected, "{query:?} {header:?}");
+            assert_eq!(negotiate_language(query, header), expected, "{query:?} {header:?}");
         }
     }
 
     #[test]
     fn a_long_header_is_read_to_a_bound() {
         let header = format!("{}en", "fr,".repeat(RANGES_MAX));
-        assert_eq!(negotiate(None, Some(&header)), Language::Korean);
+        assert_eq!(negotiate_language(None, Some(&header)), Language::Korean);
     }
 }

@@ -31,6 +31,7 @@
 //! - [`waiting_room`], `palette`: the waiting room, and its colours.
 //! - [`trial`]: the files of the trial page.
 
+mod barcodes;
 mod check;
 mod dates;
 mod language;
@@ -38,17 +39,19 @@ mod page;
 mod palette;
 pub mod paths;
 mod render;
-mod symbols;
 mod templates;
 mod texts;
 pub mod trial;
 mod view;
 pub mod waiting_room;
 
-pub use check::{CODE_MAX, CONTACT_MAX, Error, MESSAGE_MAX, NAME_MAX, NEW_NAME_MAX, check_image};
-pub use language::{Language, negotiate};
+pub use check::{
+    CODE_CHARS_MAX, CONTACT_CHARS_MAX, Error, MESSAGE_CHARS_MAX, NAME_CHARS_MAX, TRANSFER_NAME_CHARS_MAX, check_image,
+};
+pub use language::{Language, negotiate_language};
 pub use page::Page;
-pub use render::{confirm_transfer, failure, gift, see_other, transfer};
+pub use render::{redirect_to_gift, render_failure, render_gift, render_transfer_confirmation, render_transfer_form};
 pub use view::{
-    CodeView, ConfirmView, Failure, Field, FieldError, GiftState, GiftView, Notice, Problem, ProductView, TransferView,
+    CodeView, ConfirmView, Failure, FieldError, FieldProblem, GiftState, GiftView, Notice, ProductView, TransferField,
+    TransferView,
 };

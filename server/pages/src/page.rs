@@ -29,11 +29,11 @@ impl Page {
 
     /// Creates an HTML response. `image_origin` is the validated origin from which images may be loaded.
     pub(crate) fn new(status: u16, language: Language, image_origin: Option<&str>, body: String) -> Self {
-        Self::with_policy(status, language, security_policy(image_origin), body)
+        Self::with_security_policy(status, language, security_policy(image_origin), body)
     }
 
     /// Creates an HTML response with its own content security policy.
-    pub(crate) fn with_policy(status: u16, language: Language, policy: String, body: String) -> Self {
+    pub(crate) fn with_security_policy(status: u16, language: Language, policy: String, body: String) -> Self {
         let mut headers = privacy_headers();
         headers.extend([
             ("content-type", "text/html; charset=utf-8".to_owned()),
@@ -71,13 +71,13 @@ fn privacy_headers() -> Vec<(&'static str, String)> {
 }
 
 /// Returns the source expression with which a policy allows this inline style sheet or script.
-pub(crate) fn hash_source(text: &str) -> String {
+pub(crate) fn csp_hash_source(text: &str) -> String {
     format!("'sha256-{}'", STANDARD.encode(Sha256::digest(text)))
 }
 
 /// Returns a policy that allows only the inline style sheet, the product image and same-origin forms.
 fn security_policy(image_origin: Option<&str>) -> String {
-    static STYLE_HASH: LazyLock<String> = LazyLock::new(|| hash_source(STYLE));
+    static STYLE_HASH: LazyLock<String> = LazyLock::new(|| csp_hash_source(STYLE));
     // `data:` allows the empty icon, which keeps browsers from requesting /favicon.ico.
     let images = image_origin.map(|origin| format!(" {origin}")).unwrap_or_default();
     format!(

@@ -15,28 +15,28 @@ const CONTRAST_MIN: f64 = 4.5;
 pub(crate) fn css_variables(brand: Rgb) -> String {
     let colors = [
         ("brand", brand),
-        ("on-brand", text_on(brand)),
-        ("accent-light", accent(brand, LIGHT_BACKGROUND)),
-        ("accent-dark", accent(brand, DARK_BACKGROUND)),
+        ("on-brand", text_color_on(brand)),
+        ("accent-light", readable_accent(brand, LIGHT_BACKGROUND)),
+        ("accent-dark", readable_accent(brand, DARK_BACKGROUND)),
     ];
     let declarations = colors.map(|(name, [red, green, blue])| format!("--{name}:#{red:02x}{green:02x}{blue:02x}"));
     format!(":root{{{}}}", declarations.join(";"))
 }
 
 /// Returns black or white. One of them has a contrast of at least 4.58 on any background.
-fn text_on(background: Rgb) -> Rgb {
+fn text_color_on(background: Rgb) -> Rgb {
     if contrast(WHITE, background) >= contrast(BLACK, background) { WHITE } else { BLACK }
 }
 
 /// Darkens or lightens `brand` just enough to be readable on `background`.
-fn accent(brand: Rgb, background: Rgb) -> Rgb {
-    let extreme = text_on(background);
+fn readable_accent(brand: Rgb, background: Rgb) -> Rgb {
+    let black_or_white = text_color_on(background);
     let mix = |percent: u32| -> Rgb {
         std::array::from_fn(|channel| {
-            ((u32::from(brand[channel]) * (100 - percent) + u32::from(extreme[channel]) * percent) / 100) as u8
+            ((u32::from(brand[channel]) * (100 - percent) + u32::from(black_or_white[channel]) * percent) / 100) as u8
         })
     };
-    (0..100).map(mix).find(|color| contrast(*color, background) >= CONTRAST_MIN).unwrap_or(extreme)
+    (0..100).map(mix).find(|color| contrast(*color, background) >= CONTRAST_MIN).unwrap_or(black_or_white)
 }
 
 fn contrast(one: Rgb, other: Rgb) -> f64 {
@@ -67,15 +67,15 @@ mod tests {
     fn text_is_readable_with_any_colour() {
         for number in 0..16 * 16 * 16_u32 {
             let brand = [number >> 8, (number >> 4) & 15, number & 15].map(|digit| digit as u8 * 17);
-            assert!(contrast(text_on(brand), brand) >= CONTRAST_MIN, "{brand:?}");
+            assert!(contrast(text_color_on(brand), brand) >= CONTRAST_MIN, "{brand:?}");
             for background in [LIGHT_BACKGROUND, DARK_BACKGROUND] {
-                assert!(contrast(accent(brand, background), background) >= CONTRAST_MIN, "{brand:?}");
+                assert!(contrast(readable_accent(brand, background), background) >= CONTRAST_MIN, "{brand:?}");
             }
         }
     }
 
     #[test]
     fn a_readable_colour_is_not_changed() {
-        assert_eq!(accent([0x0b, 0x6b, 0x4f], LIGHT_BACKGROUND), [0x0b, 0x6b, 0x4f]);
+        assert_eq!(readable_accent([0x0b, 0x6b, 0x4f], LIGHT_BACKGROUND), [0x0b, 0x6b, 0x4f]);
     }
 }

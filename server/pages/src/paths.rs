@@ -25,21 +25,21 @@ pub const TRANSFER: &str = "/g/{token}/transfer";
 pub const CONFIRM: &str = "/g/{token}/transfer/confirm";
 
 /// Form field: the nonce the page was rendered with.
-pub const NONCE: &str = "nonce";
+pub const NONCE_FIELD: &str = "nonce";
 /// Form field: name of the new recipient.
-pub const NAME: &str = "name";
+pub const NAME_FIELD: &str = "name";
 /// Form field: phone number or e-mail address of the new recipient.
-pub const CONTACT: &str = "contact";
+pub const CONTACT_FIELD: &str = "contact";
 /// Form field: present only if the user goes back from the confirmation page to change the input.
-pub const EDIT: &str = "edit";
+pub const EDIT_FIELD: &str = "edit";
 /// Query parameter: language of the page, see [`crate::negotiate_language`].
-pub const LANG: &str = "lang";
+pub const LANG_PARAMETER: &str = "lang";
 
 /// The path prefix of all gift pages, on a node without a proxy.
 pub const BASE: &str = "/g/";
 
 /// Returns the address of [`BASE`] relative to the page at `path`. Links that begin with it work under any prefix.
-pub fn base_from(path: &str) -> String {
+pub fn relative_base_url(path: &str) -> String {
     match path.strip_prefix(BASE).map(|rest| rest.matches('/').count()) {
         Some(0) => "./".to_owned(),
         Some(depth) => "../".repeat(depth),
@@ -48,22 +48,22 @@ pub fn base_from(path: &str) -> String {
 }
 
 /// Returns the URL of a gift's page in a language.
-pub fn gift(base: &str, token: &str, language: Language) -> String {
+pub fn gift_url(base: &str, token: &str, language: Language) -> String {
     url_of(GIFT, base, token, language)
 }
 
-pub(crate) fn accept(base: &str, token: &str, language: Language) -> String {
+pub(crate) fn accept_url(base: &str, token: &str, language: Language) -> String {
     url_of(ACCEPT, base, token, language)
 }
 
-pub(crate) fn transfer(base: &str, token: &str, language: Language) -> String {
+pub(crate) fn transfer_url(base: &str, token: &str, language: Language) -> String {
     url_of(TRANSFER, base, token, language)
 }
 
-pub(crate) fn confirm(base: &str, token: &str, language: Language) -> String {
+pub(crate) fn confirm_url(base: &str, token: &str, language: Language) -> String {
     url_of(CONFIRM, base, token, language)
 }
 
 fn url_of(route: &str, base: &str, token: &str, language: Language) -> String {
-    format!("{}?{LANG}={language}", route.replace("/g/{token}", &format!("{base}{token}")))
+    format!("{}?{LANG_PARAMETER}={language}", route.replace("/g/{token}", &format!("{base}{token}")))
 }

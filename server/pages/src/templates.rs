@@ -3,9 +3,9 @@
 use askama::Template;
 
 use crate::Language;
+use crate::barcodes::Barcodes;
 use crate::dates::FormattedTime;
 use crate::page::STYLE;
-use crate::symbols::Symbols;
 use crate::texts::Texts;
 use crate::view::ProductView;
 
@@ -39,7 +39,7 @@ pub(crate) struct LanguageSwitch {
 
 impl LanguageSwitch {
     /// Creates the link from one language to the other. `href` returns the URL for a language.
-    pub fn to(current: Language, href: impl Fn(Language) -> String) -> Self {
+    pub fn to_other_language(current: Language, href: impl Fn(Language) -> String) -> Self {
         let language = match current {
             Language::Korean => Language::English,
             Language::English => Language::Korean,
@@ -97,7 +97,7 @@ pub(crate) struct AcceptedPage<'a> {
     pub product: &'a ProductView,
     pub price: Option<String>,
     pub message: &'a str,
-    pub symbols: Symbols,
+    pub symbols: Barcodes,
     pub code: &'a str,
     pub transfer_url: Option<String>,
     pub time_left: String,
@@ -114,12 +114,12 @@ pub(crate) struct TransferPage<'a> {
     pub action: String,
     pub back_url: String,
     pub nonce: &'a str,
-    pub errors: Vec<SummaryEntry>,
+    pub errors: Vec<ErrorSummaryEntry>,
     pub fields: [FormField<'a>; 2],
 }
 
 /// An entry of the error summary above the form, which links to its field.
-pub(crate) struct SummaryEntry {
+pub(crate) struct ErrorSummaryEntry {
     pub id: &'static str,
     pub text: String,
 }
@@ -151,7 +151,7 @@ pub(crate) struct ConfirmPage<'a> {
 
 #[derive(Template)]
 #[template(path = "plain.html")]
-pub(crate) struct PlainPage<'a> {
+pub(crate) struct StatusPage<'a> {
     pub frame: Frame<'a>,
     pub heading: &'static str,
     pub text: String,

@@ -9,7 +9,7 @@ pub struct GiftView {
     /// The secret in the recipient's URL: 1 to 128 of `A-Z a-z 0-9 - _`.
     pub token: String,
     /// The prefix of the page's links, from [`crate::paths::relative_base_url`].
-    pub base: String,
+    pub base_url: String,
     /// The name of the seller; may be empty.
     pub seller: String,
     pub language: Language,
@@ -50,7 +50,7 @@ pub struct ProductView {
 #[derive(Debug, Clone)]
 pub enum GiftState {
     /// The link exists, but sending has not been confirmed. The page shows no details.
-    NotYet,
+    NotSentYet,
     /// The gift can be accepted until `expires_at`.
     Arrived {
         expires_at: i64,
@@ -98,7 +98,7 @@ impl std::fmt::Debug for CodeView {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Notice {
     /// The form's nonce is out of date. The user should submit it again.
-    Stale,
+    StaleForm,
     /// The action certainly had no effect, and may succeed soon. After an unknown outcome, the server shows the gift's
     /// current state instead.
     Unavailable,
@@ -110,7 +110,7 @@ pub struct TransferView {
     /// As in [`GiftView`].
     pub token: String,
     /// As in [`GiftView`].
-    pub base: String,
+    pub base_url: String,
     /// The name of the seller; may be empty.
     pub seller: String,
     /// As in [`GiftView`].
@@ -135,7 +135,7 @@ pub struct ConfirmView {
     /// As in [`GiftView`].
     pub token: String,
     /// As in [`GiftView`].
-    pub base: String,
+    pub base_url: String,
     /// The name of the seller; may be empty.
     pub seller: String,
     /// As in [`GiftView`].
@@ -152,7 +152,7 @@ pub struct ConfirmView {
 
 /// A field of the form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Field {
+pub enum TransferField {
     /// [`crate::paths::NAME_FIELD`].
     Name,
     /// [`crate::paths::CONTACT_FIELD`].
@@ -162,13 +162,13 @@ pub enum Field {
 /// An error in a form field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FieldError {
-    pub field: Field,
-    pub problem: Problem,
+    pub field: TransferField,
+    pub problem: FieldProblem,
 }
 
 /// The kind of a [`FieldError`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Problem {
+pub enum FieldProblem {
     /// The field is empty.
     Missing,
     /// More than `max` characters.

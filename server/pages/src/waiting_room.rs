@@ -7,13 +7,13 @@
 
 use askama::Template;
 
-use crate::page::hash_source;
+use crate::page::csp_hash_source;
 use crate::{Language, Page, palette};
 
 /// The route of the page. It also accepts a trailing slash.
 pub const PATH: &str = "/wait/{namespace}/{sale}";
 /// Query parameter: the address to which an admitted user is sent.
-pub const RETURN: &str = "return";
+pub const RETURN_PARAMETER: &str = "return";
 
 const STYLE: &str = include_str!("../waiting_room/style.css");
 const SCRIPT: &str = concat!(include_str!("../waiting_room/texts.js"), include_str!("../waiting_room/page.js"));
@@ -23,12 +23,12 @@ const SCRIPT: &str = concat!(include_str!("../waiting_room/texts.js"), include_s
 pub struct WaitingRoom {
     seller: String,
     style: String,
-    policy: String,
+    security_policy: String,
 }
 
 /// The place to which the page sends an admitted user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Destination<'a> {
+pub enum ReturnDestination<'a> {
     /// An HTTP URL that the server has found in its allow-list.
     Url(&'a str),
     /// None is configured. The page asks the user to return to the seller's site.
@@ -52,22 +52,22 @@ impl WaitingRoom {
     /// Creates the room. `seller` may be empty, and `color` is red, green and blue.
     pub fn new(seller: &str, color: [u8; 3]) -> WaitingRoom {
         let style = format!("{}\n{STYLE}", palette::css_variables(color));
-        let policy = format!(
+        let security_policy = format!(
             "default-src 'none'; style-src {}; script-src {}; connect-src 'self'; img-src data:; form-action 'none'; \
              base-uri 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
-            hash_source(&style),
-            hash_source(SCRIPT)
+            csp_hash_source(&style),
+            csp_hash_source(SCRIPT)
         );
-        WaitingRoom { seller: seller.to_owned(), style, policy }
+        WaitingRoom { seller: seller.to_owned(), style, security_policy }
     }
 
     /// Renders the page.
-    pub fn page(&self, language: Language, destination: Destination<'_>) -> Page {
-        let is_rejected = destination == Destination::Rejected;
-        let return_url = if let Destination::Url(url) = destination { url } else { "" };
+    pub fn render(&self, language: Language, destination: ReturnDestination<'_>) -> Page {
+        let is_rejected = destination == ReturnDestination::Rejected;
+        let return_url = if let ReturnDestination::Url(url) = destination { url } else { "" };
         let html = Html { language, seller: &self.seller, style: &self.style, script: SCRIPT, return_url, is_rejected };
         let body = html.render().expect("the template prints only strings");
-        Page::with_policy(if is_rejected { 400 } else { 200 }, language, self.policy.clone(), body)
+        Page::with_security_policy(if is_rejected { 400 } else { 200 }, language, self.security_policy.clone(), body)
     }
 }
 
@@ -78,7 +78,7 @@ mod tests {
     #[test]
     fn the_seller_and_the_return_url_are_escaped() {
         let room = WaitingRoom::new("<i>Kim</i>", [0; 3]);
-        let page = room.page(Language::English, Destination::Url("https://shop.example/?a=\"><i>"));
+        let page = room.render(Language::English, ReturnDestination::Url("https://shop.example/?a=\"><i>"));
         assert!(page.body.contains("Kim") && page.body.contains("https://shop.example/?a="));
         assert!(!page.body.contains("<i>") && !page.body.contains("a=\">"));
     }

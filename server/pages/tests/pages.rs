@@ -3,12 +3,13 @@
 mod view;
 
 use pages::{
-    CodeView, ConfirmView, Failure, Field, FieldError, GiftState, Language, Notice, Page, Problem, TransferView,
+    CodeView, ConfirmView, Failure, FieldError, FieldProblem, GiftState, Language, Notice, Page, TransferField,
+    TransferView,
 };
 use view::{EXPIRES_AT, NONCE, NUMBER, TOKEN, arrived, product, with};
 
 fn render(state: GiftState) -> Page {
-    pages::gift(&with(state)).unwrap()
+    pages::render_gift(&with(state)).unwrap()
 }
 
 fn accepted() -> GiftState {
@@ -18,7 +19,7 @@ fn accepted() -> GiftState {
 
 fn states() -> Vec<(GiftState, u16)> {
     vec![
-        (GiftState::NotYet, 200),
+        (GiftState::NotSentYet, 200),
         (GiftState::Arrived { expires_at: EXPIRES_AT }, 200),
         (accepted(), 200),
         (GiftState::Used { at: EXPIRES_AT }, 410),
@@ -32,7 +33,7 @@ fn states() -> Vec<(GiftState, u16)> {
 fn transfer() -> TransferView {
     TransferView {
         token: TOKEN.into(),
-        base: pages::paths::BASE.into(),
+        base_url: pages::paths::BASE.into(),
         seller: "달빛 <상점>".into(),
         language: Language::Korean,
         product: product(),
@@ -47,7 +48,7 @@ fn transfer() -> TransferView {
 fn confirm() -> ConfirmView {
     ConfirmView {
         token: TOKEN.into(),
-        base: pages::paths::BASE.into(),
+        base_url: pages::paths::BASE.into(),
         seller: "달빛 <상점>".into(),
         language: Language::Korean,
         product: product(),
@@ -59,15 +60,15 @@ fn confirm() -> ConfirmView {
 
 fn all() -> Vec<Page> {
     let mut pages: Vec<Page> = states().into_iter().map(|(state, _)| render(state)).collect();
-    pages.push(pages::transfer(&transfer()).unwrap());
-    pages.push(pages::confirm_transfer(&confirm()).unwrap());
+    pages.push(pages::render_transfer_form(&transfer()).unwrap());
+    pages.push(pages::render_transfer_confirmation(&confirm()).unwrap());
     for failure in [
         Failure::NotFound,
         Failure::BadRequest,
         Failure::TooManyRequests { retry_after_s: 7 },
         Failure::Unavailable { retry_after_s: 7 },
     ] {
-        pages.push(pages::failure("달빛 <상점>", Language::Korean, failure));
+        pages.push(pages::render_failure("달빛 <상점>", Language::Korean, failure));
     }
     pages
 }
@@ -82,7 +83,7 @@ fn every_page_names_the_seller() {
     for page in all() {
         assert!(page.body.contains(r#"class="seller">달빛 "#) && !page.body.contains("<상점>"), "{}", page.body);
     }
-    let unnamed = pages::failure("", Language::Korean, Failure::NotFound);
+    let unnamed = pages::render_failure("", Language::Korean, Failure::NotFound);
     assert!(!unnamed.body.contains(r#"class="seller""#));
 }
 
@@ -105,7 +106,7 @@ fn an_ended_gift_is_gone_and_reveals_no_details() {
 fn a_sender_without_a_name_gets_a_placeholder() {
     for state in [GiftState::Arrived { expires_at: EXPIRES_AT }, accepted()] {
         let gift = pages::GiftView { sender_name: " ".into(), sender_given_name: None, ..with(state) };
-        let page = pages::gift(&gift).unwrap();
+        let page = pages::render_gift(&gift).unwrap();
         assert!(page.body.contains("누군가") && page.body.contains("함께 온 메시지"));
         // No honorific is attached to an empty name.
         assert!(!page.body.contains("님이") && !page.body.contains("님의"));
@@ -148,10 +149,10 @@ fn every_page_has_the_security_headers() {
 #[test]
 fn only_the_host_of_the_picture_is_allowed() {
     let policy = |page: Page| page.header("content-security-policy").unwrap().to_owned();
-    assert!(policy(pages::gift(&arrived()).unwrap()).contains("img-src data: https://images.example;"));
+    assert!(policy(pages::render_gift(&arrived()).unwrap()).contains("img-src data: https://images.example;"));
     let mut bare = arrived();
     bare.product.image = None;
-    assert!(policy(pages::gift(&bare).unwrap()).contains("img-src data:;"));
+    assert!(policy(pages::render_gift(&bare).unwrap()).contains("img-src data:;"));
     assert!(!policy(render(GiftState::Refunded)).contains("images.example"));
 }
 
@@ -167,16 +168,20 @@ fn user_input_is_escaped() {
     gift.message = hostile.into();
     for state in [GiftState::Arrived { expires_at: EXPIRES_AT }, accepted()] {
         gift.state = state;
-        let page = pages::gift(&gift).unwrap();
+        let page = pages::render_gift(&gift).unwrap();
         assert!(!page.body.contains("<script") && !page.body.contains(hostile));
         // Title, og:title, og:description; brand, name, message, and the sender twice.
         assert_eq!(page.body.matches(escaped).count(), 8, "{}", page.body);
     }
     let mut form = transfer();
     (form.name, form.contact) = (hostile.into(), hostile.into());
-    let page = pages::transfer(&form).unwrap();
+    let page = pages::render_transfer_form(&form).unwrap();
     assert_eq!((page.body.matches(escaped).count(), page.body.contains("<script")), (2, false));
-    let page = pages::confirm_transfer(&ConfirmView { name: hostile.into(), contact: hostile.into(), ..confirm() });
+    let page = pages::render_transfer_confirmation(&ConfirmView {
+        name: hostile.into(),
+        contact: hostile.into(),
+        ..confirm()
+    });
     assert_eq!(page.unwrap().body.matches(escaped).count(), 4);
 }
 
@@ -185,10 +190,10 @@ fn hangul_emoji_and_line_breaks_arrive_as_they_were_written() {
     let message = "생일 축하해! 🎂👩‍👩‍👧\n\n다음 줄 🇰🇷\u{202e}";
     let mut gift = arrived();
     gift.message = format!("  {message}\n");
-    let page = pages::gift(&gift).unwrap();
+    let page = pages::render_gift(&gift).unwrap();
     assert!(page.body.contains(&format!("<blockquote dir=\"auto\">{message}</blockquote>")), "{}", page.body);
     gift.message = " \n ".into();
-    assert!(!pages::gift(&gift).unwrap().body.contains("<blockquote"), "nothing said, nothing shown");
+    assert!(!pages::render_gift(&gift).unwrap().body.contains("<blockquote"), "nothing said, nothing shown");
 }
 
 #[test]
@@ -207,7 +212,7 @@ fn a_preview_shows_only_the_senders_given_name_and_the_product() {
     }
     let mut unnamed = arrived();
     unnamed.sender_given_name = None;
-    let page = pages::gift(&unnamed).unwrap();
+    let page = pages::render_gift(&unnamed).unwrap();
     assert!(head(&page).contains(r#"content="선물이 도착했어요""#) && !head(&page).contains("민지"));
 }
 
@@ -215,26 +220,26 @@ fn a_preview_shows_only_the_senders_given_name_and_the_product() {
 fn forms_post_to_their_route_with_the_nonce_and_in_the_language_of_the_page() {
     let mut gift = arrived();
     gift.language = Language::English;
-    let page = pages::gift(&gift).unwrap();
+    let page = pages::render_gift(&gift).unwrap();
     assert!(page.body.contains(&format!(r#"method="post" action="/g/{TOKEN}/accept?lang=en""#)));
     assert!(page.body.contains(&format!(r#"name="nonce" value="{NONCE}""#)));
     assert!(page.body.contains(&format!(r#"href="/g/{TOKEN}?lang=ko" lang="ko""#)), "the way to the other language");
-    let page = pages::transfer(&transfer()).unwrap();
+    let page = pages::render_transfer_form(&transfer()).unwrap();
     assert!(page.body.contains(&format!(r#"method="post" action="/g/{TOKEN}/transfer?lang=ko""#)));
-    let page = pages::confirm_transfer(&confirm()).unwrap();
+    let page = pages::render_transfer_confirmation(&confirm()).unwrap();
     assert!(page.body.contains(&format!(r#"method="post" action="/g/{TOKEN}/transfer/confirm?lang=ko""#)));
     assert!(page.body.contains(&format!(r#"formaction="/g/{TOKEN}/transfer?lang=ko" name="edit""#)));
     // A page that is shown again explains why.
-    for (notice, text) in [(Notice::Stale, "한 번 더 눌러"), (Notice::Unavailable, "잠시 뒤에")] {
-        let page = pages::gift(&pages::GiftView { notice: Some(notice), ..arrived() }).unwrap();
+    for (notice, text) in [(Notice::StaleForm, "한 번 더 눌러"), (Notice::Unavailable, "잠시 뒤에")] {
+        let page = pages::render_gift(&pages::GiftView { notice: Some(notice), ..arrived() }).unwrap();
         assert!(page.body.contains(text) && page.body.contains(r#"role="alert""#));
-        let page = pages::transfer(&TransferView { notice: Some(notice), ..transfer() }).unwrap();
+        let page = pages::render_transfer_form(&TransferView { notice: Some(notice), ..transfer() }).unwrap();
         assert!(page.body.contains(text));
     }
-    let page = pages::see_other("/g/", TOKEN, Language::English).unwrap();
+    let page = pages::redirect_to_gift("/g/", TOKEN, Language::English).unwrap();
     assert_eq!((page.status, page.header("location")), (303, Some(format!("/g/{TOKEN}?lang=en").as_str())));
     assert_eq!(page.header("cache-control"), Some("no-store"));
-    assert!(pages::see_other("/g/", "a\r\nb", Language::English).is_err());
+    assert!(pages::redirect_to_gift("/g/", "a\r\nb", Language::English).is_err());
 }
 
 #[test]
@@ -252,10 +257,10 @@ fn an_error_is_shown_beside_its_field_with_the_expected_value() {
     form.name = "이".repeat(101);
     form.contact = "열둘".into();
     form.errors = vec![
-        FieldError { field: Field::Name, problem: Problem::TooLong { max: 100 } },
-        FieldError { field: Field::Contact, problem: Problem::NotAContact },
+        FieldError { field: TransferField::Name, problem: FieldProblem::TooLong { max: 100 } },
+        FieldError { field: TransferField::Contact, problem: FieldProblem::NotAContact },
     ];
-    let page = pages::transfer(&form).unwrap();
+    let page = pages::render_transfer_form(&form).unwrap();
     assert_eq!(page.status, 422);
     assert!(page.body.contains("<title>다시 확인해 주세요"));
     for text in ["100자까지", "010-1234-5678 같은", r#"value="열둘""#, &form.name] {
@@ -265,11 +270,15 @@ fn an_error_is_shown_beside_its_field_with_the_expected_value() {
     assert!(!page.body.contains("hreflang"), "the other language would lose what was typed");
     // Every problem has a message in both languages.
     for language in Language::ALL {
-        for field in [Field::Name, Field::Contact] {
-            for problem in [Problem::Missing, Problem::TooLong { max: 9 }, Problem::NotAContact, Problem::CurrentHolder]
-            {
+        for field in [TransferField::Name, TransferField::Contact] {
+            for problem in [
+                FieldProblem::Missing,
+                FieldProblem::TooLong { max: 9 },
+                FieldProblem::NotAContact,
+                FieldProblem::CurrentHolder,
+            ] {
                 let view = TransferView { language, errors: vec![FieldError { field, problem }], ..transfer() };
-                assert_eq!(pages::transfer(&view).unwrap().body.matches(r#"class="error""#).count(), 1);
+                assert_eq!(pages::render_transfer_form(&view).unwrap().body.matches(r#"class="error""#).count(), 1);
             }
         }
     }
@@ -284,7 +293,7 @@ fn failures_have_their_status_and_retry_after() {
             (Failure::TooManyRequests { retry_after_s: 30 }, 429, Some("30")),
             (Failure::Unavailable { retry_after_s: 5 }, 503, Some("5")),
         ] {
-            let page = pages::failure("달빛 <상점>", language, failure);
+            let page = pages::render_failure("달빛 <상점>", language, failure);
             assert_eq!((page.status, page.header("retry-after")), (status, retry_after));
             assert!(retry_after.is_none_or(|seconds| page.body.contains(seconds)), "{failure:?}");
             assert_eq!(page.header("content-language"), Some(language.tag()));
@@ -297,7 +306,7 @@ fn the_deadline_is_in_the_recipients_zone_and_in_korean_time() {
     let mut gift = arrived();
     gift.language = Language::English;
     gift.zone = "Europe/Berlin".into();
-    let page = pages::gift(&gift).unwrap();
+    let page = pages::render_gift(&gift).unwrap();
     for text in [
         "Monday, 15 March 2027, 16:00",
         "Europe/Berlin, UTC+1",
@@ -309,7 +318,7 @@ fn the_deadline_is_in_the_recipients_zone_and_in_korean_time() {
         assert!(page.body.contains(text), "{text}");
     }
     gift.zone = "Asia/Seoul".into();
-    assert!(!pages::gift(&gift).unwrap().body.contains("UTC"), "one clock, said once");
+    assert!(!pages::render_gift(&gift).unwrap().body.contains("UTC"), "one clock, said once");
 }
 
 #[test]
@@ -317,7 +326,7 @@ fn a_view_that_cannot_be_shown_is_rejected_by_field() {
     type Change = fn(&mut pages::GiftView);
     let accepted_with = |text: &str, digits_only| {
         let code = CodeView { text: text.into(), digits_only };
-        pages::gift(&with(GiftState::Accepted { code, expires_at: EXPIRES_AT, can_transfer: false }))
+        pages::render_gift(&with(GiftState::Accepted { code, expires_at: EXPIRES_AT, can_transfer: false }))
     };
     let cases: [(&str, Change); 12] = [
         ("token", |gift| gift.token = "a/b".into()),
@@ -329,26 +338,26 @@ fn a_view_that_cannot_be_shown_is_rejected_by_field() {
         ("state.at", |gift| gift.state = GiftState::Used { at: -1 }),
         ("product.name", |gift| gift.product.name = " ".into()),
         ("product.image", |gift| gift.product.image = Some("http://images.example/a.jpg".into())),
-        ("sender_name", |gift| gift.sender_name = "가".repeat(pages::NAME_MAX + 1)),
-        ("sender_given_name", |gift| gift.sender_given_name = Some("가".repeat(pages::NAME_MAX + 1))),
-        ("message", |gift| gift.message = "가".repeat(pages::MESSAGE_MAX + 1)),
+        ("sender_name", |gift| gift.sender_name = "가".repeat(pages::NAME_CHARS_MAX + 1)),
+        ("sender_given_name", |gift| gift.sender_given_name = Some("가".repeat(pages::NAME_CHARS_MAX + 1))),
+        ("message", |gift| gift.message = "가".repeat(pages::MESSAGE_CHARS_MAX + 1)),
     ];
     for (field, change) in cases {
         let mut gift = arrived();
         change(&mut gift);
-        let error = pages::gift(&gift).unwrap_err();
+        let error = pages::render_gift(&gift).unwrap_err();
         assert_eq!(error.field, field);
         assert!(error.to_string().starts_with(&format!("{field}: expected ")), "{error}");
     }
     let mut full = arrived();
-    full.message = "가".repeat(pages::MESSAGE_MAX);
-    assert!(pages::gift(&full).is_ok());
+    full.message = "가".repeat(pages::MESSAGE_CHARS_MAX);
+    assert!(pages::render_gift(&full).is_ok());
     for (text, digits_only) in [("", true), ("12A4", true), ("<svg onload=x>", false)] {
         assert_eq!(accepted_with(text, digits_only).unwrap_err().field, "state.code.text");
     }
     // Every valid code can be drawn, up to the maximum length.
     for digits_only in [true, false] {
-        for length in 4..=pages::CODE_MAX {
+        for length in 4..=pages::CODE_CHARS_MAX {
             let number = if digits_only { "7" } else { "W" }.repeat(length);
             assert_eq!(accepted_with(&number, digits_only).unwrap().status, 200, "{number}");
         }
@@ -370,6 +379,6 @@ fn links_are_relative_to_the_address_of_the_page() {
         ("/g/t/transfer/confirm", "../../"),
         ("//g/t", "/g/"),
     ] {
-        assert_eq!(pages::paths::base_from(path), base, "{path}");
+        assert_eq!(pages::paths::relative_base_url(path), base, "{path}");
     }
 }

@@ -26,7 +26,7 @@ pub fn client_address(connection: IpAddr, headers: &HeaderMap, trusted_proxies: 
             break;
         }
         // A reliable proxy does not write an invalid address. Use the address of the hop that sent it.
-        let Some(address) = parse(hop.trim()) else { break };
+        let Some(address) = parse_ip(hop.trim()) else { break };
         client = address;
     }
     client.to_canonical()
@@ -38,7 +38,7 @@ pub fn is_forwarded_by_untrusted_peer(connection: IpAddr, headers: &HeaderMap, t
 }
 
 /// Parses an address, with or without brackets and a port.
-fn parse(text: &str) -> Option<IpAddr> {
+fn parse_ip(text: &str) -> Option<IpAddr> {
     let bare = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
     bare.parse().ok().or_else(|| text.parse::<SocketAddr>().ok().map(|socket| socket.ip()))
 }

@@ -6,13 +6,13 @@ use node::error::Error;
 
 /// Generates a code that ends in a letter or digit, because people mistake a final `*` for a footnote mark.
 pub fn generate(form: CodeForm, hash_slot: u16) -> String {
-    generate_with(form, hash_slot, rand::random)
+    generate_with_rng(form, hash_slot, rand::random)
 }
 
 /// Works like [`generate`], with the given random number generator.
-pub fn generate_with(form: CodeForm, hash_slot: u16, mut random: impl FnMut() -> u64) -> String {
+pub fn generate_with_rng(form: CodeForm, hash_slot: u16, mut random: impl FnMut() -> u64) -> String {
     loop {
-        let code = gifticon::code(form, hash_slot, RandomBits(random()));
+        let code = gifticon::build_code(form, hash_slot, RandomBits(random()));
         if code.ends_with(|last: char| last.is_ascii_alphanumeric()) {
             return code;
         }
@@ -20,7 +20,7 @@ pub fn generate_with(form: CodeForm, hash_slot: u16, mut random: impl FnMut() ->
 }
 
 /// Parses the field `code` of a request.
-pub fn parse_field(text: &str) -> Result<Code, Error> {
+pub fn parse_code_field(text: &str) -> Result<Code, Error> {
     parse(text).map_err(|error| Error::invalid("code", error.to_string()))
 }
 
@@ -36,6 +36,6 @@ mod tests {
     #[test]
     fn new_codes_have_no_signs_and_old_ones_are_still_read() {
         assert!((0..1_000).all(|hash_slot| generate(CodeForm::Base32, hash_slot).chars().all(char::is_alphanumeric)));
-        assert_eq!(parse_field("423J R1YX 0TDW 4ES＊").expect("a code").text, "423JR1YX0TDW4ES*");
+        assert_eq!(parse_code_field("423J R1YX 0TDW 4ES＊").expect("a code").text, "423JR1YX0TDW4ES*");
     }
 }

@@ -22,10 +22,10 @@ use http::HeaderValue;
 use http::header::AUTHORIZATION;
 use node::Node;
 use node::call::Call;
-use node::cluster::forward::{CALLS_MAX, ForwardedCall, ForwardedReply};
+use node::cluster::forward::{CALLS_IN_FLIGHT_MAX, ForwardedCall, ForwardedReply};
 use node::error::Error;
 use node::ports::{BodyMeter, FORWARD_PATH};
-use node::security::api_keys::{CallerIdentity, intern};
+use node::security::api_keys::{CallerIdentity, intern_key_id};
 use prost::Message;
 use tokio::task::{AbortHandle, JoinError, JoinSet};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
@@ -40,7 +40,7 @@ use crate::grpc;
 
 /// If this many calls are still running, the stream yields before a reply, so that the replies which become ready
 /// meanwhile can be sent together.
-const BUSY_CALLS: usize = 4;
+const COALESCE_REPLIES_FROM_CALLS: usize = 4;
 
 /// The declared calls, by path.
 type HandlersByPath = HashMap<&'static [u8], Arc<CallHandler>>;
@@ -51,18 +51,19 @@ pub(crate) struct ConnectionDrain {
     /// Cancelled when the connection begins to close.
     pub begun: CancellationToken,
     /// The calls for which the connection waits.
-    pub calls: TaskTracker,
+    pub running_calls: TaskTracker,
 }
 
 /// Returns the route of the stream.
 pub fn router(gateway: &Arc<Gateway>) -> Router {
-    let handlers: Arc<HandlersByPath> =
-        Arc::new(gateway.calls.iter().map(|handler| (handler.call.path.as_bytes(), handler.clone())).collect());
+    let handlers: Arc<HandlersByPath> = Arc::new(
+        gateway.handlers.iter().map(|handler| (handler.declaration.path.as_bytes(), handler.clone())).collect(),
+    );
     let gateway: Arc<Gateway> = gateway.clone();
-    grpc::stream_router(FORWARD_PATH, move |request: Request<MessageStream<ForwardedCall>>| {
+    grpc::bidi_stream_router(FORWARD_PATH, move |request: Request<MessageStream<ForwardedCall>>| {
         ready(
             ForwardedStream::open(gateway.clone(), handlers.clone(), request)
-                .map(ForwardedStream::replies)
+                .map(ForwardedStream::into_replies)
                 .map_err(Status::from),
         )
     })
@@ -73,7 +74,7 @@ struct ForwardedStream {
     gateway: Arc<Gateway>,
     handlers: Arc<HandlersByPath>,
     /// The header with the sender's node secret. `None` if the sender needs no key.
-    secret: Option<HeaderValue>,
+    node_authorization: Option<HeaderValue>,
     address: Option<IpAddr>,
     meter: BodyMeter,
     drain_begun: Pin<Box<WaitForCancellationFutureOwned>>,
@@ -81,10 +82,10 @@ struct ForwardedStream {
     /// `None` after the last item.
     items: Option<MessageStream<ForwardedCall>>,
     /// The id of the newest call that was started.
-    last_id: u64,
+    last_started_id: u64,
     is_closing: bool,
     running: JoinSet<ForwardedReply>,
-    tasks: HashMap<u64, AbortHandle>,
+    abort_handles: HashMap<u64, AbortHandle>,
     /// Large responses are sent in parts, so that they do not delay small ones. Their remainders take turns here.
     unsent_remainders: VecDeque<ForwardedReply>,
 }
@@ -97,7 +98,7 @@ impl ForwardedStream {
     ) -> Result<ForwardedStream, Error> {
         let (metadata, mut extensions, items) = request.into_parts();
         let mut headers: http::HeaderMap = metadata.into_headers();
-        let secret: Option<HeaderValue> = match Caller::of(&extensions) {
+        let node_authorization: Option<HeaderValue> = match Caller::from_extensions(&extensions) {
             Caller::Node(_) => headers.remove(AUTHORIZATION),
             Caller::Anonymous => None,
             // The calls on the stream are not authorized or audited again, so not even an operator may send them.
@@ -111,20 +112,20 @@ impl ForwardedStream {
             address: client_address_of(&gateway.node, &extensions, &headers),
             gateway,
             handlers,
-            secret,
+            node_authorization,
             meter,
             drain_begun: Box::pin(drain.begun.cancelled_owned()),
-            connection_calls: drain.calls,
+            connection_calls: drain.running_calls,
             items: Some(items),
-            last_id: 0,
+            last_started_id: 0,
             is_closing: false,
             running: JoinSet::new(),
-            tasks: HashMap::new(),
+            abort_handles: HashMap::new(),
             unsent_remainders: VecDeque::new(),
         })
     }
 
-    fn replies(self) -> MessageStream<Bytes> {
+    fn into_replies(self) -> MessageStream<Bytes> {
         Box::pin(stream::unfold(Box::new(self), |mut forwarded: Box<ForwardedStream>| async move {
             let reply: ForwardedReply = forwarded.next_reply().await?;
             Some((Ok::<Bytes, Status>(reply.encode_to_vec().into()), forwarded))
@@ -135,16 +136,16 @@ impl ForwardedStream {
     async fn next_reply(&mut self) -> Option<ForwardedReply> {
         while !(self.is_closing && self.running.is_empty() && self.unsent_remainders.is_empty()) {
             let reply: Option<ForwardedReply> = match self.running.try_join_next() {
-                Some(result) => self.finish(result),
+                Some(result) => self.finish_call(result),
                 None => tokio::select! {
                     biased;
-                    () = self.drain_begun.as_mut(), if !self.is_closing => self.close(),
-                    item = next_item(&mut self.items) => self.receive(item),
+                    () = self.drain_begun.as_mut(), if !self.is_closing => self.begin_closing(),
+                    item = next_item(&mut self.items) => self.handle_item(item),
                     Some(result) = self.running.join_next() => {
-                        if self.running.len() >= BUSY_CALLS {
+                        if self.running.len() >= COALESCE_REPLIES_FROM_CALLS {
                             tokio::task::yield_now().await;
                         }
-                        self.finish(result)
+                        self.finish_call(result)
                     }
                     () = ready(()), if !self.unsent_remainders.is_empty() => {
                         self.unsent_remainders.pop_front().map(|rest| self.next_part(rest))
@@ -158,65 +159,67 @@ impl ForwardedStream {
         None
     }
 
-    fn receive(&mut self, item: Option<ForwardedCall>) -> Option<ForwardedReply> {
+    fn handle_item(&mut self, item: Option<ForwardedCall>) -> Option<ForwardedReply> {
         let Some(item) = item else {
             self.items = None;
-            return self.close();
+            return self.begin_closing();
         };
         if item.is_cancelled {
-            match self.tasks.remove(&item.id) {
+            match self.abort_handles.remove(&item.id) {
                 Some(task) => task.abort(),
                 None => self.unsent_remainders.retain(|rest| rest.id != item.id),
             }
-        } else if !self.is_closing && self.start(item).is_none() {
-            return self.close();
+        } else if !self.is_closing && self.try_start_call(item).is_none() {
+            return self.begin_closing();
         }
         None
     }
 
     /// Starts a call, or returns `None` if this stream cannot take it.
-    fn start(&mut self, item: ForwardedCall) -> Option<()> {
+    fn try_start_call(&mut self, item: ForwardedCall) -> Option<()> {
         let node: &Node = &self.gateway.node;
-        if !node.is_member() || self.running.len() + self.unsent_remainders.len() >= CALLS_MAX {
+        if !node.is_member() || self.running.len() + self.unsent_remainders.len() >= CALLS_IN_FLIGHT_MAX {
             return None;
         }
         let handler: Arc<CallHandler> = self.handlers.get(&item.path[..])?.clone();
         // A request whose lists are too long is charged 0 bytes for decoding, because the gateway rejects it before
         // that.
-        let meter: BodyMeter =
-            self.meter.detach(node::ports::check_list_limits(handler.call.request, &item.request).unwrap_or(0)).ok()?;
+        let meter: BodyMeter = self
+            .meter
+            .detach_message(node::ports::check_list_limits(handler.declaration.request, &item.request).unwrap_or(0))
+            .ok()?;
         let caller: Caller = self.caller_of(&item)?;
         let call: Call = Call::from_forwarded(&item, node.config().call_timeout);
         let guards = (meter, self.connection_calls.token());
         let (gateway, address, ForwardedCall { id, request, .. }) = (self.gateway.clone(), self.address, item);
         let task: AbortHandle = self.running.spawn(async move {
             let _guards = guards;
-            ForwardedReply::new(id, grpc::answer(&gateway, &handler, caller, address, request, call).await)
+            ForwardedReply::new(id, grpc::answer_encoded(&gateway, &handler, caller, address, request, call).await)
         });
-        self.tasks.insert(id, task);
-        self.last_id = id;
+        self.abort_handles.insert(id, task);
+        self.last_started_id = id;
         Some(())
     }
 
     /// Returns the caller of an item, or `None` if the stream's secret has been removed from the keys file.
     fn caller_of(&self, item: &ForwardedCall) -> Option<Caller> {
         let keys = self.gateway.node.api_keys();
-        let Some(secret) = &self.secret else {
+        let Some(secret) = &self.node_authorization else {
             if keys.has_file() {
                 node::metrics::increment(node::metrics::CALLS_WITHOUT_KEY);
             }
             return Some(Caller::Anonymous);
         };
         matches!(keys.identify_caller(Some(secret.as_bytes())), Ok(CallerIdentity::Node))
-            .then(|| Caller::Node(intern(&item.key_id)))
+            .then(|| Caller::Node(intern_key_id(&item.api_key_id)))
     }
 
     /// Returns the first reply of a call that has ended, unless the call was cancelled.
-    fn finish(&mut self, result: Result<ForwardedReply, JoinError>) -> Option<ForwardedReply> {
+    fn finish_call(&mut self, result: Result<ForwardedReply, JoinError>) -> Option<ForwardedReply> {
         let reply: ForwardedReply = match result {
             Ok(reply) => reply,
             Err(error) if error.is_panic() => {
-                let (id, _) = self.tasks.iter().find(|(_, task)| task.id() == error.id())?;
+                let (id, _) = self.abort_handles.iter().find(|(_, task)| task.id() == error.id())?;
                 ForwardedReply::new(
                     *id,
                     Err(Error::OutcomeUnknown { reason: "the leader's handler failed".into() }.into()),
@@ -224,7 +227,7 @@ impl ForwardedStream {
             }
             Err(_) => return None,
         };
-        self.tasks.remove(&reply.id)?;
+        self.abort_handles.remove(&reply.id)?;
         Some(self.next_part(reply))
     }
 
@@ -236,9 +239,13 @@ impl ForwardedStream {
     }
 
     /// Stops starting calls. Returns the notice for the sender, unless it has been sent.
-    fn close(&mut self) -> Option<ForwardedReply> {
+    fn begin_closing(&mut self) -> Option<ForwardedReply> {
         let was_closing: bool = std::mem::replace(&mut self.is_closing, true);
-        (!was_closing).then(|| ForwardedReply { id: self.last_id, is_closing: true, ..ForwardedReply::default() })
+        (!was_closing).then(|| ForwardedReply {
+            id: self.last_started_id,
+            is_closing: true,
+            ..ForwardedReply::default()
+        })
     }
 }
 

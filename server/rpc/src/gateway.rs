@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use domain::triggers::{GIFT_FIND, GIFT_SEND};
+use domain::triggers::{GIFT_SEND_CHECK_TOPIC, GIFT_SEND_TOPIC};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use node::Node;
@@ -20,33 +20,44 @@ use proto::sale::v1::PutSaleRequest;
 
 use crate::audit::{self, AuditLog};
 use crate::auth::caller::Caller;
-use crate::auth::customers::Customers;
+use crate::auth::commerce_lookups::CommerceLookups;
 use crate::auth::user_rates::UserRateLimits;
-use crate::auth::{readers, restarts, sale_topics, staff};
+use crate::auth::{marketer_restarts, reader_role, sale_topics, staff};
 use crate::calls::{CallHandler, Handler};
 
 /// The topics whose executors need a gift's link, the recipient's secret URL.
-const GIFT_LINK_TOPICS: &[&str] = &[GIFT_SEND, GIFT_FIND, "notify.kakao", "notify.sms", "notify.email", "notify.push"];
+const GIFT_LINK_TOPICS: &[&str] =
+    &[GIFT_SEND_TOPIC, GIFT_SEND_CHECK_TOPIC, "notify.kakao", "notify.sms", "notify.email", "notify.push"];
 
 /// The checkpoint between the transports and the handlers. All calls on the client port share one.
 pub struct Gateway {
     pub node: Node,
-    pub calls: Vec<Arc<CallHandler>>,
-    pub customers: Arc<dyn Customers>,
-    pub(crate) rates: UserRateLimits,
+    pub handlers: Vec<Arc<CallHandler>>,
+    pub commerce: Arc<dyn CommerceLookups>,
+    pub(crate) user_rate_limits: UserRateLimits,
     pub(crate) audit: AuditLog,
 }
 
 impl Gateway {
     /// Returns a gateway for `calls` and the calls of the audit log. Panics if a declared call is missing, because no
     /// [`handler!`](crate::handler) names its service.
-    pub fn new(node: Node, customers: Arc<dyn Customers>, mut calls: Vec<Arc<CallHandler>>) -> Arc<Gateway> {
-        let audit = AuditLog::new(node.clone(), customers.clone());
+    pub fn new(node: Node, commerce: Arc<dyn CommerceLookups>, mut calls: Vec<Arc<CallHandler>>) -> Arc<Gateway> {
+        let audit = AuditLog::new(node.clone(), commerce.clone());
         calls.extend(audit.calls());
         for declared in proto::calls::CALLS {
-            assert!(calls.iter().any(|handler| handler.call.path == declared.path), "{} has no handler", declared.path);
+            assert!(
+                calls.iter().any(|handler| handler.declaration.path == declared.path),
+                "{} has no handler",
+                declared.path
+            );
         }
-        Arc::new(Gateway { rates: UserRateLimits::new(node.config()), node, calls, customers, audit })
+        Arc::new(Gateway {
+            user_rate_limits: UserRateLimits::new(node.config()),
+            node,
+            handlers: calls,
+            commerce,
+            audit,
+        })
     }
 
     /// Answers a request, if the caller may make it.
@@ -58,23 +69,23 @@ impl Gateway {
         mut message: Bytes,
         call: Call,
     ) -> Result<Bytes, Error> {
-        node::ports::check_list_limits(handler.call.request, &message)?;
+        node::ports::check_list_limits(handler.declaration.request, &message)?;
         check_scope(caller, handler, &message)?;
         check_content(caller, handler, &message)?;
         if caller.is_customer() {
-            message = self.customers.confine(caller, handler.call.name, message).await?;
+            message = self.commerce.restrict_to_own_records(caller, handler.declaration.name, message).await?;
         }
-        if handler.call.name == PutSaleRequest::METHOD {
-            message = Box::pin(crate::old_clients::keep_unknown_sale_settings(&self.calls, message, call)).await?;
+        if handler.declaration.name == PutSaleRequest::METHOD {
+            message = Box::pin(crate::old_clients::keep_unknown_sale_settings(&self.handlers, message, call)).await?;
         }
-        let purchase = self.rates.count_purchase(caller, handler.call.name)?;
-        let answer = if audit::is_audited(handler.call, caller, call) {
+        let purchase = self.user_rate_limits.count_purchase(caller, handler.declaration.name)?;
+        let answer = if audit::is_audited(handler.declaration, caller, call) {
             Box::pin(self.run_audited(handler, caller, address, message, call)).await
         } else {
             self.run_handler(handler, caller, message, call).await
         };
         if let Some(purchase) = purchase {
-            purchase.refund_if_free(&answer);
+            purchase.uncount_if_no_effect(&answer);
         }
         restrict_response(caller, handler, answer?)
     }
@@ -88,14 +99,17 @@ impl Gateway {
         message: Bytes,
         call: Call,
     ) -> Result<Bytes, Error> {
-        let details = self.audit.describe_request(handler, message.clone(), &self.calls, call).await;
-        let entry =
-            self.audit.with_caller(caller, address, AuditEntry { method: handler.call.name.to_owned(), ..details });
+        let details = self.audit.describe_request(handler, message.clone(), &self.handlers, call).await;
+        let entry = self.audit.with_caller(
+            caller,
+            address,
+            AuditEntry { method: handler.declaration.name.to_owned(), ..details },
+        );
         let answer = self.run_handler(handler, caller, message, call);
         match caller.role() {
             // `ReturnVoucher` is the only audited call of this role.
-            Some(Role::Shop) => self.audit.run_shop_return(entry, call, answer).await,
-            _ => self.audit.run_with_entry(entry, call, answer).await,
+            Some(Role::Shop) => self.audit.run_audited_shop_return(entry, call, answer).await,
+            _ => self.audit.run_audited(entry, call, answer).await,
         }
     }
 
@@ -107,11 +121,13 @@ impl Gateway {
         message: Bytes,
         call: Call,
     ) -> BoxFuture<'a, Result<Bytes, Error>> {
-        let call = call.with_key_id(caller.key_id());
+        let call = call.with_api_key_id(caller.key_id());
         let is_marketer = caller.role() == Some(Role::Marketer);
-        match is_marketer.then(|| staff::topic_rule(handler.call)) {
-            Some(TopicRule::Sale) => sale_topics::put_sale(&self.calls, caller, message, call).boxed(),
-            Some(TopicRule::Schedule) => restarts::schedule(&self.calls, caller, message, call).boxed(),
+        match is_marketer.then(|| staff::topic_rule(handler.declaration)) {
+            Some(TopicRule::Sale) => sale_topics::put_sale_as_marketer(&self.handlers, caller, message, call).boxed(),
+            Some(TopicRule::Schedule) => {
+                marketer_restarts::schedule_as_marketer(&self.handlers, caller, message, call).boxed()
+            }
             _ => handler.answer(message, call),
         }
     }
@@ -119,12 +135,12 @@ impl Gateway {
     /// Returns the handler of a call that one of this node's web pages, such as the console, makes for `caller`, if the
     /// caller may make it.
     pub fn authorize(&self, path: &str, caller: &Caller, message: &Bytes) -> Result<&CallHandler, Error> {
-        let handler = self.calls.iter().find(|handler| handler.call.path == path);
+        let handler = self.handlers.iter().find(|handler| handler.declaration.path == path);
         let handler = handler.ok_or_else(|| Error::NoSuchCall { what: format!("method {path}") })?;
         if let Some(role) = caller.role().filter(|role| !role.may_call(path)) {
             return Err(Error::Denied { role: role.name(), method: path.trim_start_matches('/').into() });
         }
-        node::ports::check_list_limits(handler.call.request, message)?;
+        node::ports::check_list_limits(handler.declaration.request, message)?;
         check_scope(caller, handler, message)?;
         check_content(caller, handler, message)?;
         Ok(handler)
@@ -145,7 +161,7 @@ impl Gateway {
 
     /// Runs an action that is not one call, such as an import, under one audit entry. The entry's method, subject and
     /// reason are those of `details`.
-    pub async fn audit_action<T>(
+    pub async fn run_audited_action<T>(
         &self,
         caller: &Caller,
         address: Option<IpAddr>,
@@ -153,17 +169,17 @@ impl Gateway {
         action: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
         let entry = self.audit.with_caller(caller, address, details);
-        self.audit.run_with_entry(entry, Call::with_timeout(self.node.config().call_timeout), action).await
+        self.audit.run_audited(entry, Call::with_timeout(self.node.config().call_timeout), action).await
     }
 
     /// Returns a future that resolves when the caller loses its rights, or `None` if it cannot lose them.
-    pub fn revocation(&self, caller: &Caller) -> Option<BoxFuture<'static, Error>> {
+    pub fn watch_revocation(&self, caller: &Caller) -> Option<BoxFuture<'static, Error>> {
         match caller {
-            Caller::Key(key) => {
+            Caller::ApiKey(key) => {
                 let why = "the key was removed or has fewer rights now";
                 Some(key.revoked.clone().cancelled_owned().map(move |()| Error::Unauthenticated { why }).boxed())
             }
-            Caller::User(token) => Some(self.customers.session_end(token.clone())),
+            Caller::User(token) => Some(self.commerce.wait_for_session_end(token.clone())),
             Caller::Public(_) | Caller::Anonymous | Caller::Node(_) => None,
         }
     }
@@ -172,8 +188,8 @@ impl Gateway {
 /// Rejects a request whose content the caller's role does not allow.
 fn check_content(caller: &Caller, handler: &CallHandler, message: &Bytes) -> Result<(), Error> {
     match caller.role() {
-        Some(Role::Reader) => readers::check_request(handler.call.name, message),
-        _ if caller.is_staff() => staff::check_request(caller, handler.call, message),
+        Some(Role::Reader) => reader_role::check_request(handler.declaration.name, message),
+        _ if caller.is_staff() => staff::check_request(caller, handler.declaration, message),
         _ => Ok(()),
     }
 }
@@ -181,29 +197,29 @@ fn check_content(caller: &Caller, handler: &CallHandler, message: &Bytes) -> Res
 /// Removes what the caller's role may not see from a response.
 fn restrict_response(caller: &Caller, handler: &CallHandler, response: Bytes) -> Result<Bytes, Error> {
     match caller.role() {
-        Some(Role::Reader) => readers::restrict_response(handler.call.name, response),
-        _ if caller.is_staff() => staff::restrict_response(caller, handler.call, response),
+        Some(Role::Reader) => reader_role::restrict_response(handler.declaration.name, response),
+        _ if caller.is_staff() => staff::restrict_response(caller, handler.declaration, response),
         _ => Ok(response),
     }
 }
 
 /// Rejects a declared call outside the caller's namespaces and topics.
 fn check_scope(caller: &Caller, handler: &CallHandler, message: &Bytes) -> Result<(), Error> {
-    if caller.scope().is_none() && !caller.is_customer() {
+    if caller.key_scope().is_none() && !caller.is_customer() {
         return Ok(());
     }
-    match handler.call.name {
+    match handler.declaration.name {
         GetLinkRequest::METHOD => caller.check_any_topic(GIFT_LINK_TOPICS)?,
-        BeginSendRequest::METHOD | ReportMailRequest::METHOD => caller.check_any_topic(&[GIFT_SEND])?,
+        BeginSendRequest::METHOD | ReportMailRequest::METHOD => caller.check_any_topic(&[GIFT_SEND_TOPIC])?,
         BatchBeginSendRequest::METHOD => {
-            caller.check_any_topic(&[GIFT_SEND])?;
+            caller.check_any_topic(&[GIFT_SEND_TOPIC])?;
             // The handler rejects a message that cannot be decoded.
             let batch = BatchBeginSendRequest::decode(message.clone()).unwrap_or_default();
             return batch.items.iter().try_for_each(|item| caller.check_namespace(&item.namespace));
         }
         _ => {}
     }
-    match handler.namespace(message)? {
+    match handler.namespace_of_request(message)? {
         Some(namespace) => caller.check_namespace(&namespace),
         None => caller.check_all_namespaces(),
     }

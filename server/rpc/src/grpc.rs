@@ -20,7 +20,7 @@ use hyper::body::Frame;
 use node::call::Call;
 use node::cluster::forward::BytesCodec;
 use node::error::Error;
-use node::ports::PREFIX_BYTES;
+use node::ports::GRPC_PREFIX_BYTES;
 use prost::Message;
 use tonic::codec::CompressionEncoding;
 use tonic::metadata::{MetadataMap, MetadataValue};
@@ -37,8 +37,8 @@ const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 
 /// Returns a router with a route for each declared call.
 pub fn router(gateway: &Arc<Gateway>) -> Router {
-    gateway.calls.iter().fold(Router::new(), |router, handler| {
-        let path = handler.call.path;
+    gateway.handlers.iter().fold(Router::new(), |router, handler| {
+        let path = handler.declaration.path;
         let gateway = gateway.clone();
         let handler = handler.clone();
         let method = move |request: HttpRequest| {
@@ -56,7 +56,7 @@ pub fn router(gateway: &Arc<Gateway>) -> Router {
 
 /// Returns a router for a method that streams in both directions, and whose handler encodes its own responses. The
 /// route takes precedence over that of the generated service.
-pub fn stream_router<In, F>(
+pub fn bidi_stream_router<In, F>(
     path: &'static str,
     handle: impl Fn(Request<MessageStream<In>>) -> F + Clone + Send + Sync + 'static,
 ) -> Router
@@ -96,7 +96,7 @@ where
 {
     let method = service_fn(move |request: Request<Bytes>| {
         let opening = In::decode(request.get_ref().clone())
-            .map(|message| handle(Caller::of(request.extensions()), message))
+            .map(|message| handle(Caller::from_extensions(request.extensions()), message))
             .map_err(|error| Error::invalid("request", format!("expected a request of {path}: {error}")));
         async move {
             let encoded = opening?.await?.map(|message| Ok(Bytes::from(message?.encode_to_vec())));
@@ -107,7 +107,7 @@ where
     let serve = move |request: HttpRequest| {
         let method = method.clone();
         async move {
-            let mut grpc = with_gzip!(tonic::server::Grpc::new(BytesCodec), gzip::SMALL_BYTES_MAX);
+            let mut grpc = with_gzip!(tonic::server::Grpc::new(BytesCodec), gzip::CUSTOMER_REQUEST_BYTES_MAX);
             Ok::<_, Infallible>(grpc.server_streaming(method, request).await)
         }
         .boxed()
@@ -122,7 +122,8 @@ fn decode_messages<M: Message + Default + 'static>(body: Body) -> MessageStream<
     Box::pin(stream::try_unfold(body.into_data_stream(), |mut frames| async move {
         let Some(frame) = frames.next().await else { return Ok(None) };
         let frame = frame.map_err(|error| Status::from_error(error.into_inner()))?;
-        let message = M::decode(frame.slice(PREFIX_BYTES..)).map_err(|error| Status::internal(error.to_string()))?;
+        let message =
+            M::decode(frame.slice(GRPC_PREFIX_BYTES..)).map_err(|error| Status::internal(error.to_string()))?;
         Ok(Some((message, frames)))
     }))
 }
@@ -131,7 +132,7 @@ fn decode_messages<M: Message + Default + 'static>(body: Body) -> MessageStream<
 /// request once more.
 async fn serve_unary(gateway: &Gateway, handler: &CallHandler, request: HttpRequest) -> Result<HttpResponse, Status> {
     let (Parts { headers, extensions, .. }, body) = request.into_parts();
-    let caller = Caller::of(&extensions);
+    let caller = Caller::from_extensions(&extensions);
     let config = gateway.node.config();
     let bytes_max: usize = match headers.get("grpc-encoding").map(HeaderValue::as_bytes) {
         None | Some(b"identity") => config.message_bytes_max,
@@ -141,11 +142,11 @@ async fn serve_unary(gateway: &Gateway, handler: &CallHandler, request: HttpRequ
     let message: Bytes = read_single_message(body, bytes_max).await?;
     let address: Option<IpAddr> = client_address_of(&gateway.node, &extensions, &headers);
     let call: Call = Call::new(&MetadataMap::from_headers(headers), config.call_timeout);
-    answer(gateway, handler, caller, address, message, call).await.map(|message| success_response(&message))
+    answer_encoded(gateway, handler, caller, address, message, call).await.map(|message| success_response(&message))
 }
 
 /// Answers an encoded declared call within its deadline, and counts it.
-pub(crate) async fn answer(
+pub(crate) async fn answer_encoded(
     gateway: &Gateway,
     handler: &CallHandler,
     caller: Caller,
@@ -154,7 +155,7 @@ pub(crate) async fn answer(
     call: Call,
 ) -> Result<Bytes, Status> {
     let handle = async |message: Bytes, call: Call| gateway.answer(handler, &caller, address, message, call).await;
-    crate::calls::answer_call(handler.call.name, message, call, handle).await
+    crate::calls::answer_within_deadline(handler.declaration.name, message, call, handle).await
 }
 
 /// Reads the message of a unary request. A [`node::ports::MeteredBody`] has decompressed it, and rejects a second one.
@@ -162,7 +163,7 @@ async fn read_single_message(body: Body, bytes_max: usize) -> Result<Bytes, Stat
     let mut frames = body.into_data_stream();
     let mut message: Option<Bytes> = None;
     while let Some(frame) = frames.next().await {
-        message = Some(frame.map_err(|error| Status::from_error(error.into_inner()))?.slice(PREFIX_BYTES..));
+        message = Some(frame.map_err(|error| Status::from_error(error.into_inner()))?.slice(GRPC_PREFIX_BYTES..));
     }
     let message: Bytes = message.ok_or_else(|| Status::internal("expected a message in the request"))?;
     if message.len() > bytes_max {

@@ -7,7 +7,7 @@ use flate2::bufread::MultiGzDecoder;
 use crate::auth::caller::Caller;
 
 /// The largest decompressed request of a signed-in user or a public caller.
-pub const SMALL_BYTES_MAX: usize = 64 << 10;
+pub const CUSTOMER_REQUEST_BYTES_MAX: usize = 64 << 10;
 
 /// The reason why a request could not be decompressed.
 #[derive(Debug, thiserror::Error)]
@@ -21,8 +21,8 @@ pub enum Error {
 /// Returns the limit for this caller's decompressed requests. `bytes_max` is the limit for a caller with an API key.
 pub(crate) fn limit_for(caller: &Caller, bytes_max: usize) -> usize {
     match caller {
-        Caller::User(_) | Caller::Public(_) => bytes_max.min(SMALL_BYTES_MAX),
-        Caller::Key(_) | Caller::Node(_) | Caller::Anonymous => bytes_max,
+        Caller::User(_) | Caller::Public(_) => bytes_max.min(CUSTOMER_REQUEST_BYTES_MAX),
+        Caller::ApiKey(_) | Caller::Node(_) | Caller::Anonymous => bytes_max,
     }
 }
 

@@ -41,4 +41,4 @@ pub mod rate_limit;
 pub mod response_size;
 pub mod routes;
 
-pub use audit::{RequestAudit, StreamTotals, copy_pending as copy_pending_audit};
+pub use audit::{RequestAudit, StreamTotals, copy_pending_entries as copy_pending_audit};

@@ -34,11 +34,11 @@ pub(crate) async fn keep_unknown_sale_settings(
         Err(error) if Reason::NotFound.matches(&error) || Reason::InvalidField.matches(&error) => return Ok(message),
         response => GetSaleResponse::decode(response?).map_err(|error| Error::Internal(error.to_string()))?,
     };
-    let given = sale.clone();
+    let sale_as_sent = sale.clone();
     let stored = response.sale.unwrap_or_default();
     copy_new_settings(&Sale::default(), sale);
     // If clearing the new settings changed the sale, the sender has set one of them, so it knows them all.
-    if *sale != given {
+    if *sale != sale_as_sent {
         return Ok(message);
     }
     copy_new_settings(&stored, sale);

@@ -19,7 +19,7 @@ use scheduler::time::Timestamp;
 use crate::response_size::PageBudget;
 
 /// The maximum number of non-matching rows that one page skips.
-const SKIPPED_MAX: usize = 20_000;
+const SKIPPED_ROWS_MAX: usize = 20_000;
 /// The maximum number of partitions that one page asks concurrently.
 const PARALLEL_QUERIES_MAX: usize = 16;
 
@@ -33,7 +33,7 @@ pub struct PageStart {
 
 impl PageStart {
     /// Parses a page token. An empty token means the first page.
-    pub fn read(violations: &mut Violations, field: &str, token: &str, partitions: usize) -> PageStart {
+    pub fn parse_token(violations: &mut Violations, field: &str, token: &str, partitions: usize) -> PageStart {
         if token.is_empty() {
             return PageStart::default();
         }
@@ -79,8 +79,8 @@ pub struct ListSource<'a> {
 pub type ScannedRows<T> = Vec<(String, Option<T>)>;
 
 /// Lets the other nodes read this list. Call it once, when the handlers are created.
-pub fn serve<L: PagedList>(node: &Node) {
-    node.queries().serve::<PartQuery<L>>();
+pub fn register_list<L: PagedList>(node: &Node) {
+    node.queries().serve::<PagePartQuery<L>>();
 }
 
 /// Returns a page of a list, and the token of the next page, which is empty after the last one. The page has every
@@ -95,8 +95,8 @@ pub async fn list<L: PagedList>(
     token: &str,
 ) -> Result<(Vec<L::Item>, String), Error> {
     let mut violations = Violations::new();
-    let mut budget = PageBudget::new(violations.page_size("page_size", size));
-    let mut position = PageStart::read(&mut violations, "page_token", token, node.partitions().len());
+    let mut budget = PageBudget::new(violations.check_page_size("page_size", size));
+    let mut position = PageStart::parse_token(&mut violations, "page_token", token, node.partitions().len());
     violations.finish(())?;
     let mut remaining = match only_partition {
         Some(number) => {
@@ -106,7 +106,7 @@ pub async fn list<L: PagedList>(
             std::slice::from_ref(partition)
         }
         None => {
-            node::peers::read_index::catch_up(node, call).await;
+            node::peers::read_index::wait_for_acknowledged_writes(node, call).await;
             &node.partitions()[position.partition as usize..]
         }
     };
@@ -123,12 +123,12 @@ pub async fn list<L: PagedList>(
             .max(1);
         let mut queries = Vec::new();
         for partition in &remaining[..query_count] {
-            let query = PartQuery {
+            let query = PagePartQuery {
                 list: list.clone(),
                 after: if partition.number() == position.partition { position.after.clone() } else { String::new() },
-                items: budget.items as u64,
-                bytes: budget.bytes as u64,
-                skipped,
+                items_left: budget.items_left as u64,
+                bytes_left: budget.bytes_left as u64,
+                skipped_rows: skipped,
             };
             queries.push(async move { node.query_partition(partition, &query, call).await });
         }
@@ -140,14 +140,14 @@ pub async fn list<L: PagedList>(
                 }
                 items.push(item);
                 position.after = key;
-                if budget.items == 0 {
+                if budget.items_left == 0 {
                     return Ok((items, page_token_of(&position)));
                 }
             }
             if let Some(after) = part.stopped_after {
                 return Ok((items, page_token_of(&PageStart { after, ..position })));
             }
-            skipped += part.skipped;
+            skipped += part.skipped_rows;
             position = PageStart { partition: position.partition + 1, after: String::new() };
         }
         remaining = &remaining[query_count..];
@@ -161,19 +161,19 @@ pub async fn list<L: PagedList>(
 
 /// Asks for one partition's part of a page.
 #[derive(Message)]
-struct PartQuery<L: PagedList> {
+struct PagePartQuery<L: PagedList> {
     #[prost(message, required, tag = "1")]
     list: L,
     #[prost(string, tag = "2")]
     after: String,
     /// The room that the page has left, in items and in bytes.
     #[prost(uint64, tag = "3")]
-    items: u64,
+    items_left: u64,
     #[prost(uint64, tag = "4")]
-    bytes: u64,
+    bytes_left: u64,
     /// The rows that the page has skipped in earlier partitions.
     #[prost(uint64, tag = "5")]
-    skipped: u64,
+    skipped_rows: u64,
 }
 
 #[derive(Message)]
@@ -184,25 +184,25 @@ struct PagePart<T: Message + Debug + Default> {
     #[prost(message, repeated, tag = "2")]
     items: Vec<T>,
     #[prost(uint64, tag = "3")]
-    skipped: u64,
+    skipped_rows: u64,
     /// The key after which the next page begins. Unset if the partition has no more rows.
     #[prost(string, optional, tag = "4")]
     stopped_after: Option<String>,
 }
 
-impl<L: PagedList> Query for PartQuery<L> {
+impl<L: PagedList> Query for PagePartQuery<L> {
     const NAME: &'static str = L::NAME;
     type Response = PagePart<L::Item>;
 
     async fn run(&self, replica: &Replica) -> Result<PagePart<L::Item>, Error> {
         let mut part = PagePart::<L::Item>::default();
         let mut after = self.after.clone();
-        let mut budget = PageBudget::new(self.items as usize);
-        budget.bytes = self.bytes as usize;
+        let mut budget = PageBudget::new(self.items_left as usize);
+        budget.bytes_left = self.bytes_left as usize;
         loop {
             // Read larger batches when few rows match.
-            let rows_max = budget.items.max((self.skipped + part.skipped).min(1_000) as usize);
-            let now = replica.log_time();
+            let rows_max = budget.items_left.max((self.skipped_rows + part.skipped_rows).min(1_000) as usize);
+            let now = replica.time_for_expiry_checks();
             let scanned =
                 replica.read_local(|rows| self.list.read(ListSource { rows, now, replica }, &after, rows_max))?;
             let count = scanned.len();
@@ -213,10 +213,10 @@ impl<L: PagedList> Query for PartQuery<L> {
                         part.items.push(item);
                     }
                     Some(_) => return Ok(PagePart { stopped_after: Some(after), ..part }),
-                    None => part.skipped += 1,
+                    None => part.skipped_rows += 1,
                 }
                 after = key;
-                if budget.items == 0 || self.skipped + part.skipped >= SKIPPED_MAX as u64 {
+                if budget.items_left == 0 || self.skipped_rows + part.skipped_rows >= SKIPPED_ROWS_MAX as u64 {
                     return Ok(PagePart { stopped_after: Some(after), ..part });
                 }
             }
@@ -238,11 +238,11 @@ mod tests {
     fn tokens_are_read_back_and_others_refused() {
         let page = PageStart { partition: 3, after: "a.b".into() };
         let mut violations = Violations::new();
-        assert_eq!(PageStart::read(&mut violations, "page_token", &page_token_of(&page), 4), page);
+        assert_eq!(PageStart::parse_token(&mut violations, "page_token", &page_token_of(&page), 4), page);
         assert!(violations.finish(()).is_ok());
         for wrong in ["4.x", "x", ".", "-1.x"] {
             let mut violations = Violations::new();
-            PageStart::read(&mut violations, "page_token", wrong, 4);
+            PageStart::parse_token(&mut violations, "page_token", wrong, 4);
             assert!(violations.finish(()).is_err(), "{wrong}");
         }
     }

@@ -11,24 +11,28 @@ const ITEM_OVERHEAD_BYTES: usize = 6;
 /// The remaining capacity of a page.
 #[derive(Clone, Copy, Debug)]
 pub struct PageBudget {
-    pub items: usize,
-    pub bytes: usize,
+    pub items_left: usize,
+    pub bytes_left: usize,
     has_items: bool,
 }
 
 impl PageBudget {
     /// Returns the capacity of an empty page for this many items.
     pub fn new(items: usize) -> PageBudget {
-        PageBudget { items, bytes: LISTED_BYTES_MAX, has_items: false }
+        PageBudget { items_left: items, bytes_left: LISTED_BYTES_MAX, has_items: false }
     }
 
     /// Counts the item if it fits, and returns whether it did. The first item fits regardless of its size.
     pub fn try_add(&mut self, item: &impl Message) -> bool {
         let bytes = item.encoded_len() + ITEM_OVERHEAD_BYTES;
-        if self.items == 0 || self.has_items && bytes > self.bytes {
+        if self.items_left == 0 || self.has_items && bytes > self.bytes_left {
             return false;
         }
-        *self = PageBudget { items: self.items - 1, bytes: self.bytes.saturating_sub(bytes), has_items: true };
+        *self = PageBudget {
+            items_left: self.items_left - 1,
+            bytes_left: self.bytes_left.saturating_sub(bytes),
+            has_items: true,
+        };
         true
     }
 
@@ -38,7 +42,7 @@ impl PageBudget {
         let mut last = None;
         for (position, item) in items {
             if !self.try_add(&item) {
-                self.items = 0;
+                self.items_left = 0;
                 break;
             }
             page.push(item);
@@ -98,7 +102,7 @@ mod tests {
             let (mut page, mut budget) = (Vec::new(), PageBudget::new(1_000));
             let rest = items.iter().filter(|(position, _)| *position > after).cloned();
             after = budget.fill(&mut page, rest).expect("one fits at least");
-            assert_eq!(budget.items == 0, after < 100);
+            assert_eq!(budget.items_left == 0, after < 100);
             pages.push(page.len());
         }
         assert_eq!(pages, [46, 46, 8]);

@@ -32,12 +32,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The number of tries with one id. After that a new id is generated, which may belong to a partition that has a
 /// leader.
-const CALLS_PER_ID: usize = 8;
+const SCHEDULE_ATTEMPTS_PER_ID: usize = 8;
 /// With the default backoff, the delivery of an alert is retried for an hour and a half.
 const DELIVERY_ATTEMPTS: u32 = 100;
 
 /// Lets the other nodes send the queries of this module.
-pub(crate) fn serve(node: &Node) {
+pub(crate) fn register_queries(node: &Node) {
     node.queries().serve::<WatermarkQuery>();
 }
 
@@ -45,7 +45,7 @@ pub(crate) fn serve(node: &Node) {
 pub(crate) async fn run(handler: AlertHandler) {
     let Some(namespace) = &handler.node.config().alerts_namespace else { return };
     loop {
-        let next = pending_alerts().next(handler.node.clock().mono());
+        let next = pending_alerts().take_next_to_send(handler.node.clock().monotonic_time());
         match next {
             Some(text) => schedule_until_stored(&handler, namespace, &text).await,
             None => sleep(POLL_INTERVAL).await,
@@ -56,7 +56,7 @@ pub(crate) async fn run(handler: AlertHandler) {
 async fn schedule_until_stored(handler: &AlertHandler, namespace: &str, text: &str) {
     loop {
         let request = alert_request(&handler.node, namespace, text).await;
-        for _ in 0..CALLS_PER_ID {
+        for _ in 0..SCHEDULE_ATTEMPTS_PER_ID {
             if let Ok(Ok(_)) =
                 timeout(CALL_TIMEOUT, handler.triggers.call_leader(request.clone(), Call::with_timeout(CALL_TIMEOUT)))
                     .await
@@ -77,12 +77,12 @@ impl Query for WatermarkQuery {
     type Response = u64;
 
     async fn run(&self, replica: &Replica) -> Result<u64, Error> {
-        Ok(replica.feed().watermark().as_millis())
+        Ok(replica.published_state().watermark().as_millis())
     }
 }
 
 async fn alert_request(node: &Node, namespace: &str, text: &str) -> v1::ScheduleRequest {
-    let text = format!("{}, node {}: {text}", node.config().cluster, node.config().node);
+    let text = format!("{}, node {}: {text}", node.config().cluster_name, node.config().node_id);
     let id = format!("alert-{}", uuid::Uuid::now_v7());
     // After a jump of the leader's clock, the partition's time may stand still. A trigger that is due at the watermark
     // fires even then.

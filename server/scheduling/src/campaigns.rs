@@ -16,11 +16,11 @@ use rpc::calls::AnyNodeHandler;
 use scheduler::read::{self, CampaignQuery};
 use scheduler::record::campaign::Campaign;
 
-use crate::convert::time_field;
+use crate::convert::timestamp_field_from_ms;
 use crate::topics::{TopicHandler, delivery};
 
 /// Lets the other nodes send the query of this module.
-pub(crate) fn serve(node: &Node) {
+pub(crate) fn register_queries(node: &Node) {
     node.queries().serve::<CampaignsQuery>();
 }
 
@@ -33,25 +33,25 @@ impl AnyNodeHandler<v1::ListCampaignsRequest> for TopicHandler {
     ) -> Result<v1::ListCampaignsResponse, Error> {
         let mut v = Violations::new();
         // The other calls of this service accept `*` for all namespaces, so this one has to reject it itself.
-        let namespace = v.namespace("namespace", namespace.into());
+        let namespace = v.check_namespace("namespace", namespace.into());
         if !message.topic.is_empty() {
-            v.topic("topic", &message.topic);
+            v.check_topic("topic", &message.topic);
         }
         v.require(message.name.chars().count() <= LABEL_VALUE_CHARS_MAX, "name", || {
             format!("expected at most {LABEL_VALUE_CHARS_MAX} characters")
         });
-        let size = v.page_size("page_size", message.page_size);
+        let size = v.check_page_size("page_size", message.page_size);
         let after = parse_page_token(&message.page_token);
         v.require(after.is_some(), "page_token", || "expected the next_page_token of the previous page".into());
         let (after_topic, after_name) = v.finish(after.unwrap_or_default())?;
         // The gateway has checked that the API key may use the request's topic. Without a topic, list only the key's
         // topics.
         let topics = match message.topic.is_empty() {
-            true => self.node.api_keys().topic_scope(call.key_id()).unwrap_or_default().topics,
+            true => self.node.api_keys().scope_if_topic_limited(call.api_key_id()).unwrap_or_default().topics,
             false => vec![message.topic],
         };
         let limit = size as u64 + 1;
-        let query = CampaignsQuery { namespace, topics, name: message.name, after_topic, after_name, limit };
+        let query = CampaignsQuery { namespace, topics, campaign_name: message.name, after_topic, after_name, limit };
         Ok(merge_page(self.node.query_all_partitions(&query, call).await?, size))
     }
 }
@@ -89,7 +89,7 @@ fn merge_page(parts: Vec<PartitionCampaigns>, size: usize) -> v1::ListCampaignsR
         completed: sum.completed,
         failed: sum.dead + sum.dropped,
         cancelled: sum.cancelled,
-        created: time_field(sum.created),
+        created: timestamp_field_from_ms(sum.created_ms),
         dead_lettered: sum.dead,
     });
     v1::ListCampaignsResponse {
@@ -100,8 +100,8 @@ fn merge_page(parts: Vec<PartitionCampaigns>, size: usize) -> v1::ListCampaignsR
 }
 
 fn add_counts(sum: &mut Campaign, part: &Campaign) {
-    if sum.is_empty() || !part.is_empty() && part.created < sum.created {
-        sum.created = part.created;
+    if sum.is_empty() || !part.is_empty() && part.created_ms < sum.created_ms {
+        sum.created_ms = part.created_ms;
     }
     sum.waiting += part.waiting;
     sum.dead += part.dead;
@@ -119,7 +119,7 @@ struct CampaignsQuery {
     #[prost(string, repeated, tag = "2")]
     topics: Vec<String>,
     #[prost(string, tag = "3")]
-    name: String,
+    campaign_name: String,
     #[prost(string, tag = "4")]
     after_topic: String,
     #[prost(string, tag = "5")]
@@ -152,26 +152,28 @@ impl Query for CampaignsQuery {
     type Response = PartitionCampaigns;
 
     async fn run(&self, replica: &Replica) -> Result<PartitionCampaigns, Error> {
-        let dispatch_state = backlog::dispatch_status(replica).await.ok_or_else(|| replica.not_leader())?;
+        let dispatch_state = backlog::dispatch_status(replica).await.ok_or_else(|| replica.not_leader_error())?;
         let namespace = self.namespace.as_str();
         let scope = KeyScope { topics: self.topics.clone(), ..KeyScope::default() };
-        let has_topic = |topic: &str| scope.has_topic(topic) && !topic.starts_with(RESERVED_PREFIX);
-        let served = delivery::served_topics(&dispatch_state);
-        let stored = replica.feed().topics();
+        let has_topic = |topic: &str| scope.allows_topic(topic) && !topic.starts_with(RESERVED_PREFIX);
+        let topics_with_executor = delivery::topics_with_executor(&dispatch_state);
+        let stored = replica.published_state().topics();
         let stored = stored.iter().filter(|topic| topic.namespace == namespace && !topic.deleted);
         let mut paused: BTreeMap<&str, bool> = stored.map(|topic| (topic.name.as_str(), topic.is_paused())).collect();
         replica.read_local(|rows| {
-            for (_, name) in served.iter().filter(|(served_namespace, _)| *served_namespace == namespace) {
+            for (_, name) in topics_with_executor.iter().filter(|(served_namespace, _)| *served_namespace == namespace)
+            {
                 *paused.entry(name).or_default() |= read::paused_namespace(rows, namespace, name)?.is_some();
             }
             let topics = paused.iter().filter(|(name, _)| has_topic(name)).map(|(name, paused)| v1::CampaignTopic {
                 name: (*name).into(),
                 paused: *paused,
-                has_executor: served.contains(&(namespace, *name)),
+                has_executor: topics_with_executor.contains(&(namespace, *name)),
             });
             let after = (&*self.after_topic, &*self.after_name);
             let limit = self.limit as usize;
-            let query = CampaignQuery { namespace, has_topic: &has_topic, name: &self.name, after, limit };
+            let query =
+                CampaignQuery { namespace, includes_topic: &has_topic, name: &self.campaign_name, after, limit };
             let campaigns = read::campaigns(rows, &query)?.into_iter();
             let rows = campaigns.map(|((topic, name), counts)| CampaignRow { topic, name, counts });
             Ok(PartitionCampaigns { rows: rows.collect(), topics: topics.collect() })

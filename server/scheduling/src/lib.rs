@@ -45,8 +45,8 @@ use prost::Message;
 use proto::v1::executor_service_server::ExecutorServiceServer;
 use proto::v1::scheduler_service_server::SchedulerServiceServer;
 use rpc::calls::{CallHandler, Handler};
-use rpc::grpc::stream_router;
-use rpc::http::Api;
+use rpc::grpc::bidi_stream_router;
+use rpc::http::HttpState;
 use rpc::{routes, with_gzip};
 use tonic::service::RoutesBuilder;
 
@@ -70,17 +70,17 @@ pub struct Scheduling {
 
 impl Scheduling {
     pub fn new(node: &Node) -> Scheduling {
-        alerts::serve(node);
-        campaigns::serve(node);
-        series::serve(node);
-        topics::serve(node);
-        triggers::serve(node);
-        verdict::serve(node);
-        let wait_permits = Arc::new(tokio::sync::Semaphore::new(node.config().waits_max));
+        alerts::register_queries(node);
+        campaigns::register_queries(node);
+        series::register_queries(node);
+        topics::register_queries(node);
+        triggers::register_queries(node);
+        verdict::register_queries(node);
+        let wait_permits = Arc::new(tokio::sync::Semaphore::new(node.config().wait_calls_max));
         let triggers = TriggerHandler { node: node.clone(), wait_permits };
         Scheduling {
             executors: ExecutorHandler::new(node.clone(), triggers.clone()),
-            topics: TopicHandler { node: node.clone(), topic_change: Arc::default() },
+            topics: TopicHandler { node: node.clone(), topic_change_lock: Arc::default() },
             bulk: BulkHandler::new(node.clone()),
             series: SeriesHandler { node: node.clone() },
             alerts: AlertHandler { node: node.clone(), triggers: triggers.clone() },
@@ -89,17 +89,17 @@ impl Scheduling {
     }
 
     /// Returns the tasks that must run for as long as the node serves.
-    pub fn tasks(&self) -> Vec<BoxFuture<'static, ()>> {
+    pub fn background_tasks(&self) -> Vec<BoxFuture<'static, ()>> {
         let node = &self.series.node;
         let mut tasks = vec![alerts::run(self.alerts.clone()).boxed()];
-        tasks.push(topics::activity::run(node.clone()).boxed());
-        tasks.push(verdict::refresh_metrics(node).boxed());
+        tasks.push(topics::activity::run_sampling(node.clone()).boxed());
+        tasks.push(verdict::metrics_refresh_task(node).boxed());
         for partition in node.partitions() {
             tasks.push(zone_moves::run(node.clone(), partition.clone()).boxed());
             if node.clock().is_virtual() {
-                tasks.push(unblocking::run(node.clone(), partition.clone()).boxed());
+                tasks.push(unblocking::advance_clock_for_unblocked(node.clone(), partition.clone()).boxed());
             }
-            tasks.push(series::run(node.clone(), partition.clone()).boxed());
+            tasks.push(series::run_timers(node.clone(), partition.clone()).boxed());
             tasks.push(series::follow_calendars(node.clone(), partition.clone()).boxed());
         }
         tasks
@@ -112,7 +112,7 @@ impl Scheduling {
         led_replicas: &'a [Replica],
     ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            topics::delivery_metrics::delivery_metrics(page, node).await;
+            topics::delivery_metrics::write_metrics(page, node).await;
             topics::metrics::write_metrics(page, node).await;
             series::write_metrics(page, led_replicas);
             verdict::write_metrics(page, node).await;
@@ -136,27 +136,27 @@ impl Scheduling {
     pub fn stream_routes(&self) -> Router {
         let triggers = self.triggers.clone();
         let executors = self.executors.clone();
-        let schedule = stream_router("/bosingak.v1.SchedulerService/ScheduleStream", move |request| {
+        let schedule = bidi_stream_router("/bosingak.v1.SchedulerService/ScheduleStream", move |request| {
             let responses =
                 triggers.open_schedule_stream(request).map_ok(|response| Bytes::from(response.encode_to_vec()));
             future::ok(responses.boxed())
         });
-        schedule.merge(stream_router("/bosingak.v1.ExecutorService/Work", move |request| {
+        schedule.merge(bidi_stream_router("/bosingak.v1.ExecutorService/Work", move |request| {
             executors.clone().open_stream(request)
         }))
     }
 
     /// Returns the HTTP routes that are not declared.
-    pub fn http(&self, api: &Api) -> Router {
-        let triggers = api.with(&self.triggers);
-        let executors = api.with(&self.executors);
+    pub fn http(&self, api: &HttpState) -> Router {
+        let triggers = api.with_handler(&self.triggers);
+        let executors = api.with_handler(&self.executors);
         routes::LIST_TRIGGERS
-            .serve(triggers::http_list::list, &triggers)
-            .merge(routes::WATCH_TRIGGERS.serve(triggers::http_watch::watch, &triggers))
-            .merge(routes::BATCH_SCHEDULE.serve(triggers::http_batch::schedule, &triggers))
-            .merge(routes::BATCH_CANCEL.serve(triggers::http_batch::cancel, &triggers))
-            .merge(routes::POLL_WORK.serve(executors::http::poll, &executors))
-            .merge(routes::EXTEND_WORK.serve(executors::http::extend, &executors))
-            .merge(routes::COMPLETE_WORK.serve(executors::http::complete, &executors))
+            .router(triggers::http_list::list, &triggers)
+            .merge(routes::WATCH_TRIGGERS.router(triggers::http_watch::watch, &triggers))
+            .merge(routes::BATCH_SCHEDULE.router(triggers::http_batch::schedule, &triggers))
+            .merge(routes::BATCH_CANCEL.router(triggers::http_batch::cancel, &triggers))
+            .merge(routes::POLL_WORK.router(executors::http::poll, &executors))
+            .merge(routes::EXTEND_WORK.router(executors::http::extend, &executors))
+            .merge(routes::COMPLETE_WORK.router(executors::http::complete, &executors))
     }
 }

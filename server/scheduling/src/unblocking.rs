@@ -16,16 +16,16 @@ use scheduler::time::{Delay, Timestamp};
 const UNBLOCK_DELAY: Delay = Delay::from_millis(1);
 
 /// Moves the virtual clock whenever an unblocked trigger of this partition waits for it.
-pub(crate) async fn run(node: Node, partition: Partition) {
-    let mut terms = partition.watch_dispatcher();
+pub(crate) async fn advance_clock_for_unblocked(node: Node, partition: Partition) {
+    let mut dispatcher_changes = partition.watch_dispatcher();
     loop {
-        terms.mark_unchanged();
-        let follow = async {
-            let Some(replica) = partition.led_replica() else { return };
-            let mut progress = replica.feed().progress();
+        dispatcher_changes.mark_unchanged();
+        let advance_while_leading = async {
+            let Some(replica) = partition.replica_if_leader() else { return };
+            let mut progress = replica.published_state().watch_progress();
             loop {
-                let now = node.clock().wall();
-                if has_unblocked(&replica, now) {
+                let now = node.clock().wall_time();
+                if has_just_unblocked_trigger(&replica, now) {
                     node.clock().advance_to(now.after(UNBLOCK_DELAY));
                 }
                 if progress.changed().await.is_err() {
@@ -34,17 +34,17 @@ pub(crate) async fn run(node: Node, partition: Partition) {
             }
         };
         tokio::select! {
-            () = follow.then(|()| std::future::pending()) => {}
-            changed = terms.changed() => if changed.is_err() { return },
+            () = advance_while_leading.then(|()| std::future::pending()) => {}
+            changed = dispatcher_changes.changed() => if changed.is_err() { return },
         }
     }
 }
 
 /// Returns whether a trigger was unblocked at `now`, and waits only for the next millisecond.
-pub fn has_unblocked(replica: &Replica, now: Timestamp) -> bool {
+pub fn has_just_unblocked_trigger(replica: &Replica, now: Timestamp) -> bool {
     let next = now.after(UNBLOCK_DELAY);
     let find = |rows: &dyn Read| -> Result<bool, StoreError> {
-        for (_, lane, count) in read::count_dues(rows, next, next.after(UNBLOCK_DELAY))? {
+        for (_, lane, count) in read::count_by_due_time(rows, next, next.after(UNBLOCK_DELAY))? {
             let Some(topic) = read::topic(rows, lane.topic())?.filter(|_| lane.class().is_first_attempt()) else {
                 continue;
             };
@@ -60,17 +60,18 @@ pub fn has_unblocked(replica: &Replica, now: Timestamp) -> bool {
         Ok(false)
     };
     // A failed read halts the replica.
-    matches!(replica.feed().next_entry(), NextEntry::At(at) if at <= next) && replica.read_local(find).unwrap_or(false)
+    matches!(replica.published_state().next_entry_needed(), NextEntry::At(at) if at <= next)
+        && replica.read_local(find).unwrap_or(false)
 }
 
 /// Returns the number of triggers that have not fired and wait for their due time or for their links.
-pub fn unfired(replica: &Replica) -> u64 {
-    let overdue = |rows: &dyn Read| -> Result<u64, StoreError> {
-        if !crate::bulk::has_blocked(rows, |_| true)? {
+pub fn count_unfired_triggers(replica: &Replica) -> u64 {
+    let count_overdue_blocked = |rows: &dyn Read| -> Result<u64, StoreError> {
+        if !crate::bulk::has_blocked_trigger(rows, |_| true)? {
             return Ok(0);
         }
-        let counts = read::count_dues(rows, Timestamp::MIN, read::meta(rows)?.watermark().after(UNBLOCK_DELAY))?;
+        let counts = read::count_by_due_time(rows, Timestamp::MIN, read::meta(rows)?.watermark().after(UNBLOCK_DELAY))?;
         Ok(counts.into_iter().filter(|(_, lane, _)| lane.class() == Class::Blocked).map(|(.., count)| count).sum())
     };
-    replica.feed().pending() + replica.read_local(overdue).unwrap_or(0)
+    replica.published_state().pending_trigger_count() + replica.read_local(count_overdue_blocked).unwrap_or(0)
 }

@@ -2,9 +2,9 @@
 //! another timestamp.
 //!
 //! A record may change after the leader has read it, so each move is conditional. A trigger is moved by an ordinary
-//! `Reschedule` with its expected generation. A gift also stores its timestamp, so `ZoneMove` changes the gift and its
-//! trigger in one entry. Its condition is the old timestamp and the local time, because the gift's version also changes
-//! with a payment.
+//! `Reschedule` with its expected generation. A gift also stores its timestamp, so `TimeZoneMove` changes the gift and
+//! its trigger in one entry. Its condition is the old timestamp and the local time, because the gift's version also
+//! changes with a payment.
 //!
 //! A series stores no zone version, because each occurrence is calculated again. A leader does not move series while it
 //! knows of a node with newer data.
@@ -18,7 +18,7 @@
 
 use std::time::Duration;
 
-use domain::gift::{self, LocalGift, ZoneMove, ZoneMoves};
+use domain::gift::{self, LocalTimeGift, TimeZoneMove, TimeZoneMoves};
 use domain::series::Series;
 use domain::{keys, stored};
 use futures::future::try_join_all;
@@ -28,7 +28,7 @@ use node::partition::{Partition, Replica};
 use node::time::zones::TimeZones;
 use node::validate::RESERVED_PREFIX;
 use scheduler::command::{Kind, LocalTime, Reschedule, When};
-use scheduler::read::{self, LocalTrigger};
+use scheduler::read::{self, LocalTimeTrigger};
 use scheduler::reply::Reply;
 
 /// The number of rows in one read, which is also the maximum number of commands in flight.
@@ -37,23 +37,23 @@ const PAGE_ROWS: usize = 1_000;
 const SERIES_PAGE_ROWS: usize = 200;
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The maximum number of unresolvable local times that one pass logs.
-const LOGGED_MAX: u64 = 100;
+const UNRESOLVED_LOGGED_MAX: u64 = 100;
 
 /// Runs a pass in each term that this node leads, until one has run while all nodes had the same zone data.
 pub(crate) async fn run(node: Node, partition: Partition) {
-    let mut terms = partition.watch_dispatcher();
+    let mut dispatcher_changes = partition.watch_dispatcher();
     let mut handled_agreement = None;
     loop {
-        let leads = terms.borrow_and_update().is_some();
+        let leads = dispatcher_changes.borrow_and_update().is_some();
         // Only leaders resolve local times, so older data has no effect for as long as this term lasts.
-        let agreement = node::health::warnings::zone_agreement(&node);
+        let agreement = node::health::warnings::tzdb_agreement_token(&node);
         if leads && (agreement.is_none() || agreement != handled_agreement) {
             tokio::select! {
                 () = run_pass_with_retry(&node, &partition) => handled_agreement = agreement,
-                Ok(()) = terms.changed() => continue,
+                Ok(()) = dispatcher_changes.changed() => continue,
             }
         }
-        if terms.changed().await.is_err() {
+        if dispatcher_changes.changed().await.is_err() {
             return;
         }
     }
@@ -63,7 +63,7 @@ async fn run_pass_with_retry(node: &Node, partition: &Partition) {
     // Without a replica the term is about to end.
     let Some(partition) = &partition.local_replica() else { return std::future::pending().await };
     let number = partition.number();
-    let mut pass = ZoneMovePass { node, partition, zones: node.zones(), moved: 0, unresolved: 0 };
+    let mut pass = ZoneMovePass { node, partition, zones: node.time_zones(), moved: 0, unresolved: 0 };
     while let Err(error) = pass.move_all().await {
         tracing::debug!(partition = number, %error, "cannot move local times to the new zone data; retrying");
         tokio::time::sleep(RETRY_AFTER).await;
@@ -113,17 +113,18 @@ impl ZoneMovePass<'_> {
         let partition = self.partition;
         let mut cursor = None::<Vec<u8>>;
         // A series stores no version of the zone data, so only this check keeps older data from moving it back.
-        if node::health::warnings::zone_versions(node).keys().any(|other| is_newer(other, self.zones.version())) {
+        if node::health::warnings::nodes_by_tzdb_version(node).keys().any(|other| is_newer(other, self.zones.version()))
+        {
             return Ok(());
         }
         loop {
             let (page, next) = partition.read_local(|rows| {
-                stored::page::<Series>(rows, "series", keys::SERIES, cursor.as_deref(), SERIES_PAGE_ROWS)
+                stored::scan_table_page::<Series>(rows, "series", keys::SERIES, cursor.as_deref(), SERIES_PAGE_ROWS)
             })?;
             let mut moves = Vec::new();
             for (namespace, series) in page.into_iter().filter(|(_, series)| !series.settings.rule.zone.is_empty()) {
                 moves.push(async move {
-                    match crate::series::recalculate(node, partition, &namespace, &series.id).await {
+                    match crate::series::recalculate_next_date(node, partition, &namespace, &series.id).await {
                         // The series was deleted meanwhile, or this node does not know its zone, which its timer
                         // reports.
                         Err(Error::Domain { .. } | Error::Invalid(_)) => Ok(0),
@@ -143,18 +144,24 @@ impl ZoneMovePass<'_> {
     async fn move_triggers(&mut self) -> Result<(), Error> {
         let mut after = None;
         loop {
-            let (page, next) = self.partition.read_local(|rows| read::local_triggers(rows, after, PAGE_ROWS))?;
+            let (page, next) = self.partition.read_local(|rows| read::local_time_triggers(rows, after, PAGE_ROWS))?;
             let mut moves = Vec::new();
             // Internal triggers move with the record that owns them.
             for trigger in page.into_iter().filter(|trigger| !trigger.id.starts_with(RESERVED_PREFIX)) {
-                let LocalTrigger { namespace, id, generation, resolved, local } = trigger;
+                let LocalTimeTrigger { namespace, id, generation, resolved_due: resolved, local_time: local } = trigger;
                 if let Some((to, local)) = self.resolve_again(&namespace, &id, resolved.as_millis(), local) {
                     let expected_generation = generation.number();
                     let when = Some(When::At(to));
                     let local = Some(local);
-                    let command =
-                        Reschedule { namespace, id, expected_generation, when, local, ..Reschedule::default() };
-                    moves.push(self.partition.proposer().propose(Kind::Reschedule(command))?.answer());
+                    let command = Reschedule {
+                        namespace,
+                        id,
+                        expected_generation,
+                        when,
+                        local_time: local,
+                        ..Reschedule::default()
+                    };
+                    moves.push(self.partition.proposer().propose(Kind::Reschedule(command))?.wait());
                 }
             }
             // A rejection means that the trigger has fired or was changed meanwhile.
@@ -172,13 +179,15 @@ impl ZoneMovePass<'_> {
         let partition = self.partition;
         let mut cursor = None::<Vec<u8>>;
         loop {
-            let (page, next) = partition.read_local(|rows| gift::local_gifts(rows, cursor.as_deref(), PAGE_ROWS))?;
+            let (page, next) =
+                partition.read_local(|rows| gift::scan_local_time_gifts(rows, cursor.as_deref(), PAGE_ROWS))?;
             let mut moves = Vec::new();
-            for LocalGift { namespace, id, send_at, local } in page {
+            for LocalTimeGift { namespace, id, send_at, send_at_local: local } in page {
                 if let Some((to, local)) = self.resolve_again(&namespace, &id, send_at, local) {
-                    let command = ZoneMove { gift: id, from: send_at, to, local: Some(local) };
+                    let command =
+                        TimeZoneMove { gift_id: id, old_send_at: send_at, new_send_at: to, send_at_local: Some(local) };
                     moves.push(async move {
-                        match partition.commit_as::<ZoneMoves>(&namespace, command).await {
+                        match partition.commit_business_command::<TimeZoneMoves>(&namespace, command).await {
                             // For example, the gift was cancelled meanwhile.
                             Err(Error::Domain { .. }) => Ok(0),
                             response => response.map(|outcome| u64::from(outcome.answer)),
@@ -198,17 +207,18 @@ impl ZoneMovePass<'_> {
     /// Returns the new timestamp of a local time, if this node's zone data is newer than the data that resolved it, and
     /// gives another result.
     fn resolve_again(&mut self, namespace: &str, id: &str, at: u64, local: LocalTime) -> Option<(u64, LocalTime)> {
-        if !is_newer(self.zones.version(), &local.tzdb) {
+        if !is_newer(self.zones.version(), &local.tzdb_version) {
             return None;
         }
         match self.zones.resolve(&local.date_time, &local.zone, local.policy as i32) {
             // Compare the versions again: a zone that is missing in the zone directory comes from the built-in data,
             // which may be older.
-            Ok(resolved) => (resolved.timestamp.as_millis() != at && is_newer(&resolved.tzdb, &local.tzdb))
-                .then(|| (resolved.timestamp.as_millis(), LocalTime { tzdb: resolved.tzdb, ..local })),
+            Ok(resolved) => (resolved.timestamp.as_millis() != at
+                && is_newer(&resolved.tzdb_version, &local.tzdb_version))
+            .then(|| (resolved.timestamp.as_millis(), LocalTime { tzdb_version: resolved.tzdb_version, ..local })),
             Err(error) => {
                 self.unresolved += 1;
-                if self.unresolved <= LOGGED_MAX {
+                if self.unresolved <= UNRESOLVED_LOGGED_MAX {
                     tracing::warn!(namespace, id, %error, "the new zone data cannot resolve a local time; it keeps its old timestamp");
                 }
                 None

@@ -39,7 +39,8 @@ fn sum_topics(
     let mut sum = TopicCounts::default();
     for topic in topics.iter().filter(|topic| !canary::is_canary_topic(topic)) {
         // In a lane that a pause or a rate holds back, only the rows show which due triggers have fired.
-        let is_held_back = FIRST_ATTEMPT_CLASSES.iter().any(|class| topic.lanes[*class as usize].released.is_some());
+        let is_held_back =
+            FIRST_ATTEMPT_CLASSES.iter().any(|class| topic.lane_marks[*class as usize].released.is_some());
         let counts = match not_due.filter(|_| !is_held_back) {
             Some(not_due) => count_topic(rows, topic, not_due)?,
             None => read::topic_counts(rows, topic.id)?,
@@ -55,7 +56,7 @@ fn sum_topics(
 }
 
 fn count_topic(rows: &dyn Read, topic: &Topic, not_due: &BTreeMap<LaneId, u64>) -> Result<TopicCounts, StoreError> {
-    let (blocked, _) = read::lane_counts(rows, topic.lane(Class::Blocked))?;
+    let (blocked, _) = read::unfinished_and_completed_counts(rows, topic.lane(Class::Blocked))?;
     let mut counts = TopicCounts {
         scheduled: blocked,
         blocked,
@@ -64,7 +65,7 @@ fn count_topic(rows: &dyn Read, topic: &Topic, not_due: &BTreeMap<LaneId, u64>) 
         ..TopicCounts::default()
     };
     for lane in FIRST_ATTEMPT_CLASSES.map(|class| topic.lane(class)) {
-        let (live, completed) = read::lane_counts(rows, lane)?;
+        let (live, completed) = read::unfinished_and_completed_counts(rows, lane)?;
         let scheduled = not_due.get(&lane).copied().unwrap_or(0).min(live);
         counts.scheduled += scheduled;
         counts.fired += live - scheduled;

@@ -13,12 +13,12 @@ use proto::admin::v1::ExecutorStatus;
 use scheduling::executors::process;
 
 /// Lets the other nodes ask for the executors of the partitions that this node leads.
-pub(crate) fn serve(node: &Node) {
+pub(crate) fn register_queries(node: &Node) {
     node.queries().serve::<ExecutorsQuery>();
 }
 
 /// Returns the executors, and the partitions whose leaders have reported theirs in time.
-pub(super) async fn collect(node: &Node) -> (Vec<ExecutorStatus>, Vec<u32>) {
+pub(super) async fn collect_from_leaders(node: &Node) -> (Vec<ExecutorStatus>, Vec<u32>) {
     let responses =
         futures::future::join_all(node.partitions().iter().map(|partition| query_leader(node, partition))).await;
     let partitions =
@@ -50,7 +50,7 @@ impl Query for ExecutorsQuery {
     type Response = ExecutorsResponse;
 
     async fn run(&self, replica: &Replica) -> Result<ExecutorsResponse, Error> {
-        let dispatcher_state = backlog::dispatch_status(replica).await.ok_or_else(|| replica.not_leader())?;
+        let dispatcher_state = backlog::dispatch_status(replica).await.ok_or_else(|| replica.not_leader_error())?;
         let sessions =
             dispatcher_state.dispatcher.sessions.iter().filter(|session| !canary::is_built_in_session(session));
         let mut executors = Vec::<ExecutorStatus>::new();

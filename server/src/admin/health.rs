@@ -78,7 +78,7 @@ fn status(node: &Node, service: &str) -> ServingStatus {
             let can_deliver = node.has_caught_up() && node.partitions().iter().any(Partition::has_leader);
             Some(can_deliver && node.wants_calls() && node.fitness().is_fit())
         }
-        name if protojson::POOL.get_service_by_name(name).is_some() => Some(node.is_available()),
+        name if protojson::DESCRIPTOR_POOL.get_service_by_name(name).is_some() => Some(node.is_available()),
         name => canary_health(node, name),
     };
     match is_serving {
@@ -95,6 +95,6 @@ fn canary_health(node: &Node, name: &str) -> Option<bool> {
     node.config().canary_interval?;
     match name.strip_prefix(canary::TOPIC)? {
         "" => Some(node.overdue_canaries().is_empty()),
-        number => Some(node.partition(number.strip_prefix('.')?.parse().ok()?).ok()?.canary_overdue().is_none()),
+        number => Some(node.partition(number.strip_prefix('.')?.parse().ok()?).ok()?.canary_age_if_overdue().is_none()),
     }
 }

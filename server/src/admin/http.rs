@@ -4,18 +4,18 @@
 use axum::extract::State;
 use proto::admin::v1::AdvanceClockRequest;
 use rpc::RequestAudit;
-use rpc::http::json::{Json, JsonResponse};
-use rpc::http::{Api, Problem};
+use rpc::http::json::{JsonBody, JsonResponse};
+use rpc::http::{HttpState, Problem};
 
 use super::AdminHandler;
 
 /// Advances a virtual clock.
-pub(crate) async fn advance(
-    State(api): State<Api<AdminHandler>>,
+pub(crate) async fn advance_clock(
+    State(api): State<HttpState<AdminHandler>>,
     audit: RequestAudit,
-    body: Json,
+    body: JsonBody,
 ) -> Result<JsonResponse, Problem> {
-    let message: AdvanceClockRequest = body.message()?;
-    audit.begin(&message).await;
-    JsonResponse::of(&api.handler.advance(message).await?)
+    let message: AdvanceClockRequest = body.parse_message()?;
+    audit.write_entry(&message).await;
+    JsonResponse::from_message(&api.handler.advance_test_clock(message).await?)
 }

@@ -1,22 +1,22 @@
 //! The operator's calls about the cluster: status, members, replicas, leaders, clocks, recovery and erased data.
 
-mod candidate;
+mod add_node_checks;
 mod cluster;
 mod counts;
 pub(crate) mod executors;
 mod health;
 pub(crate) mod http;
 mod leadership;
+mod move_targets;
 mod peak;
 mod rebalance;
 pub(crate) mod scrub;
 mod skip_entry;
-mod targets;
 mod virtual_clock;
 
 use std::sync::Arc;
 
-use commerce::steps::fences::Fences;
+use commerce::steps::fences::StepFences;
 use node::Node;
 
 pub(crate) use health::identity_route;
@@ -27,8 +27,8 @@ pub(crate) use rebalance::ReplicaMover;
 pub(crate) struct AdminHandler {
     pub(crate) node: Node,
     /// Holds back cross-partition steps while a backup takes its checkpoints.
-    pub(crate) fences: Arc<Fences>,
-    pub(crate) mover: Arc<ReplicaMover>,
+    pub(crate) step_fences: Arc<StepFences>,
+    pub(crate) replica_mover: Arc<ReplicaMover>,
 }
 
 rpc::handler!(AdminHandler: ClusterService, RecoveryService);

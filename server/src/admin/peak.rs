@@ -24,15 +24,19 @@ const FORECAST_SPAN: Delay = Delay::from_secs(121 * 60);
 const MINUTE: Delay = Delay::from_secs(60);
 
 /// Lets other nodes query this node's backlog. Returns the handler of `Forecast`, which must be among `calls`.
-pub(super) fn serve(node: &Node, calls: &[Arc<CallHandler>]) -> Arc<CallHandler> {
+pub(super) fn register_query_and_get_forecast(node: &Node, calls: &[Arc<CallHandler>]) -> Arc<CallHandler> {
     node.queries().serve::<BacklogQuery>();
-    calls.iter().find(|handler| handler.call.path == ForecastRequest::CALL.path).expect("a declared call").clone()
+    calls
+        .iter()
+        .find(|handler| handler.declaration.path == ForecastRequest::CALL.path)
+        .expect("a declared call")
+        .clone()
 }
 
 /// Returns a description of the peak, if there is one. A peak is a minute of the next two hours, or else a backlog,
-/// with at least `rebalance.peak_per_minute` triggers. `forecast` is the handler of the call `Forecast`.
+/// with at least `rebalance.peak_triggers_per_minute` triggers. `forecast` is the handler of the call `Forecast`.
 pub(super) async fn find(node: &Node, forecast: &CallHandler, call: Call) -> Result<Option<String>, Error> {
-    let threshold = node.config().peak_per_minute;
+    let threshold = node.config().peak_triggers_per_minute;
     let request = ForecastRequest {
         topic: String::new(),
         step: Some(wire::delay_to_proto(MINUTE)),
@@ -64,8 +68,8 @@ impl Query for BacklogQuery {
         replica.read_snapshot(&snapshot, |rows| {
             let mut backlog = 0;
             for topic in topics.iter().filter(|topic| !topic.is_paused() && !canary::is_canary_topic(topic)) {
-                for lane in Class::DELIVERED.map(|class| topic.lane(class)) {
-                    let (live, _) = read::lane_counts(rows, lane)?;
+                for lane in Class::DELIVERABLE.map(|class| topic.lane(class)) {
+                    let (live, _) = read::unfinished_and_completed_counts(rows, lane)?;
                     backlog += live.saturating_sub(not_due.get(&lane).copied().unwrap_or(0));
                 }
             }

@@ -13,7 +13,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use node::Node;
 use node::call::Call;
-use node::cluster::{partition_list, wrong_state};
+use node::cluster::{format_partition_list, wrong_state_error};
 use node::config::REPLICAS_MAX;
 use node::error::Error;
 use node::health::drain;
@@ -22,8 +22,8 @@ use proto::admin::v1;
 use rpc::calls::{AnyNodeHandler, CallHandler, LeaderContext, LeaderHandler};
 use tokio::sync::Mutex;
 
-use super::cluster::{CHANGE_TIMEOUT, change_error, has_lost_data};
-use super::targets::MoveTargets;
+use super::cluster::{MEMBERSHIP_CHANGE_TIMEOUT, change_error, has_lost_data};
+use super::move_targets::MoveTargets;
 use super::{AdminHandler, peak};
 use crate::placement::planner::{self, Goal, Host};
 
@@ -34,7 +34,7 @@ const BUSY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The moves that this node has started.
 pub(crate) struct ReplicaMover {
-    forecast: Arc<CallHandler>,
+    forecast_handler: Arc<CallHandler>,
     state: Mutex<MoverState>,
 }
 
@@ -43,7 +43,7 @@ struct MoverState {
     /// The latest move. If it has failed, it stays until a caller has received the error.
     latest_move: Option<(v1::ReplicaMove, MoveTask)>,
     /// The node whose replicas are moving away, and the time of the last call for that.
-    removal: Option<(u64, Instant)>,
+    node_being_removed: Option<(u64, Instant)>,
 }
 
 /// A started move, for which several calls can wait.
@@ -57,9 +57,9 @@ enum MoveProgress {
 }
 
 struct RebalancePlan {
-    replicas: u32,
+    replica_count: u32,
     moves: Vec<v1::ReplicaMove>,
-    is_urgent: bool,
+    replaces_lost_node: bool,
     /// The reason why a target cannot take its replica.
     obstacle: Option<String>,
 }
@@ -67,7 +67,10 @@ struct RebalancePlan {
 impl ReplicaMover {
     /// Creates the mover. `calls` must include `Forecast`.
     pub(crate) fn new(node: &Node, calls: &[Arc<CallHandler>]) -> Arc<ReplicaMover> {
-        Arc::new(ReplicaMover { forecast: peak::serve(node, calls), state: Mutex::default() })
+        Arc::new(ReplicaMover {
+            forecast_handler: peak::register_query_and_get_forecast(node, calls),
+            state: Mutex::default(),
+        })
     }
 }
 
@@ -86,10 +89,10 @@ impl AnyNodeHandler<v1::PlanRebalanceRequest> for AdminHandler {
         message: v1::PlanRebalanceRequest,
         call: Call,
     ) -> Result<v1::PlanRebalanceResponse, Error> {
-        let plan = self.plan(message, call).await?;
-        let objection = self.objection(&plan, call).await?.unwrap_or_default();
+        let plan = self.plan_rebalance(message, call).await?;
+        let objection = self.find_objection(&plan, call).await?.unwrap_or_default();
         let obstacle = plan.obstacle.unwrap_or_default();
-        Ok(v1::PlanRebalanceResponse { replicas: plan.replicas, moves: plan.moves, objection, obstacle })
+        Ok(v1::PlanRebalanceResponse { replicas: plan.replica_count, moves: plan.moves, objection, obstacle })
     }
 }
 
@@ -100,8 +103,8 @@ impl LeaderHandler<v1::RebalanceRequest> for AdminHandler {
         message: v1::RebalanceRequest,
     ) -> Result<v1::RebalanceResponse, Error> {
         let v1::RebalanceRequest { replicas, without, repair_only, force } = message;
-        let mut state = self.mover.state.lock().await;
-        if let Some((node, last_call_at)) = state.removal
+        let mut state = self.replica_mover.state.lock().await;
+        if let Some((node, last_call_at)) = state.node_being_removed
             && (node != without && (without != 0 || !repair_only))
             && last_call_at.elapsed() < REMOVAL_GUARD_PERIOD
             && self.find_member(node).is_ok()
@@ -112,37 +115,38 @@ impl LeaderHandler<v1::RebalanceRequest> for AdminHandler {
         // and it must not be started again.
         let running_move =
             state.latest_move.clone().filter(|(_, move_task)| move_task.clone().now_or_never().is_none());
-        let plan = self.plan(v1::PlanRebalanceRequest { replicas, without, repair_only }, context.call).await?;
-        let is_new_count = self.node.cluster().layout.replicas() != Some(plan.replicas);
-        if running_move.is_none() || is_new_count {
+        let plan =
+            self.plan_rebalance(v1::PlanRebalanceRequest { replicas, without, repair_only }, context.call).await?;
+        let changes_replica_count = self.node.cluster().layout.replicas_per_partition() != Some(plan.replica_count);
+        if running_move.is_none() || changes_replica_count {
             // A move that failed between two calls must not start again unnoticed.
             if let Some((failed_move, error)) = state.take_failure()
-                && !error.may_retry(node::wire::RetryHorizon::Later)
+                && !error.may_retry(node::wire::RetryHorizon::Indefinitely)
                 && plan.moves.first() == Some(&failed_move)
             {
                 return Err(error);
             }
             if let Some(obstacle) = &plan.obstacle {
-                return Err(wrong_state(0, obstacle.clone()));
+                return Err(wrong_state_error(0, obstacle.clone()));
             }
-            if !force && let Some(objection) = self.objection(&plan, context.call).await? {
-                return Err(wrong_state(0, format!("{objection}. Wait until it has passed, or use --force")));
+            if !force && let Some(objection) = self.find_objection(&plan, context.call).await? {
+                return Err(wrong_state_error(0, format!("{objection}. Wait until it has passed, or use --force")));
             }
         }
-        if is_new_count {
-            let term = context.partition.group().status().leadership.term;
-            tracing::info!(replicas = plan.replicas, "an operator changed the number of replicas");
-            self.node.cluster().layout.change_count(self.node.raft(), term, plan.replicas).await;
+        if changes_replica_count {
+            let term = context.replica.raft_group().status().leadership.term;
+            tracing::info!(replicas = plan.replica_count, "an operator changed the number of replicas");
+            self.node.cluster().layout.change_replica_count(self.node.raft(), term, plan.replica_count).await;
         }
         if without != 0 {
-            state.removal = Some((without, Instant::now()));
+            state.node_being_removed = Some((without, Instant::now()));
         }
         let current_move = running_move
             .or_else(|| plan.moves.first().map(|next_move| (next_move.clone(), self.start_move(next_move.clone()))));
         state.latest_move.clone_from(&current_move);
         drop(state);
 
-        let mut response = v1::RebalanceResponse { replicas: plan.replicas, moves: plan.moves, finished: None };
+        let mut response = v1::RebalanceResponse { replicas: plan.replica_count, moves: plan.moves, finished: None };
         let Some((current_move, move_task)) = current_move else { return Ok(response) };
         response.moves.retain(|planned| *planned != current_move);
         match tokio::time::timeout(context.call.time_left() / 2, move_task)
@@ -152,7 +156,7 @@ impl LeaderHandler<v1::RebalanceRequest> for AdminHandler {
             Ok(MoveProgress::Finished) => response.finished = Some(current_move),
             Ok(MoveProgress::Unfinished) => response.moves.insert(0, current_move),
             Err(error) => {
-                self.mover.state.lock().await.take_failure();
+                self.replica_mover.state.lock().await.take_failure();
                 return Err(error);
             }
         }
@@ -162,9 +166,9 @@ impl LeaderHandler<v1::RebalanceRequest> for AdminHandler {
 
 impl AdminHandler {
     /// Makes moves until none is left.
-    pub(super) async fn move_all(&self, request: v1::RebalanceRequest) -> Result<(), Error> {
+    pub(super) async fn rebalance_until_done(&self, request: v1::RebalanceRequest) -> Result<(), Error> {
         let started_at = Instant::now();
-        while started_at.elapsed() < CHANGE_TIMEOUT {
+        while started_at.elapsed() < MEMBERSHIP_CHANGE_TIMEOUT {
             // Boxing keeps the future of the caller small.
             let rebalance = Box::pin(self.call_leader(request, Call::with_timeout(self.node.config().call_timeout)));
             if rebalance.await?.moves.is_empty() {
@@ -181,14 +185,14 @@ impl AdminHandler {
     }
 
     /// Returns the reason why the moves of a plan should wait.
-    async fn objection(&self, plan: &RebalancePlan, call: Call) -> Result<Option<String>, Error> {
-        if plan.is_urgent || plan.moves.is_empty() {
+    async fn find_objection(&self, plan: &RebalancePlan, call: Call) -> Result<Option<String>, Error> {
+        if plan.replaces_lost_node || plan.moves.is_empty() {
             return Ok(None);
         }
-        peak::find(&self.node, &self.mover.forecast, call).await
+        peak::find(&self.node, &self.replica_mover.forecast_handler, call).await
     }
 
-    async fn plan(&self, request: v1::PlanRebalanceRequest, call: Call) -> Result<RebalancePlan, Error> {
+    async fn plan_rebalance(&self, request: v1::PlanRebalanceRequest, call: Call) -> Result<RebalancePlan, Error> {
         let v1::PlanRebalanceRequest { replicas, without, repair_only } = request;
         if replicas > REPLICAS_MAX {
             return Err(Error::invalid("replicas", format!("expected 1 to {REPLICAS_MAX}, got {replicas}")));
@@ -198,9 +202,10 @@ impl AdminHandler {
         }
         let goal = if repair_only || without != 0 { Goal::Repair } else { Goal::Balance };
         // Collecting the nodes' health reports also updates this node's copy of the cluster's replica count.
-        let survey = report::survey(&self.node, report::LONG_SURVEY_TIMEOUT.min(call.time_left() / 2)).await;
-        let current_count = self.node.cluster().layout.replicas();
-        let replicas = Some(replicas).filter(|count| *count > 0).or(current_count).or(self.node.config().replicas);
+        let survey = report::survey_all_nodes(&self.node, report::LONG_SURVEY_TIMEOUT.min(call.time_left() / 2)).await;
+        let current_count = self.node.cluster().layout.replicas_per_partition();
+        let replicas =
+            Some(replicas).filter(|count| *count > 0).or(current_count).or(self.node.config().initial_replica_count);
         let replicas = replicas.ok_or_else(|| {
             Error::invalid("replicas", "expected a number such as 3, because this cluster has no replica count yet")
         })?;
@@ -208,30 +213,33 @@ impl AdminHandler {
         let needs_all_members = goal == Goal::Balance || current_count.is_none();
         let mut hosts = Vec::new();
         for (node, report) in survey.iter().filter(|(node, _)| **node != without) {
-            let available = report.as_ref().is_ok_and(|report| !report.is_empty());
+            let available = report.as_ref().is_ok_and(|report| !report.has_no_data());
             if needs_all_members && !available {
                 let remedy = format!("Start it, or run `bosingak cluster replace-node {node}`");
-                return Err(wrong_state(0, format!("node {node} does not respond, or has lost its data. {remedy}")));
+                return Err(wrong_state_error(
+                    0,
+                    format!("node {node} does not respond, or has lost its data. {remedy}"),
+                ));
             }
             hosts.push(Host {
                 node: *node,
                 zone: self.node.cluster().layout.zone(*node).unwrap_or_default(),
-                available,
+                accepts_new_replicas: available,
             });
         }
 
-        let placement = (0..).zip(self.node.raft().placement().await);
+        let placement = (0..).zip(self.node.raft().fetch_placements().await);
         let placement = placement.map(|(partition, result)| result.map_err(|error| change_error(partition, error)));
         let placement: Vec<raft::Placement> = placement.collect::<Result<_, _>>()?;
         let unsuitable = MoveTargets::from_survey(&survey, false).unsuitable_nodes();
         let planning = tokio::task::spawn_blocking(move || {
             let current: Vec<Vec<u64>> = placement.iter().map(|members| members.voters.clone()).collect();
             let wanted = match goal {
-                Goal::Balance => planner::layout(&hosts, &current, replicas, goal),
+                Goal::Balance => planner::best_layout(&hosts, &current, replicas, goal),
                 Goal::Repair => planner::repair_avoiding(&hosts, &current, replicas, &unsuitable),
             };
-            let short_of_zones = planner::short_of_zones(&hosts, &current, replicas, &wanted);
-            (planner::moves(&hosts, &current, &wanted), wanted, short_of_zones, placement)
+            let short_of_zones = planner::partitions_short_of_zones(&hosts, &current, replicas, &wanted);
+            (planner::moves_between(&hosts, &current, &wanted), wanted, short_of_zones, placement)
         });
         let (moves, wanted, short_of_zones, placement) =
             planning.await.map_err(|panic| Error::Internal(panic.to_string()))?;
@@ -245,31 +253,31 @@ impl AdminHandler {
         };
         let short_of_replicas: Vec<u32> = (0..wanted.len() as u32).filter(loses_replicas).collect();
         if !short_of_replicas.is_empty() {
-            return Err(wrong_state(
+            return Err(wrong_state_error(
                 0,
                 format!(
                     "without node {without}, fewer than {replicas} nodes could store {}. Start or add a node first, \
                      use `bosingak cluster replace-node`, or lower the count with --replicas",
-                    partition_list(&short_of_replicas)
+                    format_partition_list(&short_of_replicas)
                 ),
             ));
         }
         let mut moves: Vec<_> = moves.into_iter().map(move_to_proto).collect();
-        remove_stray_learners(&mut moves, placement);
-        let is_urgent = removed_node_is_empty || matches!(survey.get(&without), Some(Err(_)));
-        if without != 0 && !is_urgent && !short_of_zones.is_empty() {
+        plan_stray_learner_removals(&mut moves, placement);
+        let replaces_lost_node = removed_node_is_empty || matches!(survey.get(&without), Some(Err(_)));
+        if without != 0 && !replaces_lost_node && !short_of_zones.is_empty() {
             let reason = format!(
                 "{} would lose a zone, because a node that could take the replica does not respond. Start that node, \
                  or remove it first",
-                partition_list(&short_of_zones)
+                format_partition_list(&short_of_zones)
             );
-            return Err(wrong_state(0, reason));
+            return Err(wrong_state_error(0, reason));
         }
         // A replica on a drained node is better than a missing one.
-        let targets = MoveTargets::from_survey(&survey, is_urgent || (repair_only && without == 0));
+        let targets = MoveTargets::from_survey(&survey, replaces_lost_node || (repair_only && without == 0));
         // Each move of a repair is worth making, even if a later one is impossible.
-        let obstacle = targets.obstacle(moves.iter().take(if goal == Goal::Repair { 1 } else { moves.len() }));
-        Ok(RebalancePlan { replicas, moves, is_urgent, obstacle })
+        let obstacle = targets.first_obstacle(moves.iter().take(if goal == Goal::Repair { 1 } else { moves.len() }));
+        Ok(RebalancePlan { replica_count: replicas, moves, replaces_lost_node, obstacle })
     }
 }
 
@@ -282,11 +290,12 @@ fn move_to_proto(planned: planner::Move) -> v1::ReplicaMove {
 async fn move_replica(node: Node, next_move: v1::ReplicaMove) -> Result<MoveProgress, Error> {
     let v1::ReplicaMove { partition, from, to, voters } = next_move;
     if from != 0 {
-        let voters_check = drain::check_voters(&node, &[(partition, voters.clone())], drain::CATCH_UP_WITHIN).await;
-        voters_check.map_err(|reason| wrong_state(partition, reason))?;
+        let voters_check =
+            drain::check_future_voters(&node, &[(partition, voters.clone())], drain::CATCH_UP_TIMEOUT).await;
+        voters_check.map_err(|reason| wrong_state_error(partition, reason))?;
     }
     tracing::info!(partition, from, to, "moving a replica");
-    match node.raft().place(partition, &voters).await {
+    match node.raft().move_partition(partition, &voters).await {
         Ok(()) => Ok(MoveProgress::Finished),
         // An earlier leader of partition 0 may have started the same move.
         Err(raft::ChangeError::Busy) => {
@@ -302,7 +311,7 @@ async fn move_replica(node: Node, next_move: v1::ReplicaMove) -> Result<MoveProg
 
 /// Adds a move that removes a learner, for each partition without a planned move. An interrupted move may have left
 /// such a learner. Partition 0 is skipped, because every node keeps a replica of it.
-fn remove_stray_learners(moves: &mut Vec<v1::ReplicaMove>, placement: Vec<raft::Placement>) {
+fn plan_stray_learner_removals(moves: &mut Vec<v1::ReplicaMove>, placement: Vec<raft::Placement>) {
     for (partition, members) in (0..).zip(placement).skip(1) {
         if let Some(from) = members.learners.first().copied()
             && !moves.iter().any(|planned| planned.partition == partition)

@@ -29,6 +29,6 @@ impl AnyNodeHandler<SkipEntryRequest> for AdminHandler {
             }
             Err(error) => error.to_string(),
         };
-        Err(Error::Domain { partition, refusal: domain::Refusal::named("WRONG_STATE", reason, []) })
+        Err(Error::Domain { partition, refusal: domain::Refusal::with_reason("WRONG_STATE", reason, []) })
     }
 }

@@ -36,46 +36,52 @@ const RECONNECT_CHECKS_MIN: u32 = 100;
 impl AdminHandler {
     /// Advances a virtual clock, and stops at each due time until the due triggers have fired and their work has
     /// finished. A real clock that runs behind the machine's is moved in one step.
-    pub(super) async fn advance(&self, message: v1::AdvanceClockRequest) -> Result<v1::AdvanceClockResponse, Error> {
+    pub(super) async fn advance_test_clock(
+        &self,
+        message: v1::AdvanceClockRequest,
+    ) -> Result<v1::AdvanceClockResponse, Error> {
         let clock = self.node.clock();
-        let behind = clock.lag();
-        if !clock.is_virtual() && behind.is_none() {
+        let clock_lag = clock.lag();
+        if !clock.is_virtual() && clock_lag.is_none() {
             return Err(Error::ClockNotVirtual);
         }
         let mut violations = Violations::new();
         use v1::advance_clock_request::Target;
         let target = match message.target {
-            Some(Target::By(by)) => {
-                clock.wall().after(wire::delay_from_proto(&mut violations, "by", &by, MillisRange(0, ADVANCE_MS_MAX)))
-            }
+            Some(Target::By(by)) => clock.wall_time().after(wire::delay_from_proto(
+                &mut violations,
+                "by",
+                &by,
+                MillisRange(0, ADVANCE_MS_MAX),
+            )),
             Some(Target::To(to)) => {
                 let to = wire::timestamp_from_proto(&mut violations, "to", &to);
-                violations.require(to.since(clock.wall()).as_millis() <= ADVANCE_MS_MAX, "to", || {
+                violations.require(to.since(clock.wall_time()).as_millis() <= ADVANCE_MS_MAX, "to", || {
                     format!("expected a time at most 20 years from now, got {}", wire::timestamp_to_proto(to))
                 });
                 to
             }
             None => {
                 violations.push("target", "expected one of by, to, got none");
-                clock.wall()
+                clock.wall_time()
             }
         };
         violations.finish(())?;
-        if let Some(behind) = behind {
+        if let Some(clock_lag) = clock_lag {
             let by = match message.target {
                 // Use the duration directly. The clock is running, and nodes that move by the same duration stay in
                 // step.
                 Some(Target::By(by)) => {
                     wire::delay_from_proto(&mut Violations::new(), "by", &by, MillisRange(0, ADVANCE_MS_MAX))
                 }
-                _ => target.since(clock.wall()),
+                _ => target.since(clock.wall_time()),
             };
             if !clock.catch_up(by) {
                 let expected =
-                    format!("expected at most {behind} (how far this clock is behind the machine's), got {by}");
+                    format!("expected at most {clock_lag} (how far this clock is behind the machine's), got {by}");
                 return Err(Error::invalid("target", expected));
             }
-            return Ok(v1::AdvanceClockResponse { now: Some(wire::timestamp_to_proto(clock.wall())), fired: 0 });
+            return Ok(v1::AdvanceClockResponse { now: Some(wire::timestamp_to_proto(clock.wall_time())), fired: 0 });
         }
         let unfired_before = self.unfired_count();
         let started_at = Instant::now();
@@ -88,16 +94,16 @@ impl AdminHandler {
             clock.advance_to(next.map_or(target, |next| next.min(target)));
         }
         let fired = unfired_before.saturating_sub(self.unfired_count());
-        Ok(v1::AdvanceClockResponse { now: Some(wire::timestamp_to_proto(clock.wall())), fired })
+        Ok(v1::AdvanceClockResponse { now: Some(wire::timestamp_to_proto(clock.wall_time())), fired })
     }
 
     fn unfired_count(&self) -> u64 {
-        self.leader_replicas().iter().map(unblocking::unfired).sum()
+        self.leader_replicas().iter().map(unblocking::count_unfired_triggers).sum()
     }
 
     /// Returns the leader replicas among the nodes that share the clock.
     fn leader_replicas(&self) -> Vec<Replica> {
-        self.node.process_nodes().iter().flat_map(node::Node::led_replicas).collect()
+        self.node.nodes_in_process().iter().flat_map(node::Node::led_replicas).collect()
     }
 
     /// Waits until everything due has fired and no work is in progress. Returns the current time, and the next time at
@@ -108,13 +114,13 @@ impl AdminHandler {
         absent: &mut AbsentExecutors,
     ) -> (Timestamp, Option<Timestamp>) {
         loop {
-            let now = self.node.clock().wall();
+            let now = self.node.clock().wall_time();
             if let Some((states, next_share_move)) = self.partition_states().await
                 && let ClockMove::UpTo(next) = next_stop(states, now, started_at.elapsed(), absent)
                 && next_share_move.is_none_or(|at| at > now)
                 // The clock moves by itself for an unblocked trigger, and may just have done so.
-                && !self.leader_replicas().iter().any(|replica| unblocking::has_unblocked(replica, now))
-                && self.node.clock().wall() == now
+                && !self.leader_replicas().iter().any(|replica| unblocking::has_just_unblocked_trigger(replica, now))
+                && self.node.clock().wall_time() == now
             {
                 return (now, next.into_iter().chain(next_share_move).min());
             }
@@ -131,11 +137,12 @@ impl AdminHandler {
         }
         let dispatchers =
             futures::future::join_all(leaders.iter().map(|replica| backlog::dispatch_status(replica))).await;
-        let next_share_move = node::peers::shares::settle(&self.node, &leaders).await?.into_iter().min();
+        let next_share_move =
+            node::peers::shares::settle_for_virtual_clock(&self.node, &leaders).await?.into_iter().min();
         // Work in one partition can schedule work in another, so no entry may have been applied since any report.
         let states = leaders.iter().zip(dispatchers).map(|(partition, dispatcher)| {
-            let next = partition.feed().next_entry();
-            let index = partition.feed().progress().borrow().index;
+            let next = partition.published_state().next_entry_needed();
+            let index = partition.published_state().watch_progress().borrow().index;
             dispatcher.filter(|dispatcher| dispatcher.applied_index == index).map(|dispatcher| (dispatcher, next))
         });
         Some((states.collect::<Option<_>>()?, next_share_move))
@@ -170,24 +177,24 @@ fn next_stop(
         }
         // The token bucket of a rate limit holds only 100 ms of its rate. After a longer step, fewer triggers would be
         // delivered than the rate allows.
-        if dispatcher.dispatcher.lanes.iter().any(|lane| lane.cause == Some(WaitCause::RateLimit)) {
+        if dispatcher.dispatcher.lanes.iter().any(|lane| lane.wait_cause == Some(WaitCause::RateLimit)) {
             stops.extend(dispatcher.next_wake);
         }
-        is_idle &= !dispatcher.is_proposing && dispatcher.dispatcher.undecided == 0;
+        is_idle &= !dispatcher.is_proposing && dispatcher.dispatcher.undecided_outcomes == 0;
         renewals += dispatcher.renewals;
         statuses.push(dispatcher.dispatcher);
     }
     let abandoned = absent.abandoned_work(&statuses, renewals, now, real_elapsed);
     is_idle &= statuses.iter().map(|status| status.held).sum::<usize>() == abandoned.count;
     // Work that waits for time or for an operator does not stop the clock.
-    is_idle &= statuses.iter().flat_map(|status| &status.lanes).all(|lane| match lane.cause {
+    is_idle &= statuses.iter().flat_map(|status| &status.lanes).all(|lane| match lane.wait_cause {
         Some(WaitCause::NoExecutor | WaitCause::Paused | WaitCause::RateLimit | WaitCause::Grace) => true,
         // No work is running, so the concurrency limit is used up by workers that have disappeared, or by another
         // partition.
         Some(WaitCause::Concurrency) => true,
-        _ => lane.ready == 0 && !lane.unread,
+        _ => lane.ready == 0 && !lane.may_have_unread,
     });
-    let next = stops.into_iter().chain(abandoned.until).min();
+    let next = stops.into_iter().chain(abandoned.first_expiry).min();
     if is_idle && next.is_none_or(|next| next > now) { ClockMove::UpTo(next) } else { ClockMove::NotYet }
 }
 
@@ -209,16 +216,22 @@ impl AbsentExecutors {
         now: Timestamp,
         real_elapsed: Duration,
     ) -> SessionlessWork {
-        let disconnected = sum(statuses.iter().map(|status| status.left));
-        let polled = sum(statuses.iter().map(|status| status.polled));
+        let disconnected = sum(statuses.iter().map(|status| status.disconnected_work));
+        let polled = sum(statuses.iter().map(|status| status.polled_work));
         self.disconnected.observe(disconnected.count as u64, now, real_elapsed);
-        self.polls.observe(statuses.iter().map(|status| status.polls).sum::<u64>() + renewals, now, real_elapsed);
-        let has_waited_enough = real_elapsed.saturating_sub(self.disconnected.real_elapsed) >= RECONNECT_TIMEOUT
-            && self.disconnected.checks >= RECONNECT_CHECKS_MIN;
-        let disconnected_lease_end = disconnected.until.filter(|_| has_waited_enough);
+        self.polls.observe(
+            statuses.iter().map(|status| status.poll_deliveries).sum::<u64>() + renewals,
+            now,
+            real_elapsed,
+        );
+        let has_waited_enough = real_elapsed.saturating_sub(self.disconnected.real_elapsed_at_change)
+            >= RECONNECT_TIMEOUT
+            && self.disconnected.checks_since_change >= RECONNECT_CHECKS_MIN;
+        let disconnected_lease_end = disconnected.first_expiry.filter(|_| has_waited_enough);
         // Stop waiting when the lease would have ended on a running clock.
-        let waited = Delay::from_millis(real_elapsed.saturating_sub(self.polls.real_elapsed).as_millis() as u64);
-        let polled_lease_end = polled.until.filter(|until| self.polls.now.after(waited) >= *until);
+        let waited =
+            Delay::from_millis(real_elapsed.saturating_sub(self.polls.real_elapsed_at_change).as_millis() as u64);
+        let polled_lease_end = polled.first_expiry.filter(|until| self.polls.changed_at.after(waited) >= *until);
         // The dispatcher ends an expired lease at once, so wait for that.
         let is_unexpired = |until: Option<Timestamp>| until.is_some_and(|until| until > now);
         sum([(disconnected, disconnected_lease_end), (polled, polled_lease_end)]
@@ -232,24 +245,29 @@ impl AbsentExecutors {
 #[derive(Debug, Default)]
 struct ChangeTracker {
     value: Option<u64>,
-    now: Timestamp,
-    real_elapsed: Duration,
-    checks: u32,
+    changed_at: Timestamp,
+    real_elapsed_at_change: Duration,
+    checks_since_change: u32,
 }
 
 impl ChangeTracker {
     fn observe(&mut self, value: u64, now: Timestamp, real_elapsed: Duration) {
         if self.value != Some(value) {
-            *self = ChangeTracker { value: Some(value), now, real_elapsed, checks: 0 };
+            *self = ChangeTracker {
+                value: Some(value),
+                changed_at: now,
+                real_elapsed_at_change: real_elapsed,
+                checks_since_change: 0,
+            };
         }
-        self.checks = self.checks.saturating_add(1);
+        self.checks_since_change = self.checks_since_change.saturating_add(1);
     }
 }
 
 fn sum(parts: impl Iterator<Item = SessionlessWork>) -> SessionlessWork {
     parts.fold(SessionlessWork::default(), |sum, part| SessionlessWork {
         count: sum.count + part.count,
-        until: sum.until.into_iter().chain(part.until).min(),
+        first_expiry: sum.first_expiry.into_iter().chain(part.first_expiry).min(),
     })
 }
 
@@ -264,15 +282,15 @@ mod tests {
         [Status {
             sessions: Vec::new(),
             lanes: Vec::new(),
-            undecided: 0,
+            undecided_outcomes: 0,
             held: left + polled,
-            left: SessionlessWork { count: left, until: until(left) },
-            polled: SessionlessWork { count: polled, until: until(polled) },
+            disconnected_work: SessionlessWork { count: left, first_expiry: until(left) },
+            polled_work: SessionlessWork { count: polled, first_expiry: until(polled) },
             ready_bytes: 0,
             in_grace: false,
             delivered: 99,
-            polls,
-            expired: 0,
+            poll_deliveries: polls,
+            lost_lease_count: 0,
         }]
     }
 
@@ -303,7 +321,7 @@ mod tests {
         assert_eq!(abandoned_work(6, NOW, 21).count, 0);
         assert_eq!(abandoned_work(6, NOW, 50).count, 0, "the last of it was handed out 29 seconds ago");
         let until = Timestamp::from_millis(1_030_000);
-        assert_eq!(abandoned_work(6, NOW, 51), SessionlessWork { count: 2, until: Some(until) });
+        assert_eq!(abandoned_work(6, NOW, 51), SessionlessWork { count: 2, first_expiry: Some(until) });
         assert_eq!(abandoned_work(6, until, 52).count, 0, "the dispatcher ends it now");
     }
 
@@ -329,7 +347,7 @@ mod tests {
                         dispatcher: status,
                         polled_topics: Vec::new(),
                         lateness,
-                        targets,
+                        lateness_targets: targets,
                         applied_index: 1,
                         is_proposing: false,
                         renewals: 0,

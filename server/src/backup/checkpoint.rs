@@ -8,8 +8,8 @@ use node::error::Error;
 use node::partition::Partition;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::CLUSTER_TIMEOUT;
-use super::keeper::{Action, CHECKPOINT_EXPIRY, CheckpointRequest, CheckpointResponse};
+use super::BACKUP_STAGE_TIMEOUT;
+use super::keeper::{CHECKPOINT_EXPIRY, CheckpointAction, CheckpointRequest, CheckpointResponse};
 
 /// The timeout of a request. Summing up a ledger is the slowest one.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
@@ -25,8 +25,8 @@ struct CheckpointAddress {
     node: Node,
     partition: Partition,
     /// The id of the node that has the checkpoint.
-    keeper: u64,
-    id: u64,
+    keeper_node_id: u64,
+    checkpoint_id: u64,
 }
 
 impl CheckpointHandle {
@@ -34,35 +34,39 @@ impl CheckpointHandle {
     pub async fn take(node: &Node, partition: &Partition, index: u64) -> Result<CheckpointHandle, Error> {
         let has_local_replica = partition.complete_replica().is_some();
         let leader = partition.leader();
-        let keeper = if has_local_replica { Some(node.raft().id()) } else { leader }.ok_or_else(|| {
+        let keeper_node_id = if has_local_replica { Some(node.raft().id()) } else { leader }.ok_or_else(|| {
             Error::NoQuorum { partition: partition.number(), reason: "this node does not know its leader".into() }
         })?;
-        let address =
-            CheckpointAddress { node: node.clone(), partition: partition.clone(), keeper, id: rand::random() };
+        let address = CheckpointAddress {
+            node: node.clone(),
+            partition: partition.clone(),
+            keeper_node_id,
+            checkpoint_id: rand::random(),
+        };
         let dropped = CancellationToken::new();
         tokio::spawn(address.clone().renew_until(dropped.clone()));
         let checkpoint = CheckpointHandle { address, _renewal_guard: dropped.drop_guard() };
         // Leaders pause cross-partition steps only for this long, so a later checkpoint would not be consistent with
         // the others.
-        checkpoint.address.request(Action::Take(index), commerce::steps::fences::HOLD_MAX).await?;
+        checkpoint.address.request(CheckpointAction::Take(index), commerce::steps::fences::BACKUP_HOLD_TIMEOUT).await?;
         Ok(checkpoint)
     }
 
-    pub async fn request(&self, action: Action) -> Result<CheckpointResponse, Error> {
+    pub async fn request(&self, action: CheckpointAction) -> Result<CheckpointResponse, Error> {
         self.address.request(action, REQUEST_TIMEOUT).await
     }
 }
 
 impl CheckpointAddress {
-    async fn request(&self, action: Action, timeout: Duration) -> Result<CheckpointResponse, Error> {
+    async fn request(&self, action: CheckpointAction, timeout: Duration) -> Result<CheckpointResponse, Error> {
         let response = self.node.queries().query_node(
-            self.keeper,
+            self.keeper_node_id,
             &self.partition,
-            CheckpointRequest { id: self.id, action: Some(action) },
+            CheckpointRequest { id: self.checkpoint_id, action: Some(action) },
         );
         tokio::time::timeout(timeout, response).await.map_err(|_| Error::NoQuorum {
             partition: self.partition.number(),
-            reason: format!("node {} did not take or read its checkpoint within {timeout:?}", self.keeper),
+            reason: format!("node {} did not take or read its checkpoint within {timeout:?}", self.keeper_node_id),
         })?
     }
 
@@ -70,8 +74,8 @@ impl CheckpointAddress {
     /// lost checkpoint, and a forgotten one expires.
     async fn renew_until(self, dropped: CancellationToken) {
         while dropped.run_until_cancelled(tokio::time::sleep(CHECKPOINT_EXPIRY / 4)).await.is_some() {
-            let _ = self.request(Action::Renew(()), CLUSTER_TIMEOUT).await;
+            let _ = self.request(CheckpointAction::Renew(()), BACKUP_STAGE_TIMEOUT).await;
         }
-        let _ = self.request(Action::Discard(()), CLUSTER_TIMEOUT).await;
+        let _ = self.request(CheckpointAction::Discard(()), BACKUP_STAGE_TIMEOUT).await;
     }
 }

@@ -24,7 +24,7 @@ use proto::admin::v1::FencePartitionRequest;
 use proto::admin::v1::fence_partition_request::Action;
 use rpc::calls::AnyNodeHandler;
 
-use super::CLUSTER_TIMEOUT;
+use super::BACKUP_STAGE_TIMEOUT;
 use super::checkpoint::CheckpointHandle;
 use crate::admin::AdminHandler;
 
@@ -32,23 +32,24 @@ use crate::admin::AdminHandler;
 const RETRY_PAUSE: Duration = Duration::from_millis(700);
 
 /// Returns the checkpoints by partition.
-pub(super) async fn take(handler: &AdminHandler) -> Result<Vec<CheckpointHandle>, Error> {
+pub(super) async fn take_consistent_checkpoints(handler: &AdminHandler) -> Result<Vec<CheckpointHandle>, Error> {
     let started_at = Instant::now();
     loop {
-        match try_take(handler).await {
+        match try_take_checkpoints(handler).await {
             Ok(checkpoints) => return Ok(checkpoints),
-            Err(error) if started_at.elapsed() >= CLUSTER_TIMEOUT => return Err(error),
+            Err(error) if started_at.elapsed() >= BACKUP_STAGE_TIMEOUT => return Err(error),
             Err(error) => tracing::info!(%error, "retrying the backup"),
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
 }
 
-async fn try_take(handler: &AdminHandler) -> Result<Vec<CheckpointHandle>, Error> {
+async fn try_take_checkpoints(handler: &AdminHandler) -> Result<Vec<CheckpointHandle>, Error> {
     let hold_id = rand::random();
     let checkpoints = hold_and_take(handler, hold_id).await;
     let partitions = handler.node.partitions().iter();
-    let released = join_all(partitions.map(|partition| fence(handler, partition, Action::Release, hold_id))).await;
+    let released =
+        join_all(partitions.map(|partition| send_fence_request(handler, partition, Action::Release, hold_id))).await;
     let checkpoints = checkpoints?;
     released.into_iter().try_for_each(|released| released.map(drop))?;
     Ok(checkpoints)
@@ -62,14 +63,16 @@ async fn hold_and_take(handler: &AdminHandler, hold_id: u64) -> Result<Vec<Check
     let partition_zero = &partitions[0];
     let others = &partitions[1..];
     // Only the backup that holds partition 0 goes on, so two backups cannot wait for each other.
-    fence(handler, partition_zero, Action::Hold, hold_id).await?;
+    send_fence_request(handler, partition_zero, Action::Hold, hold_id).await?;
     // Wait for every response even after an error, so that no hold arrives after its release.
-    let held = join_all(others.iter().map(|partition| fence(handler, partition, Action::Hold, hold_id))).await;
+    let held =
+        join_all(others.iter().map(|partition| send_fence_request(handler, partition, Action::Hold, hold_id))).await;
     held.into_iter().try_for_each(|held| held.map(drop))?;
     // Get each leader's applied index. A replica that has reached it has the cause of every step in the other
     // checkpoints.
     let indexes =
-        try_join_all(partitions.iter().map(|partition| fence(handler, partition, Action::Unspecified, 0))).await?;
+        try_join_all(partitions.iter().map(|partition| send_fence_request(handler, partition, Action::Unspecified, 0)))
+            .await?;
     let pending_checkpoints =
         others.iter().zip(&indexes[1..]).map(|(partition, index)| CheckpointHandle::take(node, partition, *index));
     let mut checkpoints = try_join_all(pending_checkpoints).await?;
@@ -79,11 +82,16 @@ async fn hold_and_take(handler: &AdminHandler, hold_id: u64) -> Result<Vec<Check
 }
 
 /// Calls a partition's leader, and returns its applied index. `Action::Unspecified` neither holds nor releases.
-async fn fence(handler: &AdminHandler, partition: &Partition, action: Action, hold_id: u64) -> Result<u64, Error> {
+async fn send_fence_request(
+    handler: &AdminHandler,
+    partition: &Partition,
+    action: Action,
+    hold_id: u64,
+) -> Result<u64, Error> {
     let request = FencePartitionRequest { partition: partition.number(), action: action.into(), hold: hold_id };
     let response = tokio::time::timeout(
-        CLUSTER_TIMEOUT,
-        handler.handle_on_any_node("", request, Call::with_timeout(CLUSTER_TIMEOUT)),
+        BACKUP_STAGE_TIMEOUT,
+        handler.handle_on_any_node("", request, Call::with_timeout(BACKUP_STAGE_TIMEOUT)),
     )
     .await;
     let timed_out = |_| Error::NoQuorum { partition: partition.number(), reason: "its leader does not answer".into() };

@@ -20,12 +20,12 @@ impl AnyNodeHandler<FencePartitionRequest> for AdminHandler {
     ) -> Result<FencePartitionResponse, Error> {
         let number = message.partition;
         let partition = self.node.partition(message.partition)?;
-        if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+        if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);
         }
-        let current_term = || partition.group().leadership().borrow().term;
+        let current_term = || partition.raft_group().leadership().borrow().term;
         if message.action() == Action::Release {
-            let term_of_hold = self.fences.release(number, message.hold);
+            let term_of_hold = self.step_fences.release(number, message.hold);
             partition.read_barrier().await?;
             if term_of_hold != Some(current_term()) {
                 let reason = "its leader changed during the backup, or the checkpoints took too long".into();
@@ -33,12 +33,12 @@ impl AnyNodeHandler<FencePartitionRequest> for AdminHandler {
             }
         } else {
             if message.action() == Action::Hold {
-                self.fences.clone().hold(number, message.hold, current_term()).await;
+                self.step_fences.clone().hold_for_backup(number, message.hold, current_term()).await;
             }
             // Commit a command that does nothing. When it is applied, so is every step that was queued before it.
-            super::commit(partition, Command::default()).await?;
+            super::commit_recovery_command(partition, Command::default()).await?;
         }
-        let index = *partition.group().applied().borrow();
+        let index = *partition.raft_group().watch_applied_index().borrow();
         Ok(FencePartitionResponse { index })
     }
 }

@@ -18,8 +18,8 @@ use parking_lot::Mutex;
 use prost::Message;
 use raft::backup::Checkpoint;
 
-use super::manifest::Accounts;
-use super::{CHUNK_BYTES, CLUSTER_TIMEOUT, backup_error};
+use super::manifest::AccountTotals;
+use super::{BACKUP_STAGE_TIMEOUT, CHUNK_BYTES, backup_error};
 
 /// Checkpoints keep old files on the disk, so one that was not renewed for this long is deleted.
 pub(super) const CHECKPOINT_EXPIRY: Duration = Duration::from_secs(120);
@@ -30,12 +30,12 @@ pub(super) struct CheckpointRequest {
     /// Chosen by the coordinating node.
     #[prost(fixed64, tag = "1")]
     pub id: u64,
-    #[prost(oneof = "Action", tags = "2, 3, 4, 5, 6, 7")]
-    pub action: Option<Action>,
+    #[prost(oneof = "CheckpointAction", tags = "2, 3, 4, 5, 6, 7")]
+    pub action: Option<CheckpointAction>,
 }
 
 #[derive(Clone, Copy, prost::Oneof)]
-pub(super) enum Action {
+pub(super) enum CheckpointAction {
     /// Waits until the replica has applied this index, and takes the checkpoint.
     #[prost(uint64, tag = "2")]
     Take(u64),
@@ -44,7 +44,7 @@ pub(super) enum Action {
     Describe(()),
     /// Returns the ledger's [`AccountTotals`] as of this time in milliseconds, as JSON.
     #[prost(uint64, tag = "4")]
-    Accounts(u64),
+    SumAccounts(u64),
     /// Returns the next `CHUNK_BYTES` of a file, or the rest of it.
     #[prost(message, tag = "5")]
     Read(FilePosition),
@@ -58,7 +58,7 @@ pub(super) enum Action {
 pub(super) struct FilePosition {
     /// The file's index in the response to `Describe`.
     #[prost(uint32, tag = "1")]
-    pub file: u32,
+    pub file_index: u32,
     #[prost(uint64, tag = "2")]
     pub offset: u64,
 }
@@ -73,13 +73,13 @@ pub(super) struct CheckpointResponse {
     #[prost(uint32, tag = "3")]
     pub feature_level: u32,
     #[prost(message, repeated, tag = "4")]
-    pub files: Vec<File>,
+    pub files: Vec<CheckpointFile>,
     #[prost(bytes = "bytes", tag = "5")]
     pub data: Bytes,
 }
 
 #[derive(Message)]
-pub(super) struct File {
+pub(super) struct CheckpointFile {
     #[prost(string, tag = "1")]
     pub name: String,
     #[prost(uint64, tag = "2")]
@@ -97,14 +97,18 @@ impl NodeQuery for CheckpointRequest {
             keeper.0.lock().get(&self.id).cloned().ok_or(Error::NoQuorum { partition: partition.number(), reason })
         };
         match self.action.ok_or_else(|| backup_error("a node sent an unknown request"))? {
-            Action::Take(index) => keeper.clone().keep(self.id, take(&partition, index).await?),
-            Action::Describe(()) => return run_blocking(find_checkpoint()?, LocalCheckpoint::describe).await,
-            Action::Accounts(time_ms) => {
-                return run_blocking(find_checkpoint()?, move |local| local.accounts(time_ms)).await;
+            CheckpointAction::Take(index) => {
+                keeper.clone().keep_while_renewed(self.id, take_checkpoint(&partition, index).await?)
             }
-            Action::Read(position) => return run_blocking(find_checkpoint()?, move |local| local.read(position)).await,
-            Action::Renew(()) => find_checkpoint()?.is_renewed.store(true, Ordering::Relaxed),
-            Action::Discard(()) => keeper.discard(self.id),
+            CheckpointAction::Describe(()) => return run_blocking(find_checkpoint()?, LocalCheckpoint::describe).await,
+            CheckpointAction::SumAccounts(time_ms) => {
+                return run_blocking(find_checkpoint()?, move |local| local.sum_accounts(time_ms)).await;
+            }
+            CheckpointAction::Read(position) => {
+                return run_blocking(find_checkpoint()?, move |local| local.read_chunk(position)).await;
+            }
+            CheckpointAction::Renew(()) => find_checkpoint()?.is_renewed.store(true, Ordering::Relaxed),
+            CheckpointAction::Discard(()) => keeper.discard(self.id),
         }
         Ok(CheckpointResponse::default())
     }
@@ -115,7 +119,7 @@ impl NodeQuery for CheckpointRequest {
 pub(super) struct CheckpointKeeper(Mutex<HashMap<u64, Arc<LocalCheckpoint>>>);
 
 impl CheckpointKeeper {
-    fn keep(self: Arc<Self>, id: u64, local: LocalCheckpoint) {
+    fn keep_while_renewed(self: Arc<Self>, id: u64, local: LocalCheckpoint) {
         self.0.lock().insert(id, Arc::new(local));
         let keeper = Arc::downgrade(&self);
         tokio::spawn(async move {
@@ -148,10 +152,10 @@ impl LocalCheckpoint {
         let meta = scheduler::read::meta(&RaftRows(&self.checkpoint.open()?))?;
         let describe_file = |path: &PathBuf| {
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-            path.metadata().map(|metadata| File { name, bytes: metadata.len() })
+            path.metadata().map(|metadata| CheckpointFile { name, bytes: metadata.len() })
         };
         Ok(CheckpointResponse {
-            index: self.checkpoint.index(),
+            index: self.checkpoint.applied_index(),
             watermark_ms: meta.watermark_ms,
             feature_level: meta.feature_level,
             files: self.files.iter().map(describe_file).collect::<io::Result<_>>()?,
@@ -159,17 +163,17 @@ impl LocalCheckpoint {
         })
     }
 
-    fn accounts(&self, time_ms: u64) -> anyhow::Result<CheckpointResponse> {
-        let mut accounts = Accounts::default();
-        accounts.add(&RaftRows(&self.checkpoint.open()?), time_ms)?;
+    fn sum_accounts(&self, time_ms: u64) -> anyhow::Result<CheckpointResponse> {
+        let mut accounts = AccountTotals::default();
+        accounts.add_partition_ledger(&RaftRows(&self.checkpoint.open()?), time_ms)?;
         Ok(CheckpointResponse { data: serde_json::to_vec(&accounts)?.into(), ..CheckpointResponse::default() })
     }
 
-    fn read(&self, position: FilePosition) -> anyhow::Result<CheckpointResponse> {
+    fn read_chunk(&self, position: FilePosition) -> anyhow::Result<CheckpointResponse> {
         let path = self
             .files
-            .get(position.file as usize)
-            .ok_or_else(|| anyhow::anyhow!("there is no file {}", position.file))?;
+            .get(position.file_index as usize)
+            .ok_or_else(|| anyhow::anyhow!("there is no file {}", position.file_index))?;
         let file = fs::File::open(path).map_err(|error| {
             anyhow::anyhow!("cannot open {}, perhaps because its replica was moved: {error}", path.display())
         })?;
@@ -179,14 +183,17 @@ impl LocalCheckpoint {
     }
 }
 
-async fn take(partition: &Partition, index: u64) -> Result<LocalCheckpoint, Error> {
+async fn take_checkpoint(partition: &Partition, index: u64) -> Result<LocalCheckpoint, Error> {
     let unavailable = |reason: &str| Error::NoQuorum { partition: partition.number(), reason: reason.into() };
-    let group =
-        partition.local_replica().ok_or_else(|| unavailable("the chosen node has no replica of it"))?.group().clone();
-    let mut applied = group.applied();
+    let group = partition
+        .local_replica()
+        .ok_or_else(|| unavailable("the chosen node has no replica of it"))?
+        .raft_group()
+        .clone();
+    let mut applied = group.watch_applied_index();
     let catch_up = async { applied.wait_for(|applied| *applied >= index).await.map(drop) };
     let too_far_behind = "the chosen replica is too far behind";
-    tokio::time::timeout(CLUSTER_TIMEOUT, catch_up)
+    tokio::time::timeout(BACKUP_STAGE_TIMEOUT, catch_up)
         .await
         .map_err(|_| unavailable(too_far_behind))?
         .map_err(|_| Error::ShuttingDown)?;
@@ -196,7 +203,7 @@ async fn take(partition: &Partition, index: u64) -> Result<LocalCheckpoint, Erro
     };
     let local = tokio::task::spawn_blocking(take).await.map_err(backup_error)?.map_err(backup_error)?;
     // The replica may have been replaced by an empty one in between.
-    if local.checkpoint.index() < index { Err(unavailable(too_far_behind)) } else { Ok(local) }
+    if local.checkpoint.applied_index() < index { Err(unavailable(too_far_behind)) } else { Ok(local) }
 }
 
 async fn run_blocking(

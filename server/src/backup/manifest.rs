@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use domain::{ledger, recovery};
 use node::Node;
 use node::security::vault::Vault;
-use raft::backup::PARTITIONS;
+use raft::backup::BACKUP_PARTITIONS_DIR;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -30,7 +30,7 @@ pub(crate) struct Manifest {
     pub gift_key_fingerprint: Option<String>,
     pub partitions: Vec<PartitionEnd>,
     /// The account totals as of `time`.
-    pub accounts: Accounts,
+    pub accounts: AccountTotals,
     pub files: Vec<BackupFile>,
 }
 
@@ -50,7 +50,7 @@ pub(crate) struct BackupFile {
 
 /// The totals of the payment ledger in Korean won, by namespace and account.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Accounts(BTreeMap<String, BTreeMap<String, i64>>);
+pub(crate) struct AccountTotals(BTreeMap<String, BTreeMap<String, i64>>);
 
 impl Manifest {
     /// Returns a manifest without accounts and files.
@@ -58,19 +58,19 @@ impl Manifest {
         // Later entries may have the same timestamp as a watermark, so only the millisecond before it is complete.
         let time_ms = partitions.iter().map(|partition| partition.time_ms).min().unwrap_or(0).saturating_sub(1);
         Manifest {
-            cluster: node.config().cluster.clone(),
+            cluster: node.config().cluster_name.clone(),
             cluster_id: node.raft().cluster_id().map(format_cluster_id),
             feature_level,
             time: rfc3339(time_ms),
             time_ms,
-            gift_key_fingerprint: node.gift_vault().ok().map(fingerprint),
+            gift_key_fingerprint: node.commerce_vault().ok().map(gift_key_fingerprint),
             partitions,
             ..Manifest::default()
         }
     }
 
     /// Returns the text of the file, with its checksum. The manifest must be new, with an empty checksum.
-    pub fn text(&self) -> serde_json::Result<String> {
+    pub fn to_json_with_checksum(&self) -> serde_json::Result<String> {
         let text = serde_json::to_string_pretty(self)? + "\n";
         // The checksum is the first field.
         Ok(text.replacen("\"\"", &format!("\"{}\"", hex::encode(Sha256::digest(&text))), 1))
@@ -87,9 +87,9 @@ impl Manifest {
     }
 }
 
-impl Accounts {
+impl AccountTotals {
     /// Adds the totals of other partitions.
-    pub fn merge(&mut self, other: Accounts) {
+    pub fn merge(&mut self, other: AccountTotals) {
         for (namespace, accounts) in other.0 {
             let totals = self.0.entry(namespace).or_default();
             for (account, won) in accounts {
@@ -99,7 +99,7 @@ impl Accounts {
     }
 
     /// Adds the ledger of a partition as of a time.
-    pub fn add(&mut self, rows: &dyn Read, time_ms: u64) -> Result<(), StoreError> {
+    pub fn add_partition_ledger(&mut self, rows: &dyn Read, time_ms: u64) -> Result<(), StoreError> {
         for namespace in recovery::ledger_namespaces(rows)? {
             let report = ledger::report(rows, &namespace, Timestamp::from_millis(time_ms))?;
             let totals = self.0.entry(namespace).or_default();
@@ -120,7 +120,7 @@ impl Accounts {
 
 /// Returns the directory of a partition's rows, relative to the backup.
 pub(crate) fn partition_folder(partition: u32) -> PathBuf {
-    Path::new(PARTITIONS).join(partition.to_string())
+    Path::new(BACKUP_PARTITIONS_DIR).join(partition.to_string())
 }
 
 /// Formats a cluster id as `cluster status` does.
@@ -130,8 +130,8 @@ pub(crate) fn format_cluster_id(id: u64) -> String {
 
 /// Returns a fingerprint that identifies the gift key without revealing it. That key is the cluster's secret for
 /// recipients' URLs, voucher codes and logins.
-pub(crate) fn fingerprint(vault: &Vault) -> String {
-    vault.nonce(&["backup"])
+pub(crate) fn gift_key_fingerprint(vault: &Vault) -> String {
+    vault.signed_token(&["backup"])
 }
 
 pub(crate) fn rfc3339(unix_ms: u64) -> String {

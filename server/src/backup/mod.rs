@@ -31,12 +31,12 @@ use crate::admin::AdminHandler;
 
 const AGE_METRIC: &str = "bosingak_backup_age_seconds";
 /// How long a leader may take to answer, a replica to catch up, and an election to end.
-const CLUSTER_TIMEOUT: Duration = Duration::from_secs(10);
+const BACKUP_STAGE_TIMEOUT: Duration = Duration::from_secs(10);
 const CHUNK_BYTES: u64 = 1 << 20;
 
 /// Lets backups take checkpoints on this node.
-pub(crate) fn serve(node: &Node) {
-    node.queries().serve_node::<keeper::CheckpointRequest>(keeper::CheckpointKeeper::default());
+pub(crate) fn register_queries(node: &Node) {
+    node.queries().serve_node_query::<keeper::CheckpointRequest>(keeper::CheckpointKeeper::default());
 }
 
 impl LeaderHandler<RecordBackupRequest> for AdminHandler {
@@ -46,17 +46,17 @@ impl LeaderHandler<RecordBackupRequest> for AdminHandler {
         message: RecordBackupRequest,
     ) -> Result<RecordBackupResponse, Error> {
         let time = message.time.ok_or_else(|| Error::invalid("time", "expected the time of the backup"))?;
-        let backup_at = Violations::check(|violations| timestamp_from_proto(violations, "time", &time))?.as_millis();
-        commit(context.partition, Command { backup_at, ..Command::default() }).await?;
+        let backup_at = Violations::collect(|violations| timestamp_from_proto(violations, "time", &time))?.as_millis();
+        commit_recovery_command(context.replica, Command { backup_at, ..Command::default() }).await?;
         Ok(RecordBackupResponse {})
     }
 }
 
 /// Commits a command, even while free disk space is low.
-async fn commit(partition: &Partition, command: Command) -> Result<(), Error> {
+async fn commit_recovery_command(partition: &Partition, command: Command) -> Result<(), Error> {
     let proposal =
         partition.proposer().propose_internal(wrap_business_command::<Recovery>(DEFAULT_NAMESPACE, &command))?;
-    proposal.answer().await?.into_result(partition.number()).map(drop)
+    proposal.wait().await?.into_result(partition.number()).map(drop)
 }
 
 fn backup_error(error: impl std::fmt::Display) -> Error {
@@ -65,18 +65,19 @@ fn backup_error(error: impl std::fmt::Display) -> Error {
 
 /// Writes the age of the newest backup.
 pub(crate) fn write_age_metric(page: &mut MetricsPage, node: &Node) {
-    page.gauge(
+    page.begin_gauge(
         AGE_METRIC,
         "Age of the newest complete backup, or of this node's data directory if there is no backup.",
     );
-    let Ok(last_backup) = node.settings_replica().and_then(|replica| replica.read_local(recovery::last_backup)) else {
+    let Ok(last_backup) = node.settings_replica().and_then(|replica| replica.read_local(recovery::last_backup_time))
+    else {
         return;
     };
     let directory_created_at = || {
-        let modified_at = node.config().data.join("NODE").metadata().ok()?.modified().ok()?;
+        let modified_at = node.config().data_dir.join("NODE").metadata().ok()?.modified().ok()?;
         Some(Timestamp::from_millis(modified_at.duration_since(std::time::UNIX_EPOCH).ok()?.as_millis() as u64))
     };
     if let Some(since) = last_backup.or_else(directory_created_at) {
-        page.value(&[], node.clock().wall().as_millis().saturating_sub(since.as_millis()) as f64 / 1_000.0);
+        page.add_sample(&[], node.clock().wall_time().as_millis().saturating_sub(since.as_millis()) as f64 / 1_000.0);
     }
 }

@@ -17,7 +17,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::checkpoint::CheckpointHandle;
-use super::keeper::{self, Action, FilePosition};
+use super::keeper::{self, CheckpointAction, FilePosition};
 use super::manifest::{self, Manifest};
 use super::{backup_error, cut};
 use crate::admin::AdminHandler;
@@ -42,7 +42,7 @@ impl RecoveryService for AdminHandler {
         // caller disconnects.
         tokio::spawn(async move {
             let result = tokio::select! {
-                result = send_all(&handler, &parts) => result,
+                result = take_and_send_backup(&handler, &parts) => result,
                 () = handler.node.lifecycle().wait_until_stopping() => Err(Error::ShuttingDown),
             };
             if let Err(error) = result {
@@ -56,26 +56,26 @@ impl RecoveryService for AdminHandler {
     }
 }
 
-async fn send_all(handler: &AdminHandler, parts: &PartSender) -> Result<(), Error> {
-    let checkpoints = cut::take(handler).await?;
-    let descriptions = request_all(&checkpoints, Action::Describe(())).await?;
+async fn take_and_send_backup(handler: &AdminHandler, parts: &PartSender) -> Result<(), Error> {
+    let checkpoints = cut::take_consistent_checkpoints(handler).await?;
+    let descriptions = request_all(&checkpoints, CheckpointAction::Describe(())).await?;
     let feature_level = descriptions.iter().map(|description| description.feature_level).max().unwrap_or(0);
     let partitions = descriptions
         .iter()
         .map(|description| manifest::PartitionEnd { index: description.index, time_ms: description.watermark_ms });
     let mut manifest = Manifest::new(&handler.node, feature_level, partitions.collect());
-    for accounts in request_all(&checkpoints, Action::Accounts(manifest.time_ms)).await? {
+    for accounts in request_all(&checkpoints, CheckpointAction::SumAccounts(manifest.time_ms)).await? {
         manifest.accounts.merge(serde_json::from_slice(&accounts.data).map_err(backup_error)?);
     }
     for (partition, (checkpoint, description)) in (0..).zip(checkpoints.into_iter().zip(descriptions)) {
-        for (file_index, keeper::File { name, bytes }) in (0..).zip(description.files) {
+        for (file_index, keeper::CheckpointFile { name, bytes }) in (0..).zip(description.files) {
             let path = manifest::partition_folder(partition).join(name).display().to_string();
             let sha256 = send_file(&checkpoint, file_index, bytes, &path, parts).await?;
             manifest.files.push(manifest::BackupFile { path, bytes, sha256 });
         }
     }
     let manifest_part = BackupManifest {
-        json: manifest.text().map_err(backup_error)?,
+        json: manifest.to_json_with_checksum().map_err(backup_error)?,
         time: Some(timestamp_to_proto(Timestamp::from_millis(manifest.time_ms))),
         needs_gift_key: manifest.gift_key_fingerprint.is_some(),
         cluster: manifest.cluster,
@@ -85,7 +85,7 @@ async fn send_all(handler: &AdminHandler, parts: &PartSender) -> Result<(), Erro
 
 async fn request_all(
     checkpoints: &[CheckpointHandle],
-    action: Action,
+    action: CheckpointAction,
 ) -> Result<Vec<keeper::CheckpointResponse>, Error> {
     let mut responses = Vec::new();
     for chunk in checkpoints.chunks(OPEN_CHECKPOINTS_MAX) {
@@ -105,7 +105,7 @@ async fn send_file(
     let mut hash = Sha256::new();
     let mut offset = 0;
     while offset < bytes {
-        let data = checkpoint.request(Action::Read(FilePosition { file: file_index, offset })).await?.data;
+        let data = checkpoint.request(CheckpointAction::Read(FilePosition { file_index, offset })).await?.data;
         offset += data.len() as u64;
         if data.is_empty() || offset > bytes {
             return Err(backup_error(format!("{path} has changed while it was being read")));

@@ -20,25 +20,25 @@ use node::time::zones::TimeZones;
 pub const TARGETS: &[Target] = &[REQUESTS, READS, LOCAL_TIME, CONFIG, UNITS];
 
 /// Requests that become commands or sessions. The first byte selects the request type.
-pub const REQUESTS: Target = Target::new("server-requests", requests::writes).rounds(10_000).allocates(2 << 20);
+pub const REQUESTS: Target = Target::new("server-requests", requests::fuzz_writes).rounds(10_000).allocates(2 << 20);
 
 /// Read requests, with filters, page tokens, cursors and time ranges. The first byte selects the request type.
-pub const READS: Target = Target::new("server-reads", requests::reads).rounds(10_000).allocates(2 << 20);
+pub const READS: Target = Target::new("server-reads", requests::fuzz_reads).rounds(10_000).allocates(2 << 20);
 
 /// Three lines: a date and time, a time zone, and the number of the policy for skipped or repeated local times.
 pub const LOCAL_TIME: Target =
-    Target::new("server-local-time", local_time).rounds(1_500).understood(3).allocates(8 << 20);
+    Target::new("server-local-time", fuzz_local_time).rounds(1_500).understood(3).allocates(8 << 20);
 
 /// A configuration file.
-pub const CONFIG: Target = Target::new("server-config", config).rounds(4_000).allocates(4 << 20);
+pub const CONFIG: Target = Target::new("server-config", fuzz_config).rounds(4_000).allocates(4 << 20);
 
 /// Durations and sizes.
-pub const UNITS: Target = Target::new("server-units", units);
+pub const UNITS: Target = Target::new("server-units", fuzz_units);
 
 /// The bundled time zones, which are the same on every machine.
 static ZONES: LazyLock<TimeZones> = LazyLock::new(TimeZones::bundled);
 
-fn local_time(input: &[u8]) -> bool {
+fn fuzz_local_time(input: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(input) else { return false };
     let mut lines = text.split('\n');
     let date_time = lines.next().unwrap_or_default();
@@ -57,18 +57,18 @@ fn local_time(input: &[u8]) -> bool {
     }
 }
 
-fn config(input: &[u8]) -> bool {
+fn fuzz_config(input: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(input) else { return false };
     let mut values = OptionValues::defaults();
-    let file_result = values.read_text("node.toml", text).and_then(|()| Config::check(&values).map(drop));
+    let file_result = values.read_text("node.toml", text).and_then(|()| Config::from_options(&values).map(drop));
     let mut lines = text.lines();
     if let (Some(flag), Some(variable)) = (lines.next(), lines.next()) {
         let mut values = OptionValues::defaults();
-        let _ = values.read_flag(flag).and_then(|()| Config::check(&values).map(drop));
+        let _ = values.read_flag(flag).and_then(|()| Config::from_options(&values).map(drop));
         let (name, value) = variable.split_once('=').unwrap_or((variable, ""));
         let mut values = OptionValues::defaults();
         let variable = (format!("BOSINGAK__{name}"), value.to_owned());
-        let _ = values.read_environment([variable]).and_then(|()| Config::check(&values).map(drop));
+        let _ = values.read_environment([variable]).and_then(|()| Config::from_options(&values).map(drop));
     }
     match file_result {
         Ok(()) => true,
@@ -79,7 +79,7 @@ fn config(input: &[u8]) -> bool {
     }
 }
 
-fn units(input: &[u8]) -> bool {
+fn fuzz_units(input: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(input) else { return false };
     let duration = input::duration::parse(text);
     let size = parse_size(text);

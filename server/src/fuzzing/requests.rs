@@ -26,7 +26,7 @@ use scheduling::convert;
 use scheduling::executors::service::parse_hello;
 use scheduling::triggers::dead_letters::{decode_position, encode_position};
 use scheduling::triggers::list::{PageToken, filter_to_query};
-use scheduling::triggers::watch::{cursor_text, parse_cursor};
+use scheduling::triggers::watch::{encode_cursor, parse_cursor};
 
 use super::ZONES;
 
@@ -36,7 +36,7 @@ const NOW_MS: u64 = 1_800_000_000_000;
 const PARTITIONS: u32 = 4;
 
 /// Decodes a message, and checks that it survives a round trip.
-fn message<M: Message + Default + PartialEq + std::fmt::Debug>(bytes: &[u8]) -> Option<M> {
+fn decode_checked<M: Message + Default + PartialEq + std::fmt::Debug>(bytes: &[u8]) -> Option<M> {
     let message = M::decode(bytes).ok()?;
     let round_trip = M::decode(&message.encode_to_vec()[..]).expect("what was written is read");
     assert!(round_trip == message, "{message:?} was read again as {round_trip:?}");
@@ -70,7 +70,7 @@ fn accepted_value<T>(result: Result<T, Error>) -> Option<T> {
 fn assert_applies(kind: Kind) -> bool {
     let store = MemoryStore::default();
     let mut machine = Machine::new(NoDomain);
-    let entry = Entry { time: NOW_MS, commands: vec![Command { kind: Some(kind) }], level: FEATURE_LEVEL };
+    let entry = Entry { time: NOW_MS, commands: vec![Command { kind: Some(kind) }], feature_level: FEATURE_LEVEL };
     let mut overlay = Overlay::new(&store);
     let applied =
         machine.apply(1, Bytes::from(entry.encode_to_vec()), &mut overlay).expect("a command that was accepted");
@@ -79,57 +79,65 @@ fn assert_applies(kind: Kind) -> bool {
     true
 }
 
-pub(super) fn writes(input: &[u8]) -> bool {
+pub(super) fn fuzz_writes(input: &[u8]) -> bool {
     let Some((request_type, bytes)) = input.split_first() else { return false };
     let accepted = match request_type % 12 {
-        0 => message::<v1::ScheduleRequest>(bytes).and_then(|request| {
-            assert!(routing::partition(&request.namespace, &request.id, PARTITIONS) < PARTITIONS);
-            accepted_value(convert::schedule(request, &ZONES, "items[3]."))
+        0 => decode_checked::<v1::ScheduleRequest>(bytes).and_then(|request| {
+            assert!(routing::partition_of(&request.namespace, &request.id, PARTITIONS) < PARTITIONS);
+            accepted_value(convert::validate_schedule(request, &ZONES, "items[3]."))
                 .map(|scheduled| Kind::Schedule(scheduled.command))
         }),
-        1 => message(bytes).and_then(|request| accepted_value(convert::cancel(request, "")).map(Kind::Cancel)),
-        2 => message(bytes)
-            .and_then(|request| accepted_value(convert::reschedule(request, &ZONES)).map(Kind::Reschedule)),
-        3 => message(bytes).and_then(|request| accepted_value(convert::run_now(request)).map(Kind::RunNow)),
-        4 => message(bytes).and_then(|request| accepted_value(convert::requeue(request)).map(Kind::Requeue)),
-        5 => message(bytes).and_then(|request| accepted_value(convert::drop_letter(request)).map(Kind::Drop)),
-        6 => message::<v1::UpdateTopicRequest>(bytes).and_then(topic),
-        7 => return message::<v1::CompleteRequest>(bytes).is_some_and(complete),
-        8 => return message::<v1::Hello>(bytes).is_some_and(|hello| accepted_value(parse_hello(hello)).is_some()),
+        1 => decode_checked(bytes)
+            .and_then(|request| accepted_value(convert::cancel_command(request, "")).map(Kind::Cancel)),
+        2 => decode_checked(bytes)
+            .and_then(|request| accepted_value(convert::reschedule_command(request, &ZONES)).map(Kind::Reschedule)),
+        3 => decode_checked(bytes)
+            .and_then(|request| accepted_value(convert::run_now_command(request)).map(Kind::RunNow)),
+        4 => decode_checked(bytes)
+            .and_then(|request| accepted_value(convert::requeue_command(request)).map(Kind::Requeue)),
+        5 => decode_checked(bytes)
+            .and_then(|request| accepted_value(convert::drop_dead_letter_command(request)).map(Kind::Drop)),
+        6 => decode_checked::<v1::UpdateTopicRequest>(bytes).and_then(fuzz_update_topic),
+        7 => return decode_checked::<v1::CompleteRequest>(bytes).is_some_and(fuzz_complete),
+        8 => {
+            return decode_checked::<v1::Hello>(bytes).is_some_and(|hello| accepted_value(parse_hello(hello)).is_some());
+        }
         9 => {
-            return message::<v1::HeldLease>(bytes).is_some_and(|lease| {
+            return decode_checked::<v1::HeldLease>(bytes).is_some_and(|lease| {
                 let Some(held) = accepted_value(convert::parse_lease(lease, "held[0]")) else { return false };
                 let round_trip =
-                    convert::parse_lease(convert::lease_message(held.clone()), "").expect("what was accepted");
+                    convert::parse_lease(convert::lease_to_proto(held.clone()), "").expect("what was accepted");
                 // Responses have no progress.
                 assert_eq!(round_trip, scheduler::dispatcher::HeldLease { progress: None, ..held });
                 true
             });
         }
         10 => {
-            let Some(batch) = message::<v1::BatchScheduleRequest>(bytes) else { return false };
+            let Some(batch) = decode_checked::<v1::BatchScheduleRequest>(bytes) else { return false };
             let mut violations = Violations::new();
-            violations.batch("items", batch.items.len());
+            violations.check_batch_size("items", batch.items.len());
             let accepted = accepted_value(violations.finish(())).is_some();
             for (index, item) in batch.items.into_iter().take(8).enumerate() {
-                if let Some(scheduled) = accepted_value(convert::schedule(item, &ZONES, &format!("items[{index}]."))) {
+                if let Some(scheduled) =
+                    accepted_value(convert::validate_schedule(item, &ZONES, &format!("items[{index}].")))
+                {
                     assert_applies(Kind::Schedule(scheduled.command));
                 }
             }
             return accepted;
         }
-        _ => return message::<v1::WorkRequest>(bytes).is_some_and(|request| request.message.is_some()),
+        _ => return decode_checked::<v1::WorkRequest>(bytes).is_some_and(|request| request.message.is_some()),
     };
     accepted.is_some_and(assert_applies)
 }
 
-fn topic(request: v1::UpdateTopicRequest) -> Option<Kind> {
+fn fuzz_update_topic(request: v1::UpdateTopicRequest) -> Option<Kind> {
     let mut violations = Violations::new();
-    let namespace = violations.namespace("namespace", request.namespace);
-    violations.topic("name", &request.name);
+    let namespace = violations.check_namespace("namespace", request.namespace);
+    violations.check_topic("name", &request.name);
     accepted_value(violations.finish(()))?;
-    let defaults = record::default_settings();
-    let settings = accepted_value(convert::topic_settings(&defaults, &request.limits.unwrap_or_default()))?;
+    let defaults = record::default_topic_settings();
+    let settings = accepted_value(convert::updated_topic_settings(&defaults, &request.limits.unwrap_or_default()))?;
     for partition in 0..PARTITIONS {
         let share = node::cluster::shares::even_share(&settings, partition, PARTITIONS);
         let command =
@@ -140,7 +148,7 @@ fn topic(request: v1::UpdateTopicRequest) -> Option<Kind> {
     Some(Kind::SetTopic(SetTopic { namespace, topic: request.name, version: 1, settings }))
 }
 
-fn complete(request: v1::CompleteRequest) -> bool {
+fn fuzz_complete(request: v1::CompleteRequest) -> bool {
     let mut accepted = false;
     for (index, outcome) in request.outcomes.into_iter().take(16).enumerate() {
         accepted |= accepted_value(convert::parse_outcome(outcome, index as u64)).is_some();
@@ -149,7 +157,7 @@ fn complete(request: v1::CompleteRequest) -> bool {
 }
 
 /// Rows with a few triggers in them.
-static ROWS: LazyLock<MemoryStore> = LazyLock::new(|| {
+static SAMPLE_STORE: LazyLock<MemoryStore> = LazyLock::new(|| {
     let mut store = MemoryStore::default();
     let mut machine = Machine::new(NoDomain);
     let schedule = |number: u64| {
@@ -161,29 +169,29 @@ static ROWS: LazyLock<MemoryStore> = LazyLock::new(|| {
             labels: [("kind".to_owned(), format!("{}", number % 2))].into(),
             ..Default::default()
         };
-        let command = convert::schedule(request, &ZONES, "").expect("allowed").command;
+        let command = convert::validate_schedule(request, &ZONES, "").expect("allowed").command;
         Command { kind: Some(Kind::Schedule(command)) }
     };
     for (index, time) in [(1, NOW_MS), (2, NOW_MS + 5_000)] {
         let commands = if index == 1 { (0..20).map(schedule).collect() } else { Vec::new() };
-        let entry = Entry { time, commands, level: FEATURE_LEVEL };
+        let entry = Entry { time, commands, feature_level: FEATURE_LEVEL };
         store.apply(&mut machine, index, Bytes::from(entry.encode_to_vec())).expect("allowed");
     }
     store
 });
 
-pub(super) fn reads(input: &[u8]) -> bool {
+pub(super) fn fuzz_reads(input: &[u8]) -> bool {
     let Some((request_type, bytes)) = input.split_first() else { return false };
     match request_type % 6 {
-        0 => message::<v1::ListRequest>(bytes).is_some_and(list),
-        1 => message::<v1::ListDeadLettersRequest>(bytes).is_some_and(dead_letters),
-        2 => message::<v1::WatchRequest>(bytes).is_some_and(watch),
-        3 => message::<v1::ForecastRequest>(bytes).is_some_and(forecast),
-        4 => message::<admin::AdvanceClockRequest>(bytes).is_some(),
+        0 => decode_checked::<v1::ListRequest>(bytes).is_some_and(fuzz_list),
+        1 => decode_checked::<v1::ListDeadLettersRequest>(bytes).is_some_and(fuzz_list_dead_letters),
+        2 => decode_checked::<v1::WatchRequest>(bytes).is_some_and(fuzz_watch),
+        3 => decode_checked::<v1::ForecastRequest>(bytes).is_some_and(fuzz_forecast),
+        4 => decode_checked::<admin::AdvanceClockRequest>(bytes).is_some(),
         _ => {
             let Ok(report) = ClockReport::from_bytes(&[&[0; 8][..], bytes].concat()) else { return false };
-            assert!(report.canaries.iter().all(|(_, age)| age.as_millis() <= u32::MAX.into()));
-            report.canaries.len() == bytes.len() / 8
+            assert!(report.canary_ages.iter().all(|(_, age)| age.as_millis() <= u32::MAX.into()));
+            report.canary_ages.len() == bytes.len() / 8
         }
     }
 }
@@ -198,15 +206,15 @@ fn parse_page_token<C: Copy + PartialEq + std::fmt::Debug>(
     let token = PageToken::parse(violations, "page_token", text, PARTITIONS as usize, &read);
     assert!(token.partition < PARTITIONS);
     let round_trip =
-        PageToken::parse(&mut Violations::new(), "page_token", &token.text(write), PARTITIONS as usize, &read);
+        PageToken::parse(&mut Violations::new(), "page_token", &token.encode(write), PARTITIONS as usize, &read);
     assert_eq!(round_trip, token);
     token
 }
 
-fn list(request: v1::ListRequest) -> bool {
+fn fuzz_list(request: v1::ListRequest) -> bool {
     let mut violations = Violations::new();
-    let namespace = violations.namespace("namespace", request.namespace);
-    let limit = violations.page_size("page_size", request.page_size);
+    let namespace = violations.check_namespace("namespace", request.namespace);
+    let limit = violations.check_page_size("page_size", request.page_size);
     let query = filter_to_query(&mut violations, namespace, request.filter.unwrap_or_default());
     let token =
         parse_page_token(&mut violations, &request.page_token, Cursor::from_bytes, |cursor| cursor.to_bytes().to_vec());
@@ -216,7 +224,7 @@ fn list(request: v1::ListRequest) -> bool {
     let query = ListQuery { limit, ..query };
     let mut after = token.after;
     for _ in 0..100 {
-        let page = read::list(&*ROWS, &query, after).expect("rows can be read");
+        let page = read::list(&*SAMPLE_STORE, &query, after).expect("rows can be read");
         assert!(page.items.len() <= limit && page.items.iter().all(|view| query.matches(view)));
         assert!(page.next.is_none_or(|next| Some(next) != after), "a page that goes nowhere");
         after = page.next;
@@ -227,42 +235,42 @@ fn list(request: v1::ListRequest) -> bool {
     panic!("20 triggers on more than 100 pages");
 }
 
-fn dead_letters(request: v1::ListDeadLettersRequest) -> bool {
+fn fuzz_list_dead_letters(request: v1::ListDeadLettersRequest) -> bool {
     let mut violations = Violations::new();
-    let namespace = violations.namespace("namespace", request.namespace);
+    let namespace = violations.check_namespace("namespace", request.namespace);
     if !request.topic.is_empty() {
-        violations.topic("topic", &request.topic);
+        violations.check_topic("topic", &request.topic);
     }
-    let limit = violations.page_size("page_size", request.page_size);
+    let limit = violations.check_page_size("page_size", request.page_size);
     let token = parse_page_token(&mut violations, &request.page_token, decode_position, encode_position);
     if accepted_value(violations.finish(())).is_none() {
         return false;
     }
     let topic = Some(request.topic).filter(|topic| !topic.is_empty());
     let query = ListQuery { topic, limit, ..ListQuery::of_dead_letters(&namespace) };
-    let page = read::list_by_time(&*ROWS, &query, token.after, 1_000).expect("rows can be read");
+    let page = read::list_by_time(&*SAMPLE_STORE, &query, token.after, 1_000).expect("rows can be read");
     assert!(page.items.is_empty() && page.next.is_none());
     true
 }
 
-fn watch(request: v1::WatchRequest) -> bool {
+fn fuzz_watch(request: v1::WatchRequest) -> bool {
     let mut violations = Violations::new();
-    let namespace = violations.namespace("namespace", request.namespace);
+    let namespace = violations.check_namespace("namespace", request.namespace);
     let query = filter_to_query(&mut violations, namespace, request.filter.unwrap_or_default());
     let positions = parse_cursor(&request.cursor);
     violations.require(positions.is_some(), "cursor", || "expected the cursor of an earlier event".into());
     if let Some(positions) = &positions {
-        assert_eq!(parse_cursor(&cursor_text(positions)).as_ref(), Some(positions));
+        assert_eq!(parse_cursor(&encode_cursor(positions)).as_ref(), Some(positions));
     }
     if accepted_value(violations.finish(())).is_none() {
         return false;
     }
-    let page = read::list(&*ROWS, &query, None).expect("rows can be read");
+    let page = read::list(&*SAMPLE_STORE, &query, None).expect("rows can be read");
     assert!(page.items.iter().all(|view| query.matches(view)));
     true
 }
 
-fn forecast(request: v1::ForecastRequest) -> bool {
+fn fuzz_forecast(request: v1::ForecastRequest) -> bool {
     let mut violations = Violations::new();
     let any_duration = MillisRange(1, u64::MAX);
     let step = request.step.map(|step| wire::delay_from_proto(&mut violations, "step", &step, any_duration));

@@ -173,7 +173,7 @@ fn any_local_time_is_resolved_or_rejected() {
 #[test]
 fn any_configuration_is_accepted_or_rejected() {
     let members = "[cluster]\nmembers = [\"1=a:1/a:2\", \"2=b:1/b:2\"]\n[node]\nid = 2\n[canary]\ninterval = \"0ms\"\n";
-    fuzz::sweep(&CONFIG, &[node::config::reference().into_bytes(), members.as_bytes().to_vec()]);
+    fuzz::sweep(&CONFIG, &[node::config::reference_toml().into_bytes(), members.as_bytes().to_vec()]);
 }
 
 #[test]

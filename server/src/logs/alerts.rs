@@ -11,9 +11,9 @@ use tracing_subscriber::layer::{Context, Layer};
 const ALERTING_CRATES: [&str; 3] = ["server", "raft", "bosingakd"];
 
 /// Raises an alert for each error that the server logs. The source location is the alert's kind.
-pub struct LoggedErrors;
+pub struct ErrorAlertLayer;
 
-impl<S: Subscriber> Layer<S> for LoggedErrors {
+impl<S: Subscriber> Layer<S> for ErrorAlertLayer {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let metadata = event.metadata();
         if *metadata.level() != Level::ERROR || !is_alerting_crate(metadata.target()) {
@@ -34,7 +34,7 @@ fn is_alerting_crate(target: &str) -> bool {
 }
 
 /// Raises an alert for each panic, after it is printed.
-pub fn report_panics() {
+pub fn install_panic_alert_hook() {
     let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         previous_hook(panic);

@@ -11,31 +11,31 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-use alerts::{LoggedErrors, report_panics};
+use alerts::{ErrorAlertLayer, install_panic_alert_hook};
 
 /// Starts logging to standard error. Fails if `log.filter` is invalid.
 ///
 /// Every JSON line begins with `cluster` and `node`, so that collected logs show which node wrote a line.
 pub fn start(config: &Config) -> anyhow::Result<()> {
-    let filter = EnvFilter::try_new(released_targets::extend(&config.log_filter))
+    let filter = EnvFilter::try_new(released_targets::extend_filter(&config.log_filter))
         .map_err(|error| anyhow::anyhow!("log.filter = {:?}: {error}", config.log_filter))?;
     let use_colour = io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     // Reporting a failed write to standard error would panic.
     let builder = tracing_subscriber::fmt().with_ansi(use_colour).log_internal_errors(false).with_env_filter(filter);
     match config.log_json {
         true => {
-            let origin = origin(&config.cluster, config.node);
+            let origin = origin_json_fields(&config.cluster_name, config.node_id);
             let make_writer = move || OriginWriter { origin: origin.clone(), out: io::stderr() };
-            builder.json().flatten_event(true).with_writer(make_writer).finish().with(LoggedErrors).init();
+            builder.json().flatten_event(true).with_writer(make_writer).finish().with(ErrorAlertLayer).init();
         }
-        false => builder.with_writer(io::stderr).finish().with(LoggedErrors).init(),
+        false => builder.with_writer(io::stderr).finish().with(ErrorAlertLayer).init(),
     }
-    report_panics();
+    install_panic_alert_hook();
     Ok(())
 }
 
 /// Returns the JSON members `cluster` and `node`, with a trailing comma.
-fn origin(cluster: &str, node: u64) -> Arc<str> {
+fn origin_json_fields(cluster: &str, node: u64) -> Arc<str> {
     format!("\"cluster\":{},\"node\":{node},", serde_json::Value::from(cluster)).into()
 }
 
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn a_line_names_its_source() {
-        let mut line = OriginWriter { origin: origin("a \"b\"", 3), out: Vec::new() };
+        let mut line = OriginWriter { origin: origin_json_fields("a \"b\"", 3), out: Vec::new() };
         line.write_all(b"{\"level\":\"INFO\",\"message\":\"{}\"}\n").expect("memory takes it");
         let read: serde_json::Value = serde_json::from_slice(&line.out).expect("JSON");
         assert_eq!(read, serde_json::json!({"cluster": "a \"b\"", "node": 3, "level": "INFO", "message": "{}"}),);

@@ -31,35 +31,39 @@ struct FirstLayout {
 pub(crate) async fn run(node: &Node, own_member: raft::Member) -> anyhow::Result<()> {
     let config = node.config();
     let raft = node.raft();
-    let members = if config.members.is_empty() { vec![own_member] } else { config.members.clone() };
-    let mut first_layout = read_layout(&config.data)
-        .with_context(|| format!("cannot read {}", config.data.join(LAYOUT_FILE).display()))?;
+    let members = if config.initial_members.is_empty() { vec![own_member] } else { config.initial_members.clone() };
+    let mut first_layout = read_layout(&config.data_dir)
+        .with_context(|| format!("cannot read {}", config.data_dir.join(LAYOUT_FILE).display()))?;
     // A node without any replica is new, unless it has finished a bootstrap before. Then it was removed from its
     // cluster, and must not calculate a new layout.
-    let was_removed = first_layout.is_some() && node.cluster().layout.replicas().is_some();
-    if raft.status().iter().all(|group| group.health == raft::Health::Vacant) && !was_removed {
-        first_layout = match config.replicas {
+    let was_removed = first_layout.is_some() && node.cluster().layout.replicas_per_partition().is_some();
+    if raft.status().iter().all(|group| group.health == raft::Health::NoReplica) && !was_removed {
+        first_layout = match config.initial_replica_count {
             Some(replicas) => {
-                let member_check = raft.check_founder(&members).err_into::<anyhow::Error>();
+                let member_check = raft.check_initial_member_data(&members).err_into::<anyhow::Error>();
                 Some(tokio::try_join!(calculate_layout(node, &members, replicas).err_into(), member_check)?.0)
             }
             None => None,
         };
-        write_layout(&config.data, first_layout.as_ref())
-            .with_context(|| format!("cannot write {}", config.data.join(LAYOUT_FILE).display()))?;
+        write_layout(&config.data_dir, first_layout.as_ref())
+            .with_context(|| format!("cannot write {}", config.data_dir.join(LAYOUT_FILE).display()))?;
     }
     let replicas = match first_layout {
         Some(first_layout) => {
-            raft.init_placed(&members, &first_layout.voters).await.map(|()| Some(first_layout.replicas))?
+            raft.init_with_placement(&members, &first_layout.voters).await.map(|()| Some(first_layout.replicas))?
         }
         None => {
             raft.init(&members).await?;
             // A restored cluster has one node, and gets its replica count here.
-            if config.replicas.is_some() && is_only_member(node).await { config.replicas } else { None }
+            if config.initial_replica_count.is_some() && is_only_member(node).await {
+                config.initial_replica_count
+            } else {
+                None
+            }
         }
     };
     if let Some(replicas) = replicas {
-        node.cluster().layout.set_initial_count(raft, replicas).await;
+        node.cluster().layout.set_initial_replica_count(raft, replicas).await;
     }
     Ok(())
 }
@@ -82,10 +86,11 @@ async fn calculate_layout(node: &Node, members: &[raft::Member], replicas: u32) 
                 member.node
             )));
         }
-        hosts.push(Host { node: member.node, zone: member_options.zone, available: true });
+        hosts.push(Host { node: member.node, zone: member_options.zone, accepts_new_replicas: true });
     }
     hosts.sort_by_key(|host| host.node);
-    let voters = planner::layout(&hosts, &vec![Vec::new(); own_options.partitions as usize], replicas, Goal::Balance);
+    let voters =
+        planner::best_layout(&hosts, &vec![Vec::new(); own_options.partitions as usize], replicas, Goal::Balance);
     Ok(FirstLayout { replicas, voters })
 }
 
@@ -93,7 +98,7 @@ async fn calculate_layout(node: &Node, members: &[raft::Member], replicas: u32) 
 async fn fetch_options(node: &Node, member: &raft::Member) -> BootstrapOptions {
     let mut is_first_failure = true;
     loop {
-        let error = match protocol::BOOTSTRAP_OPTIONS.ask_at(node.raft(), member, &(), RESPONSE_TIMEOUT).await {
+        let error = match protocol::BOOTSTRAP_OPTIONS.ask_at_address(node.raft(), member, &(), RESPONSE_TIMEOUT).await {
             Ok(options) => return options,
             Err(error) => error,
         };

@@ -24,7 +24,11 @@ use crate::backup::manifest::rfc3339;
 const ALL_NAMESPACES: &str = "*";
 
 /// Pauses everything, and gives every partition the newest settings of each namespace.
-pub(super) fn pause(replicas: &mut [RestoredReplica], old_cluster: &str, now: Timestamp) -> Result<(), Error> {
+pub(super) fn pause_all_namespaces(
+    replicas: &mut [RestoredReplica],
+    old_cluster: &str,
+    now: Timestamp,
+) -> Result<(), Error> {
     let mut stored_settings = Vec::new();
     for replica in &*replicas {
         stored_settings.extend(read::namespaces(&replica.rows())?);
@@ -44,7 +48,7 @@ pub(super) fn pause(replicas: &mut [RestoredReplica], old_cluster: &str, now: Ti
     global_settings.pause = Some(Pause {
         reason: format!("restored from cluster {old_cluster}"),
         since: now.as_millis(),
-        key: String::new(),
+        api_key_id: String::new(),
     });
     // The newest settings may resume a namespace. That fires nothing, because `*` sorts first and is paused by then.
     for command in newest.into_values() {
@@ -54,7 +58,7 @@ pub(super) fn pause(replicas: &mut [RestoredReplica], old_cluster: &str, now: Ti
 }
 
 /// Gives partition 0 the newest settings of each topic. The running cluster copies them to the other partitions.
-pub(super) fn align_topics(replicas: &mut [RestoredReplica]) -> Result<(), Error> {
+pub(super) fn collect_newest_topic_settings(replicas: &mut [RestoredReplica]) -> Result<(), Error> {
     let partitions = replicas.len() as u32;
     let Some((partition_zero, others)) = replicas.split_first_mut() else { return Ok(()) };
     for replica in others {
@@ -77,12 +81,12 @@ pub(super) fn align_topics(replicas: &mut [RestoredReplica]) -> Result<(), Error
 }
 
 /// Gives partition 0 the newest version of each calendar. The running cluster copies them to the other partitions.
-pub(super) fn align_calendars(replicas: &mut [RestoredReplica]) -> Result<(), Error> {
+pub(super) fn collect_newest_calendars(replicas: &mut [RestoredReplica]) -> Result<(), Error> {
     let Some((partition_zero, others)) = replicas.split_first_mut() else { return Ok(()) };
     for replica in others {
-        for namespace in calendar::all_changes(&replica.rows())?.into_keys() {
-            for copy in calendar::rows(&replica.rows(), &namespace)? {
-                if copy.version > calendar::row(&partition_zero.rows(), &namespace, &copy.id)?.version {
+        for namespace in calendar::change_counts_by_namespace(&replica.rows())?.into_keys() {
+            for copy in calendar::list_including_deleted(&replica.rows(), &namespace)? {
+                if copy.version > calendar::get_or_empty(&partition_zero.rows(), &namespace, &copy.id)?.version {
                     let command = calendar::Command { id: copy.id.clone(), kind: Some(calendar::Kind::Copy(copy)) };
                     partition_zero
                         .apply_command_at_level(LEVEL_0_3, wrap_business_command::<Calendars>(&namespace, &command))?;
@@ -116,22 +120,22 @@ pub(super) fn close_sales(replica: &mut RestoredReplica) -> Result<Vec<ClosedSal
 
 /// Marks the gifts that the lost cluster may have sent, and returns their number. `level` is the last feature level
 /// that the partition is known to have had there.
-pub(super) fn mark_gifts(
+pub(super) fn mark_possibly_sent_gifts(
     replica: &mut RestoredReplica,
     vault: Option<&Vault>,
     level: u32,
     now: Timestamp,
 ) -> Result<usize, Error> {
-    let gifts = recovery::unsent_gifts(&replica.rows(), now)?;
+    let gifts = recovery::due_unsent_gifts(&replica.rows(), now)?;
     for (namespace, gift) in &gifts {
         // Derive the secret URL and code that the old cluster would have sent, because the recipient may have them.
         let former_secrets =
-            vault.map(|vault| commerce::former_secrets(vault, &replica.rows(), level, namespace, gift));
+            vault.map(|vault| commerce::pre_restore_secrets(vault, &replica.rows(), level, namespace, gift));
         let former_secrets = former_secrets.transpose()?.flatten();
         let command = recovery::Command {
-            gift: gift.clone(),
+            gift_id: gift.clone(),
             restored_at: now.as_millis(),
-            former: former_secrets,
+            pre_restore_secrets: former_secrets,
             ..Default::default()
         };
         replica.apply_command_at_level(LEVEL_0_4, wrap_business_command::<Recovery>(namespace, &command))?;
@@ -141,17 +145,22 @@ pub(super) fn mark_gifts(
 
 /// Marks the gifts whose secret URLs cannot be used without the old gift key. Counts them, and the voucher codes that
 /// are lost too, in `lost`.
-pub(super) fn mark_key_lost(
+pub(super) fn mark_gifts_with_lost_key(
     replica: &mut RestoredReplica,
     now: Timestamp,
     lost: &mut LostKeyEffects,
 ) -> Result<(), Error> {
-    let unsent = recovery::unsent_gifts(&replica.rows(), now)?;
+    let unsent = recovery::due_unsent_gifts(&replica.rows(), now)?;
     let sent = recovery::sent_gifts(&replica.rows())?;
     lost.gifts_sent_anew += unsent.len();
     lost.gifts_for_review += sent.len();
     for (namespace, gift) in unsent.into_iter().chain(sent) {
-        let command = recovery::Command { gift, restored_at: now.as_millis(), is_key_lost: true, ..Default::default() };
+        let command = recovery::Command {
+            gift_id: gift,
+            restored_at: now.as_millis(),
+            is_gift_key_lost: true,
+            ..Default::default()
+        };
         replica.apply_command_at_level(LEVEL_0_4, wrap_business_command::<Recovery>(&namespace, &command))?;
     }
     Ok(recovery::for_each_record(&replica.rows(), domain::keys::ORDER, |namespace, order: Order| {

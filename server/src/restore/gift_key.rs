@@ -13,7 +13,7 @@ use node::security::vault::Vault;
 
 use super::Error;
 use super::replica::RestoredReplica;
-use crate::backup::manifest::{Manifest, fingerprint};
+use crate::backup::manifest::{Manifest, gift_key_fingerprint};
 
 /// The number of prepared gifts of a partition whose links are tried.
 const PREPARED_GIFTS_MAX: usize = 100;
@@ -21,7 +21,7 @@ const PREPARED_GIFTS_MAX: usize = 100;
 /// Compares the configured key with the fingerprint in a backup's manifest.
 pub(super) fn check_fingerprint(config: &Config, manifest: &Manifest) -> Result<(), Error> {
     let Some(expected) = &manifest.gift_key_fingerprint else { return Ok(()) };
-    match fingerprint(&vault(config)?) {
+    match gift_key_fingerprint(&open_vault(config)?) {
         actual if actual == *expected => Ok(()),
         actual => {
             Err(Error::GiftKey(format!("the gift key has the fingerprint {actual}, and the backup needs {expected}")))
@@ -30,23 +30,24 @@ pub(super) fn check_fingerprint(config: &Config, manifest: &Manifest) -> Result<
 }
 
 /// Returns whether the configured key is certainly that of the backup.
-pub(super) fn matches(config: &Config, manifest: &Manifest) -> bool {
+pub(super) fn matches_backup(config: &Config, manifest: &Manifest) -> bool {
     manifest.gift_key_fingerprint.is_some() && check_fingerprint(config, manifest).is_ok()
 }
 
 /// Checks the key against data directories, which store no fingerprint. If they contain links or voucher codes, the key
 /// must decrypt one of them.
-pub(super) fn check_secrets<'a>(
+pub(super) fn check_decrypts_stored_secrets<'a>(
     config: &Config,
     replicas: impl Iterator<Item = &'a RestoredReplica>,
 ) -> Result<(), Error> {
-    let vault = vault(config);
+    let vault = open_vault(config);
     let mut has_secrets = false;
     let mut key_matches = false;
-    let mut try_decrypt = |names: &[&str], secret: Option<&domain::secret::Secret>| {
+    let mut try_decrypt = |encryption_context: &[&str], secret: Option<&domain::secret::Secret>| {
         if let Some(secret) = secret {
             has_secrets = true;
-            key_matches |= vault.as_ref().is_ok_and(|vault| vault.open_sealed(names, &secret.sealed).is_ok());
+            key_matches |=
+                vault.as_ref().is_ok_and(|vault| vault.decrypt_text(encryption_context, &secret.ciphertext).is_ok());
         }
         if key_matches { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     };
@@ -64,8 +65,8 @@ pub(super) fn check_secrets<'a>(
             );
         }
         recovery::for_each_record(&replica.rows(), keys::ORDER, |namespace, order: Order| {
-            let names = commerce::sale::code_context(&namespace, &order.sale, &order.id);
-            try_decrypt(&names, order.vouchers.first().and_then(|voucher| voucher.code.as_ref()))
+            let encryption_context = commerce::sale::code_encryption_context(&namespace, &order.sale, &order.id);
+            try_decrypt(&encryption_context, order.vouchers.first().and_then(|voucher| voucher.code.as_ref()))
         })?;
     }
     if key_matches || !has_secrets {
@@ -74,8 +75,8 @@ pub(super) fn check_secrets<'a>(
     vault.and(Err(Error::GiftKey("the gift key decrypts none of the stored links and codes".into())))
 }
 
-pub(super) fn vault(config: &Config) -> Result<Vault, Error> {
+pub(super) fn open_vault(config: &Config) -> Result<Vault, Error> {
     let file = config.gift_key_file.as_ref().ok_or_else(|| Error::GiftKey("no gift key is configured".into()))?;
     // `false`: do not create a new key if the file is missing.
-    Vault::open(file, false).map_err(|error| Error::GiftKey(error.to_string()))
+    Vault::from_key_file(file, false).map_err(|error| Error::GiftKey(error.to_string()))
 }

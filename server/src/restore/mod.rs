@@ -34,7 +34,7 @@ use node::config::Config;
 use raft::restore::RestoreTarget;
 use scheduler::time::Timestamp;
 
-pub use placement::Placement;
+pub use placement::PlacementOptions;
 pub use report::Report;
 
 use crate::backup::manifest::rfc3339;
@@ -56,7 +56,7 @@ pub struct Options {
     /// review.
     pub gift_key_lost: bool,
     /// Restores this node's part of a cluster of all `cluster.members`, instead of a cluster of one node.
-    pub placement: Option<Placement>,
+    pub placement: Option<PlacementOptions>,
 }
 
 /// The reason why a restore failed.
@@ -88,7 +88,7 @@ impl Error {
 impl From<raft::Error> for Error {
     fn from(error: raft::Error) -> Self {
         match error {
-            raft::Error::Foreign { .. } | raft::Error::Config { .. } => Error::Refused(error.to_string()),
+            raft::Error::UnusableDirectory { .. } | raft::Error::Config { .. } => Error::Refused(error.to_string()),
             _ => Error::Failed(error.to_string()),
         }
     }
@@ -107,13 +107,15 @@ impl From<scheduler::store::StoreError> for Error {
 /// the gift key.
 pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timestamp) -> Result<Report, Error> {
     let Options { partitions, planned, gift_key_lost, placement } = options;
-    RestoreTarget::check(&config.data).map_err(|error| match raft::Config::is_used(&config.data) {
-        true => Error::Refused(format!("{error}. If this restore has finished before, start the node instead")),
-        false => error.into(),
+    RestoreTarget::check_dir_is_usable(&config.data_dir).map_err(|error| {
+        match raft::Config::is_data_dir_used(&config.data_dir) {
+            true => Error::Refused(format!("{error}. If this restore has finished before, start the node instead")),
+            false => error.into(),
+        }
     })?;
     let sources = Sources::open(from)?;
-    if sources.cluster == config.cluster {
-        let name = &sources.cluster;
+    if sources.old_cluster_name == config.cluster_name {
+        let name = &sources.old_cluster_name;
         return Err(Error::Refused(format!(
             "--cluster: expected a new name, not {name:?}, so that old nodes cannot join"
         )));
@@ -124,23 +126,29 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
     if let Some(manifest) = sources.manifest().filter(|_| !gift_key_lost) {
         gift_key::check_fingerprint(config, manifest)?;
     }
-    let is_key_lost = gift_key_lost && !sources.manifest().is_some_and(|manifest| gift_key::matches(config, manifest));
+    let is_key_lost =
+        gift_key_lost && !sources.manifest().is_some_and(|manifest| gift_key::matches_backup(config, manifest));
 
-    let old_count = sources.partitions.len() as u32;
-    let partitions = split::new_count(partitions, old_count)?;
-    let is_split = partitions > old_count;
+    let old_partition_count = sources.newest_copies.len() as u32;
+    let partitions = split::new_partition_count(partitions, old_partition_count)?;
+    let is_split = partitions > old_partition_count;
     let layout =
         placement.as_ref().map(|placement| placement.layout(config, &sources, partitions, planned, is_key_lost));
     let layout = layout.transpose()?;
     let target = RestoreTarget::create(raft::Config { partitions, ..raft_config(config) })?;
     let mut replicas = Vec::new();
-    for (partition, (source, copy)) in (0..).zip(&sources.partitions) {
-        let belongs_to_other_nodes = layout.as_ref().is_some_and(|layout| !layout.has_replica(partition, config.node));
+    for (partition, (source, copy)) in (0..).zip(&sources.newest_copies) {
+        let belongs_to_other_nodes =
+            layout.as_ref().is_some_and(|layout| !layout.has_replica(partition, config.node_id));
         if belongs_to_other_nodes && copy.is_backup && !is_split {
-            replicas.push(RestoredReplica::read_only(partition, source)?);
+            replicas.push(RestoredReplica::open_read_only(partition, source)?);
             continue;
         }
-        let store = if is_split { target.copy_parent(partition, source) } else { target.copy(partition, source) }?;
+        let store = if is_split {
+            target.copy_old_partition(partition, source)
+        } else {
+            target.copy_partition(partition, source)
+        }?;
         replicas.push(RestoredReplica::open(partition, store, source)?);
     }
     let newest_watermark = replicas.iter().map(RestoredReplica::watermark).max().unwrap_or(Timestamp::MIN);
@@ -153,13 +161,13 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
     }
     let now = placement.map_or(Ok(now), |placement| placement.checked_time(newest_watermark, now))?;
     if !gift_key_lost {
-        let from_survivors = replicas.iter().zip(&sources.partitions).filter(|(_, (_, copy))| !copy.is_backup);
-        gift_key::check_secrets(config, from_survivors.map(|(replica, _)| replica))?;
+        let from_survivors = replicas.iter().zip(&sources.newest_copies).filter(|(_, (_, copy))| !copy.is_backup);
+        gift_key::check_decrypts_stored_secrets(config, from_survivors.map(|(replica, _)| replica))?;
     }
     if sources.manifest().is_some() && planned {
-        planned::check_backup(&replicas)?;
+        planned::check_backup_was_paused(&replicas)?;
     }
-    let wallet_differences = if sources.has_survivors() { wallets::compare(&replicas)? } else { Vec::new() };
+    let wallet_differences = if sources.has_survivors() { wallets::find_differences(&replicas)? } else { Vec::new() };
     if is_split {
         replicas = split::divide(&target, replicas, partitions)?;
     }
@@ -169,41 +177,41 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
     report.wallet_differences = wallet_differences;
     for replica in &mut replicas {
         if planned {
-            planned::keep_sessions(replica, epoch)?;
+            planned::keep_login_sessions(replica, epoch)?;
         }
         replica.begin_epoch(epoch, epoch * ENTRIES_PER_SECOND_MAX)?;
     }
-    let levels = replicas.iter().map(RestoredReplica::level).collect::<Result<Vec<_>, _>>()?;
-    changes::pause(&mut replicas, &sources.cluster, now)?;
-    changes::align_topics(&mut replicas)?;
-    changes::align_calendars(&mut replicas)?;
-    let vault = gift_key::vault(config).ok();
-    for (replica, level) in replicas.iter_mut().zip(levels) {
+    let old_feature_levels = replicas.iter().map(RestoredReplica::feature_level).collect::<Result<Vec<_>, _>>()?;
+    changes::pause_all_namespaces(&mut replicas, &sources.old_cluster_name, now)?;
+    changes::collect_newest_topic_settings(&mut replicas)?;
+    changes::collect_newest_calendars(&mut replicas)?;
+    let vault = gift_key::open_vault(config).ok();
+    for (replica, level) in replicas.iter_mut().zip(old_feature_levels) {
         if !planned {
             report.closed_sales.extend(changes::close_sales(replica)?);
         }
         if is_key_lost {
-            changes::mark_key_lost(replica, now, report.lost_key.get_or_insert_default())?;
+            changes::mark_gifts_with_lost_key(replica, now, report.lost_key.get_or_insert_default())?;
         } else if !planned {
-            report.gifts_in_doubt += changes::mark_gifts(replica, vault.as_ref(), level, now)?;
+            report.gifts_in_doubt += changes::mark_possibly_sent_gifts(replica, vault.as_ref(), level, now)?;
         }
     }
     if let (Some(manifest), Some(partition_zero)) = (sources.manifest(), replicas.first_mut()) {
         changes::record_backup(partition_zero, manifest.time_ms)?;
     }
-    for survivor in sources.survivors() {
-        let copied = rpc::copy_pending_audit(survivor, &config.data);
+    for survivor in sources.survivor_dirs() {
+        let copied = rpc::copy_pending_audit(survivor, &config.data_dir);
         copied.map_err(|error| Error::Failed(format!("copy the audit entries of {}: {error}", survivor.display())))?;
     }
     // Running clients ignore a leader whose term is lower than one that they have seen, so exceed all old terms.
-    let term = sources.partitions.iter().map(|(source, _)| source.last().0 + 1).fold(epoch, u64::max);
-    let stores = replicas.into_iter().map(RestoredReplica::finish).collect();
-    match layout.zip(config.replicas) {
+    let term = sources.newest_copies.iter().map(|(source, _)| source.last_term_and_index().0 + 1).fold(epoch, u64::max);
+    let stores = replicas.into_iter().map(RestoredReplica::into_store_and_index).collect();
+    match layout.zip(config.initial_replica_count) {
         Some((layout, count)) => {
-            let written = node::cluster::layout::Layout::create(&config.data, count);
-            written.map_err(|error| Error::Failed(format!("write to {}: {error}", config.data.display())))?;
+            let written = node::cluster::layout::Layout::write_initial_replica_count(&config.data_dir, count);
+            written.map_err(|error| Error::Failed(format!("write to {}: {error}", config.data_dir.display())))?;
             report.set_layout(&layout);
-            target.finish_placed(term, stores, &layout)?;
+            target.finish_with_layout(term, stores, &layout)?;
         }
         None => target.finish(term, stores)?,
     }
@@ -213,10 +221,10 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
 /// Returns the Raft configuration of the new node. If the node later starts at other addresses, it updates them itself.
 fn raft_config(config: &Config) -> raft::Config {
     let member = raft::Member {
-        node: config.node,
+        node: config.node_id,
         endpoint: config.advertise_client.clone().unwrap_or_else(|| config.listen_client.to_string()),
         peer_endpoint: config.advertise_peers.clone().unwrap_or_else(|| config.listen_peers.to_string()),
     };
     let log = raft::LogConfig { segment_bytes: config.log_segment_bytes, ..Default::default() };
-    raft::Config { log, ..raft::Config::new(&config.cluster, member, &config.data) }
+    raft::Config { log, ..raft::Config::new(&config.cluster_name, member, &config.data_dir) }
 }

@@ -6,7 +6,7 @@
 use node::config::Config;
 use raft::restore::Layout;
 use scheduler::time::{Delay, Timestamp};
-use scheduler::upgrade::build_level;
+use scheduler::upgrade::max_supported_level;
 use sha2::{Digest, Sha256};
 
 use super::Error;
@@ -20,14 +20,14 @@ const RESTORE_TIME_AGE_MAX: Delay = Delay::from_secs(24 * 3_600);
 
 /// The options that must be the same on all nodes of a placed restore.
 #[derive(Clone, Debug)]
-pub struct Placement {
+pub struct PlacementOptions {
     /// The time of the restore. The old cluster must have stopped before it.
     pub time: Timestamp,
     /// The zone of each node. Empty if the nodes have no zones.
     pub zones: Vec<(u64, String)>,
 }
 
-impl Placement {
+impl PlacementOptions {
     /// Returns the layout that a bootstrap with this configuration would choose.
     pub(super) fn layout(
         &self,
@@ -37,25 +37,27 @@ impl Placement {
         planned: bool,
         is_key_lost: bool,
     ) -> Result<Layout, Error> {
-        let replicas =
-            config.replicas.ok_or_else(|| invalid_option("--placed", "cluster.replicas in the configuration"))?;
-        let mut members = config.members.clone();
+        let replicas = config
+            .initial_replica_count
+            .ok_or_else(|| invalid_option("--placed", "cluster.replicas in the configuration"))?;
+        let mut members = config.initial_members.clone();
         members.sort_by_key(|member| member.node);
-        if !members.iter().any(|member| member.node == config.node) {
+        if !members.iter().any(|member| member.node == config.node_id) {
             return Err(invalid_option(
                 "--placed",
                 "all nodes, including this one, in cluster.members of the configuration",
             ));
         }
         let hosts = self.hosts(config, &members)?;
-        let voters = planner::layout(&hosts, &vec![Vec::new(); partitions as usize], replicas, Goal::Balance);
+        let voters = planner::best_layout(&hosts, &vec![Vec::new(); partitions as usize], replicas, Goal::Balance);
 
         // The fingerprint shows whether all nodes have restored the same source with the same options.
         let ids: Vec<u64> = members.iter().map(|member| member.node).collect();
-        let last_entries: Vec<_> = sources.partitions.iter().map(|(source, _)| source.last()).collect();
-        let build = (env!("CARGO_PKG_VERSION"), build_level());
+        let last_entries: Vec<_> =
+            sources.newest_copies.iter().map(|(source, _)| source.last_term_and_index()).collect();
+        let build = (env!("CARGO_PKG_VERSION"), max_supported_level());
         let fingerprint_inputs =
-            (build, &sources.cluster, last_entries, self.time.as_millis(), planned, is_key_lost, ids, &voters);
+            (build, &sources.old_cluster_name, last_entries, self.time.as_millis(), planned, is_key_lost, ids, &voters);
         let hash = Sha256::digest(format!("{fingerprint_inputs:?}"));
         Ok(Layout { members, voters, fingerprint: u16::from_be_bytes([hash[0], hash[1]]).max(1) })
     }
@@ -82,8 +84,8 @@ impl Placement {
             ));
         }
         let zone = |node: u64| self.zones.iter().find(|(id, _)| *id == node).map_or("", |(_, zone)| zone.as_str());
-        if zone(config.node) != config.zone {
-            let node = config.node;
+        if zone(config.node_id) != config.zone {
+            let node = config.node_id;
             let zone = &config.zone;
             return Err(invalid_option(
                 "--zone",
@@ -92,7 +94,7 @@ impl Placement {
         }
         Ok(members
             .iter()
-            .map(|member| Host { node: member.node, zone: zone(member.node).to_owned(), available: true })
+            .map(|member| Host { node: member.node, zone: zone(member.node).to_owned(), accepts_new_replicas: true })
             .collect())
     }
 }

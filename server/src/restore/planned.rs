@@ -24,7 +24,7 @@ pub(super) fn check_sources(sources: &Sources) -> Result<(), Error> {
 }
 
 /// Rejects a backup of a cluster that was delivering work, because it has certainly missed later writes.
-pub(super) fn check_backup(replicas: &[RestoredReplica]) -> Result<(), Error> {
+pub(super) fn check_backup_was_paused(replicas: &[RestoredReplica]) -> Result<(), Error> {
     for replica in replicas {
         if read::namespace(&replica.rows(), EVERY_NAMESPACE)?.pause.is_none() {
             return Err(Error::Refused(
@@ -39,7 +39,7 @@ pub(super) fn check_backup(replicas: &[RestoredReplica]) -> Result<(), Error> {
 
 /// Keeps users logged in. A login session is valid only in its cluster epoch, and each restore begins a new one, so
 /// this moves the open sessions into `epoch`. Call it before `begin_epoch`.
-pub(super) fn keep_sessions(replica: &RestoredReplica, epoch: u64) -> Result<(), Error> {
+pub(super) fn keep_login_sessions(replica: &RestoredReplica, epoch: u64) -> Result<(), Error> {
     let old_epoch = replica.epoch();
     let mut write_result = Ok(());
     recovery::for_each_record(&replica.rows(), keys::USER, |namespace, mut user: User| {

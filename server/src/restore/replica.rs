@@ -12,7 +12,7 @@ use scheduler::overlay::Overlay;
 use scheduler::record::Meta;
 use scheduler::reply::Reply;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{LEVEL_0_2, build_level};
+use scheduler::upgrade::{LEVEL_0_2, max_supported_level};
 
 use super::Error;
 
@@ -20,7 +20,7 @@ pub(super) struct RestoredReplica {
     pub partition: u32,
     store: Store,
     machine: Machine<Domains>,
-    index: u64,
+    last_index: u64,
     /// Whether only other nodes will store this partition. Its rows are then read from the source, and changes are
     /// ignored.
     is_read_only: bool,
@@ -29,8 +29,8 @@ pub(super) struct RestoredReplica {
 impl RestoredReplica {
     /// Opens the copy of a source's rows, and applies the rest of the source's log.
     pub fn open(partition: u32, store: Store, source: &PartitionSource) -> Result<RestoredReplica, Error> {
-        let mut replica = RestoredReplica::new(partition, store, source.last().1)?;
-        for entry in source.entries() {
+        let mut replica = RestoredReplica::new(partition, store, source.last_term_and_index().1)?;
+        for entry in source.unapplied_entries() {
             let entry = entry?;
             replica.apply(entry.index, entry.payload)?;
         }
@@ -38,16 +38,16 @@ impl RestoredReplica {
     }
 
     /// Opens rows whose last entry has this index.
-    pub fn new(partition: u32, store: Store, index: u64) -> Result<RestoredReplica, Error> {
+    pub fn new(partition: u32, store: Store, last_index: u64) -> Result<RestoredReplica, Error> {
         let machine = Machine::open(Domains, &RaftRows(&store))?;
-        Ok(RestoredReplica { partition, store, machine, index, is_read_only: false })
+        Ok(RestoredReplica { partition, store, machine, last_index, is_read_only: false })
     }
 
     /// Opens the rows of a backup without copying them, for the settings and the report.
-    pub fn read_only(partition: u32, source: &PartitionSource) -> Result<RestoredReplica, Error> {
+    pub fn open_read_only(partition: u32, source: &PartitionSource) -> Result<RestoredReplica, Error> {
         Ok(RestoredReplica {
             is_read_only: true,
-            ..RestoredReplica::new(partition, source.open_rows()?, source.last().1)?
+            ..RestoredReplica::new(partition, source.open_rows()?, source.last_term_and_index().1)?
         })
     }
 
@@ -71,7 +71,7 @@ impl RestoredReplica {
         self.machine.epoch()
     }
 
-    pub fn level(&self) -> Result<u32, Error> {
+    pub fn feature_level(&self) -> Result<u32, Error> {
         Ok(scheduler::read::meta(&self.rows())?.feature_level)
     }
 
@@ -84,8 +84,8 @@ impl RestoredReplica {
         let mut batch = Batch::default();
         batch.put(&scheduler::keys::meta(), &meta.to_value());
         self.write(batch)?;
-        self.index = self.index.max(index);
-        Ok(self.machine.restored(&RaftRows(&self.store))?)
+        self.last_index = self.last_index.max(index);
+        Ok(self.machine.reload_from_store(&RaftRows(&self.store))?)
     }
 
     /// Applies a command in its own entry. Time stays at the watermark, so nothing fires.
@@ -99,17 +99,17 @@ impl RestoredReplica {
             return Ok(());
         }
         let commands = vec![Command { kind: Some(kind) }];
-        let entry = Entry { time: self.watermark().as_millis(), commands, level };
-        self.index += 1;
-        match self.apply(self.index, entry.encode_to_vec().into())?.pop() {
+        let entry = Entry { time: self.watermark().as_millis(), commands, feature_level: level };
+        self.last_index += 1;
+        match self.apply(self.last_index, entry.encode_to_vec().into())?.pop() {
             Some(Reply::Refused(refusal)) => Err(Error::Failed(format!("partition {}: {refusal}", self.partition))),
             _ => Ok(()),
         }
     }
 
     /// Returns the rows, and the index of their last entry.
-    pub fn finish(self) -> (Store, u64) {
-        (self.store, self.index)
+    pub fn into_store_and_index(self) -> (Store, u64) {
+        (self.store, self.last_index)
     }
 
     fn apply(&mut self, index: u64, entry: Bytes) -> Result<Vec<Reply>, Error> {
@@ -117,7 +117,7 @@ impl RestoredReplica {
         let mut overlay = Overlay::new(&rows);
         let applied = self.machine.apply(index, entry.clone(), &mut overlay).map_err(|halt| {
             let reason = format!("partition {} {halt}", self.partition);
-            match Entry::decode(entry).is_ok_and(|entry| entry.level > build_level()) {
+            match Entry::decode(entry).is_ok_and(|entry| entry.feature_level > max_supported_level()) {
                 true => Error::Refused(format!("{reason}: use the newer build")),
                 false => Error::Failed(reason),
             }

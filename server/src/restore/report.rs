@@ -81,11 +81,11 @@ impl Report {
         epoch: u64,
         now: Timestamp,
     ) -> Report {
-        let old_count = sources.partitions.len();
+        let old_count = sources.newest_copies.len();
         let partitions =
-            sources.partitions.iter().cycle().zip(replicas).map(|((source, copy), replica)| PartitionReport {
+            sources.newest_copies.iter().cycle().zip(replicas).map(|((source, copy), replica)| PartitionReport {
                 partition: replica.partition,
-                last_index: source.last().1,
+                last_index: source.last_term_and_index().1,
                 time: rfc3339(replica.watermark().as_millis()),
                 age_ms: now.since(replica.watermark()).as_millis(),
                 from: copy.dir.display().to_string(),
@@ -93,9 +93,9 @@ impl Report {
                 parent: (replicas.len() > old_count).then_some(replica.partition % old_count as u32),
             });
         Report {
-            data: config.data.display().to_string(),
-            cluster: config.cluster.clone(),
-            node: config.node,
+            data: config.data_dir.display().to_string(),
+            cluster: config.cluster_name.clone(),
+            node: config.node_id,
             epoch,
             partitions: partitions.collect(),
             closed_sales: Vec::new(),
@@ -148,7 +148,7 @@ impl fmt::Display for Report {
             self.wallet_differences.iter().try_for_each(|difference| writeln!(f, "  {difference}"))?;
         }
         if let Some(PlacementReport { fingerprint, partitions }) = &self.placement {
-            writeln!(f, "\nThis node has {}.", node::cluster::partition_list(partitions))?;
+            writeln!(f, "\nThis node has {}.", node::cluster::format_partition_list(partitions))?;
             writeln!(f, "Start no node until all of them have printed the fingerprint {fingerprint}.")?;
         }
         writeln!(f, "\nStart the node with:\n  node.id = {}\n  cluster.name = {:?}", self.node, self.cluster)?;

@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use node::cluster::partition_list;
+use node::cluster::format_partition_list;
 use node::replica::machine::RaftRows;
 use raft::restore::{PartitionSource, SurvivingDataDir};
 use scheduler::record::Meta;
@@ -15,9 +15,9 @@ use crate::backup::manifest::{self, Manifest};
 
 /// At most one backup, and any number of data directories, all of one cluster.
 pub(super) struct Sources {
-    pub cluster: String,
+    pub old_cluster_name: String,
     /// The newest copy of each partition.
-    pub partitions: Vec<(PartitionSource, CopyInfo)>,
+    pub newest_copies: Vec<(PartitionSource, CopyInfo)>,
     /// The data directories stay locked while these exist.
     directories: Vec<SourceDirectory>,
 }
@@ -27,7 +27,7 @@ pub(super) struct Sources {
 pub(super) struct CopyInfo {
     pub dir: PathBuf,
     pub is_backup: bool,
-    last: (u64, u64),
+    last_term_and_index: (u64, u64),
     /// The applied index, watermark and epoch of the rows. Unlike the end of the log, they reflect only committed
     /// entries.
     meta: Meta,
@@ -53,7 +53,7 @@ impl Sources {
         for (one, other) in pairs(&directories) {
             one.check_same_cluster(other)?;
         }
-        let (cluster, count) = first.cluster();
+        let (cluster, count) = first.cluster_name_and_partitions();
         let mut partitions = Vec::new();
         let mut missing = Vec::new();
         for partition in 0..count {
@@ -66,11 +66,11 @@ impl Sources {
         if !missing.is_empty() {
             return Err(invalid_option(&format!(
                 "a copy of {}: add the data directories of the other nodes, or a backup",
-                partition_list(&missing)
+                format_partition_list(&missing)
             )));
         }
         partitions.iter().try_for_each(|(_, info)| check_same_epoch(&partitions[0].1, info))?;
-        Ok(Sources { cluster: cluster.to_owned(), partitions, directories })
+        Ok(Sources { old_cluster_name: cluster.to_owned(), newest_copies: partitions, directories })
     }
 
     /// Returns the manifest of the backup, if there is one.
@@ -79,13 +79,13 @@ impl Sources {
     }
 
     /// Returns the data directories.
-    pub fn survivors(&self) -> impl Iterator<Item = &Path> {
+    pub fn survivor_dirs(&self) -> impl Iterator<Item = &Path> {
         self.directories.iter().filter(|directory| directory.manifest().is_none()).map(|directory| &*directory.path)
     }
 
     /// Returns whether there is a data directory. Without one, the partitions are consistent with each other.
     pub fn has_survivors(&self) -> bool {
-        self.survivors().next().is_some()
+        self.survivor_dirs().next().is_some()
     }
 }
 
@@ -110,10 +110,10 @@ impl SourceDirectory {
     }
 
     /// Returns the cluster name and the number of partitions.
-    fn cluster(&self) -> (&str, u32) {
+    fn cluster_name_and_partitions(&self) -> (&str, u32) {
         match &self.content {
             SourceContent::Backup(manifest) => (&manifest.cluster, manifest.partitions.len() as u32),
-            SourceContent::Survivor(survivor) => survivor.cluster(),
+            SourceContent::Survivor(survivor) => survivor.cluster_name_and_partitions(),
         }
     }
 
@@ -125,8 +125,8 @@ impl SourceDirectory {
     }
 
     fn check_same_cluster(&self, other: &SourceDirectory) -> Result<(), Error> {
-        let (name, count) = self.cluster();
-        let (other_name, other_count) = other.cluster();
+        let (name, count) = self.cluster_name_and_partitions();
+        let (other_name, other_count) = other.cluster_name_and_partitions();
         let difference = if name != other_name {
             format!("have the cluster names {name:?} and {other_name:?}")
         } else if count != other_count {
@@ -136,7 +136,7 @@ impl SourceDirectory {
         } else {
             return Ok(());
         };
-        Err(different_clusters(&self.path, &other.path, &difference))
+        Err(different_clusters_error(&self.path, &other.path, &difference))
     }
 
     /// Returns its copy of a partition, unless it has none or an empty one.
@@ -145,11 +145,18 @@ impl SourceDirectory {
             SourceContent::Backup(_) => {
                 Some(PartitionSource::of_backup(&self.path.join(manifest::partition_folder(partition)))?)
             }
-            SourceContent::Survivor(survivor) => survivor.source(partition)?.filter(|source| source.last().1 > 0),
+            SourceContent::Survivor(survivor) => {
+                survivor.partition_source(partition)?.filter(|source| source.last_term_and_index().1 > 0)
+            }
         };
         let Some(source) = source else { return Ok(None) };
         let meta = scheduler::read::meta(&RaftRows(&source.open_rows()?))?;
-        let info = CopyInfo { dir: self.path.clone(), is_backup: self.manifest().is_some(), last: source.last(), meta };
+        let info = CopyInfo {
+            dir: self.path.clone(),
+            is_backup: self.manifest().is_some(),
+            last_term_and_index: source.last_term_and_index(),
+            meta,
+        };
         Ok(Some((source, info)))
     }
 }
@@ -160,13 +167,14 @@ fn newest_copy<S>(partition: u32, copies: Vec<(S, CopyInfo)>) -> Result<Option<(
     for ((_, one), (_, other)) in pairs(&copies) {
         check_same_epoch(one, other)?;
         // Time never goes back in a log.
-        let goes_back = |from: &Meta, to: &Meta| from.applied <= to.applied && from.watermark_ms > to.watermark_ms;
+        let goes_back =
+            |from: &Meta, to: &Meta| from.applied_index <= to.applied_index && from.watermark_ms > to.watermark_ms;
         if goes_back(&one.meta, &other.meta) || goes_back(&other.meta, &one.meta) {
             let difference = format!("have different histories of partition {partition}");
-            return Err(different_clusters(&one.dir, &other.dir, &difference));
+            return Err(different_clusters_error(&one.dir, &other.dir, &difference));
         }
     }
-    Ok(copies.into_iter().max_by_key(|(_, info)| (info.last, !info.is_backup)))
+    Ok(copies.into_iter().max_by_key(|(_, info)| (info.last_term_and_index, !info.is_backup)))
 }
 
 fn check_same_epoch(one: &CopyInfo, other: &CopyInfo) -> Result<(), Error> {
@@ -175,14 +183,14 @@ fn check_same_epoch(one: &CopyInfo, other: &CopyInfo) -> Result<(), Error> {
     }
     let difference =
         format!("have the epochs {} and {}, so a restore lies between them", one.meta.epoch, other.meta.epoch);
-    Err(different_clusters(&one.dir, &other.dir, &difference))
+    Err(different_clusters_error(&one.dir, &other.dir, &difference))
 }
 
 fn pairs<T>(items: &[T]) -> impl Iterator<Item = (&T, &T)> {
     items.iter().enumerate().flat_map(move |(index, one)| items[index + 1..].iter().map(move |other| (one, other)))
 }
 
-fn different_clusters(one: &Path, other: &Path, difference: &str) -> Error {
+fn different_clusters_error(one: &Path, other: &Path, difference: &str) -> Error {
     invalid_option(&format!("sources of one cluster, but {} and {} {difference}", one.display(), other.display()))
 }
 
@@ -196,8 +204,8 @@ mod tests {
 
     /// Returns a copy whose log ends at `last`, and whose rows have reached the index `applied` at this time.
     fn partition_copy(dir: &str, last: (u64, u64), applied: u64, watermark_ms: u64) -> ((), CopyInfo) {
-        let meta = Meta { applied, watermark_ms, ..Meta::first() };
-        ((), CopyInfo { dir: dir.into(), is_backup: dir == "backup", last, meta })
+        let meta = Meta { applied_index: applied, watermark_ms, ..Meta::initial() };
+        ((), CopyInfo { dir: dir.into(), is_backup: dir == "backup", last_term_and_index: last, meta })
     }
 
     #[test]

@@ -10,8 +10,8 @@ use node::replica::routing;
 use raft::restore::RestoreTarget;
 use raft::{Batch, Store};
 use scheduler::command::TopicSettings;
-use scheduler::split::{Children, Owner};
-use scheduler::store::{Change, StoreError};
+use scheduler::split::{ChildPartitions, RowOwner};
+use scheduler::store::{StoreError, WriteRef};
 
 use super::Error;
 use super::replica::RestoredReplica;
@@ -22,7 +22,7 @@ const PARTITIONS_MAX: u32 = 1_024;
 const BATCH_BYTES: usize = 64 << 10;
 
 /// Returns the number of partitions of the new cluster.
-pub(super) fn new_count(requested: Option<u32>, old: u32) -> Result<u32, Error> {
+pub(super) fn new_partition_count(requested: Option<u32>, old: u32) -> Result<u32, Error> {
     let allowed_counts =
         std::iter::successors(Some(old), |count| Some(count * 2).filter(|count| *count <= PARTITIONS_MAX));
     match requested {
@@ -46,18 +46,18 @@ pub(super) fn divide(
     let mut replicas = Vec::new();
     for parent in parents {
         let number = parent.partition;
-        let mut split = PartitionSplit { parent: number, old_count, count, children: Vec::new() };
+        let mut split = PartitionSplit { parent: number, old_count, new_count: count, children: Vec::new() };
         for partition in (number..count).step_by(old_count as usize) {
             split.children.push(ChildPartition {
                 partition,
-                store: target.create_empty(partition)?,
+                store: target.create_empty_partition(partition)?,
                 batch: Batch::default(),
             });
         }
         domain::split::partition(&parent.rows(), &mut split)
             .map_err(|error| Error::Failed(format!("cannot split partition {number}: {}", error.0)))?;
-        let (store, index) = parent.finish();
-        target.discard_parent(number, store)?;
+        let (store, index) = parent.into_store_and_index();
+        target.discard_old_partition(number, store)?;
         for ChildPartition { partition, store, batch } in split.children {
             // The flush frees the write buffers for the next parent's children.
             store.write(batch).and_then(|()| store.flush()).map_err(raft::Error::from)?;
@@ -72,7 +72,7 @@ pub(super) fn divide(
 struct PartitionSplit {
     parent: u32,
     old_count: u32,
-    count: u32,
+    new_count: u32,
     children: Vec<ChildPartition>,
 }
 
@@ -82,27 +82,27 @@ struct ChildPartition {
     batch: Batch,
 }
 
-impl Children for PartitionSplit {
+impl ChildPartitions for PartitionSplit {
     fn count(&self) -> usize {
         self.children.len()
     }
 
-    fn child_of(&self, owner: Owner<'_>) -> Option<usize> {
+    fn child_of(&self, owner: RowOwner<'_>) -> Option<usize> {
         let slot = u32::from(match owner {
-            Owner::Id { namespace, id } => routing::slot(namespace, id),
-            Owner::Slot(slot) => slot,
+            RowOwner::Id { namespace, id } => routing::hash_slot(namespace, id),
+            RowOwner::HashSlot(slot) => slot,
         });
-        (slot % self.old_count == self.parent).then_some((slot % self.count / self.old_count) as usize)
+        (slot % self.old_count == self.parent).then_some((slot % self.new_count / self.old_count) as usize)
     }
 
-    fn share(&self, child: usize, settings: &TopicSettings) -> TopicSettings {
-        even_share(settings, self.children[child].partition, self.count)
+    fn settings_for_child(&self, child: usize, settings: &TopicSettings) -> TopicSettings {
+        even_share(settings, self.children[child].partition, self.new_count)
     }
 
-    fn write(&mut self, child: usize, change: Change<'_>) -> Result<(), StoreError> {
+    fn write(&mut self, child: usize, change: WriteRef<'_>) -> Result<(), StoreError> {
         let ChildPartition { store, batch, .. } = &mut self.children[child];
         node::replica::machine::write_change(change, batch);
-        if batch.bytes() < BATCH_BYTES {
+        if batch.size_bytes() < BATCH_BYTES {
             return Ok(());
         }
         store.write(std::mem::take(batch)).map_err(|error| StoreError(error.0))

@@ -54,9 +54,9 @@ struct SuspectPayment {
 }
 
 /// Compares the wallets and orders of all partitions of the old cluster. Call it before the epoch changes.
-pub(super) fn compare(replicas: &[RestoredReplica]) -> Result<Vec<WalletDifference>, Error> {
+pub(super) fn find_differences(replicas: &[RestoredReplica]) -> Result<Vec<WalletDifference>, Error> {
     let replica_of =
-        |namespace: &str, id: &str| &replicas[routing::partition(namespace, id, replicas.len() as u32) as usize];
+        |namespace: &str, id: &str| &replicas[routing::partition_of(namespace, id, replicas.len() as u32) as usize];
     let mut suspects = BTreeSet::new();
     for replica in replicas {
         wallet::for_each_order_movement(
@@ -73,7 +73,7 @@ pub(super) fn compare(replicas: &[RestoredReplica]) -> Result<Vec<WalletDifferen
             let changed_at_ms = record.captured_at.max(record.refunded_at);
             // For a payment from a wallet, `payment_key` is the user's id.
             if record.is_from_wallet() && may_lack_change(replica_of(&namespace, &record.payment_key), changed_at_ms) {
-                let debit_id = payment::debit_id(&namespace, &record);
+                let debit_id = payment::wallet_debit_id(&namespace, &record);
                 suspects.insert(SuspectPayment { namespace, user: record.payment_key, payment: record.id, debit_id });
             }
             ControlFlow::Continue(())
@@ -82,11 +82,11 @@ pub(super) fn compare(replicas: &[RestoredReplica]) -> Result<Vec<WalletDifferen
     let mut differences = Vec::new();
     for SuspectPayment { namespace, user, payment, debit_id } in suspects {
         let Some((sale, order)) = subject::parse_order(&payment) else { continue };
-        let debit = wallet::debit(&replica_of(&namespace, &user).rows(), &namespace, &user, &debit_id)?;
+        let debit = wallet::get_accepted_debit(&replica_of(&namespace, &user).rows(), &namespace, &user, &debit_id)?;
         // An order can be paid again after a failed payment, which replaces the row.
         let record = payment::get(&replica_of(&namespace, sale).rows(), &namespace, &payment)?
-            .filter(|record| payment::debit_id(&namespace, record) == debit_id);
-        if let Some((kind, won)) = difference(debit.as_ref(), record.as_ref()) {
+            .filter(|record| payment::wallet_debit_id(&namespace, record) == debit_id);
+        if let Some((kind, won)) = missing_side(debit.as_ref(), record.as_ref()) {
             differences.push(WalletDifference { kind, namespace, user, sale: sale.into(), order: order.into(), won });
         }
     }
@@ -103,8 +103,8 @@ fn may_lack_change(replica: &RestoredReplica, at_ms: u64) -> bool {
 }
 
 /// Returns the missing side and its amount. Debits and refunds in flight are no difference, because they are repeated.
-fn difference(debit: Option<&Movement>, payment: Option<&Payment>) -> Option<(MissingSide, u64)> {
-    let granted_refund_won = |payment: &Payment| payment.refunded_won() + payment.refunding_won();
+fn missing_side(debit: Option<&Movement>, payment: Option<&Payment>) -> Option<(MissingSide, u64)> {
+    let granted_refund_won = |payment: &Payment| payment.refunded_won() + payment.owed_refund_won();
     let (kind, won) = match (debit, payment) {
         (None, None) => return None,
         (Some(debit), None) => (MissingSide::Order, debit.won.saturating_sub(debit.refunded_won)),
@@ -149,8 +149,13 @@ mod tests {
         let debit = |refunded_won| Some(Movement { won: 900, refunded_won, ..Movement::default() });
         let paid = |refund: RefundState| Payment { captured_won: 900, refund: refund.into(), ..Payment::default() };
         // 100 won are refunded, 200 are in flight, and 300 wait for that.
-        let in_parts =
-            || Payment { part: 2, parts_won: 100, part_won: 200, next_part_won: 300, ..paid(RefundState::Requested) };
+        let in_parts = || Payment {
+            partial_refund_number: 2,
+            partially_refunded_won: 100,
+            partial_refund_won: 200,
+            queued_refund_won: 300,
+            ..paid(RefundState::Requested)
+        };
         for (debit, payment, expected) in [
             (debit(0), Some(paid(RefundState::None)), None),
             (debit(900), Some(paid(RefundState::Done)), None),
@@ -169,7 +174,7 @@ mod tests {
             (debit(900), Some(paid(RefundState::None)), Some((MissingSide::Cancellation, 900))),
             (debit(900), Some(in_parts()), Some((MissingSide::Cancellation, 300))),
         ] {
-            assert_eq!(difference(debit.as_ref(), payment.as_ref()), expected, "{debit:?} {payment:?}");
+            assert_eq!(missing_side(debit.as_ref(), payment.as_ref()), expected, "{debit:?} {payment:?}");
         }
     }
 }

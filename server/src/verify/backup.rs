@@ -6,43 +6,46 @@ use std::path::Path;
 
 use node::replica::machine::RaftRows;
 use raft::verify::{Damage, Finding, Partition};
-use scheduler::upgrade::build_level;
+use scheduler::upgrade::max_supported_level;
 use sha2::{Digest, Sha256};
 
 use super::{Error, Report};
-use crate::backup::manifest::{self, Accounts, MANIFEST_FILE, Manifest};
+use crate::backup::manifest::{self, AccountTotals, MANIFEST_FILE, Manifest};
 
 /// Returns whether this directory contains a backup, complete or not. Only a data directory has the file `NODE`.
 pub(super) fn is_backup(dir: &Path) -> bool {
-    !dir.join("NODE").exists() && (dir.join(MANIFEST_FILE).exists() || dir.join(raft::backup::PARTITIONS).exists())
+    !dir.join("NODE").exists()
+        && (dir.join(MANIFEST_FILE).exists() || dir.join(raft::backup::BACKUP_PARTITIONS_DIR).exists())
 }
 
 pub(super) fn verify(dir: &Path) -> Result<Report, Error> {
     let unreadable = |path: &str, source| raft::verify::Error::Io { dir: dir.join(path), source };
     let bytes = match fs::read(dir.join(MANIFEST_FILE)) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(Error::Unfinished(dir.to_owned())),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(Error::UnfinishedBackup(dir.to_owned())),
         read => read.map_err(|error| unreadable(MANIFEST_FILE, error))?,
     };
     let mut report = Report { dir: dir.to_owned(), is_backup: true, ..Report::default() };
     let manifest = match Manifest::parse(&bytes) {
         Ok(manifest) => manifest,
-        Err(reason) => return Ok(Report { findings: vec![damage(MANIFEST_FILE, reason)], ..report }),
+        Err(reason) => return Ok(Report { file_findings: vec![damage(MANIFEST_FILE, reason)], ..report }),
     };
-    if manifest.feature_level > build_level() {
-        return Err(Error::Newer { dir: dir.to_owned(), level: manifest.feature_level });
+    if manifest.feature_level > max_supported_level() {
+        return Err(Error::WrittenByNewerBuild { dir: dir.to_owned(), level: manifest.feature_level });
     }
     for file in &manifest.files {
         match sha256(&dir.join(&file.path)) {
             Ok(hash) if hash == file.sha256 => {}
-            Ok(_) => report.findings.push(damage(&file.path, format!("its SHA-256 is not the one in {MANIFEST_FILE}"))),
+            Ok(_) => {
+                report.file_findings.push(damage(&file.path, format!("its SHA-256 is not the one in {MANIFEST_FILE}")))
+            }
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
                 return Err(unreadable(&file.path, error).into());
             }
-            Err(error) => report.findings.push(damage(&file.path, error)),
+            Err(error) => report.file_findings.push(damage(&file.path, error)),
         }
         if file.path.ends_with(".sst") {
-            report.files.tables += 1;
-            report.files.table_bytes += file.bytes;
+            report.file_summary.tables += 1;
+            report.file_summary.table_bytes += file.bytes;
         }
     }
     if report.is_fine() {
@@ -52,25 +55,25 @@ pub(super) fn verify(dir: &Path) -> Result<Report, Error> {
 }
 
 fn check_rows_and_accounts(manifest: &Manifest, report: &mut Report) {
-    let mut accounts = Accounts::default();
+    let mut accounts = AccountTotals::default();
     for (number, partition) in (0..).zip(&manifest.partitions) {
         let path = manifest::partition_folder(number);
         let mut check = || -> anyhow::Result<()> {
-            let store = raft::backup::open_checked(&report.dir.join(&path))?;
+            let store = raft::backup::verify_and_open(&report.dir.join(&path))?;
             report.partitions.push(super::check_partition(&Partition {
                 number,
                 path: &path,
                 store: &store,
-                applied: partition.index,
+                applied_index: partition.index,
             }));
-            Ok(accounts.add(&RaftRows(&store), manifest.time_ms)?)
+            Ok(accounts.add_partition_ledger(&RaftRows(&store), manifest.time_ms)?)
         };
         if let Err(error) = check() {
-            report.findings.push(damage(path, error));
+            report.file_findings.push(damage(path, error));
         }
     }
     if report.is_fine() && accounts != manifest.accounts {
-        report.findings.push(damage(MANIFEST_FILE, "its account totals do not match the rows"));
+        report.file_findings.push(damage(MANIFEST_FILE, "its account totals do not match the rows"));
     }
 }
 
@@ -78,7 +81,7 @@ fn damage(path: impl AsRef<Path>, description: impl ToString) -> Finding {
     Finding {
         path: path.as_ref().to_owned(),
         offset: None,
-        what: description.to_string(),
+        description: description.to_string(),
         damage: Some(Damage::Backup),
     }
 }

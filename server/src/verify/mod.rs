@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use node::replica::machine::RaftRows;
 use raft::verify::{Finding, Partition};
-use scheduler::upgrade::build_level;
+use scheduler::upgrade::max_supported_level;
 use scheduler::verify::{Problem, Summary};
 use serde_json::{Value, json};
 
@@ -33,10 +33,10 @@ pub enum Error {
     Directory(#[from] raft::verify::Error),
     /// It contains an unfinished backup.
     #[error("{} is not a backup: it has no BACKUP.json, so `bosingak cluster backup` did not finish", .0.display())]
-    Unfinished(PathBuf),
+    UnfinishedBackup(PathBuf),
     /// A newer build wrote its rows.
-    #[error("{} holds rows of feature level {level}, this build knows {}: use the newer build", dir.display(), build_level())]
-    Newer {
+    #[error("{} holds rows of feature level {level}, this build knows {}: use the newer build", dir.display(), max_supported_level())]
+    WrittenByNewerBuild {
         dir: PathBuf,
         /// The feature level of the rows.
         level: u32,
@@ -50,8 +50,8 @@ pub struct Report {
     /// Present for a backup, unless the manifest itself is damaged.
     pub(crate) manifest: Option<Manifest>,
     dir: PathBuf,
-    files: raft::verify::Summary,
-    findings: Vec<Finding>,
+    file_summary: raft::verify::Summary,
+    file_findings: Vec<Finding>,
     partitions: Vec<PartitionCheck>,
 }
 
@@ -78,11 +78,11 @@ pub fn verify(dir: &Path) -> Result<Report, Error> {
     let mut findings = Vec::new();
     let mut partitions = Vec::new();
     let mut newer_build_error = None;
-    let files = raft::verify::directory(dir, &mut |finding| findings.push(finding), &mut |partition| {
+    let files = raft::verify::check_directory(dir, &mut |finding| findings.push(finding), &mut |partition| {
         // If this record is unreadable, the check of the rows reports it.
         let level = scheduler::read::meta(&RaftRows(partition.store)).map_or(0, |meta| meta.feature_level);
-        if level > build_level() {
-            newer_build_error = Some(Error::Newer { dir: dir.to_owned(), level });
+        if level > max_supported_level() {
+            newer_build_error = Some(Error::WrittenByNewerBuild { dir: dir.to_owned(), level });
         } else {
             partitions.push(check_partition(&partition));
         }
@@ -90,7 +90,7 @@ pub fn verify(dir: &Path) -> Result<Report, Error> {
     if let Some(newer_build_error) = newer_build_error {
         return Err(newer_build_error);
     }
-    Ok(Report { dir: dir.to_owned(), files, findings, partitions, ..Report::default() })
+    Ok(Report { dir: dir.to_owned(), file_summary: files, file_findings: findings, partitions, ..Report::default() })
 }
 
 fn check_partition(partition: &Partition<'_>) -> PartitionCheck {
@@ -100,27 +100,31 @@ fn check_partition(partition: &Partition<'_>) -> PartitionCheck {
             problems.push(problem);
         }
     };
-    let result = scheduler::verify::rows(&RaftRows(partition.store), &mut record_problem).and_then(|mut summary| {
-        // Series are checked against their triggers, so those must be consistent first.
-        if summary.problems == 0 {
-            domain::series::verify(&RaftRows(partition.store), &mut |problem| {
-                summary.problems += 1;
-                record_problem(problem);
-            })?;
-        }
-        Ok(summary)
-    });
+    let result =
+        scheduler::verify::check_rows(&RaftRows(partition.store), &mut record_problem).and_then(|mut summary| {
+            // Series are checked against their triggers, so those must be consistent first.
+            if summary.problems == 0 {
+                domain::series::verify(&RaftRows(partition.store), &mut |problem| {
+                    summary.problems += 1;
+                    record_problem(problem);
+                })?;
+            }
+            Ok(summary)
+        });
     let (mut summary, read_error) = match result {
         Ok(summary) => (summary, None),
         Err(error) => (Summary::default(), Some(error.to_string())),
     };
-    if summary.applied > partition.applied {
+    if summary.applied_index > partition.applied_index {
         summary.problems += 1;
         record_problem(Problem {
             key: Vec::new(),
             row: "the record about the partition".to_owned(),
-            wrong: format!("says entry {} is applied, and the replica is at {}", summary.applied, partition.applied),
-            means: "entries would be applied a second time",
+            message: format!(
+                "says entry {} is applied, and the replica is at {}",
+                summary.applied_index, partition.applied_index
+            ),
+            consequence: "entries would be applied a second time",
         });
     }
     PartitionCheck { number: partition.number, path: partition.path.to_owned(), summary, problems, read_error }
@@ -129,7 +133,7 @@ fn check_partition(partition: &Partition<'_>) -> PartitionCheck {
 impl Report {
     /// Returns whether nothing is damaged and all rows are consistent.
     pub fn is_fine(&self) -> bool {
-        self.findings.iter().all(|finding| finding.damage.is_none())
+        self.file_findings.iter().all(|finding| finding.damage.is_none())
             && self.partitions.iter().all(PartitionCheck::is_fine)
     }
 
@@ -137,13 +141,13 @@ impl Report {
     pub fn text(&self) -> String {
         let mut text = String::new();
         // Writing to a String cannot fail.
-        let _ = self.write(&mut text);
+        let _ = self.write_text(&mut text);
         text
     }
 
-    fn write(&self, out: &mut String) -> std::fmt::Result {
+    fn write_text(&self, out: &mut String) -> std::fmt::Result {
         let dir = self.dir.display();
-        match (&self.files.owner, &self.manifest) {
+        match (&self.file_summary.node_identity, &self.manifest) {
             (Some((cluster, node, partitions)), _) => {
                 writeln!(out, "{dir}: node {node} of cluster {cluster:?}, {partitions} partitions")?;
             }
@@ -154,11 +158,24 @@ impl Report {
             (None, None) => writeln!(out, "{dir}: data of an unknown node")?,
         }
         if !self.is_backup {
-            writeln!(out, "log: {} segments, {} records", self.files.log_segments, self.files.log_records)?;
+            writeln!(
+                out,
+                "log: {} segments, {} records",
+                self.file_summary.log_segments, self.file_summary.log_records
+            )?;
         }
-        writeln!(out, "tables: {}, {} bytes", self.files.tables, self.files.table_bytes)?;
+        writeln!(out, "tables: {}, {} bytes", self.file_summary.tables, self.file_summary.table_bytes)?;
         for partition in &self.partitions {
-            let Summary { applied, triggers, ids, completed_in_runs, ended, rows, problems, .. } = partition.summary;
+            let Summary {
+                applied_index: applied,
+                triggers,
+                ids,
+                completed_in_runs,
+                ended_individually: ended,
+                rows,
+                problems,
+                ..
+            } = partition.summary;
             write!(
                 out,
                 "partition {}: entry {applied}, {rows} rows: {triggers} triggers, {ids} ids, ",
@@ -181,13 +198,13 @@ impl Report {
     }
 
     fn write_problems(&self, out: &mut String) -> std::fmt::Result {
-        for finding in &self.findings {
+        for finding in &self.file_findings {
             let location = finding.offset.map_or_else(String::new, |offset| format!(" at offset {offset}"));
             let path = if finding.path.as_os_str().is_empty() { Path::new(".") } else { &finding.path };
             match finding.damage {
-                None => writeln!(out, "\nharmless: {}{location}: {}", path.display(), finding.what)?,
+                None => writeln!(out, "\nharmless: {}{location}: {}", path.display(), finding.description)?,
                 Some(damage) => {
-                    writeln!(out, "\nDAMAGE: {}{location}: {}", path.display(), finding.what)?;
+                    writeln!(out, "\nDAMAGE: {}{location}: {}", path.display(), finding.description)?;
                     writeln!(out, "  means: {}\n  to do: {}", damage.effect(), damage.remedy())?;
                 }
             }
@@ -197,8 +214,8 @@ impl Report {
                 writeln!(out, "\nDAMAGE: {}: rows cannot be read: {reason}", partition.path.display())?;
             }
             for problem in &partition.problems {
-                writeln!(out, "\nWRONG: partition {}, {}: {}", partition.number, problem.row, problem.wrong)?;
-                writeln!(out, "  means: {}", problem.means)?;
+                writeln!(out, "\nWRONG: partition {}, {}: {}", partition.number, problem.row, problem.message)?;
+                writeln!(out, "  means: {}", problem.consequence)?;
             }
             let omitted_count = partition.summary.problems.saturating_sub(partition.problems.len() as u64);
             if omitted_count > 0 {
@@ -213,17 +230,17 @@ impl Report {
 
     /// Returns the report as one JSON object.
     pub fn json(&self) -> Value {
-        let findings = self.findings.iter().map(|finding| {
+        let findings = self.file_findings.iter().map(|finding| {
             json!({
                 "path": finding.path.display().to_string(),
                 "offset": finding.offset,
-                "what": finding.what,
+                "what": finding.description,
                 "damage": finding.damage.is_some(),
                 "means": finding.damage.map(raft::verify::Damage::effect),
                 "to_do": finding.damage.map(raft::verify::Damage::remedy),
             })
         });
-        let owner = self.files.owner.as_ref();
+        let owner = self.file_summary.node_identity.as_ref();
         json!({
             "dir": self.dir.display().to_string(),
             "fine": self.is_fine(),
@@ -231,8 +248,8 @@ impl Report {
                 json!({ "cluster": cluster, "node": node, "partitions": partitions })
             }),
             "backup": self.manifest.as_ref().map(|backup| json!({ "cluster": backup.cluster, "time": backup.time })),
-            "log": { "segments": self.files.log_segments, "records": self.files.log_records },
-            "tables": { "files": self.files.tables, "bytes": self.files.table_bytes },
+            "log": { "segments": self.file_summary.log_segments, "records": self.file_summary.log_records },
+            "tables": { "files": self.file_summary.tables, "bytes": self.file_summary.table_bytes },
             "partitions": self.partitions.iter().map(PartitionCheck::json).collect::<Vec<_>>(),
             "findings": findings.collect::<Vec<_>>(),
         })
@@ -252,19 +269,19 @@ impl PartitionCheck {
 
     fn json(&self) -> Value {
         let problems = self.problems.iter().map(|problem| {
-            json!({ "key": hex::encode(&problem.key), "row": problem.row, "wrong": problem.wrong, "means": problem.means })
+            json!({ "key": hex::encode(&problem.key), "row": problem.row, "wrong": problem.message, "means": problem.consequence })
         });
         json!({
             "partition": self.number,
             "path": self.path.display().to_string(),
-            "applied": self.summary.applied,
+            "applied": self.summary.applied_index,
             "watermark_ms": self.summary.watermark.as_millis(),
             "rows": self.summary.rows,
             "topics": self.summary.topics,
             "triggers": self.summary.triggers,
             "ids": self.summary.ids,
             "completed_in_runs": self.summary.completed_in_runs,
-            "ended": self.summary.ended,
+            "ended": self.summary.ended_individually,
             "unreadable": self.read_error,
             "problems_total": self.summary.problems,
             "problems": problems.collect::<Vec<_>>(),

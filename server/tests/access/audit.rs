@@ -54,7 +54,7 @@ async fn each_call_of_an_operator_has_one_entry_with_its_key() {
     }
     let write = methods().into_iter().find(|method| method.name() == "WriteAudit").expect("declared");
     assert_eq!(probe(&nodes, "root.s", &write, "").await, tonic::Code::PermissionDenied);
-    let node = if nodes.cluster.servers()[2].node().partitions()[0].leads() { 2 } else { 3 };
+    let node = if nodes.cluster.servers()[2].node().partitions()[0].is_leader() { 2 } else { 3 };
     let mut cluster = ClusterServiceClient::new(nodes.channel(0));
     within(cluster.remove_node(by("root.s", RemoveNodeRequest { node: 9 }))).await.expect_err("no member");
     within(cluster.remove_node(by("root.s", RemoveNodeRequest { node }))).await.expect("removed");

@@ -11,8 +11,8 @@ use crate::support::until;
 async fn any_node_erases_in_all_partitions_and_the_audit_log_has_no_address() {
     let nodes = Guarded::start(3, &[]).await;
     let partitions = || nodes.cluster.servers().iter().flat_map(|server| server.node().partitions());
-    until(async || (partitions().filter(|partition| partition.leads()).count() == 3).then_some(())).await;
-    let partition = |id: &String| node::replica::routing::partition("shop", id, 3);
+    until(async || (partitions().filter(|partition| partition.is_leader()).count() == 3).then_some(())).await;
+    let partition = |id: &String| node::replica::routing::partition_of("shop", id, 3);
     let ended = [0, 1, 2].map(|wanted| {
         (0..100).map(|number| format!("ended-{number}")).find(|id| partition(id) == wanted).expect("one")
     });
@@ -56,7 +56,9 @@ async fn any_node_erases_in_all_partitions_and_the_audit_log_has_no_address() {
     assert_eq!(subjects, [&["namespace=shop"; 4][..], &["namespace=shop sender_id=kim"]].concat());
     // Each leader runs the pass over older gifts by itself.
     let is_cleaned = |partition: &&node::partition::Partition| {
-        partition.led_replica().is_some_and(|replica| replica.read_local(domain::gift::is_cleaned).expect("read"))
+        partition
+            .replica_if_leader()
+            .is_some_and(|replica| replica.read_local(domain::gift::is_level_4_cleanup_complete).expect("read"))
     };
     until(async || (partitions().filter(is_cleaned).count() == 3).then_some(())).await;
     nodes.cluster.shutdown().await;

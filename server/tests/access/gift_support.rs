@@ -8,7 +8,7 @@ use super::{Guarded, Paid, reserve};
 #[tokio::test(flavor = "multi_thread")]
 async fn any_node_finds_gifts_and_the_audit_log_has_the_reasons_but_no_number() {
     let nodes = Guarded::start(3, &[]).await;
-    let partition = |id: &String| node::replica::routing::partition("shop", id, 3);
+    let partition = |id: &String| node::replica::routing::partition_of("shop", id, 3);
     let ids = [0, 1, 2]
         .map(|wanted| (0..100).map(|number| format!("gift-{number}")).find(|id| partition(id) == wanted).expect("one"));
     for id in &ids {

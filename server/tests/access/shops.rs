@@ -12,7 +12,7 @@ use crate::support::{until, within};
 async fn start() -> (Guarded, usize, usize) {
     let nodes = Guarded::start(3, &[("cluster.replicas", "3")]).await;
     let leader = until(async || {
-        nodes.cluster.servers().iter().position(|server| server.node().partition_of("shop", "spring").leads())
+        nodes.cluster.servers().iter().position(|server| server.node().partition_of("shop", "spring").is_leader())
     })
     .await;
     (nodes, leader, (leader + 1) % 3)

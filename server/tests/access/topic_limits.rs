@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
-use node::peers::topic_allowance::{ACTIVE_MAX, RETAINED_MAX};
+use node::peers::topic_allowance::{ACTIVE_TOPICS_MAX, TOTAL_TOPICS_MAX};
 use proto::v1::BatchScheduleRequest;
 use proto::v1::batch_schedule_result::Result as Item;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
@@ -55,7 +55,7 @@ async fn warned(nodes: &Guarded, text: &str) {
 
 async fn a_key_keeps_to_its_share(nodes: &Guarded) {
     let first = flood(nodes, 1).await;
-    assert_eq!(first.len(), ACTIVE_MAX);
+    assert_eq!(first.len(), ACTIVE_TOPICS_MAX);
     warned(
         nodes,
         "campaigns has 128 topics with triggers that have not ended (limit 128); see `bosingak topic list -n shop`",
@@ -77,7 +77,7 @@ async fn a_key_keeps_to_its_share(nodes: &Guarded) {
     cancel(nodes, &(&first | &ids)).await;
     warned(nodes, "campaigns has 128 topics with waiting").await;
     let second = flood(nodes, 2).await;
-    assert_eq!(second.len(), RETAINED_MAX - ACTIVE_MAX);
+    assert_eq!(second.len(), TOTAL_TOPICS_MAX - ACTIVE_TOPICS_MAX);
     warned(nodes, "campaigns has 128 topics with triggers").await;
     let refused = nodes.call(2, "campaigns.s", "POST triggers", trigger("new", "campaign.new")).await;
     assert!(refused.json["detail"].to_string().contains("bosingak topic delete"), "{}", refused.json);
@@ -116,7 +116,8 @@ async fn settings_go_with_their_topic(nodes: &Guarded) {
     let topic = nodes.ok("app.s", "PATCH topics/mail", json!({ "limits": { "ratePerSecond": 5 } })).await;
     assert_eq!(topic["version"], "4");
     for replica in nodes.cluster.servers().iter().flat_map(|server| server.node().led_replicas()) {
-        let stored = replica.read(|rows| scheduler::read::find_topic(rows, "shop", "mail")).await.expect("read");
+        let stored =
+            replica.read_linearizable(|rows| scheduler::read::find_topic(rows, "shop", "mail")).await.expect("read");
         let settings = stored.filter(|topic| !topic.deleted).expect("a topic").settings;
         assert_eq!((settings.paused, settings.concurrency_total, settings.rate_per_second_total), (false, 0, 5));
     }

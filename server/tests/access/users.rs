@@ -255,7 +255,7 @@ async fn ids_are_verified(nodes: &Guarded, kim: &User, lee: &User) {
 
 async fn an_erased_login_is_a_new_user(nodes: &Guarded, kim: &User) {
     // Create one ended gift in each partition.
-    let partition = |id: &String| node::replica::routing::partition("shop", id, 3);
+    let partition = |id: &String| node::replica::routing::partition_of("shop", id, 3);
     let ended = [0, 1, 2].map(|wanted| {
         (0..100).map(|number| format!("ended-{number}")).find(|id| partition(id) == wanted).expect("one")
     });

@@ -159,7 +159,8 @@ fn url_of(shop: &Shop, url: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_clusters_on_one_host_keep_their_own_sign_ins_and_notices() {
-    let (live, staging) = tokio::join!(Shop::start(), Shop::start_with(|config| config.cluster = "staging".into()));
+    let (live, staging) =
+        tokio::join!(Shop::start(), Shop::start_with(|config| config.cluster_name = "staging".into()));
     let mut jar = Jar::default();
     jar.post(&live, "sign-in", "id=operator&secret=s&lang=en").await;
     assert!(jar.get(&staging, "header").await.starts_with("sign-in"));

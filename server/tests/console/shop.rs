@@ -39,7 +39,7 @@ impl Shop {
         std::fs::write(&keys, format!("node_secrets = ['{}']\n{}\n", "n".repeat(32), rows.join("\n")))
             .expect("written");
         let configure = |config: &mut Config| {
-            (config.console_enabled, config.api_keys_file, config.anonymous) = (true, Some(keys), true);
+            (config.console_enabled, config.api_keys_file, config.allows_anonymous_access) = (true, Some(keys), true);
             change(config);
         };
         Shop { world: World::open(dir, NOON_BEFORE, configure).await, client: http_client() }

@@ -31,7 +31,7 @@ async fn turns(world: &World, ids: &[&str]) -> Vec<gift::BeginSendResponse> {
 async fn open(dir: tempfile::TempDir, clock: &Clock, key: &str) -> World {
     let key = dir.path().join(key);
     let one = One::open(dir, clock.clone(), |config| {
-        (config.gift_key_file, config.gift_prepare_from) = (Some(key), 1);
+        (config.gift_key_file, config.gift_prepare_threshold) = (Some(key), 1);
         config.gift_link_base = "https://gift.test/g/".into();
     });
     World { one: one.await, script: Default::default() }
@@ -44,7 +44,7 @@ async fn prepared(clock: &Clock) -> (World, Timestamp) {
         world.work_on(topic).await;
     }
     world.put_product("coffee", 4_500).await;
-    let due = clock.wall().after(Delay::from_secs(1_800));
+    let due = clock.wall_time().after(Delay::from_secs(1_800));
     let send = Some(gift::SendTime { when: Some(gift::send_time::When::At(node::wire::timestamp_to_proto(due))) });
     for id in GIFTS {
         world.gifts().reserve(gift::ReserveRequest { send: send.clone(), ..reservation(id) }).await.unwrap();
@@ -55,7 +55,7 @@ async fn prepared(clock: &Clock) -> (World, Timestamp) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn gifts_that_were_prepared_with_a_lost_key_get_new_links() {
-    let clock = Clock::behind(Delay::from_days(1));
+    let clock = Clock::lagging_by(Delay::from_days(1));
     let (world, _) = prepared(&clock).await;
     let world = open(world.one.stop().await, &clock, "new.key").await;
     world.work_on("gift.send").await;
@@ -69,14 +69,14 @@ async fn gifts_that_were_prepared_with_a_lost_key_get_new_links() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn prepared_gifts_are_sent_once_and_their_senders_are_notified() {
-    let (world, due) = prepared(&Clock::behind(Delay::from_days(1))).await;
+    let (world, due) = prepared(&Clock::lagging_by(Delay::from_days(1))).await;
     world.gifts().cancel_gift(gift::CancelGiftRequest { gift_id: "g0".into(), ..Default::default() }).await.unwrap();
 
     world.advance(1_800).await;
     until(async || world.one.partitions().iter().all(|it| replica(it).current_time() >= due).then_some(())).await;
     let [cancelled, first, duplicate] = &turns(&world, &["g0", "g1", "g2"]).await[..] else { panic!("three results") };
     assert!(cancelled.over && !first.resumed && !duplicate.resumed);
-    assert!(row(&world, "g1").is_some_and(|row| row.begun.is_some()), "the turn did not use the preparation");
+    assert!(row(&world, "g1").is_some_and(|row| row.begin_entry.is_some()), "the turn did not use the preparation");
     assert_eq!(world.get("g1").await.state(), GiftState::Sending);
     let second = turns(&world, &["g1"]).await.remove(0);
     assert_eq!(second, gift::BeginSendResponse { resumed: true, turn: 2, ..first.clone() });
@@ -95,7 +95,7 @@ async fn prepared_gifts_are_sent_once_and_their_senders_are_notified() {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_turn_begins_on_a_channel_that_the_executor_lacks_or_cannot_serve_now() {
     use gift::Channel::{Email, Kakao, Sms};
-    let (world, due) = prepared(&Clock::behind(Delay::from_days(1))).await;
+    let (world, due) = prepared(&Clock::lagging_by(Delay::from_days(1))).await;
     world.advance(1_800).await;
     until(async || world.one.partitions().iter().all(|it| replica(it).current_time() >= due).then_some(())).await;
     let begin = async |busy: gift::Channel| {
@@ -121,7 +121,7 @@ async fn no_turn_begins_on_a_channel_that_the_executor_lacks_or_cannot_serve_now
     assert_eq!(begin(Sms).await, (Sms, true, 0));
     assert_eq!(world.get("g1").await.state(), GiftState::Reserved);
     assert_eq!(begin(Email).await, (Sms, false, 1));
-    assert!(row(&world, "g1").is_some_and(|row| row.begun.is_some()), "the turn did not use the preparation");
+    assert!(row(&world, "g1").is_some_and(|row| row.begin_entry.is_some()), "the turn did not use the preparation");
     assert_eq!(begin(Sms).await, (Sms, true, 0));
 
     // The response was lost, and the executor repeats its request.
@@ -162,8 +162,9 @@ async fn a_day_has_the_same_gifts_once_they_are_indexed() {
     };
     let expected = (4, ["g0", "g2", "g4", "g5"].map(str::to_owned).to_vec());
     assert_eq!(day().await, expected);
-    let is_done =
-        |rows: &dyn scheduler::store::Read| Ok(domain::gift::is_indexed(rows)? || !domain::gift::has_gifts(rows)?);
+    let is_done = |rows: &dyn scheduler::store::Read| {
+        Ok(domain::gift::is_index_backfill_complete(rows)? || !domain::gift::has_gifts(rows)?)
+    };
     until(async || world.one.partitions().iter().all(|it| replica(it).read_local(is_done).unwrap()).then_some(()))
         .await;
     assert_eq!(day().await, expected);

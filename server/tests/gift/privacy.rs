@@ -57,7 +57,7 @@ async fn ended_gifts_are_deleted_once_a_retention_is_set() {
             count += 1;
             std::ops::ControlFlow::Continue(())
         };
-        let table = domain::keys::LINK;
+        let table = domain::keys::GIFT_OF_LINK;
         replica(partition).read_local(|rows| rows.scan(&[table], &[table + 1], &mut visit)).expect("read");
         count
     };
@@ -76,7 +76,7 @@ async fn an_erasure_takes_as_many_steps_as_it_needs() {
     let partitions = world.one.server.node().partitions().len() as u32;
     let ids = (0..).map(|number| format!("gift-{number}"));
     let ids: Vec<String> =
-        ids.filter(|id| node::replica::routing::partition("default", id, partitions) == 0).take(105).collect();
+        ids.filter(|id| node::replica::routing::partition_of("default", id, partitions) == 0).take(105).collect();
     world.script.lock().payments.extend(ids.iter().map(|id| (id.clone(), Paid::Declined)));
     let reserve = async |id: &String| {
         world.gifts().reserve(reservation(id)).await.expect("reserved");

@@ -30,7 +30,7 @@ async fn a_gift_can_be_watched_at_any_node_as_soon_as_it_is_reserved() {
     put_product(&channels[leader], coffee()).await;
 
     let send = gift::send_time::When::At(prost_types::Timestamp {
-        seconds: cluster.servers()[0].node().clock().wall().as_millis() as i64 / 1_000 + 86_400,
+        seconds: cluster.servers()[0].node().clock().wall_time().as_millis() as i64 / 1_000 + 86_400,
         nanos: 0,
     });
     let mut watched = 0;

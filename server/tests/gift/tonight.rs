@@ -174,9 +174,12 @@ async fn a_thousand_equal_errors_are_two_alerts_ten_minutes_apart() {
         })
         .await
     };
-    tracing::subscriber::with_default(tracing_subscriber::registry().with(server::logs::alerts::LoggedErrors), || {
-        (0..1_000).for_each(|number| tracing::error!(target: "server::test", number, "it broke"));
-    });
+    tracing::subscriber::with_default(
+        tracing_subscriber::registry().with(server::logs::alerts::ErrorAlertLayer),
+        || {
+            (0..1_000).for_each(|number| tracing::error!(target: "server::test", number, "it broke"));
+        },
+    );
     alerts("it broke", 1).await;
     world.advance(599).await;
     node::alerts::raise("other", "another kind");

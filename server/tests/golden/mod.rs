@@ -69,7 +69,12 @@ fn schedule(id: &str, topic: &str, at: u64) -> Schedule {
 }
 
 fn settings(rate_milli_per_second: u64, paused: bool) -> TopicSettings {
-    TopicSettings { rate_milli_per_second, paused, retention_ms: 86_400_000, ..scheduler::record::default_settings() }
+    TopicSettings {
+        rate_milli_per_second,
+        paused,
+        retention_ms: 86_400_000,
+        ..scheduler::record::default_topic_settings()
+    }
 }
 
 /// Applies every kind of trigger command once.
@@ -89,7 +94,7 @@ async fn run_workload(node: &Node<PartitionMachine>, partition: u32) {
         date_time: "1970-01-02T09:16:41".into(),
         zone: "Asia/Seoul".into(),
         policy: 1,
-        tzdb: "2026a".into(),
+        tzdb_version: "2026a".into(),
     });
     let retry = Some(RetryPolicy { max_attempts: 3, initial_backoff_ms: 500, ..RetryPolicy::default() });
     let labels = vec![Label { key: "kind".into(), value: "gift".into() }];
@@ -101,7 +106,7 @@ async fn run_workload(node: &Node<PartitionMachine>, partition: u32) {
     new.extend(["cancelled", "moved", "hurried"].map(|id| schedule(id, "mail", later)));
     new.extend(["slow-1", "slow-2"].map(|id| schedule(id, "slow", now)));
     new.push(schedule("held", "held", now));
-    new.push(Schedule { local, labels, retry, ..schedule("waits", "mail", later) });
+    new.push(Schedule { local_time: local, labels, retry, ..schedule("waits", "mail", later) });
     new.push(Schedule { priority: 0, shard_key: "customer-9".into(), ..schedule("high", "mail", later + 1) });
     new.push(Schedule { priority: 2, skip_when_later_ms: 60_000, ..schedule("low", "mail", later + 2) });
     let replies = propose(node, partition, time, new.iter().cloned().map(Kind::Schedule).collect()).await.replies;
@@ -123,17 +128,17 @@ async fn run_workload(node: &Node<PartitionMachine>, partition: u32) {
         })
     };
     let run: Vec<_> = ["run-1", "run-2", "run-3"]
-        .map(|id| Success { position: position(id), executor: "e-2".into(), counter: 9 })
+        .map(|id| Success { position: position(id), executor: "e-2".into(), token_counter: 9 })
         .into();
     let lane = LaneId::new(TopicId(0), Class::Normal);
     let floor = position("done");
     let slow = position("slow-1");
-    let fail = |id: &str| Kind::Fail(Fail { report: report(id), error: "never".into() });
+    let fail = |id: &str| Kind::Fail(Fail { delivery: report(id), error: "never".into() });
     let commands = vec![
         Kind::CompleteRun(run_codec::encode(lane, 1, 1, run.iter())),
-        Kind::Complete(Complete { report: report("done"), business: Bytes::new(), output: Bytes::new() }),
+        Kind::Complete(Complete { delivery: report("done"), business_command: Bytes::new(), output: Bytes::new() }),
         Kind::Retry(Retry {
-            report: report("retried"),
+            delivery: report("retried"),
             error: "busy".into(),
             retry_after_ms: 70_000,
             ..Retry::default()
@@ -144,13 +149,13 @@ async fn run_workload(node: &Node<PartitionMachine>, partition: u32) {
         Kind::Cancel(Cancel {
             namespace: namespace(),
             id: "cancelled".into(),
-            request: request(time, 1),
+            request_id: request(time, 1),
             ..Cancel::default()
         }),
         Kind::Reschedule(Reschedule {
             namespace: namespace(),
             id: "moved".into(),
-            request: request(time, 2),
+            request_id: request(time, 2),
             when: Some(When::After(3_600_000)),
             ..Reschedule::default()
         }),
@@ -217,14 +222,15 @@ async fn triggers(node: &Node<PartitionMachine>) -> String {
 }
 
 fn line(text: &mut String, partition: u32, view: &TriggerView) {
-    let TriggerView { topic, id, class, state, due, generation, attempt, receipt, .. } = view;
+    let TriggerView { topic, id, class, state, due, generation, failed_attempts: attempt, receipt, .. } = view;
     let content = view.content.clone().unwrap_or_default();
     let labels: Vec<String> = content.labels.iter().map(|label| format!("{}={}", label.key, label.value)).collect();
     let payload = match std::str::from_utf8(&content.payload) {
         Ok(text) if text.len() < 40 => format!("{text:?}"),
         _ => format!("{} bytes", content.payload.len()),
     };
-    let local = content.local.map(|local| format!(" local={}[{}]", local.date_time, local.zone)).unwrap_or_default();
+    let local =
+        content.local_time.map(|local| format!(" local={}[{}]", local.date_time, local.zone)).unwrap_or_default();
     let (due, number, decided, executor) = (due.as_millis(), generation.number(), receipt.log_index, &receipt.executor);
     // Writing to a String cannot fail.
     let _ = writeln!(

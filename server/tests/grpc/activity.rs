@@ -25,7 +25,7 @@ async fn every_node_reports_the_work_of_earlier_leaders() {
         within(SchedulerServiceClient::new(channels[leader].clone()).schedule(request)).await.expect("scheduled");
         let deliveries = work.deliveries().await;
         work.complete(&deliveries).await;
-        until(async || partition(leader).resign().await.then_some(())).await;
+        until(async || partition(leader).try_transfer_leadership().await.then_some(())).await;
         former = Some(leader);
     }
     for channel in &channels {

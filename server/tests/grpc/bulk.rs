@@ -330,7 +330,7 @@ async fn a_bulk_change_releases_none_of_its_triggers() {
     let flow = v1::TriggerFilter { labels: [("flow".to_owned(), "f".to_owned())].into(), ..Default::default() };
     assert_eq!(Bulk::preview(one, BulkAction::Cancel, flow).await.apply().await, (902, Some(902)));
     // The clock would have moved for an unblocked trigger.
-    assert_eq!(one.server.node().clock().wall().as_millis(), NOON_BEFORE);
+    assert_eq!(one.server.node().clock().wall_time().as_millis(), NOON_BEFORE);
 
     pair("e", [10, 20]).await;
     assert_eq!(Bulk::preview_shift(one, BulkAction::Shift, true, of_key("e")).await.apply().await, (2, Some(2)));
@@ -339,7 +339,7 @@ async fn a_bulk_change_releases_none_of_its_triggers() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_trigger_that_is_blocked_behind_the_cursor_is_found() {
-    let one = &World::without_executors(|config| config.partitions = 1).await.one;
+    let one = &World::without_executors(|config| config.partition_count = 1).await.one;
     schedule(one, 0..600, HOUR).await;
     schedule_all(&one.channel, [keyed("k", 1, 7_200)]).await;
     let mut cancel = Bulk::preview(one, BulkAction::Cancel, of_topic(TOPIC)).await;
@@ -352,7 +352,7 @@ async fn a_trigger_that_is_blocked_behind_the_cursor_is_found() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_trigger_that_is_unblocked_during_the_preview_is_counted_once() {
-    let world = World::without_executors(|config| config.partitions = 1).await;
+    let world = World::without_executors(|config| config.partition_count = 1).await;
     let one = &world.one;
     pause(one, TOPIC).await;
     schedule_all(&one.channel, (0..600).map(|number| keyed("k", number, 0))).await;
@@ -398,7 +398,7 @@ fn alternating(number: u64, after_s: u64) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_half_applied_shift_has_kept_the_order_of_a_key_with_two_topics() {
-    let one = &World::without_executors(|config| config.partitions = 1).await.one;
+    let one = &World::without_executors(|config| config.partition_count = 1).await.one;
     schedule_all(&one.channel, (0..600).map(|number| alternating(number, 3_600))).await;
     // A shift to later times leaves the rows in another order than that of the key.
     for earlier in [false, true, false, false] {
@@ -418,7 +418,7 @@ async fn a_half_applied_shift_has_kept_the_order_of_a_key_with_two_topics() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_that_gets_its_slot_during_a_shift_into_the_past_keeps_it() {
-    let one = &World::without_executors(|config| config.partitions = 1).await.one;
+    let one = &World::without_executors(|config| config.partition_count = 1).await.one;
     let job = |number: u64| {
         let mut job = keyed("k", number, 30);
         job["labels"] = json!({ "page": (number / 500).to_string() });

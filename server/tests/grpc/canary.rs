@@ -37,7 +37,7 @@ async fn comes_through(partition: &Partition) {
 
 /// Pauses or resumes only the canaries of a partition.
 async fn pause(partition: &Partition, paused: bool) {
-    let topics = replica(partition).feed().topics();
+    let topics = replica(partition).published_state().topics();
     let topic = topics.iter().find(|topic| topic.name == TOPIC).expect("a canary came through");
     let settings = scheduler::command::TopicSettings { paused, ..topic.settings.clone() };
     let command = SetTopic {
@@ -47,7 +47,7 @@ async fn pause(partition: &Partition, paused: bool) {
         settings: Some(settings),
     };
     let awaited = partition.proposer().propose_internal(Kind::SetTopic(command)).expect("it leads");
-    within(awaited.answer()).await.expect("applied");
+    within(awaited.wait()).await.expect("applied");
 }
 
 async fn health(one: &One, service: &str) -> ServingStatus {
@@ -91,8 +91,8 @@ async fn health_reports_a_stopped_dispatcher_and_recovers() {
     assert!(young < 8.0, "{young} s");
 
     pause(stuck, true).await;
-    until(async || stuck.canary_overdue()).await;
-    assert_eq!(well.canary_overdue(), None, "each partition has its own");
+    until(async || stuck.canary_age_if_overdue()).await;
+    assert_eq!(well.canary_age_if_overdue(), None, "each partition has its own");
     let old = metric(&one, "bosingak_canary_age_seconds", 1).await.expect("led here");
     assert!(old > 8.0, "{old} s after three intervals and 5 s");
     until(async || (health(&one, "bosingak.canary.1").await == ServingStatus::NotServing).then_some(())).await;
@@ -114,7 +114,7 @@ async fn health_reports_a_stopped_dispatcher_and_recovers() {
     assert!(status.partitions[1].canary_age.expect("known").seconds >= 8);
 
     pause(stuck, false).await;
-    until(async || stuck.canary_overdue().is_none().then_some(())).await;
+    until(async || stuck.canary_age_if_overdue().is_none().then_some(())).await;
     until(async || (health(&one, TOPIC).await == ServingStatus::Serving).then_some(())).await;
     assert!(page(addresses.admin, "/canaryz").await.ends_with("ok\n"));
     comes_through(stuck).await;
@@ -130,14 +130,17 @@ async fn an_idle_node_writes_canaries_and_nothing_else_and_does_not_grow() {
     for partition in one.partitions() {
         comes_through(partition).await;
     }
-    let started: Vec<_> =
-        one.partitions().iter().map(|partition| *replica(partition).feed().progress().borrow()).collect();
+    let started: Vec<_> = one
+        .partitions()
+        .iter()
+        .map(|partition| *replica(partition).published_state().watch_progress().borrow())
+        .collect();
     for (partition, started) in one.partitions().into_iter().zip(started) {
         for _ in 0..5 {
             comes_through(partition).await;
         }
-        let index = replica(partition).feed().progress().borrow().index;
-        let changes = replica(partition).feed().changes_after(started.index, |_| true).expect("kept");
+        let index = replica(partition).published_state().watch_progress().borrow().index;
+        let changes = replica(partition).published_state().changes_after(started.index, |_| true).expect("kept");
         let mut told = 0;
         for change in &changes {
             match &change.kind {
@@ -167,7 +170,7 @@ async fn canaries_follow_a_virtual_clock_and_leave_nothing_behind() {
     let one = One::open(tempfile::tempdir().expect("a directory"), clock.clone(), |_| {}).await;
     let advance = async |seconds: i64| {
         advance_clock(&one.channel, seconds).await;
-        let now = clock.wall();
+        let now = clock.wall_time();
         for partition in one.partitions() {
             // Wait until a canary that is due now has completed, so that none is in flight.
             let query = ListQuery {
@@ -181,12 +184,12 @@ async fn canaries_follow_a_virtual_clock_and_leave_nothing_behind() {
                 (!found.items.is_empty()).then_some(())
             })
             .await;
-            assert_eq!(partition.canary_overdue(), None);
+            assert_eq!(partition.canary_age_if_overdue(), None);
         }
     };
     let rows = |partition: &Partition| {
         let mut rows = 0;
-        let store = partition.group().store().expect("open");
+        let store = partition.raft_group().store().expect("open");
         let count = &mut |_: &[u8], _: &[u8]| {
             rows += 1;
             std::ops::ControlFlow::Continue(())
@@ -268,7 +271,7 @@ async fn canaries_are_hidden_unless_requested() {
         (!topics(waiting).is_empty()).then_some(())
     })
     .await;
-    assert_eq!(one.partitions().iter().map(|it| replica(it).feed().pending()).sum::<u64>(), 1);
+    assert_eq!(one.partitions().iter().map(|it| replica(it).published_state().pending_trigger_count()).sum::<u64>(), 1);
 
     let status = one.admin().status(admin::StatusRequest {}).await.expect("answered").into_inner();
     assert!(status.executors.iter().all(|executor| executor.executor == "worker"), "{:?}", status.executors);
@@ -279,7 +282,7 @@ async fn canaries_are_hidden_unless_requested() {
     one.stop().await;
 }
 
-/// Fails if a handler does not call `not_reserved`.
+/// Fails if a handler does not call `reject_reserved_name`.
 #[tokio::test(flavor = "multi_thread")]
 async fn reserved_names_are_rejected() {
     use tonic_types::StatusExt;
@@ -332,7 +335,7 @@ async fn disabled_canaries_write_and_report_nothing() {
         drop(Work::open(one.executor(), "worker", "t", partition, Vec::new()).await);
     }
     for partition in one.partitions() {
-        assert!(partition.canary_age().is_none() && replica(partition).feed().topics().is_empty());
+        assert!(partition.canary_age().is_none() && replica(partition).published_state().topics().is_empty());
     }
     assert!(page(one.server.addresses().admin, "/canaryz").await.ends_with("off\n"));
     assert_eq!(metric(&one, "bosingak_canary_age_seconds", 0).await, None);

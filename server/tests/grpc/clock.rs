@@ -14,7 +14,7 @@ const HOUR: i64 = 3_600;
 
 async fn start() -> One {
     let clock = Clock::virtual_at(Timestamp::from_millis(START_MS));
-    One::open(tempfile::tempdir().expect("a directory"), clock, |config| config.partitions = 1).await
+    One::open(tempfile::tempdir().expect("a directory"), clock, |config| config.partition_count = 1).await
 }
 
 /// Advances the clock in a background task, so that the test can continue.
@@ -152,7 +152,7 @@ async fn backlog_with_a_rate() -> One {
     let update = v1::UpdateTopicRequest { name: "t".into(), limits, ..Default::default() };
     within(one.topics().update_topic(update)).await.expect("updated");
     until(async || {
-        let mut topics = one.partitions().into_iter().map(|partition| replica(partition).feed().topics());
+        let mut topics = one.partitions().into_iter().map(|partition| replica(partition).published_state().topics());
         topics.all(|all| all.iter().any(|it| it.name == "t" && it.settings.rate_milli_per_second > 0)).then_some(())
     })
     .await;
@@ -221,12 +221,12 @@ async fn debounce_is_rejected_while_time_is_held() {
     let proposer = one.server.node().partitions()[0].proposer();
     // A single node trusts its own clock, so each entry ends the hold.
     let refused = until(async || {
-        proposer.set_hold_reason(Some("clocks differ".into()));
+        proposer.set_clock_hold_reason(Some("clocks differ".into()));
         one.scheduler().debounce(call.clone()).await.err()
     })
     .await;
     assert_eq!(reason::<()>(Err(refused)), (tonic::Code::Unavailable, "CLOCK_HELD".into()));
-    proposer.set_hold_reason(None);
+    proposer.set_clock_hold_reason(None);
     within(one.scheduler().debounce(call)).await.expect("taken again");
     one.stop().await;
 }

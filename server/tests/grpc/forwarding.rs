@@ -49,7 +49,7 @@ impl Leader {
     }
 
     async fn stream(&self) -> Arc<CallStream> {
-        until(async || self.node().forwarder().stream(&self.endpoint)).await
+        until(async || self.node().forwarder().stream_or_start_opening(&self.endpoint)).await
     }
 
     fn set_secrets(&self, secrets: &[&str]) {
@@ -108,12 +108,12 @@ async fn a_call_keeps_its_context_and_its_error_and_may_be_large() {
 
     let taken = send(&stream, call, &after("a", "other", HOUR)).await.expect("started").expect_err("taken");
     assert!(Reason::AlreadyExists.matches(&taken), "{taken:?}");
-    assert!(status::rpc_status(taken).details.iter().any(|detail| detail.type_url.ends_with(".Receipt")));
+    assert!(status::to_status_message(taken).details.iter().any(|detail| detail.type_url.ends_with(".Receipt")));
 
     let code: String = rpc::codes::generate(domain::product::CodeForm::Base32, 0);
     let voucher = sale::v1::UseVoucherRequest { code, ..Default::default() };
     for (key, is_denied) in [("unknown", true), ("operator", false)] {
-        let error = send(&stream, call.with_key_id(key), &voucher).await.expect("started").expect_err("no voucher");
+        let error = send(&stream, call.with_api_key_id(key), &voucher).await.expect("started").expect_err("no voucher");
         assert_eq!(Reason::PermissionDenied.matches(&error), is_denied, "{key}: {error:?}");
     }
 

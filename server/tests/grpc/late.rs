@@ -25,7 +25,7 @@ async fn late_triggers_are_listed_with_their_cause() {
     let due = scheduled.due.expect("due");
     let due_ms = due.seconds * 1_000 + i64::from(due.nanos / 1_000_000);
     until(async || {
-        let now_ms = one.server.node().clock().wall().as_millis() as i64;
+        let now_ms = one.server.node().clock().wall_time().as_millis() as i64;
         (now_ms > due_ms + 4 * bound.as_millis() as i64).then_some(())
     })
     .await;
@@ -57,9 +57,10 @@ async fn late_triggers_are_listed_with_their_cause() {
 /// Fails if the lateness of a plain success is computed from its lease, which applying the entry has already ended.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slow_executor_is_a_cause() {
-    let one = One::start_with(|config| (config.partitions, config.late_bound) = (1, Duration::from_millis(200))).await;
+    let one =
+        One::start_with(|config| (config.partition_count, config.late_bound) = (1, Duration::from_millis(200))).await;
     let mut work = one.work("worker", "t").await.remove(0);
-    let now_ms = || one.server.node().clock().wall().as_millis();
+    let now_ms = || one.server.node().clock().wall_time().as_millis();
     // A busy machine dispatches some triggers late, and those get another cause. Try up to 20.
     for number in 0..20 {
         let id = format!("slow-{number}");

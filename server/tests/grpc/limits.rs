@@ -105,7 +105,7 @@ async fn change_leaders(cluster: &Cluster) {
     for number in 0..4 {
         until(async || {
             let mut replicas = cluster.servers().iter().map(|server| &server.node().partitions()[number]);
-            replicas.find(|replica| replica.leads())?.resign().await.then_some(())
+            replicas.find(|replica| replica.is_leader())?.try_transfer_leadership().await.then_some(())
         })
         .await;
     }
@@ -169,7 +169,7 @@ async fn a_restore_into_more_partitions_keeps_the_concurrency_limit() {
     let dir = tempfile::tempdir().expect("a directory");
     let (root, now) = (dir.path().to_owned(), Timestamp::from_millis(crate::world::NOON_BEFORE));
     let configure = |config: &mut Config, name: &str, partitions: u32| {
-        (config.cluster, config.data, config.partitions) = (name.into(), root.join(name), partitions);
+        (config.cluster_name, config.data_dir, config.partition_count) = (name.into(), root.join(name), partitions);
         // Verifying the zeros in segments of the default size takes many seconds.
         (config.log_segment_bytes, config.proposer.entry_bytes_max) = (1 << 20, 128 << 10);
     };

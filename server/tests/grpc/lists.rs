@@ -48,7 +48,7 @@ async fn send(one: &One, path: &str, message: Vec<u8>, is_compressed: bool) -> R
 #[tokio::test(flavor = "multi_thread")]
 async fn long_lists_are_rejected_before_they_are_decoded() {
     let one = One::start().await;
-    for method in protojson::POOL.services().flat_map(|service| service.methods().collect::<Vec<_>>()) {
+    for method in protojson::DESCRIPTOR_POOL.services().flat_map(|service| service.methods().collect::<Vec<_>>()) {
         let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
         for (index, (message, text)) in overfull(&method.input()).into_iter().enumerate() {
             let status = within(send(&one, &path, message, index % 2 == 0)).await.expect_err(&path);
@@ -108,10 +108,10 @@ fn declared_limits_agree_with_those_of_the_handlers() {
         ("series.v1.UpdateCalendarRequest", "add", domain::calendar::DAYS_MAX),
         ("series.v1.UpdateCalendarRequest", "remove", domain::calendar::DAYS_MAX),
     ] {
-        let message = protojson::POOL.get_message_by_name(&format!("bosingak.{message}")).expect(message);
+        let message = protojson::DESCRIPTOR_POOL.get_message_by_name(&format!("bosingak.{message}")).expect(message);
         let number = message.get_field_by_name(field).expect(field).number();
         assert_eq!(max_items(message.full_name(), number), Some(handled), "{}.{field}", message.name());
     }
     // The handler ignores excess leases.
-    assert!(max_items("bosingak.v1.Hello", 5) > Some(scheduling::executors::service::HELD_MAX));
+    assert!(max_items("bosingak.v1.Hello", 5) > Some(scheduling::executors::service::HELD_LEASES_MAX));
 }

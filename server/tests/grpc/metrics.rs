@@ -36,7 +36,7 @@ const COUNTERS: &[Expected] = &[
 #[tokio::test(flavor = "multi_thread")]
 async fn metrics_are_described_and_correct() {
     let one = One::start_with(|config| {
-        config.partitions = 1;
+        config.partition_count = 1;
         config.late_bound = Duration::from_millis(10);
     })
     .await;
@@ -138,7 +138,7 @@ async fn pause(one: &One, topic: &str) {
 async fn overdue_and_waiting_include_triggers_that_the_dispatcher_has_not_read() {
     const OVERDUE: &str = "bosingak_overdue_triggers";
     const WAITING: &str = "bosingak_waiting_triggers";
-    let one = One::start_with(|config| config.partitions = 1).await;
+    let one = One::start_with(|config| config.partition_count = 1).await;
     schedule(&one, "mail", 150, 0).await;
     schedule(&one, "mail", 3, 30).await;
     shows(&one, &[(OVERDUE, "", 150.0), (WAITING, "", 150.0), (WAITING, "no_executor", 150.0)]).await;
@@ -160,7 +160,7 @@ async fn the_gauges_of_alerts_name_their_topic() {
     const NO_EXECUTOR: &str = "bosingak_topic_no_executor_triggers";
     const IN_FLIGHT: &str = "bosingak_topic_in_flight_triggers";
     const PAST_TARGET: &str = "bosingak_topic_past_target_seconds";
-    let one = One::start_with(|config| config.partitions = 1).await;
+    let one = One::start_with(|config| config.partition_count = 1).await;
     for (topic, seconds) in [("mail", 3_600), ("sms", 1)] {
         let target = Some(prost_types::Duration { seconds, nanos: 0 });
         let request = v1::SetTopicTargetRequest { name: topic.into(), target, ..Default::default() };

@@ -31,7 +31,7 @@ async fn schedule(channel: &Channel, tag: &str, count: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_poll_fills_max_from_one_partition_and_busy_partitions_take_turns() {
-    let one = One::start_with(|config| config.partitions = 8).await;
+    let one = One::start_with(|config| config.partition_count = 8).await;
     schedule(&one.channel, "a", 100).await;
     assert_eq!(poll(&one.channel, 40, 0).await.len(), 40);
 
@@ -68,7 +68,7 @@ async fn a_burst_in_one_partition_reaches_every_waiting_poll() {
 #[tokio::test(flavor = "multi_thread")]
 async fn polls_open_no_sessions_in_partitions_without_work() {
     const POLLS: u64 = 30;
-    let one = One::start_with(|config| config.partitions = 8).await;
+    let one = One::start_with(|config| config.partition_count = 8).await;
     schedule(&one.channel, "a", POLLS as usize).await;
     let mut busy = 0;
     for _ in 0..POLLS {
@@ -85,7 +85,7 @@ async fn polls_open_no_sessions_in_partitions_without_work() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn workers_reach_partitions_that_their_node_does_not_have() {
-    let one = One::start_with(|config| config.partitions = 4).await;
+    let one = One::start_with(|config| config.partition_count = 4).await;
     let mut remote = None;
     for tag in 0..8 {
         let tag = tag.to_string();
@@ -118,7 +118,7 @@ async fn workers_reach_partitions_that_their_node_does_not_have() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn credit_raises_the_limit_of_a_stream() {
-    let one = One::start_with(|config| config.partitions = 1).await;
+    let one = One::start_with(|config| config.partition_count = 1).await;
     schedule(&one.channel, "a", 150).await;
     let mut work = Work::open(one.executor(), "e", "t", 0, Vec::new()).await;
     let credit = |max_in_flight| {

@@ -21,7 +21,7 @@ async fn health_covers_every_service_and_reports_each_change_once() {
     let one = One::start().await;
     let mut health = HealthClient::new(one.channel.clone());
     let of = |service: &str| HealthCheckRequest { service: service.into() };
-    for service in protojson::POOL.services() {
+    for service in protojson::DESCRIPTOR_POOL.services() {
         assert_eq!(health.check(of(service.full_name())).await.unwrap().into_inner().status(), ServingStatus::Serving);
     }
     assert_eq!(health.check(of("nothing")).await.unwrap_err().code(), Code::NotFound);
@@ -32,7 +32,7 @@ async fn health_covers_every_service_and_reports_each_change_once() {
     assert_eq!(next(&mut process).await, Some(ServingStatus::Serving));
     assert_eq!(next(&mut gifts).await, Some(ServingStatus::Serving));
     for (drained, status, ready) in [(true, ServingStatus::NotServing, "503"), (false, ServingStatus::Serving, "200")] {
-        one.server.node().cluster().drained.set(one.server.node().raft().id(), drained);
+        one.server.node().cluster().drained_nodes.set(one.server.node().raft().id(), drained);
         assert_eq!(next(&mut gifts).await, Some(status));
         assert!(page(one.server.addresses().admin, "/readyz").await.starts_with(&format!("HTTP/1.1 {ready}")));
     }
@@ -90,7 +90,7 @@ async fn error_details_can_be_decoded_through_reflection() {
 async fn removing_the_last_voter_is_rejected_permanently() {
     for replicas in [None, Some(3)] {
         let (dir, clock) = (tempfile::tempdir().unwrap(), node::time::clock::Clock::real());
-        let one = One::single(dir, clock, |config| config.replicas = replicas).await;
+        let one = One::single(dir, clock, |config| config.initial_replica_count = replicas).await;
         let refused =
             within(one.admin().remove_node(admin::RemoveNodeRequest { node: one.server.node().raft().id() })).await;
         assert_eq!(reason(refused), (Code::InvalidArgument, "INVALID_FIELD".into()), "{replicas:?}");

@@ -26,7 +26,7 @@ async fn schedule(one: &One, thousands: usize, request: impl Fn(usize) -> v1::Sc
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slow_watcher_misses_nothing_and_a_page_reads_a_bounded_number_of_rows() {
-    let one = One::start_with(|config| config.partitions = 1).await;
+    let one = One::start_with(|config| config.partition_count = 1).await;
     schedule(&one, 1, |id| v1::ScheduleRequest {
         payload: vec![0; 2_000].into(),
         ..after(&id.to_string(), "seen", HOUR)
@@ -90,7 +90,7 @@ async fn a_slow_watcher_misses_nothing_and_a_page_reads_a_bounded_number_of_rows
 
 #[tokio::test(flavor = "multi_thread")]
 async fn retention_ends_on_an_idle_node() {
-    let one = One::start_with(|config| (config.partitions, config.canary_interval) = (1, None)).await;
+    let one = One::start_with(|config| (config.partition_count, config.canary_interval) = (1, None)).await;
     let limits = Some(v1::TopicLimits { retention: Some(seconds(1)), ..Default::default() });
     let mut topics = one.topics();
     topics.update_topic(v1::UpdateTopicRequest { name: "t".into(), limits, ..Default::default() }).await.unwrap();
@@ -159,7 +159,7 @@ impl PagedList for Numbers {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_read_ends_with_its_caller_and_a_list_without_time_returns_short_pages() {
-    let one = One::single(tempfile::tempdir().unwrap(), Clock::real(), |config| config.partitions = 2).await;
+    let one = One::single(tempfile::tempdir().unwrap(), Clock::real(), |config| config.partition_count = 2).await;
     let (node, (sender, mut events)) = (one.server.node(), mpsc::unbounded_channel());
     let served = Endless(node.clone(), sender).calls().remove(0);
     tokio::select! {
@@ -169,7 +169,7 @@ async fn a_read_ends_with_its_caller_and_a_list_without_time_returns_short_pages
     }
     assert_eq!(within(events.recv()).await, Some("interrupted"));
 
-    pagination::serve::<Numbers>(node);
+    pagination::register_list::<Numbers>(node);
     let (mut pages, mut token) = (Vec::new(), String::new());
     while pages.is_empty() || !token.is_empty() {
         let page = pagination::list(node, Numbers {}, None, Call::with_timeout(HOUR), 10, &token);

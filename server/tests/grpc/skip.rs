@@ -10,13 +10,13 @@ use crate::support::{One, after, reason, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_partition_delivers_again_after_its_poison_entry_is_skipped() {
-    let one = One::start_with(|config| config.partitions = 1).await;
+    let one = One::start_with(|config| config.partition_count = 1).await;
     let node = one.server.node();
     one.scheduler().schedule(after("before", "work", Duration::ZERO)).await.unwrap();
-    let group = node.partitions()[0].group();
+    let group = node.partitions()[0].raft_group();
     group.propose(group.status().leadership.term, vec![0xff; 3].into()).await.unwrap_err();
     let alarm =
-        until(async || node::health::alarms::without_survey(node).into_iter().find(|alarm| alarm.contains("digest")))
+        until(async || node::health::alarms::known_locally(node).into_iter().find(|alarm| alarm.contains("digest")))
             .await;
     let word_after = |word: &str| alarm.split([' ', ':', '(', ')']).skip_while(|one| *one != word).nth(1).unwrap();
     let skip = async |digest: &str| {

@@ -116,7 +116,7 @@ async fn a_virtual_clock_advances_and_a_real_one_does_not() {
     assert_eq!(http.post(ADVANCE, json!({})).await.fields(), ["target"]);
     one.stop().await;
 
-    let one = One::start_with(|config| config.partitions = 1).await;
+    let one = One::start_with(|config| config.partition_count = 1).await;
     assert_eq!(Http::of(&one).await.post(ADVANCE, json!({ "by": "1h" })).await.reason().1, "CLOCK_NOT_VIRTUAL");
     one.stop().await;
 }

@@ -50,7 +50,7 @@ async fn schedule(one: &One, items: Vec<v1::ScheduleRequest>) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pages_are_in_order_and_have_every_trigger_once() {
-    let (world, http) = World::without_executors(|config| config.partitions = 4).await.with_http().await;
+    let (world, http) = World::without_executors(|config| config.partition_count = 4).await.with_http().await;
     let item = |number: u32| v1::ScheduleRequest {
         priority: (number % 4) as i32,
         ..after(&format!("t{number}"), ["a", "b", "c"][number as usize % 3], HOUR * (1 + number * 7 % 5))
@@ -107,7 +107,7 @@ async fn end(one: &One, work: &mut [Work], id: &str, result: Outcome) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dead_letters_are_selected_by_error_and_time() {
-    let (world, http) = World::without_executors(|config| config.partitions = 4).await.with_http().await;
+    let (world, http) = World::without_executors(|config| config.partition_count = 4).await.with_http().await;
     let mut work = world.one.work("worker", "mail").await;
     let errors =
         ["HTTP 503 for order 1001", "HTTP 404", "HTTP 503 for order 1002", "결제 거절", "HTTP 503 for order 1003"];

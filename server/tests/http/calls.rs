@@ -220,7 +220,7 @@ async fn topics_are_bounded_paused_and_resumed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn dead_letters_are_listed_requeued_and_dropped() {
     let one = One::start_with(|config| {
-        config.partitions = 1;
+        config.partition_count = 1;
         config.canary_interval = None;
     })
     .await;

@@ -10,7 +10,7 @@ use crate::http::support::{Http, One, TRIGGERS, lease, until};
 const BASE: &str = "/v1/namespaces/default";
 
 async fn start() -> (One, Http) {
-    One::start_with(|config| config.partitions = 1).await.with_http().await
+    One::start_with(|config| config.partition_count = 1).await.with_http().await
 }
 
 async fn fire(http: &Http, id: &str) {
@@ -227,7 +227,7 @@ async fn complete_omits_receipts_on_request() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_retry_after_only_lengthens_the_backoff_and_retry_now_works_on_a_standing_clock() {
     let clock = Clock::virtual_at(Timestamp::from_millis(1_924_992_000_000));
-    let one = One::open(tempfile::tempdir().expect("a directory"), clock, |config| config.partitions = 1).await;
+    let one = One::open(tempfile::tempdir().expect("a directory"), clock, |config| config.partition_count = 1).await;
     let http = Http::of(&one).await;
     let limits = json!({"limits": {"maxConcurrency": 1}});
     assert_eq!(http.patch(&format!("{BASE}/topics/t"), limits).await.status, 200);

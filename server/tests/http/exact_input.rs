@@ -28,7 +28,7 @@ async fn stored(http: &Http, id: &str) -> serde_json::Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn numbers_keep_their_text_and_retries_of_rounded_requests_are_recognized() {
-    let (one, http) = One::start_with(|config| config.partitions = 1).await.with_http().await;
+    let (one, http) = One::start_with(|config| config.partition_count = 1).await.with_http().await;
     let batch = |item: String| format!(r#"{{"items": [{item}]}}"#);
     send(&http, Method::POST, "triggers", &trigger("single", GIVEN)).await;
     send(&http, Method::POST, "batch/schedule", &batch(trigger("item", GIVEN))).await;
@@ -74,7 +74,7 @@ async fn numbers_keep_their_text_and_retries_of_rounded_requests_are_recognized(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_field_has_one_value_in_all_parts_of_a_request() {
-    let (one, http) = One::start_with(|config| config.partitions = 1).await.with_http().await;
+    let (one, http) = One::start_with(|config| config.partition_count = 1).await.with_http().await;
     let item = |id| trigger(id, r#""payloadText": "x""#);
     let lists = |first, second| format!(r#"{{"items": [{}], "items": [{}]}}"#, item(first), item(second));
     let series = r#"{"every": "1h", "trigger": {"topic": "t"}, "expectedVersion": 2}"#;

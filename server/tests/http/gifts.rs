@@ -235,7 +235,8 @@ async fn invalid_requests_are_rejected_by_field() {
     }
     let redeem = |code: &str, shop: &str| json!({ "code": code, "shop": shop });
     assert_eq!(http.post(REDEEM, redeem("1234", "점")).await.fields(), ["code"]);
-    let right_shape = domain::gifticon::code(domain::product::CodeForm::Base32, 7, domain::gifticon::RandomBits(1));
+    let right_shape =
+        domain::gifticon::build_code(domain::product::CodeForm::Base32, 7, domain::gifticon::RandomBits(1));
     assert_eq!(http.post(REDEEM, redeem(&right_shape, "")).await.fields(), ["shop"]);
     assert_eq!(http.post(REDEEM, redeem(&right_shape, "점")).await.reason(), (404, "NOT_FOUND"));
 

@@ -87,7 +87,7 @@ impl Events {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watch_resumes_at_its_cursor() {
     let one = One::start_with(|config| {
-        config.partitions = 1;
+        config.partition_count = 1;
         config.canary_interval = None;
     })
     .await;

@@ -4,7 +4,7 @@ mod input;
 mod order;
 mod stories;
 
-use node::wire::status::from_message;
+use node::wire::status::from_status_message;
 use proto::v1;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use serde_json::Value;
@@ -15,7 +15,7 @@ use crate::support::within;
 
 /// Reads a request from its JSON form. The topic defaults to `t`.
 pub fn request(fields: Value) -> v1::ScheduleRequest {
-    let request: v1::ScheduleRequest = protojson::message(fields.as_object().unwrap().clone()).unwrap();
+    let request: v1::ScheduleRequest = protojson::from_object(fields.as_object().unwrap().clone()).unwrap();
     v1::ScheduleRequest { topic: if request.topic.is_empty() { "t".into() } else { request.topic.clone() }, ..request }
 }
 
@@ -25,7 +25,7 @@ pub async fn batch(channel: &Channel, items: Vec<v1::ScheduleRequest>) -> Vec<Re
     let results = within(client.batch_schedule(v1::BatchScheduleRequest { items })).await.unwrap().into_inner().results;
     let result = |item: v1::BatchScheduleResult| match item.result.unwrap() {
         Item::Ok(response) => Ok(response),
-        Item::Error(error) => Err(from_message(error)),
+        Item::Error(error) => Err(from_status_message(error)),
     };
     results.into_iter().map(result).collect()
 }

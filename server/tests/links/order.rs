@@ -61,7 +61,7 @@ async fn a_dependency_may_come_earlier_in_a_batch_or_a_stream() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_item_at_the_quota_holds_back_the_later_items_of_its_tag() {
-    let world = World::without_executors(|config| config.partitions = 1).await;
+    let world = World::without_executors(|config| config.partition_count = 1).await;
     let item = |id: &str| request(json!({ "id": id, "concurrency": { "key": &id[..3] } }));
     limit(&world.one, 4).await;
     batch(&world.one.channel, vec![item("{b}1"), item("{a}9")]).await;
@@ -72,7 +72,7 @@ async fn an_item_at_the_quota_holds_back_the_later_items_of_its_tag() {
 
     // Two of the four are blocked. They count after a restart too.
     let dir = world.one.stop().await;
-    let one = World::open(dir, crate::world::NOON_BEFORE, |config| config.partitions = 1).await.one;
+    let one = World::open(dir, crate::world::NOON_BEFORE, |config| config.partition_count = 1).await.one;
     assert_eq!(limit(&one, 4).await, 4);
     one.stop().await;
 }
@@ -83,11 +83,12 @@ async fn an_item_that_cannot_be_sealed_holds_back_the_later_items_of_its_tag() {
     let file = keys.path().join("default.key");
     std::fs::write(&file, "7".repeat(64)).unwrap();
     std::fs::set_permissions(&file, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
-    let one = One::start_with(|it| (it.partitions, it.payload_key_directory) = (1, Some(keys.path().into()))).await;
+    let one =
+        One::start_with(|it| (it.partition_count, it.payload_key_directory) = (1, Some(keys.path().into()))).await;
     let seal = v1::UpdateNamespaceRequest { sealed: Some(true), ..Default::default() };
     NamespaceServiceClient::new(one.channel.clone()).update_namespace(seal).await.unwrap();
     std::fs::remove_file(file).unwrap();
-    until(async || one.partitions()[0].keyring().key("default").err()).await;
+    until(async || one.partitions()[0].payload_keyring().key("default").err()).await;
     // Only an item with a payload needs the key.
     let item = |(id, text): (&str, &str)| request(json!({ "id": id, "payloadText": text, "children": {} }));
     let items = [("{a}1", ""), ("{a}2", "x"), ("{a}3", ""), ("{b}1", "")].map(item).into();

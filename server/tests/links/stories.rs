@@ -160,7 +160,7 @@ async fn the_job_of_tomorrow_does_not_block_that_of_today() {
     assert_eq!(one.get("{k}x").await.receipt.unwrap().fired, x[0].due);
     let mut rows = 0;
     let count = |store: &dyn scheduler::store::Read| {
-        store.scan(&[keys::KEY], &[keys::KEY_QUEUE + 1], &mut |_, _| {
+        store.scan(&[keys::CONCURRENCY_KEY], &[keys::CONCURRENCY_QUEUE + 1], &mut |_, _| {
             rows += 1;
             ControlFlow::Continue(())
         })

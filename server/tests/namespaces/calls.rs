@@ -6,7 +6,7 @@ use client::Client;
 use proto::series::v1 as series;
 use proto::v1;
 use proto::v1::operation::Operation;
-use scheduler::command::sealed::is_sealed;
+use scheduler::command::encrypted_payload::is_encrypted;
 
 use super::sealed::{PHONE, Site};
 use super::{HOUR, pending_max, update};
@@ -30,7 +30,7 @@ async fn leave_room(site: &Site, count: u64) {
 }
 
 async fn assert_sealed(site: &Site, id: &str, payload: &str) {
-    assert!(is_sealed(&site.stored(id)), "{id}");
+    assert!(is_encrypted(&site.stored(id)), "{id}");
     assert_eq!(site.get(id).await.payload, payload, "{id}");
 }
 
@@ -131,7 +131,7 @@ async fn series_and_their_backfills() {
     client.send(put("old", Duration::from_secs(1))).await.unwrap();
     let mut work = Work::open(site.one.executor(), "e", "old", 0, Vec::new()).await;
     let delivery = loop {
-        let of_new_rule = |it: &v1::Delivery| !it.id.ends_with("+one") && is_sealed(&site.stored(&it.id));
+        let of_new_rule = |it: &v1::Delivery| !it.id.ends_with("+one") && is_encrypted(&site.stored(&it.id));
         if let Some(delivery) = work.deliveries().await.into_iter().find(of_new_rule) {
             break delivery;
         }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use node::call::Call;
-use node::cluster::quota::PendingQuery;
+use node::cluster::quota::PendingCountQuery;
 use node::config::Config;
 use node::time::clock::Clock;
 use proto::admin::v1 as admin;
@@ -21,7 +21,7 @@ use crate::http::support::{Http, TRIGGERS, in_an_hour};
 use crate::support::{One, Work, after, channel, cluster_with_clock, outcome, reason, replica, success, until, within};
 
 fn four_quiet_partitions(config: &mut Config) {
-    config.partitions = 4;
+    config.partition_count = 4;
     config.canary_interval = None;
 }
 
@@ -39,7 +39,7 @@ async fn pending(one: &One) -> u64 {
 
 /// Waits until both nodes count this many pending triggers. The holder counts partition 0 in its copy, which may lag.
 async fn until_counted(one: &One, expected: u64) {
-    let query = PendingQuery { namespace: "default".into() };
+    let query = PendingCountQuery { namespace: "default".into() };
     for node in [one.host(0).node(), one.host(1).node()] {
         let counts = async || node.query_all_partitions(&query, Call::with_timeout(HOUR)).await.ok();
         until(async || (counts().await?.into_iter().sum::<u64>() == expected).then_some(())).await;
@@ -55,7 +55,7 @@ async fn the_quota_is_exact() {
     for number in 1..=100 {
         schedule(&one, request(number)).await.unwrap();
     }
-    let index = || replica(one.partition_of("{tag}")).feed().progress().borrow().index;
+    let index = || replica(one.partition_of("{tag}")).published_state().watch_progress().borrow().index;
     let before = index();
     assert_eq!(exceeded(schedule(&one, request(101)).await), "pending_max: 100 of 100");
     assert_eq!(index(), before, "a refusal costs no entry");
@@ -140,7 +140,7 @@ async fn the_quota_is_exact() {
 #[tokio::test(flavor = "multi_thread")]
 async fn work_is_pending_until_it_ends_or_is_dead_lettered() {
     use v1::delivery_outcome::Outcome::{Fail, Retry};
-    let one = One::start_with(|config| config.partitions = 1).await;
+    let one = One::start_with(|config| config.partition_count = 1).await;
     let mut work = Work::open(one.executor(), "e", "t", 0, Vec::new()).await;
     let later = v1::Failure { retry_after: Some(HOUR.try_into().unwrap()), ..Default::default() };
     let cases = [("done", None, 0), ("dead", Some(Fail(Default::default())), 0), ("again", Some(Retry(later)), 1)];

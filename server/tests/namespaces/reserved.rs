@@ -135,7 +135,7 @@ async fn no_call_changes_or_imitates_the_trigger_of_a_gift() {
 /// A built-in executor snoozes a team's job on its topic. The job must then reach the team's executor.
 #[tokio::test(flavor = "multi_thread")]
 async fn snoozed_work_goes_to_another_executor_without_using_an_attempt() {
-    let one = One::start_with(|config| config.partitions = 1).await;
+    let one = One::start_with(|config| config.partition_count = 1).await;
     let (mut a, mut b) = (one.work("a", "notify.sms").await.remove(0), one.work("b", "notify.sms").await.remove(0));
     one.scheduler().schedule(after("job", "notify.sms", Duration::ZERO)).await.unwrap();
     let (first, is_at_a) = tokio::select! {

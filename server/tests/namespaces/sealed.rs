@@ -8,7 +8,7 @@ use node::security::payload_keys::Keyring;
 use proto::v1;
 use proto::v1::dead_letter_service_client::DeadLetterServiceClient;
 use proto::v1::namespace_service_client::NamespaceServiceClient;
-use scheduler::command::sealed::{is_sealed, plain_len};
+use scheduler::command::encrypted_payload::{is_encrypted, plaintext_len};
 use scheduler::read;
 
 use super::{HOUR, update};
@@ -27,7 +27,7 @@ impl Site {
     pub(super) async fn start() -> Site {
         let keys = tempfile::tempdir().unwrap();
         let one = One::start_with(|config| {
-            config.partitions = 1;
+            config.partition_count = 1;
             config.payload_key_directory = Some(keys.path().into());
         });
         Site { one: one.await, keys }
@@ -42,7 +42,7 @@ impl Site {
 
     pub(super) async fn delete_key(&self) {
         std::fs::remove_file(self.keys.path().join("default.key")).unwrap();
-        until(async || self.one.server.node().partitions()[0].keyring().key("default").err()).await;
+        until(async || self.one.server.node().partitions()[0].payload_keyring().key("default").err()).await;
     }
 
     pub(super) async fn seal(&self, sealed: bool) {
@@ -85,15 +85,15 @@ async fn encryption_is_transparent_to_callers_and_executors() {
     let items = vec![v1::ScheduleRequest { payload: PHONE.into(), ..after("batch", "t", HOUR) }];
     site.one.scheduler().batch_schedule(v1::BatchScheduleRequest { items }).await.unwrap();
     assert_eq!(
-        ["before", "sealed", "largest", "batch"].map(|id| is_sealed(&site.stored(id))),
+        ["before", "sealed", "largest", "batch"].map(|id| is_encrypted(&site.stored(id))),
         [false, true, true, true]
     );
     assert_ne!(site.stored("sealed"), site.stored("batch"), "equal payloads cannot be told from others");
     assert_eq!(reason(site.schedule("copy", site.stored("sealed")).await).1, "INVALID_FIELD");
 
     let sent = v1::ScheduleRequest { payload: PHONE.into(), ..after("batch", "t", HOUR) };
-    let first =
-        replica(&site.one.server.node().partitions()[0]).read_local(|rows| read::first_reply(rows, "default", "batch"));
+    let first = replica(&site.one.server.node().partitions()[0])
+        .read_local(|rows| read::original_fingerprint_and_reply(rows, "default", "batch"));
     assert_ne!(
         first.unwrap().unwrap().0,
         scheduling::convert::EncodedRequest::of(&sent).fingerprint(),
@@ -233,13 +233,13 @@ fn encrypted_payloads_stay_readable_in_their_namespace() {
     let keyring = Keyring::from_directory(Some(keys.path())).unwrap();
     let key = keyring.key("shop").unwrap();
     let mut golden = golden::Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/sealed"));
-    let kept = Bytes::from(golden.bytes("payload", &key.seal("order-1", PHONE.as_bytes())));
+    let kept = Bytes::from(golden.bytes("payload", &key.encrypt("order-1", PHONE.as_bytes())));
     golden.bytes("key-hash", key.hash());
-    golden.bytes("fingerprint", &key.fingerprint(7).to_be_bytes());
+    golden.bytes("fingerprint", &key.keyed_fingerprint(7).to_be_bytes());
     golden.done();
-    assert_eq!(plain_len(&kept), PHONE.len());
-    assert_eq!(keyring.unseal("shop", kept.clone()), Ok(PHONE.into()));
-    assert!(keyring.unseal("mall", kept).is_err());
+    assert_eq!(plaintext_len(&kept), PHONE.len());
+    assert_eq!(keyring.decrypt_if_encrypted("shop", kept.clone()), Ok(PHONE.into()));
+    assert!(keyring.decrypt_if_encrypted("mall", kept).is_err());
 }
 
 /// Release 0.3.0 stored `1.1` for a `payloadJson` of `1.10`.

@@ -11,7 +11,7 @@ use proto::payment::v1 as payment;
 use proto::product::v1 as product;
 use scheduler::time::Timestamp;
 use serde_json::Value;
-use server::restore::{Options, Placement, restore};
+use server::restore::{Options, PlacementOptions, restore};
 
 use super::{PARTITIONS, Placed, plan, replicas};
 use crate::support::{until, within};
@@ -40,13 +40,13 @@ async fn a_backup_through_any_node_restores_into_a_placed_cluster() {
 
     let mut planned = plan(&key, &["cluster.name=restored", "cluster.replicas=3"]).await;
     let zones: Vec<(u64, String)> = (1..).zip(["a", "a", "b", "c"].map(str::to_owned)).collect();
-    let time = clock.wall();
-    let placement = Placement { time, zones: zones.clone() };
+    let time = clock.wall_time();
+    let placement = PlacementOptions { time, zones: zones.clone() };
     let mut reports = Vec::new();
     for (node, (_, zone)) in planned.iter_mut().zip(&zones) {
         node.config.zone.clone_from(zone);
         // The nodes are restored one after the other, so their clocks differ.
-        let now = Timestamp::from_millis(time.as_millis() + node.config.node * 60_000);
+        let now = Timestamp::from_millis(time.as_millis() + node.config.node_id * 60_000);
         reports.push(restored_part(&backup, &node.config, &placement, now).await.expect("restored"));
     }
     assert!(reports.iter().all(|report| report["placement"]["fingerprint"] == reports[0]["placement"]["fingerprint"]));
@@ -55,7 +55,7 @@ async fn a_backup_through_any_node_restores_into_a_placed_cluster() {
     let new = Placed::start(planned, &clock).await;
     let mut hosts: BTreeMap<u32, Vec<&str>> = BTreeMap::new();
     for node in new.all().map(|one| one.server.node()) {
-        assert_eq!(node.cluster().layout.replicas(), Some(3));
+        assert_eq!(node.cluster().layout.replicas_per_partition(), Some(3));
         for partition in replicas(node) {
             hosts.entry(partition).or_default().push(&node.config().zone);
         }
@@ -76,21 +76,21 @@ async fn a_backup_through_any_node_restores_into_a_placed_cluster() {
     new.stop().await;
 }
 
-async fn rejects_wrong_options(backup: &Path, config: &Config, right: &Placement) {
+async fn rejects_wrong_options(backup: &Path, config: &Config, right: &PlacementOptions) {
     let dir = tempfile::tempdir().expect("a directory");
-    let config = Config { data: dir.path().join("data"), ..config.clone() };
+    let config = Config { data_dir: dir.path().join("data"), ..config.clone() };
     let at = |millis: u64| Timestamp::from_millis(right.time.as_millis() + millis);
-    let zones = |zones: &[(u64, String)]| Placement { zones: zones.to_vec(), ..right.clone() };
+    let zones = |zones: &[(u64, String)]| PlacementOptions { zones: zones.to_vec(), ..right.clone() };
     for (config, placement, now, named) in [
-        (Config { replicas: None, ..config.clone() }, right.clone(), at(0), "cluster.replicas"),
-        (Config { members: Vec::new(), ..config.clone() }, right.clone(), at(0), "cluster.members"),
+        (Config { initial_replica_count: None, ..config.clone() }, right.clone(), at(0), "cluster.replicas"),
+        (Config { initial_members: Vec::new(), ..config.clone() }, right.clone(), at(0), "cluster.members"),
         (Config { zone: "b".into(), ..config.clone() }, right.clone(), at(0), "node.zone"),
         (config.clone(), zones(&right.zones[..3]), at(0), "--zone"),
-        (config.clone(), Placement { time: at(1), ..right.clone() }, at(0), "--time"),
+        (config.clone(), PlacementOptions { time: at(1), ..right.clone() }, at(0), "--time"),
         (config.clone(), right.clone(), at(25 * 3_600_000), "--time"),
     ] {
         let error = restored_part(backup, &config, &placement, now).await.expect_err(named);
-        assert!(error.contains(named) && !config.data.exists(), "{named}: {error}");
+        assert!(error.contains(named) && !config.data_dir.exists(), "{named}: {error}");
     }
 }
 
@@ -118,7 +118,12 @@ pub(super) async fn take_with(client: &client::Client, dir: &Path) -> Value {
 }
 
 /// Restores one node's part of a backup, and returns the report.
-async fn restored_part(backup: &Path, config: &Config, placement: &Placement, now: Timestamp) -> Result<Value, String> {
+async fn restored_part(
+    backup: &Path,
+    config: &Config,
+    placement: &PlacementOptions,
+    now: Timestamp,
+) -> Result<Value, String> {
     let options = Options { placement: Some(placement.clone()), ..Options::default() };
     restored(&[backup.to_owned()], config, options, now).await
 }

@@ -17,8 +17,9 @@ use crate::support::{One, outcome, poll_request, until, within};
 async fn a_campaign_continues_in_more_partitions() {
     let (dir, new_dir) = (tempfile::tempdir().expect("a directory"), tempfile::tempdir().expect("a directory"));
     let backup = dir.path().join("backup");
-    let old = One::single(tempfile::tempdir().expect("a directory"), Clock::real(), |it| it.partitions = 2).await;
-    until(async || old.partitions().iter().all(|it| it.write_level() == FEATURE_LEVEL).then_some(())).await;
+    let old = One::single(tempfile::tempdir().expect("a directory"), Clock::real(), |it| it.partition_count = 2).await;
+    until(async || old.partitions().iter().all(|it| it.feature_level_for_writes() == FEATURE_LEVEL).then_some(()))
+        .await;
     let (labels, when) = (json!({ "campaign": "spring" }), json!({ "after": "0s" }));
     let member = |at| json!({ "id": format!("m{at}"), "topic": "mail", "labels": labels, "when": when });
     schedule_all(&old.channel, (0..100).map(member)).await;
@@ -28,13 +29,13 @@ async fn a_campaign_continues_in_more_partitions() {
     assert_eq!((before.waiting, before.completed, before.failed), (65, 30, 5));
     take_with(&connect(&old).await, &backup).await;
 
-    let as_new = |config: &mut Config| (config.cluster, config.partitions) = ("restored".into(), 8);
-    let mut config = Config { data: new_dir.path().join("data"), ..old.server.node().config().clone() };
+    let as_new = |config: &mut Config| (config.cluster_name, config.partition_count) = ("restored".into(), 8);
+    let mut config = Config { data_dir: new_dir.path().join("data"), ..old.server.node().config().clone() };
     as_new(&mut config);
     old.stop().await;
     let options = Options { partitions: Some(8), ..Options::default() };
-    restored(&[backup], &config, options, Clock::real().wall()).await.expect("restored");
-    let report = server::verify::verify(&config.data).expect("verified");
+    restored(&[backup], &config, options, Clock::real().wall_time()).await.expect("restored");
+    let report = server::verify::verify(&config.data_dir).expect("verified");
     assert!(report.is_fine(), "{}", report.text());
 
     let new = One::single(new_dir, Clock::real(), as_new).await;

@@ -21,8 +21,9 @@ const UNFINISHED: usize = 100 * 10 + 100 * 3 + 500 + 1;
 async fn keys_chains_and_a_parent_continue_in_sixteen_partitions() {
     let (dir, new_dir) = (tempfile::tempdir().expect("a directory"), tempfile::tempdir().expect("a directory"));
     let backup = dir.path().join("backup");
-    let old = One::single(tempfile::tempdir().expect("a directory"), Clock::real(), |it| it.partitions = 4).await;
-    until(async || old.partitions().iter().all(|it| it.write_level() == FEATURE_LEVEL).then_some(())).await;
+    let old = One::single(tempfile::tempdir().expect("a directory"), Clock::real(), |it| it.partition_count = 4).await;
+    until(async || old.partitions().iter().all(|it| it.feature_level_for_writes() == FEATURE_LEVEL).then_some(()))
+        .await;
     let keyed = |key, at| json!({ "id": format!("{{key{key}}}-{at}"), "concurrency": { "key": format!("key{key}") } });
     schedule_all(&old.channel, (0..10).flat_map(|at| (0..100).map(move |key| keyed(key, at)))).await;
     let step = |chain, at: u32| match at {
@@ -41,14 +42,14 @@ async fn keys_chains_and_a_parent_continue_in_sixteen_partitions() {
     take_with(&client, &backup).await;
     let before = work(&old, "t", UNFINISHED).await;
 
-    let as_new = |config: &mut Config| (config.cluster, config.partitions) = ("restored".into(), 16);
-    let mut config = Config { data: new_dir.path().join("data"), ..old.server.node().config().clone() };
+    let as_new = |config: &mut Config| (config.cluster_name, config.partition_count) = ("restored".into(), 16);
+    let mut config = Config { data_dir: new_dir.path().join("data"), ..old.server.node().config().clone() };
     as_new(&mut config);
     drop(client);
     old.stop().await;
     let options = Options { partitions: Some(16), ..Options::default() };
-    restored(&[backup], &config, options, Clock::real().wall()).await.expect("restored");
-    let report = server::verify::verify(&config.data).expect("verified");
+    restored(&[backup], &config, options, Clock::real().wall_time()).await.expect("restored");
+    let report = server::verify::verify(&config.data_dir).expect("verified");
     assert!(report.is_fine(), "{}", report.text());
 
     let new = One::single(new_dir, Clock::real(), as_new).await;

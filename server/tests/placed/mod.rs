@@ -37,7 +37,7 @@ struct Planned {
 
 /// Returns the configurations of a cluster, with bound ports. `key` is the file of the gift key.
 async fn plan(key: &Path, settings: &[&str]) -> Vec<Planned> {
-    Vault::open(key, true).expect("a key");
+    Vault::from_key_file(key, true).expect("a key");
     let (mut nodes, mut members) = (Vec::new(), Vec::new());
     for node in 1..=NODES {
         let dir = tempfile::tempdir().expect("a directory");
@@ -59,13 +59,13 @@ async fn plan(key: &Path, settings: &[&str]) -> Vec<Planned> {
         for setting in own.iter().map(String::as_str).chain(common).chain(settings.iter().copied()) {
             values.read_flag(setting).expect("an option");
         }
-        let config = Config::check(&values).expect("valid");
+        let config = Config::from_options(&values).expect("valid");
         let listeners = Listeners::bind(&config).await.expect("free ports");
         let bound = listeners.addresses().expect("bound");
         members.push(raft::Member { node, endpoint: bound.client.to_string(), peer_endpoint: bound.peers.to_string() });
         nodes.push(Planned { config, listeners, dir });
     }
-    nodes.iter_mut().for_each(|planned| planned.config.members.clone_from(&members));
+    nodes.iter_mut().for_each(|planned| planned.config.initial_members.clone_from(&members));
     nodes
 }
 
@@ -94,7 +94,7 @@ impl Placed {
             One { channel: channel(&server.addresses().client.to_string()), server, dir, holder: None }
         });
         let mut others = within(join_all(starting)).await;
-        Node::link_process_nodes(&others.iter().map(|one| one.server.node().clone()).collect::<Vec<_>>());
+        Node::register_nodes_in_process(&others.iter().map(|one| one.server.node().clone()).collect::<Vec<_>>());
         others.sort_by_key(|one| replicas(one.server.node()).len());
         let one = others.remove(0);
         Placed { client: connect(&one).await, world: World { one, script: Default::default() }, others }

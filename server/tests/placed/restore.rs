@@ -9,7 +9,7 @@ use proto::v1;
 use proto::wallet::v1 as wallet;
 use scheduler::time::Delay;
 use serde_json::{Value, json};
-use server::restore::{Options, Placement};
+use server::restore::{Options, PlacementOptions};
 
 use super::backup::{restored, take};
 use super::{PARTITIONS, Placed, plan, replicas};
@@ -39,7 +39,7 @@ async fn only_the_lost_partition_comes_from_the_backup() {
         cancel(&old, sale, "cancelled").await;
     }
     old.send(v1::PauseTopicRequest { name: "mail".into(), ..Default::default() }).await;
-    let (old_name, clock) = (old.node().config().cluster.clone(), old.node().clock().clone());
+    let (old_name, clock) = (old.node().config().cluster_name.clone(), old.node().clock().clone());
     let stopped = old.stop().await;
     let survivors = unlocked(&stopped[1..]).await;
     let all = [survivors.clone(), vec![backup.clone()]].concat();
@@ -51,12 +51,12 @@ async fn only_the_lost_partition_comes_from_the_backup() {
 
     let settings = ["cluster.name=restored", "cluster.replicas=1", "storage.log_segment=4MiB"];
     let planned = plan(&key, &settings).await;
-    let now = clock.wall().after(Delay::from_secs(1));
-    let placed = Options { placement: Some(Placement { time: now, zones: Vec::new() }), ..Options::default() };
+    let now = clock.wall_time().after(Delay::from_secs(1));
+    let placed = Options { placement: Some(PlacementOptions { time: now, zones: Vec::new() }), ..Options::default() };
     let difference = |kind: &str, user: &str, sale: &str, order: &str| json!({ "kind": kind, "namespace": "default", "user": user, "sale": sale, "order": order, "won": 100 });
     for node in &planned {
         let report = restored(&all, &node.config, placed.clone(), now).await.expect("restored");
-        assert!(!node.config.data.join("CLUSTER").exists() && node.config.data.join(waiting_file).exists());
+        assert!(!node.config.data_dir.join("CLUSTER").exists() && node.config.data_dir.join(waiting_file).exists());
         let partitions = report["partitions"].as_array().expect("a list");
         let from_backup: Vec<_> = partitions.iter().filter(|it| it["from_backup"] == true).collect();
         assert_eq!(from_backup, [&partitions[lost]]);
@@ -77,7 +77,10 @@ async fn only_the_lost_partition_comes_from_the_backup() {
     let config = planned[0].config.clone();
     let new = Placed::start(planned, &clock).await;
     let topics = new.leader(lost).await.server.node().partitions()[lost].local_replica().expect("a replica");
-    until(async || topics.feed().topics().iter().any(|it| it.name == "mail" && it.settings.paused).then_some(())).await;
+    until(async || {
+        topics.published_state().topics().iter().any(|it| it.name == "mail" && it.settings.paused).then_some(())
+    })
+    .await;
     drop(topics);
     new.send(v1::ResumeNamespaceRequest { namespace: "*".into() }).await;
     // The wallet has got this refund already.
@@ -88,14 +91,18 @@ async fn only_the_lost_partition_comes_from_the_backup() {
     let later = unlocked(&stopped_again).await;
 
     // Two more restores give the cluster its first name back.
-    let target =
-        |name: &str, cluster: &str| Config { data: dir.path().join(name), cluster: cluster.into(), ..config.clone() };
+    let target = |name: &str, cluster: &str| Config {
+        data_dir: dir.path().join(name),
+        cluster_name: cluster.into(),
+        ..config.clone()
+    };
     for (name, partitions) in [("renamed", None), ("doubled", Some(8))] {
         let report =
             restored(&later, &target(name, &old_name), Options { partitions, ..Options::default() }, now).await;
         assert_eq!(report.expect("restored")["wallet_differences"], Value::Array(Vec::new()));
     }
-    let namesake = One::start_with(|it| (it.cluster, it.partitions) = (old_name.clone(), PARTITIONS as u32)).await;
+    let namesake =
+        One::start_with(|it| (it.cluster_name, it.partition_count) = (old_name.clone(), PARTITIONS as u32)).await;
     let namesake = [namesake.stop().await];
     let with_backup = |other: &Path| vec![backup.clone(), other.to_owned()];
     for (from, planned, words) in [
@@ -109,7 +116,7 @@ async fn only_the_lost_partition_comes_from_the_backup() {
     ] {
         let config = target("rejected", "another");
         let error = restored(&from, &config, Options { planned, ..Options::default() }, now).await.expect_err(&words);
-        assert!(error.contains(&words) && !config.data.exists(), "{words}: {error}");
+        assert!(error.contains(&words) && !config.data_dir.exists(), "{words}: {error}");
     }
 }
 

@@ -147,8 +147,8 @@ async fn sign_up_elsewhere(placed: &Placed) -> (String, user::Session, usize) {
         let login = format!("user-{number}");
         let request = user::SignUpRequest { login: login.clone(), without_password: true, ..Default::default() };
         let session = placed.send(request).await.session.expect("a session");
-        let slot = rpc::auth::session_token::slot_of_id(&session.user_id).expect("a slot");
-        match placed.node().partition_of_slot(slot).number() {
+        let slot = rpc::auth::session_token::hash_slot_of_user_id(&session.user_id).expect("a slot");
+        match placed.node().partition_of_hash_slot(slot).number() {
             0 => number += 1,
             home => return (login, session, home as usize),
         }
@@ -185,9 +185,9 @@ async fn until_shown(watch: &mut Streaming<gift::WatchGiftResponse>, state: Gift
 async fn until_leader_is_watched(placed: &Placed, partition: usize, record: &str) {
     let waiting =
         placed.leader(partition).await.server.node().partitions()[partition].record_watchers().watch("default", record);
-    until(async || (waiting.other_watchers() > 0).then_some(())).await;
+    until(async || (waiting.other_watcher_count() > 0).then_some(())).await;
 }
 
 async fn move_partition(placed: &Placed, partition: u32, to: u64) {
-    until(async || placed.node().raft().place(partition, &[to]).await.ok()).await;
+    until(async || placed.node().raft().move_partition(partition, &[to]).await.ok()).await;
 }

@@ -65,7 +65,9 @@ fn values(kind: ValueKind) -> String {
         ValueKind::Duration(min, max) => format!("a duration from {} to {}", duration(min), duration(max)),
         ValueKind::Size(min, max) => format!("a size from {} to {}", units::format_size(min), units::format_size(max)),
         ValueKind::Address => "an IP address and a port".into(),
-        ValueKind::Integer(..) | ValueKind::Text | ValueKind::OneOf(_) | ValueKind::List => kind.expectation(),
+        ValueKind::Integer(..) | ValueKind::Text | ValueKind::OneOf(_) | ValueKind::List => {
+            kind.describe_accepted_values()
+        }
     }
 }
 
@@ -76,7 +78,7 @@ fn the_errors_page_is_current() {
     let mut reasons = REASONS.to_vec();
     reasons.sort_by_key(|(_, name, ..)| *name);
     for (_, name, code, meaning) in reasons {
-        let (grpc, http) = (node::metrics::code_text(code), http_status(code));
+        let (grpc, http) = (node::metrics::grpc_code_name(code), http_status(code));
         text += &format!("| `{name}` | {grpc} | {http} | {} |\n", meaning.trim());
     }
     check("errors.md", &text);
@@ -126,7 +128,7 @@ impl Recorder for Descriptions {
 async fn described(one: &One) -> Described {
     let descriptions = Descriptions::default();
     metrics::with_local_recorder(&descriptions, node::metrics::describe);
-    let scraped = server::scrape::page(one.server.node()).await;
+    let scraped = server::scrape::render_metrics(one.server.node()).await;
     let headers = |prefix| scraped.lines().filter_map(move |line| line.strip_prefix(prefix)?.split_once(' '));
     for ((name, help), (_, kind)) in headers("# HELP ").zip(headers("# TYPE ")) {
         descriptions.add(name, kind, help);
@@ -190,7 +192,7 @@ fn executor_rows() -> String {
 /// Fails if a metric is exported without a help text, or with other labels than its help text names.
 #[tokio::test(flavor = "multi_thread")]
 async fn samples_have_the_documented_labels() {
-    let one = One::start_with(|config| config.partitions = 1).await;
+    let one = One::start_with(|config| config.partition_count = 1).await;
     one.scheduler().schedule(after("now", "served", Duration::ZERO)).await.expect("scheduled");
     one.scheduler().schedule(after("soon", "unserved", Duration::from_secs(600))).await.expect("scheduled");
     let mut work = Work::open(one.executor(), "worker", "served", 0, Vec::new()).await;

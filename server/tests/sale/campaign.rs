@@ -83,9 +83,14 @@ async fn a_thousand_vouchers_expire_together_silently() {
         orders.await.into_iter().map(|answer| answer.expect("placed").order.expect("one")).collect();
     let code = |number: usize| orders[number].vouchers[0].code.clone();
 
-    let pending = |one: &One| one.partitions().iter().map(|partition| replica(partition).feed().pending()).sum::<u64>();
+    let pending = |one: &One| {
+        one.partitions()
+            .iter()
+            .map(|partition| replica(partition).published_state().pending_trigger_count())
+            .sum::<u64>()
+    };
     let indexes = |one: &One| -> Vec<u64> {
-        one.partitions().iter().map(|partition| partition.group().status().last_index).collect()
+        one.partitions().iter().map(|partition| partition.raft_group().status().last_index).collect()
     };
     assert_eq!(pending(&one), 1, "only the sale has a trigger, a day after it has closed");
     let before = indexes(&one);

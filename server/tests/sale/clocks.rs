@@ -17,7 +17,7 @@ const BEHIND: Delay = Delay::from_secs(10 * 86_400);
 /// Starts three nodes with one partition. Each has a clock of its own, which can be moved forward.
 async fn start(dir: &tempfile::TempDir) -> Vec<Server> {
     let key = dir.path().join("gift.key");
-    node::security::vault::Vault::open(&key, true).expect("a key");
+    node::security::vault::Vault::from_key_file(&key, true).expect("a key");
     let mut configs = Vec::new();
     for node in 1..=3 {
         let mut values = OptionValues::defaults();
@@ -36,10 +36,10 @@ async fn start(dir: &tempfile::TempDir) -> Vec<Server> {
         ] {
             values.set(option, value.to_owned(), ValueOrigin::Flag);
         }
-        configs.push(Config::check(&values).expect("valid"));
+        configs.push(Config::from_options(&values).expect("valid"));
     }
     let nodes = bind_members(configs).await.into_iter();
-    let starting = nodes.map(|(config, listeners)| Server::start(config, listeners, Clock::behind(BEHIND)));
+    let starting = nodes.map(|(config, listeners)| Server::start(config, listeners, Clock::lagging_by(BEHIND)));
     let servers = within(try_join_all(starting)).await.expect("started");
     for server in &servers {
         within(server.node().wait_until_ready()).await;
@@ -51,10 +51,11 @@ async fn start(dir: &tempfile::TempDir) -> Vec<Server> {
 async fn a_fast_clock_ends_nothing() {
     let dir = tempfile::tempdir().expect("a directory");
     let servers = start(&dir).await;
-    let leader = until(async || servers.iter().position(|server| server.node().partitions()[0].leads())).await;
+    let leader = until(async || servers.iter().position(|server| server.node().partitions()[0].is_leader())).await;
     let follower = &servers[(leader + 1) % 3];
     let (clock, http) = (follower.node().clock(), Http::at(&follower.addresses().client.to_string()).await);
-    let ends = jiff::Timestamp::from_millisecond(clock.wall().after(DAY).as_millis().cast_signed()).expect("a time");
+    let ends =
+        jiff::Timestamp::from_millisecond(clock.wall_time().after(DAY).as_millis().cast_signed()).expect("a time");
     let sale =
         |item: Value| json!({ "opensAt": "2020-01-01T00:00:00Z", "closesAt": ends.to_string(), "items": [item] });
     let mut show = sale(json!({ "id": "a", "priceWon": 1_000, "seats": [{ "seatsPerRow": 1 }] }));
@@ -87,5 +88,5 @@ async fn a_fast_clock_ends_nothing() {
         let answer = http.get(&format!("/v1/namespaces/default/{path}")).await;
         assert_eq!(answer.json.pointer(pointer), Some(&expected), "{path}: {}", answer.json);
     }
-    within(futures::future::join_all(servers.into_iter().map(Server::stop))).await;
+    within(futures::future::join_all(servers.into_iter().map(Server::stop_without_handover))).await;
 }

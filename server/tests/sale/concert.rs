@@ -45,7 +45,7 @@ async fn a_wallet_pays_for_fifty_of_a_hundred_orders_and_gets_a_refund() {
     (sale["items"][0]["priceWon"], sale["items"][0]["userLimit"]) = (1_000.into(), 100.into());
     let three = Three::selling(sale).await;
     let leader =
-        |id: &str| three.cluster.servers().iter().position(|one| one.node().partition_of("default", id).leads());
+        |id: &str| three.cluster.servers().iter().position(|one| one.node().partition_of("default", id).is_leader());
     let user =
         until(async || (0..32).map(|number| format!("user-{number}")).find(|user| leader(user) != leader("spring")))
             .await;

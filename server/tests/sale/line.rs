@@ -41,7 +41,7 @@ async fn a_user_has_one_place_and_polls_write_nothing() {
     // Every entry with a command moves the watermark. The blank entry of a new leader does not.
     let written = || {
         let partitions = three.cluster.servers().iter().map(|one| one.node().partition_of("default", "spring"));
-        partitions.filter_map(|partition| Some(partition.local_replica()?.feed().watermark())).max()
+        partitions.filter_map(|partition| Some(partition.local_replica()?.published_state().watermark())).max()
     };
     let before = written();
     let poll = async |node, token: &str, seen| {
@@ -230,7 +230,7 @@ async fn a_stream_follows_a_user_to_the_end_of_the_line() {
     };
     assert_eq!(next().await, json!(["PLACE_STATE_ACTIVE", 0]));
     let clock = shop.world.one.server.node().clock();
-    assert!(clock.advance_to(clock.wall().after(scheduler::time::Delay::from_secs(10))));
+    assert!(clock.advance_to(clock.wall_time().after(scheduler::time::Delay::from_secs(10))));
     assert_eq!(next().await, json!(["PLACE_STATE_WAITING", 1]));
     assert_eq!(shop.with_key(Method::POST, "spring/line/join", json!({ "userId": "kim" })).await.json["token"], kim);
     shop.world.one.stop().await;

@@ -51,20 +51,20 @@ async fn the_waiting_room_admits_a_user_in_a_browser() {
     tokio::task::spawn_blocking(move || tools.run("waiting-room.mjs", &arguments)).await.expect("every step works");
     serving.abort();
     let left = std::mem::take(&mut *servers.lock().await);
-    within(join_all(left.into_iter().map(Server::stop))).await;
+    within(join_all(left.into_iter().map(Server::stop_without_handover))).await;
 }
 
 /// Starts three nodes on one virtual clock. Each has another colour, so that the contrast of several is checked.
 async fn start_nodes(dir: &Path, shop_url: &str) -> Vec<Server> {
     let (keys, gift_key) = (dir.join("keys.toml"), dir.join("gift.key"));
     write_keys(&keys, &["operator"]);
-    Vault::open(&gift_key, true).expect("a key");
+    Vault::from_key_file(&gift_key, true).expect("a key");
     let mut configs = Vec::new();
     for (node, color) in [(1, [0xff, 0xd4, 0x00]), (2, [0x0b, 0x1f, 0x4b]), (3, [0xe8, 0x3e, 0x62])] {
         let return_urls = vec![format!("{shop_url}/buy")];
         configs.push(Config {
-            node,
-            partitions: 2,
+            node_id: node,
+            partition_count: 2,
             canary_interval: None,
             api_keys_file: Some(keys.clone()),
             gift_key_file: Some(gift_key.clone()),
@@ -78,7 +78,7 @@ async fn start_nodes(dir: &Path, shop_url: &str) -> Vec<Server> {
     let starting = nodes.map(|(config, listeners)| Server::start(config, listeners, clock.clone()));
     let servers = within(try_join_all(starting)).await.expect("starts");
     let nodes: Vec<Node> = servers.iter().map(|server| server.node().clone()).collect();
-    Node::link_process_nodes(&nodes);
+    Node::register_nodes_in_process(&nodes);
     until(async || nodes.iter().all(Node::is_ready).then_some(())).await;
     servers
 }
@@ -86,11 +86,11 @@ async fn start_nodes(dir: &Path, shop_url: &str) -> Vec<Server> {
 /// Stops the leader of the sale `tour` without a transfer of leadership, and returns its URL.
 async fn stop_leader(State(servers): State<Arc<Mutex<Vec<Server>>>>) -> String {
     let mut servers = servers.lock().await;
-    let leader = servers.iter().position(|server| server.node().partition_of("default", "tour").leads());
+    let leader = servers.iter().position(|server| server.node().partition_of("default", "tour").is_leader());
     // During an election, any node will do.
     let server = servers.remove(leader.unwrap_or(0));
     let url = url_of(&server);
-    server.stop().await;
+    server.stop_without_handover().await;
     url
 }
 

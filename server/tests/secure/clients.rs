@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use client::{Builder, Client};
-use tls::{Connector, Pair, Pem};
+use tls::{CertificateAndKey, Connector, Pem};
 use tokio::net::TcpStream;
 
 use super::{Files, Nodes, assert_mentions, pem};
@@ -23,8 +23,8 @@ async fn callers_are_verified_and_errors_are_explained() {
         async |builder: Builder| builder.endpoints([&address]).attempts_max(1).connect_lazy()?.cluster_status().await;
     assert_eq!(status(files.operator(&[])).await.unwrap().warnings, [""; 0]);
 
-    let other_ca = files.public.pair().unwrap().certificate;
-    let foreign = files.public.caller("operator").unwrap();
+    let other_ca = files.public.ca_certificate_and_key().unwrap().certificate;
+    let foreign = files.public.issue_client_certificate("operator").unwrap();
     let refused: [(Builder, &[&str]); 7] = [
         (Client::builder(), &["only TLS", "https://"]),
         (files.operator(&[("ca", Some(&other_ca))]), &["TLS with 127.0.0.1", "`ca` of", "changed", "bosingak setup"]),
@@ -42,9 +42,10 @@ async fn callers_are_verified_and_errors_are_explained() {
     }
 
     // A call that needs no API key needs no client certificate either. This check uses HTTP/1.1.
-    let config =
-        rustls::ClientConfig::builder_with_provider(tls::provider()).with_safe_default_protocol_versions().unwrap();
-    let config = config.with_root_certificates(files.folder.ca().roots().unwrap()).with_no_client_auth();
+    let config = rustls::ClientConfig::builder_with_provider(tls::crypto_provider())
+        .with_safe_default_protocol_versions()
+        .unwrap();
+    let config = config.with_root_certificates(files.folder.ca().root_store().unwrap()).with_no_client_auth();
     let browser = reqwest::Client::builder().no_proxy().tls_backend_preconfigured(config).build().unwrap();
     for (scheme, code) in [("https", 200), ("http", 400)] {
         assert_eq!(browser.get(format!("{scheme}://{address}/problems")).send().await.unwrap().status(), code);
@@ -66,7 +67,7 @@ async fn callers_are_verified_and_errors_are_explained() {
 async fn the_public_certificate_is_chosen_by_name_and_renewed_without_a_restart() {
     let mut files = Files::new();
     let nodes = Nodes::start(&files, 1, &[]).await;
-    let (port, ca) = (nodes.first(), files.public.pair().unwrap().certificate);
+    let (port, ca) = (nodes.first(), files.public.ca_certificate_and_key().unwrap().certificate);
     let (outside, inside) = (Connector::new(Some(&Pem::new("", &ca)), None).unwrap(), files.connector(None));
     let builder = files.operator(&[("ca", Some(&ca))]).endpoints([format!("localhost:{}", port.port())]);
     let client = builder.attempts_max(1).connect().await.unwrap();
@@ -74,13 +75,13 @@ async fn the_public_certificate_is_chosen_by_name_and_renewed_without_a_restart(
     client.cluster_status_of(&nodes.members[0].endpoint).await.unwrap();
 
     let old = pem(&files.path("public.pem"));
-    files.install("public", &Pair { private_key: files.public_pair().private_key, ..files.public_pair() });
+    files.install("public", &CertificateAndKey { private_key: files.public_pair().private_key, ..files.public_pair() });
     let warning = until(async || client.cluster_status().await.unwrap().warnings.pop()).await;
     assert_mentions(warning, &["node 1: ", "public.pem", "does not match", "public.key"]);
     assert!(presents(port, &outside, "localhost", &old).await);
 
     // The node's own certificate is renewed although the public one is invalid.
-    files.folder.certify(1, &["127.0.0.1".into()], true).unwrap();
+    files.folder.write_node_certificate(1, &["127.0.0.1".into()], true).unwrap();
     let own = pem(&files.path("node-1/node.pem"));
     until(async || presents(port, &inside, "127.0.0.1", &own).await.then_some(())).await;
 

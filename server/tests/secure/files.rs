@@ -20,9 +20,9 @@ type Case<'a> = (&'a [(&'a str, &'a str)], &'a [&'a str]);
 fn a_node_rejects_invalid_or_accidentally_open_settings() {
     let mut files = Files::new();
     let long_ago = SystemTime::now() - Duration::from_secs(11 * 365 * 86_400);
-    let past = Authority::with_key(&pem(&files.path("ca.key")), long_ago).unwrap();
-    files.install("node-1/old", &past.node(1, &[]).unwrap());
-    files.install("node-1/foreign", &files.public.node(1, &[]).unwrap());
+    let past = Authority::from_private_key(&pem(&files.path("ca.key")), long_ago).unwrap();
+    files.install("node-1/old", &past.issue_node_certificate(1, &[]).unwrap());
+    files.install("node-1/foreign", &files.public.issue_node_certificate(1, &[]).unwrap());
     let pasted = format!("\u{feff}{}", files.folder.ca().text().replace('\n', " \r\n  "));
     fs::write(files.path("node-1/pasted"), pasted.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>())
         .unwrap();
@@ -66,24 +66,25 @@ fn a_node_rejects_invalid_or_accidentally_open_settings() {
 async fn every_node_reports_files_that_differ_for_a_minute() {
     let mut files = Files::new();
     let keys = fs::read_to_string(files.path("node-1/keys.toml")).unwrap();
-    files.folder.add_key(&[3], &ApiKey::new("orders", "service"), &[]).unwrap();
+    files.folder.add_api_key(&[3], &ApiKey::new("orders", "service"), &[]).unwrap();
     fs::write(files.path("node-2/gift.key"), tls::new_secret()).unwrap();
     for node in 1..=3 {
-        fs::set_permissions(files.folder.node(node).join("node.key"), fs::Permissions::from_mode(0o644)).unwrap();
+        fs::set_permissions(files.folder.node_dir(node).join("node.key"), fs::Permissions::from_mode(0o644)).unwrap();
     }
     let nodes = Nodes::start(&files, 3, &[]).await;
     let all = |of: fn(&node::Node) -> Vec<String>, part: &str| -> Vec<String> {
         nodes.servers.iter().flat_map(|server| of(server.node())).filter(|text| text.contains(part)).collect()
     };
-    let advance = |seconds: u64| nodes.clock.advance_to(nodes.clock.wall().after(Delay::from_millis(seconds * 1_000)));
+    let advance =
+        |seconds: u64| nodes.clock.advance_to(nodes.clock.wall_time().after(Delay::from_millis(seconds * 1_000)));
     // Nine warnings mean that each node has the reports of all three.
     until(async || (all(warnings, "other users can read tls.private_key_file").len() == 9).then_some(())).await;
     advance(59);
-    assert_eq!([all(warnings, "differs"), all(alarms::without_survey, "differs")].concat(), [""; 0]);
+    assert_eq!([all(warnings, "differs"), all(alarms::known_locally, "differs")].concat(), [""; 0]);
     advance(1);
     for (found, parts) in [
         (all(warnings, "differs"), ["api.keys_file", "node 3"]),
-        (all(alarms::without_survey, "differs"), ["gift.key_file", "node 2"]),
+        (all(alarms::known_locally, "differs"), ["gift.key_file", "node 2"]),
     ] {
         assert_eq!(found.len(), 4, "{found:?}");
         found.iter().for_each(|text| assert_mentions(text, &parts));
@@ -97,10 +98,10 @@ async fn every_node_reports_files_that_differ_for_a_minute() {
 #[test]
 fn a_report_keeps_its_bytes() {
     let report = node::cluster::protocol::WarningReport {
-        keys: "k".into(),
-        gift_key: "g".into(),
+        api_keys_hash: "k".into(),
+        gift_key_hash: "g".into(),
         warnings: vec!["w".into()],
-        zone_data: "z".into(),
+        tzdb_version: "z".into(),
         ..Default::default()
     };
     assert_eq!(report.encode_to_vec(), b"\x0a\x01k\x12\x01g\x1a\x01w\x92\x03\x01z");

@@ -14,8 +14,8 @@ use node::config::{Config, OptionValues, ValueOrigin};
 use node::time::clock::Clock;
 use parking_lot::Mutex;
 use server::start::{Listeners, Server};
-use tls::folder::{Folder, GIFT_KEY, KEYS, OPERATOR, TLS_FILES};
-use tls::{Authority, Connector, Pair, Pem};
+use tls::folder::{API_KEYS_FILE, GIFT_KEY_FILE, OPERATOR, SecretsFolder, TLS_FILES};
+use tls::{Authority, CertificateAndKey, Connector, Pem};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -24,7 +24,7 @@ use crate::support::within;
 
 /// The files of three nodes, with a public certificate of another CA for `localhost`.
 struct Files {
-    folder: Folder,
+    folder: SecretsFolder,
     authority: Authority,
     public: Authority,
     dir: tempfile::TempDir,
@@ -33,13 +33,13 @@ struct Files {
 impl Files {
     fn new() -> Files {
         let (dir, now) = (tempfile::tempdir().unwrap(), SystemTime::now());
-        let mut folder = Folder::open(dir.path(), now).unwrap();
+        let mut folder = SecretsFolder::open(dir.path(), now).unwrap();
         for node in 1..=3 {
-            folder.certify(node, &["127.0.0.1".into()], false).unwrap();
+            folder.write_node_certificate(node, &["127.0.0.1".into()], false).unwrap();
         }
-        folder.share_gift_key(&[1, 2, 3]).unwrap();
-        folder.share_keys(&[1, 2, 3], &["https://127.0.0.1:1".into()]).unwrap();
-        let authority = Authority::with_key(&pem(&dir.path().join("ca.key")), now).unwrap();
+        folder.distribute_gift_key(&[1, 2, 3]).unwrap();
+        folder.distribute_api_keys(&[1, 2, 3], &["https://127.0.0.1:1".into()]).unwrap();
+        let authority = Authority::from_private_key(&pem(&dir.path().join("ca.key")), now).unwrap();
         let mut files = Files { folder, authority, public: Authority::generate(now).unwrap(), dir };
         files.install("public", &files.public_pair());
         files
@@ -49,13 +49,13 @@ impl Files {
         self.dir.path().join(name)
     }
 
-    fn public_pair(&self) -> Pair {
-        self.public.node(99, &["localhost".into()]).unwrap()
+    fn public_pair(&self) -> CertificateAndKey {
+        self.public.issue_node_certificate(99, &["localhost".into()]).unwrap()
     }
 
-    fn install(&mut self, stem: &str, pair: &Pair) {
-        self.folder.write(self.path(&format!("{stem}.key")), &pair.private_key).unwrap();
-        self.folder.write(self.path(&format!("{stem}.pem")), &pair.certificate).unwrap();
+    fn install(&mut self, stem: &str, pair: &CertificateAndKey) {
+        self.folder.write_if_changed(self.path(&format!("{stem}.key")), &pair.private_key).unwrap();
+        self.folder.write_if_changed(self.path(&format!("{stem}.pem")), &pair.certificate).unwrap();
     }
 
     /// Returns a node's configuration, as if the settings came from a file in its folder.
@@ -70,31 +70,33 @@ impl Files {
             ("listen.client", "127.0.0.1:0"),
             ("listen.peers", "127.0.0.1:0"),
             ("listen.admin", "127.0.0.1:0"),
-            ("api.keys_file", KEYS),
-            ("gift.key_file", GIFT_KEY),
+            ("api.keys_file", API_KEYS_FILE),
+            ("gift.key_file", GIFT_KEY_FILE),
             ("gift.link_base", "https://gift.example/g/"),
             ("tls.mode", "on"),
             ("tls.public_certificate_file", "../public.pem"),
             ("tls.public_private_key_file", "../public.key"),
         ];
-        let origin = ValueOrigin::File(self.folder.node(node).join("bosingakd.toml").display().to_string());
+        let origin = ValueOrigin::File(self.folder.node_dir(node).join("bosingakd.toml").display().to_string());
         let mut values = OptionValues::defaults();
         for (key, value) in usual.iter().chain(&TLS_FILES).chain(settings) {
             values.set(key, (*value).into(), origin.clone());
         }
-        Config::check(&values)
+        Config::from_options(&values)
     }
 
     /// Returns a connector that trusts the cluster's CA.
-    fn connector(&self, pair: Option<Pair>) -> Connector {
-        let identity =
-            pair.map(|pair| Pem::new("", &pair.certificate).with_key(&Pem::new("", &pair.private_key)).unwrap());
+    fn connector(&self, pair: Option<CertificateAndKey>) -> Connector {
+        let identity = pair.map(|pair| {
+            Pem::new("", &pair.certificate).pair_with_private_key(&Pem::new("", &pair.private_key)).unwrap()
+        });
         Connector::new(Some(self.folder.ca()), identity).unwrap()
     }
 
     /// Returns a client builder that uses the operator's access file, with some fields replaced or removed.
     fn operator(&self, changes: &[(&str, Option<&str>)]) -> Builder {
-        let mut file: toml::Table = std::fs::read_to_string(self.folder.access(OPERATOR)).unwrap().parse().unwrap();
+        let mut file: toml::Table =
+            std::fs::read_to_string(self.folder.access_file_path(OPERATOR)).unwrap().parse().unwrap();
         for (field, value) in changes {
             match value {
                 Some(value) => file.insert((*field).into(), (*value).into()),
@@ -131,7 +133,7 @@ impl Nodes {
             bound.push((config, listeners));
         }
         let starting = bound.into_iter().map(|(config, listeners)| {
-            Server::start(Config { members: members.clone(), ..config }, listeners, clock.clone())
+            Server::start(Config { initial_members: members.clone(), ..config }, listeners, clock.clone())
         });
         let servers = within(futures::future::try_join_all(starting)).await.unwrap();
         for server in &servers {
@@ -146,7 +148,7 @@ impl Nodes {
     }
 
     async fn stop(self) {
-        futures::future::join_all(self.servers.into_iter().map(Server::stop)).await;
+        futures::future::join_all(self.servers.into_iter().map(Server::stop_without_handover)).await;
     }
 }
 

@@ -75,13 +75,13 @@ async fn a_peer_is_the_node_that_its_certificate_names() {
     for (stranger, channel) in [
         ("no TLS", channel(&port.to_string())),
         ("no certificate", connect(port, files.connector(None))),
-        ("another CA", with(files.public.node(2, &[]))),
-        ("a caller's certificate", with(files.authority.caller("node-2.bosingak.internal"))),
-        ("two nodes in one", with(files.authority.node(2, &["node-3.bosingak.internal".into()]))),
+        ("another CA", with(files.public.issue_node_certificate(2, &[]))),
+        ("a caller's certificate", with(files.authority.issue_client_certificate("node-2.bosingak.internal"))),
+        ("two nodes in one", with(files.authority.issue_node_certificate(2, &["node-3.bosingak.internal".into()]))),
     ] {
         assert!(send(channel, "Control", 2, 2).await.is_err(), "{stranger}");
     }
-    let second = with(files.authority.node(2, &[]));
+    let second = with(files.authority.issue_node_certificate(2, &[]));
     for lane in ["Log", "Control", "Snapshot"] {
         assert_mentions(
             send(second.clone(), lane, 3, 3).await.unwrap_err(),
@@ -96,7 +96,7 @@ async fn a_peer_is_the_node_that_its_certificate_names() {
     assert_eq!(state(), before);
 
     // A peer may open eight connections, plus one for each of the three partitions.
-    let third = files.connector(Some(files.authority.node(3, &[]).unwrap()));
+    let third = files.connector(Some(files.authority.issue_node_certificate(3, &[]).unwrap()));
     let served = async || {
         let mut stream = third.connect(NODE_1, TcpStream::connect(port).await.unwrap()).await.unwrap();
         within(stream.read_u8()).await.is_ok().then_some(stream)
@@ -132,7 +132,7 @@ async fn a_node_with_the_wrong_certificate_is_not_added() {
         let (endpoint, peer_endpoint) = (new.addresses().client.to_string(), new.addresses().peers.to_string());
         let error = operator.add_node(AddNodeRequest { node: 2, endpoint, peer_endpoint }).await.unwrap_err();
         assert_mentions(error, &["cannot add node 2", words, "WRONG_STATE"]);
-        new.stop().await;
+        new.stop_without_handover().await;
     }
     nodes.stop().await;
 }
@@ -142,7 +142,8 @@ async fn replicated_and_forwarded_calls_can_be_read_only_without_tls() {
     for (mode, readable) in [("off", true), ("on", false)] {
         let files = Files::new();
         let nodes = Nodes::start(&files, 3, &[("tls.mode", mode)]).await;
-        let key = client::Access::read(files.folder.access("operator")).unwrap().api_key().unwrap().to_owned();
+        let key =
+            client::Access::read(files.folder.access_file_path("operator")).unwrap().api_key().unwrap().to_owned();
         let builder = if readable { client::Client::builder().api_key(key) } else { files.operator(&[]) };
         // Two of the three nodes forward the call.
         for server in &nodes.servers {

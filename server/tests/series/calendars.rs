@@ -22,8 +22,9 @@ fn rule(mut fields: Value) -> Value {
 
 /// Returns the due time of the stored next date, which is that of the timer.
 fn stored_next(node: &node::Node, id: &str) -> Option<u64> {
-    let found = node.partition_of("default", id).local_replica()?.find_local(|rows| series::get(rows, "default", id));
-    Some(found.ok()??.next?.at)
+    let found =
+        node.partition_of("default", id).local_replica()?.point_read_local(|rows| series::get(rows, "default", id));
+    Some(found.ok()??.next_date?.at)
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -115,7 +115,9 @@ async fn a_series_is_managed_over_http() {
 
     let partition = &one.partition_of("nightly").local_replica().expect("a replica");
     let node = host.node();
-    assert!(!scheduling::series::recalculate(node, partition, "default", "nightly").await.expect("calculated"));
+    assert!(
+        !scheduling::series::recalculate_next_date(node, partition, "default", "nightly").await.expect("calculated")
+    );
 
     assert_eq!(http.send(http.request(reqwest::Method::DELETE, &path)).await.json["deleted"], true);
     assert_eq!(http.get(&path).await.reason(), (404, "NOT_FOUND"));
@@ -174,7 +176,7 @@ async fn on_three_nodes_previews_write_nothing_and_a_put_counts_once() {
     let applied = || {
         let replicas =
             three.cluster.servers().iter().filter_map(|one| one.node().partition_of("default", "job").local_replica());
-        replicas.map(|replica| replica.read_local(scheduler::read::meta).expect("read").applied).max()
+        replicas.map(|replica| replica.read_local(scheduler::read::meta).expect("read").applied_index).max()
     };
     let before = applied();
     let rule = PreviewSeriesRequest {

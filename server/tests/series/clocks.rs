@@ -17,17 +17,21 @@ use crate::support::{bind_members, channel, replica, until, within};
 #[tokio::test(flavor = "multi_thread")]
 async fn a_series_that_is_put_as_a_term_starts_begins_in_the_present() {
     let dir = tempfile::tempdir().expect("a directory");
-    let config = |node: u64| Config { node, partitions: 1, ..Config::for_tests(dir.path().join(node.to_string())) };
+    let config = |node: u64| Config {
+        node_id: node,
+        partition_count: 1,
+        ..Config::for_tests(dir.path().join(node.to_string()))
+    };
     let starting = bind_members((1..=3).map(config)).await.into_iter().map(|(config, listeners)| {
-        let behind = Delay::from_secs((config.node - 1) * 3_600);
-        Server::start(config, listeners, Clock::behind(behind))
+        let behind = Delay::from_secs((config.node_id - 1) * 3_600);
+        Server::start(config, listeners, Clock::lagging_by(behind))
     });
     let servers = within(try_join_all(starting)).await.expect("started");
     let mut client = SeriesServiceClient::new(channel(&servers[0].addresses().client.to_string()));
     let response = until(async || client.put_series(put(job("every 60", ""))).await.ok()).await.into_inner();
     let next = response.series.and_then(|series| series.status?.next?.due).expect("a next date");
     assert!(next.seconds > jiff::Timestamp::now().as_second() - 3 * 3_600, "{next}");
-    within(join_all(servers.into_iter().map(Server::stop))).await;
+    within(join_all(servers.into_iter().map(Server::stop_without_handover))).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -43,7 +47,7 @@ async fn calls_that_depend_on_the_present_are_rejected_while_time_is_held() {
         ..Default::default()
     };
     // An entry or a sample of a clock ends the hold, so each attempt sets it again.
-    let hold = || partition.proposer().set_hold_reason(Some("clocks differ".into()));
+    let hold = || partition.proposer().set_clock_hold_reason(Some("clocks differ".into()));
     let is_held = |status: &tonic::Status| reason_of(status).as_deref() == Some("CLOCK_HELD");
     until(async || {
         hold();

@@ -5,15 +5,15 @@ use node::time::zones::TimeZones;
 use proto::series::v1::Series;
 use proto::v1::LocalTimePolicy;
 use scheduler::memory::MemoryStore;
-use scheduling::series::{Calendar, CalendarSnapshot, Occurrence, settings};
+use scheduling::series::{CalendarSnapshot, Occurrence, RuleCalendar, parse_settings};
 
 use super::{job, ms};
 
 const TEN_YEARS_MS: u64 = 3_653 * 86_400_000;
 
-fn calendar(series: Series) -> Result<Calendar, Error> {
+fn calendar(series: Series) -> Result<RuleCalendar, Error> {
     let zones = TimeZones::bundled();
-    Calendar::of(&settings(series, &zones)?.rule, &zones)
+    RuleCalendar::from_rule(&parse_settings(series, &zones)?.rule, &zones)
 }
 
 #[test]
@@ -21,9 +21,13 @@ fn the_end_of_a_built_in_table_has_a_warning() {
     let warnings = |rule: &str, now: &str| {
         let (start, calendars) = ("2099-01-01T09:00".into(), vec!["kr-holidays".into()]);
         let (zones, series) = (TimeZones::bundled(), Series { start, calendars, ..job(rule, "Asia/Seoul") });
-        let rule = settings(series, &zones).expect("a series").rule;
+        let rule = parse_settings(series, &zones).expect("a series").rule;
         let snapshot = CalendarSnapshot::read(&MemoryStore::default(), "shop", &rule).expect("read");
-        Calendar::of(&rule, &zones).expect("a rule").with(snapshot).warnings(ms(now)).join("; ")
+        RuleCalendar::from_rule(&rule, &zones)
+            .expect("a rule")
+            .with_named_calendars(snapshot)
+            .warnings(ms(now))
+            .join("; ")
     };
     let lunar = "RSCALE=DANGI;FREQ=YEARLY;BYMONTH=8;BYMONTHDAY=15";
     assert_eq!(warnings(lunar, "2098-01-01T00:00Z"), "");
@@ -59,7 +63,7 @@ fn check(line: &str) {
             (year, moment) = (&moment[..4], &moment[5..]);
         }
         assert_eq!(
-            (date.at, date.is_rejected),
+            (date.at, date.is_rejected_for_clock_change),
             (ms(&format!("{year}-{moment}Z")), word.ends_with('!')),
             "{line}: {date:?}"
         );

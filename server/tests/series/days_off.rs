@@ -1,6 +1,6 @@
 //! Days off and excluded days, in the state machine. Times are in February 2027 in Seoul, where the 1st is a Monday.
 
-use domain::calendar::{self, KOREAN, Update};
+use domain::calendar::{self, KOREAN_HOLIDAYS_ID, Update};
 use domain::series::{Date, Exclude, Kind, NotRunReason};
 use proto::series::v1::{DayOff, Missed, Series};
 use scheduling::series::CalendarSnapshot;
@@ -9,7 +9,7 @@ use super::job;
 use super::world::{NAMESPACE, World, at};
 
 fn with(rule: &str, day_off: DayOff) -> Series {
-    Series { calendars: vec![KOREAN.into()], day_off: day_off.into(), ..job(rule, "Asia/Seoul") }
+    Series { calendars: vec![KOREAN_HOLIDAYS_ID.into()], day_off: day_off.into(), ..job(rule, "Asia/Seoul") }
 }
 
 fn add(days: &[u8]) -> calendar::Kind {
@@ -28,7 +28,7 @@ fn skip_leaves_out_holidays_but_not_weekends() {
     world.until("10T12:00");
     assert_eq!(world.ran(), ["05T18:00", "10T09:00"]);
     assert_eq!(world.not_run(NotRunReason::DayOff), ["06T18:00", "07T18:00", "08T18:00", "09T18:00"]);
-    assert_eq!(world.series().not_run[1].date.note, "2027-02-07 is 설날 (kr-holidays)");
+    assert_eq!(world.series().not_run[1].date.day_off_note, "2027-02-07 is 설날 (kr-holidays)");
     world.until("13T12:00");
     assert_eq!(world.ran().last(), Some(&"13T09:00"));
 }
@@ -54,7 +54,10 @@ fn a_moved_date_keeps_its_name_and_colliding_dates_run_once() {
     let mut world = World::with(with("0 9 * * *", DayOff::Next), "12T00:00");
     world.until("15T12:00");
     assert_eq!(world.ran(), ["12T09:00", "15T09:00"]);
-    assert_eq!(world.series().not_run[0].date.note, "2027-02-13 is a Saturday, merged with the run on 2027-02-15");
+    assert_eq!(
+        world.series().not_run[0].date.day_off_note,
+        "2027-02-13 is a Saturday, merged with the run on 2027-02-15"
+    );
 }
 
 #[test]
@@ -166,7 +169,7 @@ fn a_date_that_moves_to_before_the_put_is_recorded() {
     world.until("28T00:00");
     assert!(world.ran().is_empty());
     let note = "2027-02-14 is a Sunday, and 2027-02-12 is before the series could run";
-    assert_eq!(world.series().not_run[0].date.note, note);
+    assert_eq!(world.series().not_run[0].date.day_off_note, note);
 }
 
 #[test]
@@ -191,7 +194,7 @@ fn an_older_copy_of_a_calendar_is_ignored() {
     let mut world = World::with(with("0 9 25 * *", DayOff::Next), "01T00:00");
     for (version, day) in [(3, "2027-02-25"), (2, "2027-02-01")] {
         let days = [(day.to_owned(), String::new())].into();
-        let copy = calendar::Calendar { id: KOREAN.into(), version, days, ..Default::default() };
+        let copy = calendar::Calendar { id: KOREAN_HOLIDAYS_ID.into(), version, days, ..Default::default() };
         world.change_calendar(calendar::Kind::Copy(copy));
     }
     assert_eq!(world.timer().expect("a timer").due.as_millis(), at("26T09:00"));

@@ -2,8 +2,8 @@
 
 use domain::calendar::{self, Calendar, Calendars};
 use domain::series::{
-    Answer, Command, Counts, Date, DaysOff, Exclude, Kind, ManualRun, Missed, Move, NotRunDate, NotRunReason, Occur,
-    Overlap, Put, Recurring, Resume, Rule, RunNow, RunResult, Series, Settings, State, Template,
+    Advance, Answer, Command, Counts, Date, DaysOff, Exclude, Kind, ManualRun, Missed, MoveNextDate, NotRunDate,
+    NotRunReason, Overlap, Put, Resume, Rule, RunNow, RunResult, Series, SeriesBusiness, Settings, State, Template,
 };
 use domain::{BusinessCommand, keys, stored};
 use golden::Golden;
@@ -12,7 +12,7 @@ use scheduler::command::{Label, RetryPolicy};
 
 fn date(day: u64) -> Date {
     let (name, at) = (format!("2027-02-{day}T00:00"), 1_801_321_200_000 + day * 86_400_000);
-    Date { name, at, is_rejected: day == 13, ..Date::default() }
+    Date { name, at, is_rejected_for_clock_change: day == 13, ..Date::default() }
 }
 
 fn settings() -> Settings {
@@ -51,15 +51,15 @@ fn golden_bytes_of_series() {
         version: 2,
         revision: 3,
         state: State::Ended.into(),
-        done_until: date(14).at,
-        last_date: date(14).name,
-        next: Some(date(16)),
-        carried: Some(date(15)),
-        timer: timer.clone(),
-        work: "bosingak.series.{nightly}.2027-02-12T00:00".into(),
-        waiting: Some(date(14)),
+        handled_until: date(14).at,
+        last_handled_date_name: date(14).name,
+        next_date: Some(date(16)),
+        date_from_previous_rule: Some(date(15)),
+        timer_id: timer.clone(),
+        latest_work_id: "bosingak.series.{nightly}.2027-02-12T00:00".into(),
+        buffered_date: Some(date(14)),
         waiting_since: date(14).at + 4,
-        caught_up: 7,
+        catch_up_runs_in_a_row: 7,
         excluded: vec![date(20)],
         counts,
         not_run: not_run.clone(),
@@ -71,40 +71,48 @@ fn golden_bytes_of_series() {
     golden.bytes("series-traced", &stored::encode(&Series { traceparent: traceparent.clone(), ..Series::default() }));
     golden.bytes("put-traced", &Put { traceparent, ..Put::default() }.encode_to_vec());
     let request = bytes::Bytes::from_static(&[7; 16]);
-    let run = ManualRun { request: request.clone(), result: RunResult::Skipped.into(), work: "w".into() };
+    let run = ManualRun { request_id: request.clone(), result: RunResult::Skipped.into(), work_id: "w".into() };
     let manual = Series { skipped_in_a_row: 3, manual_runs: vec![run.clone()], ..Series::default() };
     golden.bytes("series-run-manually", &stored::encode(&manual));
-    golden.bytes("answer-run-now", &Answer { series: None, run: Some(run) }.encode_to_vec());
+    golden.bytes("answer-run-now", &Answer { series: None, manual_run: Some(run) }.encode_to_vec());
     golden.bytes("key-skipping", &domain::keys::series_skipping("shop", "nightly"));
-    let answer = Answer { series: Some(series), run: None };
+    let answer = Answer { series: Some(series), manual_run: None };
     golden.value("answer", answer, Message::encode_to_vec, |bytes| Answer::decode(bytes).expect("an answer"));
-    let put =
-        Put { settings: settings(), expected_version: 1, since: date(14).at, next: Some(date(15)), ..Put::default() };
+    let put = Put {
+        settings: settings(),
+        expected_version: 1,
+        effective_since: date(14).at,
+        next: Some(date(15)),
+        ..Put::default()
+    };
     let (run, next) = (Some(date(14)), Some(date(15)));
-    let occur = Occur {
-        timer: timer.clone(),
+    let occur = Advance {
+        timer_id: timer.clone(),
         revision: 3,
-        passed: counts,
+        not_run_counts: counts,
         not_run,
-        run,
-        catches_up: true,
+        date_to_run: run,
+        is_catch_up: true,
         next,
-        calendar_changes: 0,
+        calendar_change_count: 0,
     };
     for (name, kind) in [
         ("put", Kind::Put(Box::new(put))),
-        ("occur", Kind::Occur(Box::new(occur))),
+        ("occur", Kind::Advance(Box::new(occur))),
         ("pause", Kind::Pause(())),
         ("resume", Kind::Resume(Resume { catch_up: true })),
         ("exclude", Kind::Exclude(Exclude { date: date(20), undo: true })),
         ("delete", Kind::Delete(())),
-        ("run-now", Kind::RunNow(RunNow { request })),
-        ("move", Kind::Move(Move { timer, revision: 3, next: date(16), calendar_changes: 0 })),
+        ("run-now", Kind::RunNow(RunNow { request_id: request })),
+        (
+            "move",
+            Kind::MoveNextDate(MoveNextDate { timer_id: timer, revision: 3, next: date(16), calendar_change_count: 0 }),
+        ),
     ] {
         golden.value(
             &format!("command-{name}"),
             Command { series: "nightly".into(), kind: Some(kind) },
-            |command| BusinessCommand::of::<Recurring>(command).encode_to_vec(),
+            |command| BusinessCommand::wrap::<SeriesBusiness>(command).encode_to_vec(),
             |bytes| Command::decode(BusinessCommand::decode(bytes).expect("of a business").command).expect("a command"),
         );
     }
@@ -116,12 +124,18 @@ fn golden_bytes_of_series() {
 fn days_off(golden: &mut Golden) {
     let days_off = Some(DaysOff { calendars: vec!["office".into()], weekend: 0b110_0000, policy: 3 });
     golden.bytes("rule-with-days-off", &Rule { dialect: 2, days_off, ..Rule::default() }.encode_to_vec());
-    let day_off = Date { is_day_off: true, note: "2027-02-14 is a Sunday".into(), ..date(14) };
+    let day_off = Date { is_day_off: true, day_off_note: "2027-02-14 is a Sunday".into(), ..date(14) };
     let not_run = vec![NotRunDate { date: day_off, why: NotRunReason::DayOff.into() }];
     let passed = Counts { day_off: 1, ..Counts::default() };
-    golden.bytes("occur-day-off", &Occur { passed, not_run, calendar_changes: 5, ..Occur::default() }.encode_to_vec());
-    golden.bytes("put-with-calendars", &Put { calendar_changes: 5, ..Put::default() }.encode_to_vec());
-    golden.bytes("move-with-calendars", &Move { calendar_changes: 5, ..Move::default() }.encode_to_vec());
+    golden.bytes(
+        "occur-day-off",
+        &Advance { not_run_counts: passed, not_run, calendar_change_count: 5, ..Advance::default() }.encode_to_vec(),
+    );
+    golden.bytes("put-with-calendars", &Put { calendar_change_count: 5, ..Put::default() }.encode_to_vec());
+    golden.bytes(
+        "move-with-calendars",
+        &MoveNextDate { calendar_change_count: 5, ..MoveNextDate::default() }.encode_to_vec(),
+    );
     golden.bytes("key-day-off", &keys::series_not_run("shop", NotRunReason::DayOff.name()));
 }
 
@@ -140,6 +154,7 @@ fn calendars(golden: &mut Golden) {
         ("copy", calendar::Kind::Copy(row)),
     ] {
         let command = calendar::Command { id: "office".into(), kind: Some(kind) };
-        golden.bytes(&format!("command-calendar-{name}"), &BusinessCommand::of::<Calendars>(&command).encode_to_vec());
+        golden
+            .bytes(&format!("command-calendar-{name}"), &BusinessCommand::wrap::<Calendars>(&command).encode_to_vec());
     }
 }

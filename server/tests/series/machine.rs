@@ -6,9 +6,9 @@ use node::time::zones::TimeZones;
 use proto::series::v1::{Missed, Overlap, Series};
 use proto::v1::LocalTimePolicy;
 use scheduler::command::{Cancel, Fail, Kind as Proposed, SetTopic, TopicSettings};
-use scheduler::record::default_settings;
+use scheduler::record::default_topic_settings;
 use scheduler::reply::Reply;
-use scheduling::series::{Calendar, plan};
+use scheduling::series::{RuleCalendar, plan};
 
 use super::world::{NAMESPACE, World, at, report};
 use super::{job, ms};
@@ -35,7 +35,7 @@ fn set_topic(world: &mut World, topic: &str, settings: TopicSettings) {
 fn an_occurrence_is_decided_once() {
     let mut world = World::with(seoul("0 0 * * *"), "13T12:00");
     world.away_until("14T00:00");
-    let (timer, completion) = (world.series().timer, world.completion());
+    let (timer, completion) = (world.series().timer_id, world.completion());
     world.complete(completion.clone());
     let series = world.series();
     assert!(matches!(world.apply(Some(completion)), Some(Reply::AlreadyDecided(_))));
@@ -93,11 +93,14 @@ fn a_completion_that_was_calculated_before_a_change_is_calculated_again() {
 #[test]
 fn a_put_keeps_timer_and_pause_and_checks_the_version() {
     let mut world = World::with(seoul("0 0 * * *"), "13T12:00");
-    let (timer, second) = (world.series().timer, with_payload(seoul("0 0 * * *"), "second"));
+    let (timer, second) = (world.series().timer_id, with_payload(seoul("0 0 * * *"), "second"));
     assert_eq!(world.ask(world.putting(second.clone(), 1)), Ok(false));
     assert_eq!(world.ask(world.putting(second, 1)), Ok(true), "a repeat");
     let refusal = world.ask(world.putting(seoul("0 1 * * *"), 1)).expect_err("another version");
-    assert_eq!((refusal.reason(), refusal.version, world.series().timer), (Reason::VersionMismatch, 2, timer));
+    assert_eq!(
+        (refusal.reason(), refusal.current_version, world.series().timer_id),
+        (Reason::VersionMismatch, 2, timer)
+    );
     assert_eq!(world.ask(world.putting(seoul("0 0 30 2 *"), 0)).expect_err("no date").field, "series.cron");
     world.ask(Kind::Pause(())).expect("paused");
     world.put(seoul("0 1 * * *"));
@@ -186,7 +189,7 @@ fn no_more_than_a_thousand_catch_up() {
     world.away_until("16T10:01:30");
     world.until("16T10:01:30");
     assert_eq!((world.ran().len(), &world.ran()[999..]), (1_001, &["16T09:20", "16T10:00"][..]));
-    assert_eq!((world.series().counts.missed, world.series().caught_up), (19, 0));
+    assert_eq!((world.series().counts.missed, world.series().catch_up_runs_in_a_row), (19, 0));
 }
 
 #[test]
@@ -233,7 +236,7 @@ fn a_pause_skips_occurrences_unless_the_series_catches_up() {
 fn a_dead_lettered_timer_is_replaced() {
     let mut world = World::with(seoul("0 0 * * *"), "14T12:00");
     world.away_until("15T00:02");
-    world.apply(Some(Proposed::Fail(Fail { report: report(&world.timer().expect("a timer")), error: "no".into() })));
+    world.apply(Some(Proposed::Fail(Fail { delivery: report(&world.timer().expect("a timer")), error: "no".into() })));
     world.until("16T12:00");
     assert_eq!((world.ran(), world.starts()), (vec!["15T00:00", "16T00:00"], vec![at("15T00:03"), at("16T00:00")]));
 }
@@ -243,13 +246,13 @@ fn work_that_has_ended_blocks_nothing() {
     for (end, runs) in [("dead", 2), ("cancelled", 2), ("forgotten", 2), ("held by a pause", 1)] {
         let mut world = World::with(seoul("0 * * * *"), "14T23:30");
         let paused = ["cancelled", "held by a pause"].contains(&end);
-        set_topic(&mut world, "work", TopicSettings { paused, retention_ms: 1_000, ..default_settings() });
+        set_topic(&mut world, "work", TopicSettings { paused, retention_ms: 1_000, ..default_topic_settings() });
         world.work_s = if end == "forgotten" { 10 } else { 86_400 };
         world.until("15T00:30");
         let work = world.runs[0].clone();
         let cancel = Cancel { namespace: NAMESPACE.into(), id: work.id.clone(), ..Cancel::default() };
         world.apply(match end {
-            "dead" => Some(Proposed::Fail(Fail { report: report(&work), error: "no".into() })),
+            "dead" => Some(Proposed::Fail(Fail { delivery: report(&work), error: "no".into() })),
             "cancelled" => Some(Proposed::Cancel(cancel)),
             _ => None,
         });
@@ -282,7 +285,7 @@ fn work_over_the_quota_is_rejected_and_the_series_continues() {
     let mut world = World::with(seoul("0 0 * * *"), "14T12:00");
     world.ask(Kind::Pause(())).expect("paused");
     (1..scheduler::machine::TOPICS_PER_NAMESPACE_MAX)
-        .for_each(|n| set_topic(&mut world, &format!("t{n}"), default_settings()));
+        .for_each(|n| set_topic(&mut world, &format!("t{n}"), default_topic_settings()));
     world.ask(Kind::Resume(Resume::default())).expect("resumed");
     world.until("16T12:00");
     assert_eq!(world.not_run(NotRunReason::Refused), ["15T00:00", "16T00:00"]);
@@ -304,7 +307,7 @@ fn a_series_ends_and_is_removed_a_week_later() {
     world.until("04T00:00");
     assert_eq!((world.ran().len(), world.series().state()), (2, State::Ended));
     assert!(world.put(twice("2027-02-02T09:00")), "a deployment may put it again");
-    assert_eq!(world.ask(Kind::Pause(())).expect_err("ended").name, "WRONG_STATE");
+    assert_eq!(world.ask(Kind::Pause(())).expect_err("ended").reason_name, "WRONG_STATE");
     world.put(twice("2027-02-12T09:00"));
     world.until("20T08:59");
     assert_eq!((world.ran().len(), world.series().state()), (4, State::Ended));
@@ -319,11 +322,12 @@ fn new_zone_data_moves_the_timer_and_runs_nothing_twice() {
     world.until("15T09:30");
     let calendar = |zone: &str| {
         let rule = series::Rule { zone: zone.into(), ..world.series().settings.rule };
-        Calendar::of(&rule, &TimeZones::bundled()).expect("a rule")
+        RuleCalendar::from_rule(&rule, &TimeZones::bundled()).expect("a rule")
     };
-    assert_eq!(plan::moved(&world.series(), &calendar("Asia/Seoul"), world.now), None);
-    let moved = plan::moved(&world.series(), &calendar("Asia/Shanghai"), world.now).expect("another moment");
-    assert_eq!([(); 2].map(|()| world.ask(Kind::Move(moved.clone()))), [Ok(false), Ok(true)]);
+    assert_eq!(plan::move_next_date_command(&world.series(), &calendar("Asia/Seoul"), world.now), None);
+    let moved =
+        plan::move_next_date_command(&world.series(), &calendar("Asia/Shanghai"), world.now).expect("another moment");
+    assert_eq!([(); 2].map(|()| world.ask(Kind::MoveNextDate(moved.clone()))), [Ok(false), Ok(true)]);
     assert_eq!(world.timer().expect("a timer").due.as_millis(), at("16T10:00"));
 }
 
@@ -331,12 +335,12 @@ fn new_zone_data_moves_the_timer_and_runs_nothing_twice() {
 fn verify_finds_a_series_without_a_timer_and_a_timer_without_a_series() {
     let problems = |world: &World| {
         let mut found = Vec::new();
-        series::verify(&world.store, &mut |problem| found.push(format!("{} {}", problem.row, problem.wrong)))
+        series::verify(&world.store, &mut |problem| found.push(format!("{} {}", problem.row, problem.message)))
             .expect("read");
         found.join("\n")
     };
     let mut world = World::with(seoul("0 9 * * *"), "15T00:00");
-    world.store.retain(|key, _| key[0] != scheduler::keys::ID && key[0] != scheduler::keys::DUE);
+    world.store.retain(|key, _| key[0] != scheduler::keys::ID && key[0] != scheduler::keys::TRIGGER);
     assert!(problems(&world).starts_with("series shop/job has no timer"), "{}", problems(&world));
     let mut world = World::with(seoul("0 9 * * *"), "15T00:00");
     world.store.retain(|key, _| key[0] != domain::keys::SERIES);

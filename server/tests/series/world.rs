@@ -1,7 +1,7 @@
 //! One in-memory partition with one series and a manual clock. The tests act as caller, leader and executor.
 
 use domain::calendar::{self, Calendars};
-use domain::series::{self, Command, Date, Exclude, Kind, NotRunReason, Occur, Recurring, Rule, Series};
+use domain::series::{self, Advance, Command, Date, Exclude, Kind, NotRunReason, Rule, Series, SeriesBusiness};
 use domain::{BusinessCommand, Domains, Refusal};
 use node::time::zones::TimeZones;
 use prost::Message;
@@ -11,7 +11,7 @@ use scheduler::machine::{FEATURE_LEVEL, Machine};
 use scheduler::memory::MemoryStore;
 use scheduler::read::{self, TriggerView};
 use scheduler::reply::{Refusal as Refused, Reply};
-use scheduling::series::{Calendar, CalendarSnapshot, plan, settings};
+use scheduling::series::{CalendarSnapshot, RuleCalendar, parse_settings, plan};
 
 use super::ms;
 
@@ -45,7 +45,9 @@ pub fn report(trigger: &TriggerView) -> Option<DeliveryRef> {
 
 fn body(kind: Kind) -> bytes::Bytes {
     let command = Command { series: "job".into(), kind: Some(kind) };
-    node::partition::commands::encode(domain::Kind::Own(BusinessCommand::of::<Recurring>(&command)))
+    node::partition::commands::encode_business_command(domain::Kind::Business(BusinessCommand::wrap::<SeriesBusiness>(
+        &command,
+    )))
 }
 
 impl World {
@@ -61,8 +63,8 @@ impl World {
     /// Applies one entry, and verifies that the series has exactly one timer afterwards.
     pub fn apply(&mut self, kind: Option<Proposed>) -> Option<Reply> {
         let commands = kind.into_iter().map(|kind| command::Command { kind: Some(kind) }).collect();
-        let entry = Entry { time: self.now, commands, level: FEATURE_LEVEL }.encode_to_vec().into();
-        let index = self.machine.applied() + 1;
+        let entry = Entry { time: self.now, commands, feature_level: FEATURE_LEVEL }.encode_to_vec().into();
+        let index = self.machine.applied_index() + 1;
         let mut applied = self.store.apply(&mut self.machine, index, entry).expect("no halt");
         series::verify(&self.store, &mut |problem| panic!("{problem:?}")).expect("read");
         applied.replies.pop()
@@ -77,16 +79,16 @@ impl World {
         }
     }
 
-    fn calendar(&self, rule: &Rule) -> Calendar {
+    fn calendar(&self, rule: &Rule) -> RuleCalendar {
         let snapshot = CalendarSnapshot::read(&self.store, NAMESPACE, rule).expect("read");
-        Calendar::of(rule, &TimeZones::bundled())
+        RuleCalendar::from_rule(rule, &TimeZones::bundled())
             .expect("a rule")
-            .with(self.leader_calendars.clone().unwrap_or(snapshot))
+            .with_named_calendars(self.leader_calendars.clone().unwrap_or(snapshot))
     }
 
     /// Applies a command to the built-in calendar.
     pub fn apply_calendar(&mut self, kind: calendar::Kind) {
-        let command = calendar::Command { id: calendar::KOREAN.into(), kind: Some(kind) };
+        let command = calendar::Command { id: calendar::KOREAN_HOLIDAYS_ID.into(), kind: Some(kind) };
         let reply =
             self.apply(Some(node::partition::commands::wrap_business_command::<Calendars>(NAMESPACE, &command)));
         assert!(matches!(reply, Some(Reply::Business(_))), "{reply:?}");
@@ -106,16 +108,16 @@ impl World {
 
     fn move_timer(&mut self) {
         let series = self.series();
-        if let Some(moved) = plan::moved(&series, &self.calendar(&series.settings.rule), self.now) {
-            assert_eq!(self.ask(Kind::Move(moved)), Ok(false));
+        if let Some(moved) = plan::move_next_date_command(&series, &self.calendar(&series.settings.rule), self.now) {
+            assert_eq!(self.ask(Kind::MoveNextDate(moved)), Ok(false));
         }
     }
 
     /// Returns the put command that a leader would propose for this series now.
     pub fn putting(&self, series: v1::Series, expected_version: u64) -> Kind {
-        let settings = settings(series, &TimeZones::bundled()).expect("a series");
+        let settings = parse_settings(series, &TimeZones::bundled()).expect("a series");
         let calendar = self.calendar(&settings.rule);
-        Kind::Put(Box::new(plan::put(settings, expected_version, &calendar, self.now)))
+        Kind::Put(Box::new(plan::put_command(settings, expected_version, &calendar, self.now)))
     }
 
     pub fn put(&mut self, series: v1::Series) -> bool {
@@ -140,27 +142,33 @@ impl World {
     }
 
     pub fn timer(&self) -> Option<TriggerView> {
-        self.trigger(&self.find()?.timer)
+        self.trigger(&self.find()?.timer_id)
     }
 
     /// Returns the completion that a leader would propose for the timer now.
     pub fn completion(&self) -> Proposed {
         let calendar = self.calendar(&self.series().settings.rule);
-        self.completion_with(plan::occur(&self.series(), &calendar, self.now))
+        self.completion_with(plan::advance_command(&self.series(), &calendar, self.now))
     }
 
-    pub fn completion_with(&self, occur: Occur) -> Proposed {
+    pub fn completion_with(&self, occur: Advance) -> Proposed {
         let report = report(&self.timer().expect("a timer"));
-        Proposed::Complete(Complete { report, business: body(Kind::Occur(Box::new(occur))), ..Complete::default() })
+        Proposed::Complete(Complete {
+            delivery: report,
+            business_command: body(Kind::Advance(Box::new(occur))),
+            ..Complete::default()
+        })
     }
 
     /// Applies the completion of a timer, and starts the job that it scheduled.
     pub fn complete(&mut self, completion: Proposed) {
-        let before = self.series().work;
+        let before = self.series().latest_work_id;
         let reply = self.apply(Some(completion));
         assert!(matches!(reply, Some(Reply::Decided(_))), "{reply:?}");
         self.timers += 1;
-        if let Some(work) = self.find().filter(|series| series.work != before).and_then(|it| self.trigger(&it.work)) {
+        if let Some(work) =
+            self.find().filter(|series| series.latest_work_id != before).and_then(|it| self.trigger(&it.latest_work_id))
+        {
             self.running.push((self.now + self.work_s * 1_000, work.clone()));
             self.runs.push(work);
         }
@@ -175,7 +183,7 @@ impl World {
             self.now = self.now.max(next);
             if work == Some(next) {
                 let report = report(&self.running.remove(0).1);
-                self.apply(Some(Proposed::Complete(Complete { report, ..Complete::default() })));
+                self.apply(Some(Proposed::Complete(Complete { delivery: report, ..Complete::default() })));
             } else {
                 self.complete(self.completion());
             }

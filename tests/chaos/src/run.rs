@@ -458,7 +458,7 @@ fn hosts(network: &Network, disks: &[Disk], clocks: &[NodeClock], crash_files: &
             let clock = clocks.get(usize::from(node) - 1);
             let mut environment = clock.map(NodeClock::environment).unwrap_or_default();
             let file = crashes::crash_file(crash_files, node);
-            environment.push((raft::crash::FILE.to_owned(), file.display().to_string()));
+            environment.push((raft::crash::FILE_ENV_VAR.to_owned(), file.display().to_string()));
             Host {
                 address: network::address(node),
                 prefix: vec!["nsenter".into(), namespace.into()],

@@ -137,7 +137,7 @@ fn final_reads(world: &mut World, leader: usize) {
                     topic: view.topic,
                     generation: view.generation.number(),
                     due_ms: view.due.as_millis() as i64,
-                    attempt: view.attempt,
+                    attempt: view.failed_attempts,
                     leased: may_be_held && world.holds(leader, view.lane, view.position),
                     retry_at_ms: view.retry_at.map(|at| at.as_millis() as i64),
                     receipt,

@@ -1,7 +1,7 @@
 //! The list of injected ("planted") bugs, and the search for a seed that detects each one.
 
 use checkers::{graceful, links, sales};
-use scheduler::planted::Bug;
+use scheduler::injected_bugs::Bug;
 
 use crate::coverage::Agreement;
 use crate::delivery_rate;
@@ -123,9 +123,9 @@ pub struct Kill {
 /// gets the number of seeds run so far.
 #[must_use]
 pub fn hunt(injected: &InjectedBug, first: u64, mut more: impl FnMut(u64) -> bool) -> Option<Kill> {
-    use scheduler::planted::plant;
+    use scheduler::injected_bugs::set_enabled;
 
-    plant(Some(injected.bug));
+    set_enabled(Some(injected.bug));
     let mut seeds = 0;
     let mut kill = None;
     while kill.is_none() && more(seeds) {
@@ -135,7 +135,7 @@ pub fn hunt(injected: &InjectedBug, first: u64, mut more: impl FnMut(u64) -> boo
         let killer = found.into_iter().find(|(promise, _)| injected.killers.contains(&promise.as_str()));
         kill = killer.map(|violation| Kill { seeds, seed, violation });
     }
-    plant(None);
+    set_enabled(None);
     kill
 }
 

@@ -1,6 +1,6 @@
 //! Tests that each injected bug is detected by its intended checker within a bounded number of seeds.
 
-use scheduler::planted::Bug;
+use scheduler::injected_bugs::Bug;
 use sim::bugs::{INJECTED, hunt};
 use sim::coverage::Agreement;
 

@@ -30,16 +30,16 @@ impl Rrule {
             [("on", weekdays.collect()), ("on", month_days.collect()), ("in", months.collect())];
         let lists = lists.iter().filter(|(_, items)| !items.is_empty());
         parts.extend(lists.map(|(word, items)| format!("{word} {}", items.join(" or "))));
-        if !self.positions.is_empty() {
-            let positions: Vec<_> = self.positions.iter().map(|position| ordinal(*position)).collect();
+        if !self.set_positions.is_empty() {
+            let positions: Vec<_> = self.set_positions.iter().map(|position| ordinal(*position)).collect();
             parts.push(format!("only the {} of these days in each {unit}", positions.join(" and the ")));
         }
         parts.extend(match self.end {
             RuleEnd::Never => None,
             RuleEnd::Count(1) => Some("once".to_owned()),
             RuleEnd::Count(count) => Some(format!("{count} times")),
-            RuleEnd::Local(until) => Some(format!("until {until}")),
-            RuleEnd::Utc(until) => Some(format!("until {until}Z")),
+            RuleEnd::UntilLocal(until) => Some(format!("until {until}")),
+            RuleEnd::UntilUtc(until) => Some(format!("until {until}Z")),
         });
         parts.join(", ") + "." + &self.describe_skip()
     }
@@ -50,7 +50,7 @@ impl Rrule {
         if self.has_only_basic_parts {
             return String::new();
         }
-        let (day, month) = match self.skip {
+        let (missing_day_text, missing_month_text) = match self.skip_policy {
             SkipPolicy::Omit => ("it is skipped", "are skipped"),
             SkipPolicy::Backward => ("the day before it is used", "use the regular month of the same number"),
             SkipPolicy::Forward => ("the day after it is used", "use the next month"),
@@ -58,10 +58,10 @@ impl Rrule {
         let days_min = if self.scale == CalendarScale::Dangi { 29 } else { 28 };
         let mut text = String::new();
         if self.frequency == Frequency::Yearly && self.months.iter().any(|month| month.is_leap) {
-            text += &format!(" Years without that leap month {month}.");
+            text += &format!(" Years without that leap month {missing_month_text}.");
         }
         if self.month_days.iter().any(|day| day.abs() > days_min) {
-            text += &format!(" If a month has no such day, {day}.");
+            text += &format!(" If a month has no such day, {missing_day_text}.");
         }
         text
     }

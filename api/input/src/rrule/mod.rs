@@ -30,15 +30,15 @@ pub struct Rrule {
     /// Weekdays with their ordinal in the month or year. 0 means every such weekday.
     weekdays: Vec<(i32, Weekday)>,
     /// BYSETPOS. Negative positions count from the end of the period.
-    positions: Vec<i32>,
+    set_positions: Vec<i32>,
     scale: CalendarScale,
-    skip: SkipPolicy,
+    skip_policy: SkipPolicy,
     end: RuleEnd,
     /// Whether the rule has none of BYSETPOS, RSCALE and SKIP. Release 0.2.0 accepted only such rules, and their
     /// descriptions must not change.
     has_only_basic_parts: bool,
     /// The period that was listed last, and its dates. Callers test consecutive days.
-    cache: Mutex<Option<(DayRange, BTreeSet<Date>)>>,
+    last_period_cache: Mutex<Option<(DayRange, BTreeSet<Date>)>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,8 +53,8 @@ enum Frequency {
 enum RuleEnd {
     Never,
     Count(usize),
-    Local(DateTime),
-    Utc(DateTime),
+    UntilLocal(DateTime),
+    UntilUtc(DateTime),
 }
 
 /// The treatment of a day or a leap month that does not exist.
@@ -68,10 +68,10 @@ enum SkipPolicy {
 impl Rrule {
     /// Returns whether the rule matches this day, which must not be before the start. Ignores the end of the rule.
     pub fn matches(&self, day: Date) -> bool {
-        if self.positions.is_empty() && self.skip == SkipPolicy::Omit {
+        if self.set_positions.is_empty() && self.skip_policy == SkipPolicy::Omit {
             return self.passes_filters(day) && self.is_in_interval(day);
         }
-        let mut cache = self.cache.lock();
+        let mut cache = self.last_period_cache.lock();
         if !cache.as_ref().is_some_and(|(period, _)| (1..=period.length).contains(&period.position(day))) {
             *cache = self.period_of(day).map(|period| (period, self.dates_around(period)));
         }
@@ -79,10 +79,10 @@ impl Rrule {
     }
 
     /// Returns the last local time that the rule allows, or `limit` if that is earlier.
-    pub fn last(&self, limit: DateTime) -> DateTime {
+    pub fn last_allowed_time(&self, limit: DateTime) -> DateTime {
         match self.end {
-            RuleEnd::Never | RuleEnd::Utc(_) => limit,
-            RuleEnd::Local(until) => until.min(limit),
+            RuleEnd::Never | RuleEnd::UntilUtc(_) => limit,
+            RuleEnd::UntilLocal(until) => until.min(limit),
             RuleEnd::Count(count) => {
                 let days = std::iter::successors(Some(self.start.date()), |day| day.tomorrow().ok());
                 let last = days.take_while(|day| *day <= limit.date()).filter(|day| self.matches(*day)).nth(count - 1);
@@ -93,7 +93,7 @@ impl Rrule {
 
     /// Returns the end of the rule, if it is given in UTC.
     pub fn until_utc(&self) -> Option<DateTime> {
-        if let RuleEnd::Utc(until) = self.end { Some(until) } else { None }
+        if let RuleEnd::UntilUtc(until) = self.end { Some(until) } else { None }
     }
 
     /// Returns whether the rule has neither COUNT nor UNTIL.
@@ -161,14 +161,14 @@ impl Rrule {
 
     /// Returns the dates of a period. With SKIP it adds those of both neighbours, which can move into the period.
     fn dates_around(&self, period: DayRange) -> BTreeSet<Date> {
-        let neighbours = [0, period.length + 1].into_iter().filter(|_| self.skip != SkipPolicy::Omit);
+        let neighbours = [0, period.length + 1].into_iter().filter(|_| self.skip_policy != SkipPolicy::Omit);
         let periods = neighbours.filter_map(|position| self.period_of(period.day_at(position)?)).chain([period]);
         periods.filter(|period| self.is_in_interval(period.first)).flat_map(|period| self.dates_of(period)).collect()
     }
 
     /// Returns the dates that a period generates, after BYSETPOS.
     fn dates_of(&self, period: DayRange) -> Vec<Date> {
-        let mut dates: Vec<Date> = if self.skip == SkipPolicy::Omit {
+        let mut dates: Vec<Date> = if self.skip_policy == SkipPolicy::Omit {
             period.iter().filter(|day| self.passes_filters(*day)).collect()
         } else {
             let days = self.months_of(period).into_iter().flat_map(|month| self.days_of(month.days));
@@ -176,11 +176,11 @@ impl Rrule {
         };
         dates.sort_unstable();
         dates.dedup();
-        if self.positions.is_empty() {
+        if self.set_positions.is_empty() {
             return dates;
         }
         let index = |position: &i32| usize::try_from(position_from_start(*position, dates.len() as i32) - 1).ok();
-        self.positions.iter().filter_map(|position| dates.get(index(position)?).copied()).collect()
+        self.set_positions.iter().filter_map(|position| dates.get(index(position)?).copied()).collect()
     }
 
     /// Returns the months that BYMONTH selects in a month or a year. In a year, SKIP replaces a missing leap month.
@@ -194,7 +194,7 @@ impl Rrule {
         let missing = self.months.iter().filter(|code| year.iter().all(|month| month.code != **code));
         let replacements = missing.filter_map(|code| {
             let regular = year.iter().find(|month| month.code.number == code.number)?;
-            match self.skip {
+            match self.skip_policy {
                 SkipPolicy::Omit => None,
                 SkipPolicy::Backward => Some(*regular),
                 SkipPolicy::Forward => self.scale.month_of(regular.days.day_at(regular.days.length + 1)?),
@@ -210,7 +210,7 @@ impl Rrule {
             return month.iter().collect();
         }
         let positions = self.month_days.iter().map(|day| position_from_start(*day, month.length));
-        let days = positions.filter_map(|position| match self.skip {
+        let days = positions.filter_map(|position| match self.skip_policy {
             SkipPolicy::Omit => month.day_at(position).filter(|_| (1..=month.length).contains(&position)),
             SkipPolicy::Backward => month.day_at(position.clamp(0, month.length)),
             SkipPolicy::Forward => month.day_at(position.clamp(1, month.length + 1)),

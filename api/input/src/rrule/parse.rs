@@ -31,12 +31,12 @@ impl Rrule {
             months: Vec::new(),
             month_days: Vec::new(),
             weekdays: Vec::new(),
-            positions: Vec::new(),
+            set_positions: Vec::new(),
             scale: CalendarScale::Gregorian,
-            skip: SkipPolicy::Omit,
+            skip_policy: SkipPolicy::Omit,
             end: RuleEnd::Never,
             has_only_basic_parts: true,
-            cache: Mutex::default(),
+            last_period_cache: Mutex::default(),
         };
         let text = text.to_ascii_uppercase().replace(' ', "");
         if text.contains("DTSTART") {
@@ -68,7 +68,7 @@ impl Rrule {
             _ if part_names.contains("SKIP") && !part_names.contains("RSCALE") => {
                 Err("expected SKIP only with RSCALE=GREGORIAN or RSCALE=DANGI".into())
             }
-            Frequency::Daily | Frequency::Weekly if rule.skip != SkipPolicy::Omit => {
+            Frequency::Daily | Frequency::Weekly if rule.skip_policy != SkipPolicy::Omit => {
                 Err("expected SKIP only with FREQ=MONTHLY or YEARLY".into())
             }
             _ if rule.scale == CalendarScale::Gregorian && rule.months.iter().any(|month| month.is_leap) => {
@@ -84,23 +84,35 @@ impl Rrule {
     /// Parses one part of the rule. The error states what was expected.
     fn parse_part(&mut self, name: &str, value: &str) -> Result<(), &'static str> {
         match name {
-            "FREQ" => self.frequency = frequency(value).ok_or("FREQ to be DAILY, WEEKLY, MONTHLY or YEARLY")?,
-            "INTERVAL" => self.interval = number(value, 1..=1_000).ok_or("INTERVAL from 1 to 1000")?,
-            "COUNT" => self.end = RuleEnd::Count(number(value, 1..=1_000).ok_or("COUNT from 1 to 1000")? as usize),
-            "UNTIL" => self.end = until(value).ok_or("UNTIL such as 20270103, 20270103T090000 or 20270103T000000Z")?,
-            "WKST" => self.week_start = weekday(value).ok_or("WKST such as MO")?,
-            "BYMONTH" => self.months = list(value, month).ok_or("BYMONTH from 1 to 12, or a leap month such as 5L")?,
+            "FREQ" => self.frequency = parse_frequency(value).ok_or("FREQ to be DAILY, WEEKLY, MONTHLY or YEARLY")?,
+            "INTERVAL" => self.interval = parse_nonzero_number(value, 1..=1_000).ok_or("INTERVAL from 1 to 1000")?,
+            "COUNT" => {
+                self.end =
+                    RuleEnd::Count(parse_nonzero_number(value, 1..=1_000).ok_or("COUNT from 1 to 1000")? as usize)
+            }
+            "UNTIL" => {
+                self.end = parse_until(value).ok_or("UNTIL such as 20270103, 20270103T090000 or 20270103T000000Z")?
+            }
+            "WKST" => self.week_start = parse_weekday(value).ok_or("WKST such as MO")?,
+            "BYMONTH" => {
+                self.months =
+                    parse_list(value, parse_month_code).ok_or("BYMONTH from 1 to 12, or a leap month such as 5L")?
+            }
             "BYMONTHDAY" => {
-                let days = list(value, |item| number(item, -31..=31));
+                let days = parse_list(value, |item| parse_nonzero_number(item, -31..=31));
                 self.month_days = days.ok_or("BYMONTHDAY from 1 to 31, or from -31 to -1")?;
             }
-            "BYDAY" => self.weekdays = list(value, numbered_weekday).ok_or("BYDAY such as MO,FR or 2TU or -1SU")?,
-            "BYSETPOS" => {
-                let positions = list(value, |item| number(item, -366..=366));
-                self.positions = positions.ok_or("BYSETPOS from 1 to 366, or from -366 to -1")?;
+            "BYDAY" => {
+                self.weekdays = parse_list(value, parse_numbered_weekday).ok_or("BYDAY such as MO,FR or 2TU or -1SU")?
             }
-            "RSCALE" => self.scale = scale(value).ok_or("RSCALE to be GREGORIAN, or DANGI for Korean lunar dates")?,
-            "SKIP" => self.skip = skip(value).ok_or("SKIP to be OMIT, BACKWARD or FORWARD")?,
+            "BYSETPOS" => {
+                let positions = parse_list(value, |item| parse_nonzero_number(item, -366..=366));
+                self.set_positions = positions.ok_or("BYSETPOS from 1 to 366, or from -366 to -1")?;
+            }
+            "RSCALE" => {
+                self.scale = parse_scale(value).ok_or("RSCALE to be GREGORIAN, or DANGI for Korean lunar dates")?
+            }
+            "SKIP" => self.skip_policy = parse_skip_policy(value).ok_or("SKIP to be OMIT, BACKWARD or FORWARD")?,
             _ => {
                 return Err(
                     "only FREQ, INTERVAL, BYDAY, BYMONTHDAY, BYMONTH, BYSETPOS, WKST, RSCALE, SKIP, COUNT and UNTIL",
@@ -113,7 +125,7 @@ impl Rrule {
     /// Derives the parts that the text omits from the start.
     fn with_defaults_from_start(mut self) -> Result<Rrule, String> {
         let Some(month) = self.scale.month_of(self.start.date()) else {
-            let (first, last) = lunar::YEARS.into_inner();
+            let (first, last) = lunar::SUPPORTED_YEARS.into_inner();
             return Err(format!("expected a start in the lunar years {first} to {last} with RSCALE=DANGI"));
         };
         if self.weekdays.is_empty() && self.month_days.is_empty() {
@@ -131,7 +143,7 @@ impl Rrule {
     }
 }
 
-fn frequency(text: &str) -> Option<Frequency> {
+fn parse_frequency(text: &str) -> Option<Frequency> {
     match text {
         "DAILY" => Some(Frequency::Daily),
         "WEEKLY" => Some(Frequency::Weekly),
@@ -141,7 +153,7 @@ fn frequency(text: &str) -> Option<Frequency> {
     }
 }
 
-fn scale(text: &str) -> Option<CalendarScale> {
+fn parse_scale(text: &str) -> Option<CalendarScale> {
     match text {
         "GREGORIAN" => Some(CalendarScale::Gregorian),
         "DANGI" => Some(CalendarScale::Dangi),
@@ -149,7 +161,7 @@ fn scale(text: &str) -> Option<CalendarScale> {
     }
 }
 
-fn skip(text: &str) -> Option<SkipPolicy> {
+fn parse_skip_policy(text: &str) -> Option<SkipPolicy> {
     match text {
         "OMIT" => Some(SkipPolicy::Omit),
         "BACKWARD" => Some(SkipPolicy::Backward),
@@ -158,38 +170,38 @@ fn skip(text: &str) -> Option<SkipPolicy> {
     }
 }
 
-fn month(text: &str) -> Option<MonthCode> {
+fn parse_month_code(text: &str) -> Option<MonthCode> {
     let digits = text.strip_suffix('L');
-    Some(MonthCode { number: number(digits.unwrap_or(text), 1..=12)? as i8, is_leap: digits.is_some() })
+    Some(MonthCode { number: parse_nonzero_number(digits.unwrap_or(text), 1..=12)? as i8, is_leap: digits.is_some() })
 }
 
 /// Parses a non-zero number in this range.
-fn number(text: &str, range: RangeInclusive<i32>) -> Option<i32> {
+fn parse_nonzero_number(text: &str, range: RangeInclusive<i32>) -> Option<i32> {
     text.parse().ok().filter(|number| *number != 0 && range.contains(number))
 }
 
-fn list<T>(text: &str, item: impl Fn(&str) -> Option<T>) -> Option<Vec<T>> {
-    text.split(',').map(item).collect()
+fn parse_list<T>(text: &str, parse_item: impl Fn(&str) -> Option<T>) -> Option<Vec<T>> {
+    text.split(',').map(parse_item).collect()
 }
 
-fn weekday(text: &str) -> Option<Weekday> {
+fn parse_weekday(text: &str) -> Option<Weekday> {
     WEEKDAYS.iter().find(|(name, _)| *name == text).map(|(_, weekday)| *weekday)
 }
 
 /// Parses an item of BYDAY, such as `2TU`. An item without a number gets the ordinal 0, which means every such weekday.
-fn numbered_weekday(text: &str) -> Option<(i32, Weekday)> {
+fn parse_numbered_weekday(text: &str) -> Option<(i32, Weekday)> {
     let (digits, name) = text.split_at_checked(text.len().checked_sub(2)?)?;
-    Some((if digits.is_empty() { 0 } else { number(digits, -53..=53)? }, weekday(name)?))
+    Some((if digits.is_empty() { 0 } else { parse_nonzero_number(digits, -53..=53)? }, parse_weekday(name)?))
 }
 
 /// Parses UNTIL. A date without a time includes the whole day.
-fn until(text: &str) -> Option<RuleEnd> {
+fn parse_until(text: &str) -> Option<RuleEnd> {
     let local = |text: &str| DateTime::strptime("%Y%m%dT%H%M%S", text).ok().filter(|_| text.len() == 15);
     match text.strip_suffix('Z') {
-        Some(text) => local(text).map(RuleEnd::Utc),
-        None if text.contains('T') => local(text).map(RuleEnd::Local),
-        None => {
-            Some(RuleEnd::Local(local(&format!("{text}T000000"))?.date().to_datetime(Time::constant(23, 59, 59, 0))))
-        }
+        Some(text) => local(text).map(RuleEnd::UntilUtc),
+        None if text.contains('T') => local(text).map(RuleEnd::UntilLocal),
+        None => Some(RuleEnd::UntilLocal(
+            local(&format!("{text}T000000"))?.date().to_datetime(Time::constant(23, 59, 59, 0)),
+        )),
     }
 }

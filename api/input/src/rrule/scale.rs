@@ -45,7 +45,7 @@ impl CalendarScale {
                 index: i32::from(day.year()) * 12 + i32::from(day.month()),
                 days: DayRange { first: day.first_of_month(), length: day.days_in_month().into() },
             }),
-            CalendarScale::Dangi => lunar::month_of(day).as_ref().map(Month::lunar),
+            CalendarScale::Dangi => lunar::month_of(day).as_ref().map(Month::from_lunar),
         }
     }
 
@@ -55,7 +55,7 @@ impl CalendarScale {
             CalendarScale::Gregorian => {
                 (1..=12).filter_map(|month| self.month_of(Date::new(year, month, 1).ok()?)).collect()
             }
-            CalendarScale::Dangi => lunar::months_of_year(year).iter().map(Month::lunar).collect(),
+            CalendarScale::Dangi => lunar::months_of_year(year).iter().map(Month::from_lunar).collect(),
         }
     }
 
@@ -67,20 +67,20 @@ impl CalendarScale {
             }
             CalendarScale::Dangi => {
                 let months = lunar::months_of_year(lunar::month_of(day)?.year);
-                let length = months.iter().map(|month| i32::from(month.days)).sum();
-                Some(DayRange { first: months.first()?.first, length })
+                let length = months.iter().map(|month| i32::from(month.day_count)).sum();
+                Some(DayRange { first: months.first()?.first_day, length })
             }
         }
     }
 }
 
 impl Month {
-    fn lunar(month: &lunar::Month) -> Month {
+    fn from_lunar(month: &lunar::Month) -> Month {
         Month {
             year: month.year,
             code: MonthCode { number: month.number, is_leap: month.is_leap },
             index: month.index as i32,
-            days: DayRange { first: month.first, length: month.days.into() },
+            days: DayRange { first: month.first_day, length: month.day_count.into() },
         }
     }
 }

@@ -63,7 +63,7 @@ fn skip_replaces_dates_that_do_not_exist() {
 #[test]
 fn count_counts_a_date_once_when_skip_merges_two() {
     let rule = parse("RSCALE=GREGORIAN;FREQ=MONTHLY;BYMONTHDAY=30,31;SKIP=BACKWARD;COUNT=4", "2027-01-01").unwrap();
-    assert_eq!(rule.last(DateTime::MAX).to_string(), "2027-03-30T09:00:00");
+    assert_eq!(rule.last_allowed_time(DateTime::MAX).to_string(), "2027-03-30T09:00:00");
 }
 
 #[test]

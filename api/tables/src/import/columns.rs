@@ -30,10 +30,10 @@ pub enum Field {
     Amount,
     /// A column that marks the due dates as lunar. Only the user's mapping (`--column lunar=HEADER`) has this value: it
     /// is never assigned to a [`Column`].
-    Lunar,
+    LunarMarker,
     /// A column that the user declared as ordinary data (`--column other=HEADER`), even if it looks like a part of the
     /// due date.
-    Other,
+    PlainData,
 }
 
 /// The accepted headers of each field, starting with the field's name. They are compared by [`normalize_header`].
@@ -61,11 +61,11 @@ const HEADERS: &[(Field, &[&str])] = &[
 
 /// The fields that no header selects by itself, with their names in the CLI's `--column FIELD=HEADER`. The user may map
 /// several columns to each of them.
-pub(super) const DECLARABLE_FIELDS: [(Field, &str); 2] = [(Field::Lunar, "lunar"), (Field::Other, "other")];
+pub(super) const MAPPING_ONLY_FIELDS: [(Field, &str); 2] = [(Field::LunarMarker, "lunar"), (Field::PlainData, "other")];
 
 impl spreadsheet::Field for Field {
     const HEADERS: &'static [(Field, &'static [&'static str])] = HEADERS;
-    const DATES: &'static [Field] = &[Field::Due];
+    const DATE_FIELDS: &'static [Field] = &[Field::Due];
 }
 
 /// Returns the columns that have no field.
@@ -78,7 +78,7 @@ pub fn parse_mapping(text: &str) -> Result<(Field, String), Message> {
     let malformed =
         message!("expected FIELD=HEADER, such as due=행사일", "due=행사일처럼 ‘항목=머리글’ 형식으로 입력하세요.");
     let (name, header) = text.split_once('=').ok_or(malformed)?;
-    let fields = || HEADERS.iter().map(|(field, headers)| (*field, headers[0])).chain(DECLARABLE_FIELDS);
+    let fields = || HEADERS.iter().map(|(field, headers)| (*field, headers[0])).chain(MAPPING_ONLY_FIELDS);
     let named_field = fields().find(|(_, field_name)| normalize_header(field_name) == normalize_header(name));
     let names = fields().map(|(_, name)| name).collect::<Vec<_>>().join(", ");
     let unknown_field = message!("expected one of the fields {names}", "등호 앞에 쓸 수 있는 항목은 {names}입니다.");
@@ -86,7 +86,7 @@ pub fn parse_mapping(text: &str) -> Result<(Field, String), Message> {
 }
 
 /// Returns the advice for a column that only seems to change the due date. It continues a sentence after "or".
-pub(super) fn advice_to_declare_other(header: &str) -> Message {
+pub(super) fn advice_to_map_as_plain_data(header: &str) -> Message {
     message!(
         cli: "pass --column \"other={header}\" if it does not concern the due date",
         "enter other={header} in ‘Map columns’ if it does not concern the due date",

@@ -6,12 +6,12 @@
 use input::text::normalize_ascii;
 use input::time::DEFAULT_ZONE;
 
-use super::columns::{Column, Field, Table, advice_to_declare_other, unmapped_columns};
+use super::columns::{Column, Field, Table, advice_to_map_as_plain_data, unmapped_columns};
 use super::due;
 use super::settings::Settings;
 use crate::message::Message;
 use crate::spreadsheet::{Row, normalize_header};
-use crate::text::truncate;
+use crate::text::truncate_to_width;
 
 const ZONE_HEADERS: [&str; 9] =
     ["tz", "tzid", "utcoffset", "gmtoffset", "표준시", "표준시간대", "기준시간대", "현지시간대", "시차"];
@@ -30,13 +30,13 @@ pub fn check_zones(table: &Table, rows: &[&Row], date_field: Field, settings: &S
     if table.columns.for_field(Field::Zone).is_some() {
         return Ok(());
     }
-    let iana_name = |text: &str| Some(due::zone(text)?.iana_name()?.to_owned());
+    let iana_name = |text: &str| Some(due::parse_zone(text)?.iana_name()?.to_owned());
     let used_zone = settings.defaults.get(&Field::Zone).and_then(|zone| iana_name(zone)).unwrap_or_default();
     let has_own_zone = |row: &Row| {
         let date_cell =
             table.columns.for_field(date_field).map(|column| row.cell(column.index)).filter(|text| !text.is_empty());
         let text = normalize_ascii(date_cell.or(settings.default_due()).unwrap_or_default());
-        input::time::typed_timestamp(&text).is_some() || due::split_zone(&text).is_some()
+        input::time::parse_human_timestamp(&text).is_some() || due::split_zone(&text).is_some()
     };
     for column in unmapped_columns(table) {
         let header_key = normalize_header(&column.header);
@@ -57,15 +57,16 @@ pub fn check_zones(table: &Table, rows: &[&Row], date_field: Field, settings: &S
             iana_name(text).map_or_else(|| has_zone_header && !means_default(), |zone| zone != used_zone)
         };
         let is_misread = |row: &&Row| names_other_zone(row.cell(column.index)) && !has_own_zone(row);
-        if let Some(row) = rows.iter().copied().filter(is_misread).find(|row| table.defect(row).is_none()) {
+        if let Some(row) = rows.iter().copied().filter(is_misread).find(|row| table.row_structure_error(row).is_none())
+        {
             let number = row.number;
             let header = &column.header;
-            let text = truncate(row.cell(column.index), 40);
+            let text = truncate_to_width(row.cell(column.index), 40);
             let fix = match iana_name(&text) {
                 None => message!("write names such as America/New_York and ", "America/New_York 같은 이름으로 고치고 "),
                 Some(_) => Message::verbatim(""),
             };
-            let alternative = advice_to_declare_other(header);
+            let alternative = advice_to_map_as_plain_data(header);
             return Err(message!(
                 [fix, alternative]
                 cli: "the time in row {number} would be read in {used_zone}, but {header:?} holds {text:?}: {fix}use \

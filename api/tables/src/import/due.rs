@@ -1,14 +1,14 @@
 //! Computes the due time of a row from its date, time and zone.
 
-use input::date_formats::{Error, Order};
+use input::date_formats::{DateOrder, Error};
 use input::text::normalize_ascii;
 use jiff::civil::{Date, DateTime};
 use jiff::tz::{AmbiguousOffset, TimeZone};
 use jiff::{SignedDuration, Timestamp, Zoned};
 use proto::v1::LocalTime;
 
-use super::cells::Cells;
 use super::columns::Field;
+use super::row_cells::RowCells;
 use super::settings::Settings;
 use crate::message::{Message, warning_with_list};
 use crate::spreadsheet::{LunarColumns, cell};
@@ -17,7 +17,7 @@ use crate::spreadsheet::{LunarColumns, cell};
 #[derive(Clone, Debug)]
 pub struct DueTime {
     /// Resolved with this program's time zone data. The server resolves a local time again.
-    pub moment: Zoned,
+    pub zoned_time: Zoned,
     /// `None` if the row has a timestamp with an offset.
     pub local: Option<LocalTime>,
     ambiguity: Option<Ambiguity>,
@@ -27,44 +27,45 @@ pub struct DueTime {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Ambiguity {
     /// The date has no time of day.
-    Midnight,
+    NoTimeOfDay,
     /// A clock change skips the local time.
-    Skipped,
+    SkippedByClockChange,
     /// A clock change repeats the local time.
-    Repeated,
+    RepeatedByClockChange,
     /// The time was read with an offset from UTC, but may be a range over midnight, as in `22:00-06:00`.
-    Offset,
+    OffsetOrRange,
 }
 
 impl DueTime {
     /// Reads the due time of a row. Errors are recorded in `cells`.
-    pub(super) fn read(cells: &mut Cells<'_>, markers: &LunarColumns, settings: &Settings) -> Option<DueTime> {
-        let zone = zone(cells.text(Field::Zone));
+    pub(super) fn read(cells: &mut RowCells<'_>, lunar_columns: &LunarColumns, settings: &Settings) -> Option<DueTime> {
+        let zone = parse_zone(cells.read_field(Field::Zone));
         let expected = message!("a time zone such as Asia/Seoul", "Asia/Seoul 같은 시간대 이름을 입력하세요.");
         cells.require(zone.is_some(), Field::Zone, expected);
         // A "time" column may hold the date as well.
-        let field = if cells.text(Field::Due).is_empty() && cells.columns.for_field(Field::Due).is_none() {
+        let field = if cells.read_field(Field::Due).is_empty() && cells.columns.for_field(Field::Due).is_none() {
             Field::Time
         } else {
             Field::Due
         };
-        let text = super::lunar::to_solar(cells, markers, field)?;
-        if let Some(moment) = input::time::typed_timestamp(&text) {
-            let has_single_time = field == Field::Time || cells.text(Field::Time).is_empty();
+        let text = super::lunar::to_solar(cells, lunar_columns, field)?;
+        if let Some(moment) = input::time::parse_human_timestamp(&text) {
+            let has_single_time = field == Field::Time || cells.read_field(Field::Time).is_empty();
             cells.require(has_single_time, Field::Time, expected_single_time());
             let range_ends = text.split_once(' ').and_then(|(_, time)| time.split_once('-'));
-            let ambiguity = range_ends.filter(|(start, end)| start.len() == end.len()).map(|_| Ambiguity::Offset);
-            return Some(DueTime { moment: moment.to_zoned(zone?), local: None, ambiguity });
+            let ambiguity =
+                range_ends.filter(|(start, end)| start.len() == end.len()).map(|_| Ambiguity::OffsetOrRange);
+            return Some(DueTime { zoned_time: moment.to_zoned(zone?), local: None, ambiguity });
         }
         let (text, zone) = split_zone(&text).map_or((text.as_str(), zone), |(rest, zone)| (rest, Some(zone)));
-        let (day, time) = read_day_and_time(cells, field, text, settings.date_order, settings.time)?;
+        let (day, time) = read_date_and_time(cells, field, text, settings.date_order, settings.default_time_of_day)?;
         let zone = zone?;
         let local = DateTime::from(day).saturating_add(time.unwrap_or_default());
         let candidates = zone.to_ambiguous_zoned(local);
         let ambiguity = match candidates.offset() {
-            _ if time.is_none() => Some(Ambiguity::Midnight),
-            AmbiguousOffset::Gap { .. } => Some(Ambiguity::Skipped),
-            AmbiguousOffset::Fold { .. } => Some(Ambiguity::Repeated),
+            _ if time.is_none() => Some(Ambiguity::NoTimeOfDay),
+            AmbiguousOffset::Gap { .. } => Some(Ambiguity::SkippedByClockChange),
+            AmbiguousOffset::Fold { .. } => Some(Ambiguity::RepeatedByClockChange),
             AmbiguousOffset::Unambiguous { .. } => None,
         };
         let moment = candidates.compatible().ok();
@@ -75,7 +76,7 @@ impl DueTime {
         );
         let time_zone = zone.iana_name().unwrap_or_default().to_owned();
         Some(DueTime {
-            moment: moment?,
+            zoned_time: moment?,
             local: Some(LocalTime { date_time: local.to_string(), time_zone, ..LocalTime::default() }),
             ambiguity,
         })
@@ -84,7 +85,7 @@ impl DueTime {
     /// Returns the due time for a request, rounded up to a millisecond.
     pub fn to_proto(&self) -> prost_types::Timestamp {
         let round_up = jiff::TimestampRound::new().smallest(jiff::Unit::Millisecond).mode(jiff::RoundMode::Ceil);
-        let moment = self.moment.timestamp();
+        let moment = self.zoned_time.timestamp();
         std::time::SystemTime::from(moment.round(round_up).unwrap_or(moment)).into()
     }
 
@@ -99,67 +100,72 @@ impl DueTime {
     }
 
     pub fn timestamp(&self) -> Timestamp {
-        self.moment.timestamp()
+        self.zoned_time.timestamp()
     }
 }
 
 impl std::fmt::Display for DueTime {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let format = if self.moment.second() == 0 { "%Y-%m-%d %H:%M %Q" } else { "%Y-%m-%d %H:%M:%S %Q" };
-        write!(f, "{}", self.moment.strftime(format))
+        let format = if self.zoned_time.second() == 0 { "%Y-%m-%d %H:%M %Q" } else { "%Y-%m-%d %H:%M:%S %Q" };
+        write!(f, "{}", self.zoned_time.strftime(format))
     }
 }
 
 /// Returns the warnings about due times that the file does not determine. Each due time comes with its row number.
-pub fn warnings<'a>(rows: impl Iterator<Item = (u32, &'a DueTime)> + Clone) -> Vec<Message> {
+pub fn ambiguity_warnings<'a>(rows: impl Iterator<Item = (u32, &'a DueTime)> + Clone) -> Vec<Message> {
     let warning = |ambiguity| {
         let text = match ambiguity {
-            Ambiguity::Midnight => message!(
+            Ambiguity::NoTimeOfDay => message!(
                 cli: "rows that have no time of day, and are due at the start of the day (--time sets another)",
                 "rows that have no time of day, and are due at midnight unless you enter a ‘Default time of day’",
                 "날짜에 시각이 없으면 자정(00:00)에 발동합니다. 바꾸려면 ‘기본 발송 시각’을 입력하세요. 해당하는 행",
             ),
-            Ambiguity::Skipped => message!(
+            Ambiguity::SkippedByClockChange => message!(
                 "rows whose time does not exist because the clocks go forward, and which are due that much later",
                 "서머타임 등으로 시계가 건너뛰어 없는 시각은 그만큼 늦춰서 발동합니다. 해당하는 행",
             ),
-            Ambiguity::Repeated => message!(
+            Ambiguity::RepeatedByClockChange => message!(
                 "rows whose time occurs twice because the clocks go back, and which are due the first time",
                 "서머타임 종료 등으로 두 번 있는 시각은 첫 번째에 발동합니다. 해당하는 행",
             ),
-            Ambiguity::Offset => message!(
+            Ambiguity::OffsetOrRange => message!(
                 "rows whose time looks like a range, but is read as a time with an offset from UTC",
                 "시간 범위처럼 보이는 값은 UTC 오프셋이 붙은 시각으로 읽습니다. 해당하는 행",
             ),
         };
         let describe_row = |(row, due): (u32, &DueTime)| match ambiguity {
-            Ambiguity::Midnight => row.to_string(),
-            _ => format!("{row} ({})", due.moment.strftime("%F %R %Z")),
+            Ambiguity::NoTimeOfDay => row.to_string(),
+            _ => format!("{row} ({})", due.zoned_time.strftime("%F %R %Z")),
         };
         warning_with_list(text, rows.clone().filter(|(_, due)| due.ambiguity == Some(ambiguity)).map(describe_row))
     };
-    [Ambiguity::Midnight, Ambiguity::Skipped, Ambiguity::Repeated, Ambiguity::Offset]
-        .into_iter()
-        .filter_map(warning)
-        .collect()
+    [
+        Ambiguity::NoTimeOfDay,
+        Ambiguity::SkippedByClockChange,
+        Ambiguity::RepeatedByClockChange,
+        Ambiguity::OffsetOrRange,
+    ]
+    .into_iter()
+    .filter_map(warning)
+    .collect()
 }
 
 /// Parses the name of a time zone. Common names for Korean time, such as KST, are accepted too.
-pub fn zone(text: &str) -> Option<TimeZone> {
+pub fn parse_zone(text: &str) -> Option<TimeZone> {
     let name = normalize_ascii(text);
     let is_korean = ["kst", "seoul", "서울", "한국"].contains(&name.to_lowercase().as_str());
     // Most words are not zone names. This check avoids a file lookup for them.
     let may_be_name = name.starts_with(|c: char| c.is_ascii_alphabetic()) && name.len() > 2;
     if is_korean {
-        input::time::zone(input::time::DEFAULT_ZONE)
+        input::time::find_zone(input::time::DEFAULT_ZONE)
     } else {
-        may_be_name.then(|| input::time::zone(&name))?
+        may_be_name.then(|| input::time::find_zone(&name))?
     }
 }
 
 /// Splits off the zone at the end of a date, as in "2027-02-14 09:00 Asia/Seoul".
 pub(super) fn split_zone(text: &str) -> Option<(&str, TimeZone)> {
-    text.rsplit_once([' ', '[']).and_then(|(rest, name)| Some((rest, zone(name.trim_end_matches(']'))?)))
+    text.rsplit_once([' ', '[']).and_then(|(rest, name)| Some((rest, parse_zone(name.trim_end_matches(']'))?)))
 }
 
 fn expected_single_time() -> Message {
@@ -167,11 +173,11 @@ fn expected_single_time() -> Message {
 }
 
 /// Returns the day, and the time of day if there is one. `default_time` is the time of day for a row that has none.
-fn read_day_and_time(
-    cells: &mut Cells<'_>,
+fn read_date_and_time(
+    cells: &mut RowCells<'_>,
     field: Field,
     text: &str,
-    order: Option<Order>,
+    order: Option<DateOrder>,
     default_time: Option<SignedDuration>,
 ) -> Option<(Date, Option<SignedDuration>)> {
     let expected = |error| match error {
@@ -184,14 +190,15 @@ fn read_day_and_time(
             "a day that has one meaning (or choose the ‘Order of dates’)",
             "연, 월, 일의 순서가 분명하지 않습니다. ‘날짜 순서’를 선택하세요.",
         ),
-        Error::Weekday => message!("the weekday that this day is", "날짜와 요일이 맞지 않습니다."),
+        Error::WeekdayMismatch => message!("the weekday that this day is", "날짜와 요일이 맞지 않습니다."),
     };
-    let (day, mut time) = cell::day_and_time(text, order).map_err(|error| cells.reject(field, expected(error))).ok()?;
+    let (day, mut time) =
+        cell::parse_date_and_time(text, order).map_err(|error| cells.reject(field, expected(error))).ok()?;
     if field != Field::Time && cells.columns.for_field(Field::Time).is_some() {
-        let text = cells.text(Field::Time);
+        let text = cells.read_field(Field::Time);
         // A missing time must not become midnight.
         if !text.is_empty() || time.or(default_time).is_none() {
-            let time_from_column = cell::time_of_day(text);
+            let time_from_column = cell::parse_time_of_day(text);
             cells.require(
                 time_from_column.is_some(),
                 Field::Time,

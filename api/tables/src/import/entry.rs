@@ -1,7 +1,7 @@
 //! The report of an import, which has an entry for each row of the file.
 
 use super::due::{self, DueTime};
-use crate::csv_file::{self, text};
+use crate::csv_file::{self, escape_for_excel};
 use crate::message::Message;
 
 /// The result of a row.
@@ -10,42 +10,42 @@ pub enum Outcome {
     /// The row is valid, and has not been sent yet.
     Ready,
     Scheduled,
-    Reserved,
+    GiftReserved,
     /// The cluster already has this item.
-    Exists,
-    Cancelled,
-    Aborted,
-    Pending,
-    Failed,
+    AlreadyExists,
+    CancelledEarlier,
+    AbortedEarlier,
+    PaymentPending,
+    GiftFailed,
     /// The row failed a check before it was sent.
-    Wrong,
+    Invalid,
     /// The cluster rejected the request.
-    Refused,
+    Rejected,
     /// The request may or may not have taken effect.
     Unknown,
     NotSent,
 }
 
 impl Outcome {
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Outcome::Ready => "ready",
             Outcome::Scheduled => "scheduled",
-            Outcome::Reserved => "reserved",
-            Outcome::Exists => "existing",
-            Outcome::Cancelled => "cancelled",
-            Outcome::Aborted => "aborted",
-            Outcome::Pending => "pending",
-            Outcome::Failed => "failed",
-            Outcome::Wrong => "wrong",
-            Outcome::Refused => "refused",
+            Outcome::GiftReserved => "reserved",
+            Outcome::AlreadyExists => "existing",
+            Outcome::CancelledEarlier => "cancelled",
+            Outcome::AbortedEarlier => "aborted",
+            Outcome::PaymentPending => "pending",
+            Outcome::GiftFailed => "failed",
+            Outcome::Invalid => "wrong",
+            Outcome::Rejected => "refused",
             Outcome::Unknown => "unknown",
             Outcome::NotSent => "not sent",
         }
     }
 
-    pub fn is_good(self) -> bool {
-        matches!(self, Outcome::Ready | Outcome::Scheduled | Outcome::Reserved | Outcome::Exists)
+    pub fn is_ready_or_imported(self) -> bool {
+        matches!(self, Outcome::Ready | Outcome::Scheduled | Outcome::GiftReserved | Outcome::AlreadyExists)
     }
 }
 
@@ -55,7 +55,7 @@ pub type RowResult = (Outcome, String);
 /// A row of the file, with its outcome so far.
 #[derive(Clone)]
 pub struct ReportEntry {
-    pub row: u32,
+    pub row_number: u32,
     pub id: String,
     pub due: Option<DueTime>,
     pub outcome: Outcome,
@@ -64,7 +64,7 @@ pub struct ReportEntry {
 }
 
 impl ReportEntry {
-    pub fn set(&mut self, (outcome, detail): RowResult) {
+    pub fn set_result(&mut self, (outcome, detail): RowResult) {
         self.outcome = outcome;
         self.detail = detail;
     }
@@ -76,23 +76,23 @@ pub fn ready_indexes(entries: &[ReportEntry]) -> Vec<usize> {
 }
 
 /// Gives the rows at these indexes the same result.
-pub fn set_all(entries: &mut [ReportEntry], indexes: &[usize], outcome: Outcome, detail: &str) {
-    indexes.iter().for_each(|index| entries[*index].set((outcome, detail.to_owned())));
+pub fn set_results(entries: &mut [ReportEntry], indexes: &[usize], outcome: Outcome, detail: &str) {
+    indexes.iter().for_each(|index| entries[*index].set_result((outcome, detail.to_owned())));
 }
 
 /// Returns the warnings about the due times of the rows that are ready.
 pub fn time_warnings(entries: &[ReportEntry]) -> Vec<Message> {
     let ready = entries.iter().filter(|entry| entry.outcome == Outcome::Ready);
-    due::warnings(ready.filter_map(|entry| Some((entry.row, entry.due.as_ref()?))))
+    due::ambiguity_warnings(ready.filter_map(|entry| Some((entry.row_number, entry.due.as_ref()?))))
 }
 
 /// Returns the result of each row as a CSV file.
-pub fn result_file(entries: &[ReportEntry]) -> std::io::Result<Vec<u8>> {
-    translated_result_file(entries, ["row", "id", "result", "due", "detail"], Outcome::word)
+pub fn to_csv(entries: &[ReportEntry]) -> std::io::Result<Vec<u8>> {
+    to_translated_csv(entries, ["row", "id", "result", "due", "detail"], Outcome::as_str)
 }
 
 /// Works like [`to_csv`], with other names for the columns and the outcomes.
-pub fn translated_result_file(
+pub fn to_translated_csv(
     entries: &[ReportEntry],
     header: [&str; 5],
     outcome_name: impl Fn(Outcome) -> &'static str,
@@ -100,7 +100,14 @@ pub fn translated_result_file(
     let header = header.map(str::to_owned);
     let cells = |entry: &ReportEntry| {
         let due = entry.due.as_ref().map(ToString::to_string).unwrap_or_default();
-        [entry.row.to_string(), text(&entry.id), outcome_name(entry.outcome).to_owned(), due, text(&entry.detail)]
+        [
+            entry.row_number.to_string(),
+            escape_for_excel(&entry.id),
+            outcome_name(entry.outcome).to_owned(),
+            due,
+            escape_for_excel(&entry.detail),
+        ]
     };
-    Ok([csv_file::START, &csv_file::lines([header].into_iter().chain(entries.iter().map(cells)))?].concat())
+    Ok([csv_file::BYTE_ORDER_MARK, &csv_file::encode_rows([header].into_iter().chain(entries.iter().map(cells)))?]
+        .concat())
 }

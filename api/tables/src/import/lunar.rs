@@ -3,19 +3,23 @@
 use input::lunar_formats::{self, Error};
 use input::text::normalize_ascii;
 
-use super::cells::Cells;
-use super::columns::{Field, Table, advice_to_declare_other};
+use super::columns::{Field, Table, advice_to_map_as_plain_data};
+use super::row_cells::RowCells;
 use crate::message::Message;
 use crate::spreadsheet::LunarColumns;
 
 /// Finds the columns that mark the dates in `field` as lunar. `user_mapped_indexes` has the columns that the user named
 /// with `--column lunar=HEADER`.
-pub fn find(table: &Table, field: Field, chosen: &[usize]) -> Result<LunarColumns, Message> {
-    LunarColumns::find(table, field, chosen).map_err(|error| {
+pub fn find_marker_columns(
+    table: &Table,
+    field: Field,
+    user_mapped_indexes: &[usize],
+) -> Result<LunarColumns, Message> {
+    LunarColumns::find(table, field, user_mapped_indexes).map_err(|error| {
         let header = &error.header;
-let advice = advice_to_declare_other(&error.header);
+let advice = advice_to_map_as_plain_data(&error.header);
 let cause = error.message();
-        if error.is_unclear {
+        if error.needs_confirmation {
             message!(
                 cli: "the column {header:?} marks lunar dates: pass --column \"lunar={header}\" to apply it, or \
                       --column \"other={header}\" if it does not concern the due date",
@@ -33,19 +37,22 @@ let cause = error.message();
 /// Returns the text of a date cell, with a lunar date replaced by its solar date. A date can be marked as lunar in its
 /// own cell, in the header of its column, or in a separate marker column. Records an error and returns `None` if the
 /// lunar date is invalid.
-pub fn to_solar(cells: &mut Cells<'_>, markers: &LunarColumns, field: Field) -> Option<String> {
-    let date_text = cells.text(field);
-    let (prefix, text) =
-        match cells.columns.for_field(field).map(|column| (column, markers.read_cell(cells.row, column))) {
-            Some((_, Err(error))) => {
-                cells.record_error(&error.header, &error.text);
-                return None;
-            }
-            Some((_, Ok((prefix, text)))) if !text.is_empty() => (prefix, text),
-            // An empty cell gets the import's default due date (`--at`), and a lunar header applies to that too.
-            Some((column, _)) if lunar_formats::is_lunar_header(&column.header) => ("lunar ", date_text),
-            _ => ("", date_text),
-        };
+pub fn to_solar(cells: &mut RowCells<'_>, lunar_columns: &LunarColumns, field: Field) -> Option<String> {
+    let date_text = cells.read_field(field);
+    let (prefix, text) = match cells
+        .columns
+        .for_field(field)
+        .map(|column| (column, lunar_columns.prefix_and_date_in_cell(cells.row, column)))
+    {
+        Some((_, Err(error))) => {
+            cells.record_error(&error.header, &error.text);
+            return None;
+        }
+        Some((_, Ok((prefix, text)))) if !text.is_empty() => (prefix, text),
+        // An empty cell gets the import's default due date (`--at`), and a lunar header applies to that too.
+        Some((column, _)) if lunar_formats::is_lunar_header(&column.header) => ("lunar ", date_text),
+        _ => ("", date_text),
+    };
     let text = format!("{prefix}{}", normalize_ascii(text));
     let expected = match lunar_formats::to_solar(&text) {
         Ok(solar) => return Some(solar.unwrap_or(text)),
@@ -53,7 +60,7 @@ pub fn to_solar(cells: &mut Cells<'_>, markers: &LunarColumns, field: Field) -> 
             "a lunar date with its year, such as 음력 2027-08-15",
             "음력 2027-08-15처럼 연도를 포함한 음력 날짜를 입력하세요.",
         ),
-        Err(Error::Missing(reason)) => message!(
+        Err(Error::NoSuchDate(reason)) => message!(
             "a valid lunar date ({reason})",
             "달력에 없는 음력 날짜입니다. 그해에 그 윤달이 있는지, 그달이 29일로 끝나지는 않는지 확인하세요.",
         ),

@@ -6,17 +6,17 @@
 //!    console restarts cancelled triggers, and only the CLI imports gifts.
 //! 3. [`sending`] sends the rows that are still ready.
 
-pub mod cells;
 pub mod columns;
 mod date_parts;
 pub mod due;
 pub mod entry;
 mod lunar;
+pub mod row_cells;
 pub mod sending;
 mod settings;
 mod table;
 mod time_column;
 pub mod triggers;
 
-pub use settings::{Settings, date_order};
+pub use settings::{Settings, parse_date_order};
 pub use table::{ImportTable, RowKind};

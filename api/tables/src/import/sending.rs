@@ -30,7 +30,7 @@ pub async fn send_rows<S: BatchSender>(
     for batch in indexes.chunks(S::BATCH_ROWS) {
         let results = sender.send(entries, batch).await?;
         for (index, result) in batch.iter().zip(&results) {
-            entries[*index].set(result.as_ref().map_or_else(|error| sender.handle_error(error), Clone::clone));
+            entries[*index].set_result(result.as_ref().map_or_else(|error| sender.handle_error(error), Clone::clone));
         }
         if let Some(error) = results.into_iter().filter_map(Result::err).find(S::is_fatal) {
             return Err(error);
@@ -45,7 +45,7 @@ mod tests {
     use std::task::{Context, Poll, Waker};
 
     use super::*;
-    use crate::import::entry::Outcome::{self, NotSent, Refused, Scheduled, Unknown};
+    use crate::import::entry::Outcome::{self, NotSent, Rejected, Scheduled, Unknown};
 
     /// Has the outcome of each row. All but `Scheduled` are errors, and `Unknown` is fatal.
     struct ScriptedSender([Outcome; 5]);
@@ -70,12 +70,18 @@ mod tests {
 
     #[test]
     fn only_a_fatal_error_stops_the_import_and_its_batch_is_recorded() {
-        let mut sender = ScriptedSender([Refused, Scheduled, Unknown, Scheduled, Scheduled]);
-        let entry = |row| ReportEntry { row, id: String::new(), due: None, outcome: NotSent, detail: String::new() };
+        let mut sender = ScriptedSender([Rejected, Scheduled, Unknown, Scheduled, Scheduled]);
+        let entry = |row| ReportEntry {
+            row_number: row,
+            id: String::new(),
+            due: None,
+            outcome: NotSent,
+            detail: String::new(),
+        };
         let mut entries = [2, 3, 4, 5, 6].map(entry);
         let mut context = Context::from_waker(Waker::noop());
         let result = pin!(send_rows(&mut sender, &mut entries, &[0, 1, 2, 3, 4])).poll(&mut context);
         assert_eq!(result, Poll::Ready(Err(Unknown)));
-        assert_eq!(entries.map(|entry| entry.outcome), [Refused, Scheduled, Unknown, Scheduled, NotSent]);
+        assert_eq!(entries.map(|entry| entry.outcome), [Rejected, Scheduled, Unknown, Scheduled, NotSent]);
     }
 }

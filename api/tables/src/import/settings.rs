@@ -2,21 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use input::date_formats::Order;
+use input::date_formats::DateOrder;
 use jiff::SignedDuration;
 
 use super::columns::Field;
 use crate::message::Audience;
-use crate::spreadsheet::Choices;
+use crate::spreadsheet::ReadOptions;
 
 pub struct Settings {
-    pub choices: Choices<Field>,
+    pub read_options: ReadOptions<Field>,
     /// The values of fields that a row leaves empty. It must have a value for [`Field::Zone`].
     pub defaults: BTreeMap<Field, String>,
     pub id_prefix: String,
-    pub date_order: Option<Order>,
+    pub date_order: Option<DateOrder>,
     /// The time of day for dates that have none.
-    pub time: Option<SignedDuration>,
+    pub default_time_of_day: Option<SignedDuration>,
     /// The audience for which the errors of rows are worded.
     pub audience: Audience,
 }
@@ -29,11 +29,11 @@ impl Settings {
 }
 
 /// Parses the order of the parts of a date.
-pub fn date_order(text: &str) -> Result<Order, &'static str> {
+pub fn parse_date_order(text: &str) -> Result<DateOrder, &'static str> {
     match text.to_lowercase().as_str() {
-        "ymd" => Ok(Order::YearMonthDay),
-        "dmy" => Ok(Order::DayMonthYear),
-        "mdy" => Ok(Order::MonthDayYear),
+        "ymd" => Ok(DateOrder::YearMonthDay),
+        "dmy" => Ok(DateOrder::DayMonthYear),
+        "mdy" => Ok(DateOrder::MonthDayYear),
         _ => Err("expected ymd, dmy or mdy"),
     }
 }

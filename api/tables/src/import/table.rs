@@ -2,23 +2,23 @@
 
 use std::collections::BTreeMap;
 
-use super::cells::Cells;
-use super::columns::{Column, Columns, DECLARABLE_FIELDS, Field, Table, unmapped_columns};
+use super::columns::{Column, Columns, Field, MAPPING_ONLY_FIELDS, Table, unmapped_columns};
 use super::due::DueTime;
 use super::entry::{Outcome, ReportEntry};
+use super::row_cells::RowCells;
 use super::settings::Settings;
 use super::{date_parts, lunar, time_column};
 use crate::message::{Message, warning_with_list};
-use crate::spreadsheet::{Choices, Field as _, LunarColumns, Row, normalize_header};
+use crate::spreadsheet::{Field as _, LunarColumns, ReadOptions, Row, normalize_header};
 
 /// The kind of item that the rows describe: triggers or gifts.
 pub trait RowKind {
     type Request: Clone;
     /// The fields that need a column or a default, besides the id and the time.
-    const REQUIRED: &'static [Field];
+    const REQUIRED_FIELDS: &'static [Field];
 
     /// Returns whether the column is a field of the request.
-    fn reads(column: &Column) -> bool;
+    fn is_request_column(column: &Column) -> bool;
 
     /// Returns whether the remaining columns form the payload.
     fn builds_payload_from_columns(_: &Columns) -> bool {
@@ -31,7 +31,7 @@ pub trait RowKind {
     }
 
     /// Builds the request of a row. Errors are recorded in `cells`.
-    fn request(&mut self, cells: &mut Cells<'_>, id: &str, due: Option<&DueTime>) -> Self::Request;
+    fn build_request(&mut self, cells: &mut RowCells<'_>, id: &str, due: Option<&DueTime>) -> Self::Request;
 }
 
 /// The table of a file to import, after its columns have been mapped and checked.
@@ -39,7 +39,7 @@ pub struct ImportTable {
     pub table: Table,
     /// The header of a column that was recognized as the time of day by its values.
     pub detected_time_header: Option<String>,
-    lunar: LunarColumns,
+    lunar_columns: LunarColumns,
     /// The warnings about columns that contradict a due time.
     conflict_warnings: Vec<Message>,
 }
@@ -47,41 +47,42 @@ pub struct ImportTable {
 impl ImportTable {
     /// Reads a file, and finds the columns that make up the due time. The rows are checked later.
     pub fn read(bytes: &[u8], settings: &Settings) -> Result<ImportTable, Message> {
-        let Choices { sheet, columns, ignored } = &settings.choices;
-        let is_declared = |(field, _): &(Field, String)| DECLARABLE_FIELDS.iter().any(|(other, _)| other == field);
+        let ReadOptions { sheet, column_mappings: columns, ignored_headers: ignored } = &settings.read_options;
+        let is_declared = |(field, _): &(Field, String)| MAPPING_ONLY_FIELDS.iter().any(|(other, _)| other == field);
         let (declared, columns): (Vec<_>, Vec<_>) = columns.iter().cloned().partition(is_declared);
-        let choices = Choices { sheet: sheet.clone(), columns, ignored: ignored.clone() };
-        let table = Table::from_bytes(bytes, &choices)?;
-        let mut list = ImportTable {
+        let read_options =
+            ReadOptions { sheet: sheet.clone(), column_mappings: columns, ignored_headers: ignored.clone() };
+        let table = Table::from_bytes(bytes, &read_options)?;
+        let mut import = ImportTable {
             table,
             detected_time_header: None,
-            lunar: LunarColumns::default(),
+            lunar_columns: LunarColumns::default(),
             conflict_warnings: Vec::new(),
         };
-        let lunar_indexes = list.apply_declarations(&declared)?;
-        list.check_layout(&choices)?;
-        list.detected_time_header = time_column::find(&mut list.table, settings)?;
+        let lunar_indexes = import.apply_declarations(&declared)?;
+        import.check_layout(&read_options)?;
+        import.detected_time_header = time_column::detect_and_assign(&mut import.table, settings)?;
         // A lone "time" column holds the date as well.
-        let has_due = list.table.columns.for_field(Field::Due).is_some() || settings.default_due().is_some();
+        let has_due = import.table.columns.for_field(Field::Due).is_some() || settings.default_due().is_some();
         let date_field = if has_due { Field::Due } else { Field::Time };
-        if !lunar_indexes.is_empty() && list.table.columns.for_field(date_field).is_none() {
-            return Err(list.missing(message!(
+        if !lunar_indexes.is_empty() && import.table.columns.for_field(date_field).is_none() {
+            return Err(import.missing_column_error(message!(
                 cli: "a column due, whose dates --column lunar= marks",
                 "a column due, to which the lunar column applies",
                 "음력 표시를 적용할 due(발송일시) 열이 필요합니다.",
             )));
         }
-        list.lunar = lunar::find(&list.table, date_field, &lunar_indexes)?;
-        list.conflict_warnings = time_column::check_conflicts(&list.table, date_field, settings)?;
-        Ok(list)
+        import.lunar_columns = lunar::find_marker_columns(&import.table, date_field, &lunar_indexes)?;
+        import.conflict_warnings = time_column::check_conflicts(&import.table, date_field, settings)?;
+        Ok(import)
     }
 
     /// Fails if a header is ambiguous, a chosen column or the id is missing, or there are no rows.
-    fn check_layout(&self, choices: &Choices<Field>) -> Result<(), Message> {
+    fn check_layout(&self, read_options: &ReadOptions<Field>) -> Result<(), Message> {
         let columns = &self.table.columns;
         // A note in a header may name a time zone, as in "due (UTC)", so it must not be ignored silently.
         for field in [Field::Due, Field::Time] {
-            if let Some(Column { header, has_note: true, .. }) = columns.for_field(field) {
+            if let Some(Column { header, has_bracketed_note: true, .. }) = columns.for_field(field) {
                 let name = field.name();
                 return Err(message!(
                     cli: "the remark in the header {header:?} is not read: confirm it with --column \
@@ -93,17 +94,19 @@ impl ImportTable {
                 ));
             }
         }
-        if let Some((_, chosen)) = choices.columns.iter().find(|(field, _)| columns.for_field(*field).is_none()) {
-            return Err(self.missing(message!("a column {chosen:?}", "{chosen:?} 열이 없습니다.")));
+        if let Some((_, chosen)) =
+            read_options.column_mappings.iter().find(|(field, _)| columns.for_field(*field).is_none())
+        {
+            return Err(self.missing_column_error(message!("a column {chosen:?}", "{chosen:?} 열이 없습니다.")));
         }
         if columns.for_field(Field::Id).is_none() {
-            return Err(self.missing(message!(
+            return Err(self.missing_column_error(message!(
                 "a column id, which makes it safe to import again",
                 "중복 발송을 막으려면 id(주문번호) 열이 필요합니다.",
             )));
         }
         if self.table.rows.is_empty() {
-            let row = self.table.header_row();
+            let row = self.table.header_row_number();
             return Err(message!(
                 "expected rows below the header in row {row}, got none",
                 "머리글({row}행) 아래에 가져올 행이 없습니다.",
@@ -124,12 +127,12 @@ impl ImportTable {
             let indexes = indexes_by_header.remove(&normalize_header(header)).unwrap_or_default();
             let is_unmapped = || unmapped_columns(&self.table).any(|column| indexes.first() == Some(&column.index));
             match field {
-                Field::Other if !indexes.is_empty() => {
-                    indexes.into_iter().for_each(|index| self.table.columns.assign(index, Field::Other));
+                Field::PlainData if !indexes.is_empty() => {
+                    indexes.into_iter().for_each(|index| self.table.columns.assign(index, Field::PlainData));
                 }
-                Field::Lunar if is_unmapped() => lunar_indexes.extend(indexes),
+                Field::LunarMarker if is_unmapped() => lunar_indexes.extend(indexes),
                 _ => {
-                    return Err(self.missing(message!(
+                    return Err(self.missing_column_error(message!(
                         "a column {header:?} that has no other field",
                         "{header:?} 열이 없거나 이미 다른 항목에 쓰이고 있습니다.",
                     )));
@@ -140,13 +143,13 @@ impl ImportTable {
     }
 
     /// Returns the headers of the columns that mark the due dates as lunar or solar.
-    pub fn lunar_columns(&self) -> Vec<&str> {
-        self.lunar.headers()
+    pub fn lunar_marker_headers(&self) -> Vec<&str> {
+        self.lunar_columns.headers()
     }
 
     /// Returns an error message that names the missing column and lists the existing ones.
-    pub fn missing(&self, expected: Message) -> Message {
-        let missing = self.table.missing(expected);
+    pub fn missing_column_error(&self, expected: Message) -> Message {
+        let missing = self.table.missing_column_error(expected);
         message!(
             [missing] cli: "{missing}. --column FIELD=HEADER names a column",
             "{missing}. If a column has another header, enter a line such as id=HEADER or due=HEADER in ‘Map columns’",
@@ -157,9 +160,10 @@ impl ImportTable {
     /// Returns the warnings about rows and columns that may not be read as intended.
     pub fn warnings<K: RowKind>(&self) -> Vec<Message> {
         let has_payload = K::builds_payload_from_columns(&self.table.columns);
-        let mut warnings =
-            self.table.warning_messages(|column| has_payload || K::reads(column) || self.lunar.uses(column));
-        warnings.extend(self.lunar.warning());
+        let mut warnings = self.table.warning_messages(|column| {
+            has_payload || K::is_request_column(column) || self.lunar_columns.applies_or_warns_about(column)
+        });
+        warnings.extend(self.lunar_columns.warning());
         warnings.extend_from_slice(&self.conflict_warnings);
         warnings.extend(K::check_table(self).ok().flatten());
         // If these columns do not go into the payload, the warning about unused columns already lists them.
@@ -185,14 +189,15 @@ impl ImportTable {
     }
 
     /// Returns the headers of the columns that make up the payload.
-    pub fn payload_columns<K: RowKind>(&self) -> Vec<&str> {
+    pub fn payload_headers<K: RowKind>(&self) -> Vec<&str> {
         let has_payload = K::builds_payload_from_columns(&self.table.columns);
-        let others = self.table.columns.all().iter().filter(|column| column.has_header && !K::reads(column));
+        let others =
+            self.table.columns.all().iter().filter(|column| column.has_header && !K::is_request_column(column));
         others.filter(|_| has_payload).map(|column| column.header.as_str()).collect()
     }
 
     /// Returns an entry and a request for each row. The request of an invalid row must not be used.
-    pub fn entries<K: RowKind>(
+    pub fn entries_and_requests<K: RowKind>(
         &self,
         kind: &mut K,
         settings: &Settings,
@@ -201,20 +206,20 @@ impl ImportTable {
     }
 
     /// Returns only the entries, for a caller that cannot keep all requests in memory.
-    pub fn check<K: RowKind>(&self, kind: &mut K, settings: &Settings) -> Result<Vec<ReportEntry>, Message> {
+    pub fn check_rows<K: RowKind>(&self, kind: &mut K, settings: &Settings) -> Result<Vec<ReportEntry>, Message> {
         Ok(self.read_rows(kind, settings)?.map(|(entry, _)| entry).collect())
     }
 
     /// Builds the request for the entry at this index in the result of [`check_rows`](Self::check_rows).
-    pub fn request<K: RowKind>(
+    pub fn build_request<K: RowKind>(
         &self,
         kind: &mut K,
         settings: &Settings,
         index: usize,
         entry: &ReportEntry,
     ) -> K::Request {
-        let mut cells = Cells::new(&self.table.columns, &self.table.rows[index], settings);
-        kind.request(&mut cells, &entry.id, entry.due.as_ref())
+        let mut cells = RowCells::new(&self.table.columns, &self.table.rows[index], settings);
+        kind.build_request(&mut cells, &entry.id, entry.due.as_ref())
     }
 
     /// Fails unless the due time and each required field have a column or a default.
@@ -228,16 +233,16 @@ impl ImportTable {
                      2027-02-14",
                     "날짜가 {month:?}, {day:?} 등 여러 열에 나뉘어 있습니다. 2027-02-14 형식으로 due(발송일시) 열 하나에 합치세요.",
                 ),
-                None => self.missing(message!(
+                None => self.missing_column_error(message!(
                     cli: "a column due, or --at",
                     "a column due, or a ‘Default due time’",
                     "due(발송일시) 열이 없으면 ‘기본 발송일시’를 입력해야 합니다.",
                 )),
             });
         }
-        if let Some(field) = K::REQUIRED.iter().find(|field| !is_given(**field)) {
+        if let Some(field) = K::REQUIRED_FIELDS.iter().find(|field| !is_given(**field)) {
             let name = field.name();
-            return Err(self.missing(match field {
+            return Err(self.missing_column_error(match field {
                 Field::Topic => message!(
                     cli: "a column topic, or --topic",
                     "a column topic, or a value in the field ‘Topic’",
@@ -259,20 +264,20 @@ impl ImportTable {
         K::check_table(self)?;
         let mut rows_by_id = BTreeMap::new();
         let read_row = move |row: &Row| {
-            let mut cells = Cells::new(&self.table.columns, row, settings);
-            let id = format!("{}{}", settings.id_prefix, cells.identifier(Field::Id, 128));
+            let mut cells = RowCells::new(&self.table.columns, row, settings);
+            let id = format!("{}{}", settings.id_prefix, cells.read_identifier(Field::Id, 128));
             let first_row = *rows_by_id.entry(id.clone()).or_insert(row.number);
             if first_row != row.number {
                 let expected =
                     message!("another id than that of row {first_row}", "{first_row}행과 겹치지 않는 ID를 입력하세요.");
                 cells.reject(Field::Id, expected);
             }
-            let due = DueTime::read(&mut cells, &self.lunar, settings);
-            let request = kind.request(&mut cells, &id, due.as_ref());
-            let defect = self.table.defect(row).map(|defect| defect.text(settings.audience).to_owned());
+            let due = DueTime::read(&mut cells, &self.lunar_columns, settings);
+            let request = kind.build_request(&mut cells, &id, due.as_ref());
+            let defect = self.table.row_structure_error(row).map(|defect| defect.text(settings.audience).to_owned());
             let errors = defect.or(cells.into_error_text());
-            let outcome = if errors.is_some() { Outcome::Wrong } else { Outcome::Ready };
-            (ReportEntry { row: row.number, id, due, outcome, detail: errors.unwrap_or_default() }, request)
+            let outcome = if errors.is_some() { Outcome::Invalid } else { Outcome::Ready };
+            (ReportEntry { row_number: row.number, id, due, outcome, detail: errors.unwrap_or_default() }, request)
         };
         Ok(self.table.rows.iter().map(read_row))
     }

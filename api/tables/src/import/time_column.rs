@@ -5,7 +5,7 @@
 
 use jiff::SignedDuration;
 
-use super::columns::{Column, Field, Table, advice_to_declare_other, unmapped_columns};
+use super::columns::{Column, Field, Table, advice_to_map_as_plain_data, unmapped_columns};
 use super::date_parts::check_zones;
 use super::settings::Settings;
 use crate::message::Message;
@@ -20,7 +20,7 @@ const AM_PM_HEADERS: [&str; 3] = ["오전", "오후", "ampm"];
 const NOON: SignedDuration = SignedDuration::from_hours(12);
 
 /// Gives the field `time` to a column that clearly holds it, and returns its header. Fails if that is unclear.
-pub fn find(table: &mut Table, settings: &Settings) -> Result<Option<String>, Message> {
+pub fn detect_and_assign(table: &mut Table, settings: &Settings) -> Result<Option<String>, Message> {
     let index = |field| table.columns.for_field(field).map(|column| column.index);
     let (date_index, time_index) = match (index(Field::Due), index(Field::Time)) {
         // A lone "time" column holds the date as well.
@@ -29,7 +29,7 @@ pub fn find(table: &mut Table, settings: &Settings) -> Result<Option<String>, Me
     };
     let dates = DateSource { column: date_index, settings };
     let mut detected = None;
-    if time_index.is_none() && settings.time.is_none() {
+    if time_index.is_none() && settings.default_time_of_day.is_none() {
         detected = find_time_column(table, &dates)?.map(|column| (column.index, column.header.clone()));
     }
     if let Some((index, _)) = &detected {
@@ -56,7 +56,7 @@ pub fn check_conflicts(table: &Table, date_field: Field, settings: &Settings) ->
     };
     match conflicts(&other_rows).next() {
         Some(error) => Err(error),
-        None => Ok(conflicts(&rows_with_time).map(Message::sanitize).collect()),
+        None => Ok(conflicts(&rows_with_time).map(Message::escape_controls).collect()),
     }
 }
 
@@ -73,12 +73,12 @@ impl DateSource<'_> {
     }
 
     fn time(&self, row: &Row) -> Option<SignedDuration> {
-        cell::day_and_time(self.text(row), self.settings.date_order).ok()?.1
+        cell::parse_date_and_time(self.text(row), self.settings.date_order).ok()?.1
     }
 
     fn lacks_time(&self, row: &Row) -> bool {
         let text = self.text(row);
-        match cell::day_and_time(text, self.settings.date_order) {
+        match cell::parse_date_and_time(text, self.settings.date_order) {
             Ok((_, time)) => time.is_none(),
             // Another form, such as a date with a zone.
             Err(_) => !text.is_empty() && !text.contains([':', '시']),
@@ -88,13 +88,13 @@ impl DateSource<'_> {
 
 /// Returns the column that holds the time of day.
 fn find_time_column<'a>(table: &'a Table, dates: &DateSource<'_>) -> Result<Option<&'a Column>, Message> {
-    let rows: Vec<&Row> = table.rows.iter().filter(|row| table.defect(row).is_none()).collect();
+    let rows: Vec<&Row> = table.rows.iter().filter(|row| table.row_structure_error(row).is_none()).collect();
     let rows_without_time: Vec<&Row> = rows.iter().copied().filter(|row| dates.lacks_time(row)).collect();
     // A header that is merged over the date and the time leaves the second column without one.
     let follows_date =
         |column: &Column| !column.has_header && dates.column.is_some_and(|date| date + 1 == column.index);
     let has_time_header = |column: &Column| TIME_HEADERS.contains(&normalize_header(&column.header).as_str());
-    let has_times = |column: &Column| rows.iter().any(|row| cell::time_of_day(row.cell(column.index)).is_some());
+    let has_times = |column: &Column| rows.iter().any(|row| cell::parse_time_of_day(row.cell(column.index)).is_some());
     let candidates: Vec<&Column> = unmapped_columns(table)
         .filter(|column| (follows_date(column) || has_time_header(column)) && has_times(column))
         .collect();
@@ -116,7 +116,7 @@ fn find_time_column<'a>(table: &'a Table, dates: &DateSource<'_>) -> Result<Opti
             let number = row.number;
             let header = &column.header;
             let text = row.cell(column.index);
-            let fix = match cell::time_of_day(text) {
+            let fix = match cell::parse_time_of_day(text) {
                 None => message!("write times such as 18:30 and ", "값을 18:30 형식으로 고치고 "),
                 Some(_) => Message::verbatim(""),
             };
@@ -139,19 +139,19 @@ fn may_be_time(row: &Row, column: &Column, dates: &DateSource<'_>, header_sugges
     let text = row.cell(column.index);
     let is_number = text.parse::<f64>().is_ok();
     let is_same_day = |(day, time): (_, Option<SignedDuration>)| {
-        time.is_some() && cell::day_and_time(dates.text(row), dates.settings.date_order) == Ok((day, None))
+        time.is_some() && cell::parse_date_and_time(dates.text(row), dates.settings.date_order) == Ok((day, None))
     };
     if text.len() > 40 || !text.contains(|c: char| c.is_ascii_digit()) {
         return false;
     }
-    let as_date = cell::day_and_time(text, dates.settings.date_order);
+    let as_date = cell::parse_date_and_time(text, dates.settings.date_order);
     // A long number may be a date, such as 20240101100000.
     if is_number && (text.len() < 8 || as_date.is_err()) {
         return header_suggests_time;
     }
     // A time that cannot be parsed, such as "14:00~16:00" or "6시쯤", must not become midnight either.
     let is_vague_time = header_suggests_time && text.contains([':', '시']);
-    !text.contains(',') && cell::time_of_day(text).is_some() || as_date.map_or(is_vague_time, is_same_day)
+    !text.contains(',') && cell::parse_time_of_day(text).is_some() || as_date.map_or(is_vague_time, is_same_day)
 }
 
 /// Fails if a part of the time is in a separate column and would be lost: AM or PM, or the minutes.
@@ -159,13 +159,14 @@ fn check_am_pm_and_minutes(
     table: &Table,
     rows: &[&Row],
     dates: &DateSource<'_>,
-    time: Option<usize>,
+    time_index: Option<usize>,
 ) -> Result<(), Message> {
-    let time_of = |row: &Row| time.and_then(|index| cell::time_of_day(row.cell(index))).or_else(|| dates.time(row));
+    let time_of =
+        |row: &Row| time_index.and_then(|index| cell::parse_time_of_day(row.cell(index))).or_else(|| dates.time(row));
     for column in unmapped_columns(table) {
         let header_key = normalize_header(&column.header);
         let has_minutes = ["분", "minute", "min", "mm"].contains(&header_key.as_str())
-            && time.or(dates.column).is_some_and(|index| index + 1 == column.index);
+            && time_index.or(dates.column).is_some_and(|index| index + 1 == column.index);
         // PM may also be a job title.
         let has_am_pm_header = AM_PM_HEADERS.iter().any(|word| header_key.contains(word));
         let has_am_pm = has_am_pm_header
@@ -176,7 +177,7 @@ fn check_am_pm_and_minutes(
                 let has_nonzero_minutes =
                     text.trim_end_matches('분').parse::<u8>().is_ok_and(|minutes| (1..60).contains(&minutes));
                 // Unlike 18시, a time such as 18:00 is complete.
-                let is_bare_hour = !time.map_or(dates.text(row), |index| row.cell(index)).contains(':');
+                let is_bare_hour = !time_index.map_or(dates.text(row), |index| row.cell(index)).contains(':');
                 let problem = message!("has no minutes", "분 없이 정각으로");
                 return (has_nonzero_minutes && is_bare_hour && time_of(row)?.as_mins() % 60 == 0).then_some(problem);
             }
@@ -184,7 +185,7 @@ fn check_am_pm_and_minutes(
                 (true, Some(time)) if time < NOON => Some(message!("is in the morning", "오전으로")),
                 (false, Some(time)) if time.as_hours() == 12 => Some(message!("is at noon", "낮 12시로")),
                 (true, None) if text.is_ascii() && !has_am_pm_header => None,
-                (true, None) if dates.settings.time.is_none() && dates.lacks_time(row) => {
+                (true, None) if dates.settings.default_time_of_day.is_none() && dates.lacks_time(row) => {
                     Some(message!("would be 00:00", "00:00으로"))
                 }
                 _ => None,
@@ -197,7 +198,7 @@ fn check_am_pm_and_minutes(
             let number = row.number;
             let header = &column.header;
             let text = row.cell(column.index);
-            let alternative = advice_to_declare_other(header);
+            let alternative = advice_to_map_as_plain_data(header);
             return Err(message!(
                 [problem, alternative]
                 "the time in row {number} {problem}, but {header:?} holds {text:?}: write times such as 18:30, \

@@ -6,9 +6,9 @@ use input::text::{normalize_ascii, normalize_line, normalize_lines};
 use jiff::SignedDuration;
 use proto::v1::{ScheduleRequest, Trigger, TriggerState, When, when};
 
-use super::cells::Cells;
 use super::columns::{Column, Columns, Field};
 use super::due::DueTime;
+use super::row_cells::RowCells;
 use super::table::{ImportTable, RowKind};
 use crate::message::Message;
 use crate::spreadsheet::{Field as _, normalize_header};
@@ -22,16 +22,16 @@ const TOPICS_MAX: usize = 1_024;
 const TRIGGER_FIELDS: [Field; 6] = [Field::Id, Field::Due, Field::Time, Field::Zone, Field::Topic, Field::Payload];
 
 /// The options of an import of triggers.
-pub struct Triggers {
+pub struct TriggerImport {
     pub labels: BTreeMap<String, String>,
     pub allow_past: bool,
 }
 
-impl RowKind for Triggers {
+impl RowKind for TriggerImport {
     type Request = ScheduleRequest;
-    const REQUIRED: &'static [Field] = &[Field::Topic];
+    const REQUIRED_FIELDS: &'static [Field] = &[Field::Topic];
 
-    fn reads(column: &Column) -> bool {
+    fn is_request_column(column: &Column) -> bool {
         column.field.is_some_and(|field| TRIGGER_FIELDS.contains(&field))
     }
 
@@ -84,7 +84,7 @@ impl RowKind for Triggers {
         }
     }
 
-    fn request(&mut self, cells: &mut Cells<'_>, id: &str, due: Option<&DueTime>) -> ScheduleRequest {
+    fn build_request(&mut self, cells: &mut RowCells<'_>, id: &str, due: Option<&DueTime>) -> ScheduleRequest {
         cells.require(
             id.len() <= 128 && !id.starts_with("bosingak."),
             Field::Id,
@@ -93,7 +93,7 @@ impl RowKind for Triggers {
                 "ID는 접두사를 포함해 128자 이내여야 하고 bosingak.으로 시작할 수 없습니다.",
             ),
         );
-        let topic = normalize_ascii(cells.text(Field::Topic));
+        let topic = normalize_ascii(cells.read_field(Field::Topic));
         let has_valid_characters = topic.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
         let expected = message!(
             cli: "1 to 64 characters of [A-Za-z0-9._-]",
@@ -102,7 +102,7 @@ impl RowKind for Triggers {
         );
         cells.require(has_valid_characters && (1..=64).contains(&topic.len()), Field::Topic, expected);
         let payload = match cells.columns.for_field(Field::Payload) {
-            Some(_) => normalize_lines(cells.text(Field::Payload)),
+            Some(_) => normalize_lines(cells.read_field(Field::Payload)),
             None => json_payload(cells),
         };
         let expected = message!("at most 64 KiB", "페이로드는 64 KiB 이내여야 합니다.");
@@ -115,9 +115,9 @@ impl RowKind for Triggers {
     }
 }
 
-impl Triggers {
+impl TriggerImport {
     /// Names the first difference between a request and the trigger that has its id.
-    pub fn difference(stored: &Trigger, request: &ScheduleRequest, due: &DueTime) -> Option<Message> {
+    pub fn first_differing_field(stored: &Trigger, request: &ScheduleRequest, due: &DueTime) -> Option<Message> {
         // A trigger that has ended keeps neither its payload nor its requested due time.
         let has_ended =
             matches!(stored.state(), TriggerState::Completed | TriggerState::Cancelled | TriggerState::Aborted);
@@ -138,7 +138,7 @@ impl Triggers {
     }
 
     /// Returns an error if a new trigger cannot be due at this distance from now. It is negative for the past.
-    pub fn check_due(&self, until_due: SignedDuration) -> Option<Message> {
+    pub fn due_range_error(&self, until_due: SignedDuration) -> Option<Message> {
         if until_due.is_negative() && !self.allow_past {
             Some(message!(
                 cli: "the time has passed; with --allow-past it fires at once",
@@ -154,17 +154,19 @@ impl Triggers {
 
 /// Builds a JSON object from the remaining non-empty cells. Known fields get their English name, whatever the header
 /// is.
-fn json_payload(cells: &mut Cells<'_>) -> String {
+fn json_payload(cells: &mut RowCells<'_>) -> String {
     let mut object = BTreeMap::new();
-    for column in cells.columns.all().iter().filter(|column| !Triggers::reads(column)) {
+    for column in cells.columns.all().iter().filter(|column| !TriggerImport::is_request_column(column)) {
         let value = match column.field {
-            Some(field @ (Field::Phone | Field::SenderPhone)) => cells.phone(field),
-            Some(field @ (Field::Email | Field::SenderEmail)) => cells.email(field),
-            Some(field @ (Field::Name | Field::SenderName)) => normalize_line(cells.text(field)),
-            _ => normalize_lines(cells.cell(column)),
+            Some(field @ (Field::Phone | Field::SenderPhone)) => cells.read_phone(field),
+            Some(field @ (Field::Email | Field::SenderEmail)) => cells.read_email(field),
+            Some(field @ (Field::Name | Field::SenderName)) => normalize_line(cells.read_field(field)),
+            _ => normalize_lines(cells.read_column(column)),
         };
-        let name =
-            column.field.filter(|field| *field != Field::Other).map_or(column.header.as_str(), |field| field.name());
+        let name = column
+            .field
+            .filter(|field| *field != Field::PlainData)
+            .map_or(column.header.as_str(), |field| field.name());
         if value.is_empty() {
             continue;
         }

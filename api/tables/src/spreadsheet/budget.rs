@@ -11,15 +11,15 @@ use crate::message::Message;
 /// The size limit that callers apply to a file.
 pub const FILE_MIB_MAX: u64 = 32;
 /// The limit on whatever is read as a whole: a row, a text, an XML tag, a binary record or the directory of an archive.
-pub const PIECE_BYTES_MAX: usize = 8 << 20;
+pub const BUFFERED_ITEM_BYTES_MAX: usize = 8 << 20;
 /// The memory limit for a file of up to `FILE_MIB_MAX`. A larger file gets a multiple of it.
 const MEMORY_MIB: usize = 256;
 
 /// The resources that a file has used so far. Each method fails with a message for the user once its limit is exceeded.
 pub struct Budget {
     /// The limit on memory. The other limits are multiples of it.
-    mib: usize,
-    held_bytes: Cell<usize>,
+    memory_mib_max: usize,
+    memory_bytes: Cell<usize>,
     unpacked_bytes: Cell<usize>,
     work: Cell<usize>,
 }
@@ -30,13 +30,13 @@ impl Budget {
     }
 
     pub fn with_memory_mib(mib: usize) -> Budget {
-        Budget { mib, held_bytes: Cell::new(0), unpacked_bytes: Cell::new(0), work: Cell::new(0) }
+        Budget { memory_mib_max: mib, memory_bytes: Cell::new(0), unpacked_bytes: Cell::new(0), work: Cell::new(0) }
     }
 
     /// Counts memory that stays in use until it is released, or until the file has been read.
     pub fn charge_memory(&self, bytes: usize) -> Result<(), Message> {
-        let mib = self.mib;
-        add_within_limit(&self.held_bytes, bytes, mib).ok_or_else(|| {
+        let mib = self.memory_mib_max;
+        add_within_limit(&self.memory_bytes, bytes, mib).ok_or_else(|| {
             message!(
                 "expected at most {mib} MiB of cells, texts and styles: copy the table to a new file, or split it",
                 "셀과 서식의 크기가 {mib} MiB를 넘습니다. 표만 새 파일에 복사하거나 파일을 나누세요.",
@@ -45,22 +45,22 @@ impl Budget {
     }
 
     pub fn release_memory(&self, bytes: usize) {
-        self.held_bytes.set(self.held_bytes.get() - bytes);
+        self.memory_bytes.set(self.memory_bytes.get() - bytes);
     }
 
     /// Counts the uncompressed bytes that are parsed. Bytes that are read twice count twice.
     pub fn charge_unpacked(&self, bytes: usize) -> Result<(), Message> {
-        add_within_limit(&self.unpacked_bytes, bytes, 2 * self.mib).ok_or_else(|| self.too_large_unpacked())
+        add_within_limit(&self.unpacked_bytes, bytes, 2 * self.memory_mib_max).ok_or_else(|| self.too_large_unpacked())
     }
 
     /// Fails if an archive declares more bytes than may be unpacked.
-    pub fn check_declared(&self, bytes: u128) -> Result<(), Message> {
-        if bytes > (2 * self.mib as u128) << 20 { Err(self.too_large_unpacked()) } else { Ok(()) }
+    pub fn check_declared_unpacked_size(&self, bytes: u128) -> Result<(), Message> {
+        if bytes > (2 * self.memory_mib_max as u128) << 20 { Err(self.too_large_unpacked()) } else { Ok(()) }
     }
 
     /// Counts work that the unpacked size does not limit, such as repeating a cell. The unit is one byte of a cell.
     pub fn charge_work(&self, work: usize) -> Result<(), Message> {
-        let mib = 3 * self.mib;
+        let mib = 3 * self.memory_mib_max;
         add_within_limit(&self.work, work, mib).ok_or_else(|| {
             message!(
                 "expected at most {mib} MiB of work on repeated, merged and labelled cells in all sheets: copy the \
@@ -71,8 +71,8 @@ impl Budget {
     }
 
     /// Fails if the cells of a sheet are too large. A shared text counts once for each cell that uses it.
-    pub fn check_sheet(&self, bytes: usize) -> Result<(), Message> {
-        let mib = self.mib;
+    pub fn check_sheet_size(&self, bytes: usize) -> Result<(), Message> {
+        let mib = self.memory_mib_max;
         if bytes > mib << 20 {
             return Err(message!(
                 "expected at most {mib} MiB of cells: split the file",
@@ -83,8 +83,8 @@ impl Budget {
     }
 
     /// Fails if a workbook has too many styles. Excel allows 65,490.
-    pub fn check_styles(&self, count: usize) -> Result<(), Message> {
-        let count_max = 2_000 * self.mib;
+    pub fn check_style_count(&self, count: usize) -> Result<(), Message> {
+        let count_max = 2_000 * self.memory_mib_max;
         if count > count_max {
             return Err(message!(
                 "expected at most {count_max} styles: copy the values to a new workbook",
@@ -100,7 +100,7 @@ impl Budget {
     }
 
     fn too_large_unpacked(&self) -> Message {
-        let mib = 2 * self.mib;
+        let mib = 2 * self.memory_mib_max;
         message!(
             "expected at most {mib} MiB when unpacked: split the file",
             "압축을 푼 크기가 {mib} MiB를 넘습니다. 파일을 나누세요.",
@@ -115,9 +115,9 @@ fn add_within_limit(counter: &Cell<usize>, amount: usize, mib_max: usize) -> Opt
 }
 
 /// Fails if `what`, such as "a row", is larger than [`BUFFERED_ITEM_BYTES_MAX`].
-pub fn check_piece_size(bytes: usize, what: &str) -> Result<(), Message> {
-    if bytes > PIECE_BYTES_MAX {
-        let mib = PIECE_BYTES_MAX >> 20;
+pub fn check_buffered_item_size(bytes: usize, what: &str) -> Result<(), Message> {
+    if bytes > BUFFERED_ITEM_BYTES_MAX {
+        let mib = BUFFERED_ITEM_BYTES_MAX >> 20;
         return Err(message!(
             "expected at most {mib} MiB in {what}: shorten it, or copy the table to a new file",
             "{mib} MiB를 넘는 행이나 셀이 있습니다. 내용을 줄이거나 표만 새 파일에 복사하세요.",

@@ -3,8 +3,8 @@
 use fuzz::allocations::{self, Counted};
 use workbooks::{Costly, costly, large};
 
-use super::budget::{Budget, PIECE_BYTES_MAX};
-use super::{Choices, Field, Table};
+use super::budget::{BUFFERED_ITEM_BYTES_MAX, Budget};
+use super::{Field, ReadOptions, Table};
 
 #[global_allocator]
 static COUNTED: Counted = Counted;
@@ -23,15 +23,16 @@ fn check(files: &[Costly], formats: &[&str]) {
     let mut chosen = files.iter().filter(|file| formats.contains(&file.name.split(' ').next().expect("a format")));
     let read = |Costly { name, build, error }: &Costly| {
         let (bytes, budget) = (build(MIB), Budget::with_memory_mib(MIB));
-        let (table, peak) =
-            allocations::peak_during(|| Table::<Id>::from_bytes_within(&bytes, &Choices::sheet(None), &budget));
+        let (table, peak) = allocations::peak_during(|| {
+            Table::<Id>::from_bytes_with_budget(&bytes, &ReadOptions::for_sheet(None), &budget)
+        });
         match (table.map_err(String::from), error) {
-            (Ok(table), None) => assert!(table.require(&[Id]).is_ok() && !table.rows.is_empty(), "{name}"),
+            (Ok(table), None) => assert!(table.require_columns(&[Id]).is_ok() && !table.rows.is_empty(), "{name}"),
             (Err(found), Some(expected)) => assert!(found.contains(expected), "{name}: {found}"),
             (table, _) => panic!("{name}: {:?}", table.err()),
         }
         // A text file is decoded first. The buffer of one piece doubles when it grows.
-        let piece = if error.is_some_and(|error| error.contains("8 MiB in")) { 2 * PIECE_BYTES_MAX } else { 0 };
+        let piece = if error.is_some_and(|error| error.contains("8 MiB in")) { 2 * BUFFERED_ITEM_BYTES_MAX } else { 0 };
         let allowed = ((MIB + 2) << 20) + 2 * bytes.len() + piece;
         assert!(peak <= allowed, "{name}: {peak} bytes, and {allowed} are allowed");
     };
@@ -70,9 +71,9 @@ fn a_dropped_sheet_returns_its_memory() {
 
     // The first sheet could be the only one, so it is read until it exceeds the budget.
     let (other, table) = (ods::repeated("x", 100_000, 200), ods::row(&["id"]) + &ods::repeated("a", 300, 200));
-    let table = Table::<Id>::from_bytes_within(
+    let table = Table::<Id>::from_bytes_with_budget(
         &ods::build(&[&other, &table]),
-        &Choices::sheet(None),
+        &ReadOptions::for_sheet(None),
         &Budget::with_memory_mib(1),
     );
     assert_eq!(table.map(|table| table.rows.len()), Ok(300));

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use input::date_formats::{self, Error, Order};
+use input::date_formats::{self, DateOrder, Error};
 use input::text::normalize_ascii;
 use jiff::SignedDuration;
 use jiff::civil::Date;
@@ -32,7 +32,7 @@ pub(super) fn is_digits(text: &str) -> bool {
 }
 
 /// Returns the reason if a cell holds something else than the value that its author meant.
-pub fn defect(text: &str) -> Option<Message> {
+pub fn bad_value_error(text: &str) -> Option<Message> {
     let is_error = ERRORS.contains(&text)
         || text.len() >= 5 && text.bytes().all(|byte| byte == b'#')
         || text.strip_prefix("Err:5").is_some_and(|code| code.len() == 2 && is_digits(code));
@@ -77,7 +77,7 @@ fn parse_scientific(text: &str) -> Option<(String, usize)> {
 }
 
 /// Returns whether a number in scientific notation lacks digits, as `8.80123E+15` does.
-pub fn is_rounded(text: &str) -> bool {
+pub fn has_lost_digits(text: &str) -> bool {
     parse_scientific(text.trim_start_matches('-'))
         .is_some_and(|(digits, integer_digits)| integer_digits > digits.len().min(DIGITS_KEPT))
 }
@@ -85,7 +85,7 @@ pub fn is_rounded(text: &str) -> bool {
 /// Converts a whole number in scientific notation that has all its digits: `4.500E+03` becomes `4500`. Returns any
 /// other text unchanged.
 pub fn expand_scientific(text: &str) -> Cow<'_, str> {
-    match parse_scientific(text).filter(|_| !is_rounded(text)) {
+    match parse_scientific(text).filter(|_| !has_lost_digits(text)) {
         Some((digits, integer_digits)) if digits.bytes().skip(integer_digits).all(|byte| byte == b'0') => {
             digits[..integer_digits].to_owned().into()
         }
@@ -95,21 +95,26 @@ pub fn expand_scientific(text: &str) -> Cow<'_, str> {
 
 /// Parses a date with an optional time of day. Accepts the forms of [`date_formats::parse_date_and_time`], and those
 /// that programs export: `20270301090000`, `20270301 0900` and `20270301T0900`.
-pub fn day_and_time(given: &str, order: Option<Order>) -> Result<(Date, Option<SignedDuration>), Error> {
+pub fn parse_date_and_time(given: &str, order: Option<DateOrder>) -> Result<(Date, Option<SignedDuration>), Error> {
     let text = normalize_ascii(given);
     let text = expand_scientific(&text);
     let split_after_date = || text.split_at_checked(8).filter(|(day, _)| is_digits(day));
     let compact = text.rsplit_once([' ', 'T', '_']).or_else(split_after_date);
-    match (date_formats::day_and_time(&text, order), compact.and_then(|(day, time)| Some((day, with_colons(time)?)))) {
-        (Err(Error::Unreadable), Some((day, time))) => date_formats::day_and_time(&format!("{day} {time}"), order),
+    match (
+        date_formats::parse_date_and_time(&text, order),
+        compact.and_then(|(day, time)| Some((day, with_colons(time)?))),
+    ) {
+        (Err(Error::Unreadable), Some((day, time))) => {
+            date_formats::parse_date_and_time(&format!("{day} {time}"), order)
+        }
         (result, _) => result,
     }
 }
 
 /// Parses a time of day. Accepts the forms of [`date_formats::parse_time_of_day`], and `0930` and `093000`.
-pub fn time_of_day(given: &str) -> Option<SignedDuration> {
+pub fn parse_time_of_day(given: &str) -> Option<SignedDuration> {
     let text = normalize_ascii(given);
-    date_formats::time_of_day(&with_colons(&text).unwrap_or(text))
+    date_formats::parse_time_of_day(&with_colons(&text).unwrap_or(text))
 }
 
 /// Converts `0930` to `09:30`, and `093000` to `09:30:00`.
@@ -140,7 +145,7 @@ mod tests {
             ("-8.80123E15", true, "-8.80123E15"),
             ("8.801234567890123E+15", true, "8.801234567890123E+15"),
         ] {
-            assert_eq!((is_rounded(text), &*expand_scientific(text)), (rounded, digits), "{text}");
+            assert_eq!((has_lost_digits(text), &*expand_scientific(text)), (rounded, digits), "{text}");
         }
     }
 
@@ -148,12 +153,12 @@ mod tests {
     fn compact_dates_and_times_are_read() {
         let expected = Ok((jiff::civil::date(2027, 3, 1), Some(SignedDuration::from_mins(570))));
         for text in ["20270301093000", "202703010930", "20270301 0930", "20270301T093000", "2027-03-01 0930"] {
-            assert_eq!(day_and_time(text, None), expected, "{text}");
+            assert_eq!(parse_date_and_time(text, None), expected, "{text}");
         }
         for text in ["2027030109", "20270301250000", "2.02703E+13", "1803859200000", "1 Mar 0930 0930 0930"] {
-            assert_eq!(day_and_time(text, None), Err(Error::Unreadable), "{text}");
+            assert_eq!(parse_date_and_time(text, None), Err(Error::Unreadable), "{text}");
         }
-        let minutes = ["0930", "093000", "930", "0960"].map(|text| time_of_day(text).map(|time| time.as_mins()));
+        let minutes = ["0930", "093000", "930", "0960"].map(|text| parse_time_of_day(text).map(|time| time.as_mins()));
         assert_eq!(minutes, [Some(570), Some(570), None, None]);
     }
 }

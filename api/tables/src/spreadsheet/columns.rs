@@ -12,7 +12,7 @@ pub trait Field: Copy + Ord + 'static {
     /// The first field is the one that identifies a row.
     const HEADERS: &'static [(Self, &'static [&'static str])];
     /// The fields that hold dates.
-    const DATES: &'static [Self] = &[];
+    const DATE_FIELDS: &'static [Self] = &[];
     /// The maximum number of rows below the header.
     const ROWS_MAX: usize = 100_000;
 
@@ -22,18 +22,18 @@ pub trait Field: Copy + Ord + 'static {
 }
 
 /// The user's choices of what to read.
-pub struct Choices<F> {
+pub struct ReadOptions<F> {
     /// The name of the sheet to read (`--sheet`). With `None`, the sheet is chosen by its headers.
     pub sheet: Option<String>,
     /// Fields with the header of their column.
-    pub columns: Vec<(F, String)>,
+    pub column_mappings: Vec<(F, String)>,
     /// The headers of columns to leave out.
-    pub ignored: Vec<String>,
+    pub ignored_headers: Vec<String>,
 }
 
-impl<F> Choices<F> {
-    pub fn sheet(sheet: Option<&str>) -> Self {
-        Choices { sheet: sheet.map(str::to_owned), columns: Vec::new(), ignored: Vec::new() }
+impl<F> ReadOptions<F> {
+    pub fn for_sheet(sheet: Option<&str>) -> Self {
+        ReadOptions { sheet: sheet.map(str::to_owned), column_mappings: Vec::new(), ignored_headers: Vec::new() }
     }
 }
 
@@ -48,10 +48,12 @@ pub fn normalize_header(header: &str) -> String {
 pub(super) struct FieldsByHeader<F>(BTreeMap<String, F>);
 
 impl<F: Field> FieldsByHeader<F> {
-    pub fn new(chosen: &[(F, String)]) -> Self {
-        let known = F::HEADERS.iter().filter(|(field, _)| !chosen.iter().any(|(other, _)| other == field));
+    pub fn new(user_mappings: &[(F, String)]) -> Self {
+        let known = F::HEADERS.iter().filter(|(field, _)| !user_mappings.iter().any(|(other, _)| other == field));
         let known = known.flat_map(|(field, headers)| headers.iter().map(|header| (normalize_header(header), *field)));
-        FieldsByHeader(known.chain(chosen.iter().map(|(field, header)| (normalize_header(header), *field))).collect())
+        FieldsByHeader(
+            known.chain(user_mappings.iter().map(|(field, header)| (normalize_header(header), *field))).collect(),
+        )
     }
 
     /// Returns the field of a header. A note in brackets is ignored, as in `금액(원)`.
@@ -87,14 +89,19 @@ pub struct Column<F> {
     pub header: String,
     pub has_header: bool,
     /// Whether the field was found only by ignoring a note in brackets.
-    pub has_note: bool,
+    pub has_bracketed_note: bool,
     pub field: Option<F>,
 }
 
 impl<F: Field> Columns<F> {
     /// Reads the first `width` columns.
-    pub(super) fn new(header: &Row, rows: &[Row], width: usize, choices: &Choices<F>) -> Result<Self, Message> {
-        let fields_by_header = FieldsByHeader::new(&choices.columns);
+    pub(super) fn new(
+        header: &Row,
+        rows: &[Row],
+        width: usize,
+        read_options: &ReadOptions<F>,
+    ) -> Result<Self, Message> {
+        let fields_by_header = FieldsByHeader::new(&read_options.column_mappings);
         let headerless_columns: BTreeSet<usize> =
             rows.iter().flat_map(Row::filled_columns).fold(BTreeSet::new(), |mut indexes, index| {
                 indexes.extend(header.cell(index).is_empty().then_some(index));
@@ -112,18 +119,20 @@ impl<F: Field> Columns<F> {
             let has_note = field.is_some() && !fields_by_header.0.contains_key(&normalize_header(&header));
             // Exports often start with a running number that has no header.
             if has_header || field.is_some() || index > 0 || !is_running_number(rows) {
-                columns.push(Column { index, header, has_header, has_note, field });
+                columns.push(Column { index, header, has_header, has_bracketed_note: has_note, field });
             }
         }
         let is_named = |column: &Column<F>, name: &String| normalize_header(name) == normalize_header(&column.header);
-        if let Some(name) = choices.ignored.iter().find(|name| !columns.iter().any(|column| is_named(column, name))) {
+        if let Some(name) =
+            read_options.ignored_headers.iter().find(|name| !columns.iter().any(|column| is_named(column, name)))
+        {
             let row = header.number;
             return Err(message!(
                 "expected a column {name:?} to ignore, but row {row} has none",
                 "‘제외할 열’에 적은 {name:?} 열이 머리글({row}행)에 없습니다.",
             ));
         }
-        columns.retain(|column| !choices.ignored.iter().any(|name| is_named(column, name)));
+        columns.retain(|column| !read_options.ignored_headers.iter().any(|name| is_named(column, name)));
         let mut columns = Columns(columns);
         columns.resolve_duplicates(rows)?;
         Ok(columns)
@@ -132,10 +141,10 @@ impl<F: Field> Columns<F> {
     /// Leaves each field with one column. Fails if two columns are equally good and differ.
     fn resolve_duplicates(&mut self, rows: &[Row]) -> Result<(), Message> {
         let exactly_named: BTreeSet<F> =
-            self.0.iter().filter(|column| !column.has_note).filter_map(|other| other.field).collect();
+            self.0.iter().filter(|column| !column.has_bracketed_note).filter_map(|other| other.field).collect();
         let mut kept: Vec<Column<F>> = Vec::new();
         for mut column in std::mem::take(&mut self.0) {
-            column.field = column.field.filter(|field| !column.has_note || !exactly_named.contains(field));
+            column.field = column.field.filter(|field| !column.has_bracketed_note || !exactly_named.contains(field));
             let first =
                 column.field.and_then(|field| Some((field, kept.iter().find(|other| other.field == Some(field))?)));
             let Some((field, first)) = first else {

@@ -7,7 +7,7 @@ use workbooks::xlsx::Xlsx;
 use workbooks::{ods, xls, xlsb};
 
 use super::budget::Budget;
-use super::{Choices, Field, Table};
+use super::{Field, ReadOptions, Table};
 
 /// The reader's budget is only 1 MiB, so that small inputs reach it. The allocation limit is higher, because a single
 /// binary record may still have 8 MiB.
@@ -23,13 +23,13 @@ enum Column {
 
 impl Field for Column {
     const HEADERS: &'static [(Column, &'static [&'static str])] = &[(Column::Id, &["id"]), (Column::Due, &["due"])];
-    const DATES: &'static [Column] = &[Column::Due];
+    const DATE_FIELDS: &'static [Column] = &[Column::Due];
     const ROWS_MAX: usize = 100;
 }
 
 /// Wraps the input in a valid container of the format that its first byte selects. Mutating a whole file would mostly
 /// just break its checksums.
-fn file(input: &[u8]) -> Vec<u8> {
+fn build_file(input: &[u8]) -> Vec<u8> {
     let Some((kind, content)) = input.split_first() else { return Vec::new() };
     let mut parts = content.splitn(4, |byte| *byte == SEPARATOR);
     let parts: [&[u8]; 4] = std::array::from_fn(|_| parts.next().unwrap_or_default());
@@ -45,14 +45,17 @@ fn file(input: &[u8]) -> Vec<u8> {
 
 /// Reads the input as a table, and checks the reader's invariants. Returns whether the input was accepted.
 fn read(input: &[u8]) -> bool {
-    let table =
-        match Table::<Column>::from_bytes_within(&file(input), &Choices::sheet(None), &Budget::with_memory_mib(1)) {
-            Ok(table) => table,
-            Err(error) => {
-                assert!(!String::from(error).is_empty());
-                return false;
-            }
-        };
+    let table = match Table::<Column>::from_bytes_with_budget(
+        &build_file(input),
+        &ReadOptions::for_sheet(None),
+        &Budget::with_memory_mib(1),
+    ) {
+        Ok(table) => table,
+        Err(error) => {
+            assert!(!String::from(error).is_empty());
+            return false;
+        }
+    };
     assert!(table.rows.len() <= Column::ROWS_MAX);
     for row in &table.rows {
         let cells = (0..row.width()).map(|index| row.cell(index));
@@ -60,7 +63,7 @@ fn read(input: &[u8]) -> bool {
         assert!(row.filled_cells().all(|cell| cell == cell.trim()), "{row:?}");
     }
     assert!(table.warnings(|_| false).iter().all(|warning| !warning.contains(char::is_control)));
-    let _ = table.parse(|row| row.text(Column::Id).and(row.text(Column::Due)).map(drop));
+    let _ = table.parse_rows(|row| row.text(Column::Id).and(row.text(Column::Due)).map(drop));
     true
 }
 
@@ -117,7 +120,7 @@ mod tests {
     #[test]
     fn the_table_reader_accepts_or_rejects_any_file() {
         let mut valid = vec![xlsx_input(), ods_input(), xlsb_input(), xls_input()];
-        valid.extend([file(&ods_input()), file(&xls_input())]);
+        valid.extend([build_file(&ods_input()), build_file(&xls_input())]);
         valid.push("title\n\nid;due\n=\"01\";\"2027-02-14\n09:30\"\n합계;2;\n".into());
         valid.push("<table><tr><th>id<th>due<tr><td rowspan=2 colspan=1>&#44032;<td>1<br>2<tr><td>3</table>".into());
         fuzz::sweep(&TARGETS[0], &valid);

@@ -34,7 +34,7 @@ mod tests;
 mod totals;
 
 pub use budget::FILE_MIB_MAX;
-pub use columns::{Choices, Column, Columns, Field, normalize_header};
+pub use columns::{Column, Columns, Field, ReadOptions, normalize_header};
 pub use lunar::{LunarColumns, MarkerError};
 pub use row::Row;
 pub use table::{Record, Table};

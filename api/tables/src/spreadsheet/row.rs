@@ -21,13 +21,13 @@ pub struct Row {
     /// Whether the row is hidden or filtered out.
     pub(super) is_hidden: bool,
     /// The columns whose text comes from a merged cell that starts in an earlier row.
-    pub(super) merged: Vec<usize>,
+    pub(super) merged_columns: Vec<usize>,
     width: u16,
     /// The cells that are not empty, from left to right.
     cells: Vec<Cell>,
     /// The texts that are not shared.
-    text: String,
-    shared: Option<Arc<SharedTexts>>,
+    inline_texts: String,
+    shared_texts: Option<Arc<SharedTexts>>,
     /// The bytes of all texts that were set, including the shared ones.
     text_bytes: usize,
 }
@@ -89,7 +89,9 @@ impl Row {
 
     /// Returns the bytes that the row has allocated.
     pub(super) fn allocated_bytes(&self) -> usize {
-        self.text.capacity() + self.cells.capacity() * CELL_BYTES + self.merged.capacity() * size_of::<usize>()
+        self.inline_texts.capacity()
+            + self.cells.capacity() * CELL_BYTES
+            + self.merged_columns.capacity() * size_of::<usize>()
     }
 
     pub(super) fn content(&self, column_index: usize) -> CellContent<'_> {
@@ -103,11 +105,11 @@ impl Row {
         self.text_bytes += length;
         let (is_shared, start) = match content {
             CellContent::Inline(text) => {
-                self.text.push_str(text);
-                (false, (self.text.len() - length) as u32)
+                self.inline_texts.push_str(text);
+                (false, (self.inline_texts.len() - length) as u32)
             }
             CellContent::Shared(texts, number) => {
-                self.shared.get_or_insert_with(|| texts.clone());
+                self.shared_texts.get_or_insert_with(|| texts.clone());
                 (true, number)
             }
         };
@@ -123,17 +125,17 @@ impl Row {
     /// Works like [`set`](Self::set) for the value of a merged cell, and leaves no spare capacity.
     pub(super) fn set_merged(&mut self, column: u16, content: CellContent<'_>) {
         if let CellContent::Inline(text) = content {
-            self.text.reserve_exact(text.len());
+            self.inline_texts.reserve_exact(text.len());
         }
         self.cells.reserve_exact(1);
         self.set(column, content);
-        if !self.merged.contains(&usize::from(column)) {
-            self.merged.push(usize::from(column));
+        if !self.merged_columns.contains(&usize::from(column)) {
+            self.merged_columns.push(usize::from(column));
         }
     }
 
     pub(super) fn shrink(&mut self) {
-        self.text.shrink_to_fit();
+        self.inline_texts.shrink_to_fit();
         self.cells.shrink_to_fit();
     }
 
@@ -148,9 +150,9 @@ impl Row {
     }
 
     fn content_of(&self, cell: &Cell) -> CellContent<'_> {
-        match &self.shared {
+        match &self.shared_texts {
             Some(texts) if cell.is_shared => CellContent::Shared(texts, cell.start),
-            _ => CellContent::Inline(&self.text[cell.start as usize..][..cell.length as usize]),
+            _ => CellContent::Inline(&self.inline_texts[cell.start as usize..][..cell.length as usize]),
         }
     }
 }

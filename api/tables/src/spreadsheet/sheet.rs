@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::budget::{Budget, check_piece_size};
+use super::budget::{Budget, check_buffered_item_size};
 use super::row::{CELL_BYTES, CellContent, Row, trim_visible};
 use super::shared_texts::SharedTexts;
 use crate::message::Message;
@@ -30,57 +30,63 @@ pub struct Sheet<'a> {
     pub is_hidden: bool,
     pub is_csv: bool,
     /// Whether day numbers count from 1904 instead of 1900, as in old workbooks of the Mac.
-    pub counts_from_1904: bool,
+    pub uses_1904_epoch: bool,
     pub rows: Vec<Row>,
     /// Whether the rows that start from now on are hidden or filtered out.
-    pub hides_rows: bool,
+    pub are_new_rows_hidden: bool,
     pub warnings: Vec<Message>,
     /// The reason why only a part of the sheet was read. It matters only if this sheet is the chosen one.
     pub error: Option<Message>,
     pub budget: &'a Budget,
     /// Scores the first [`HEADER_SEARCH_ROWS`] rows. If the score is 0, the rest of the sheet is not read.
-    header_score: HeaderScorer<'a>,
+    score_header: HeaderScorer<'a>,
     rows_max: usize,
     merged_areas: Vec<MergedArea>,
     /// The bytes of all cells, counting a shared text each time.
-    size: usize,
+    total_cell_bytes: usize,
     /// The memory that returns to the budget when the sheet is dropped.
-    held_bytes: usize,
+    charged_memory_bytes: usize,
 }
 
 impl<'a> Sheet<'a> {
     /// `rows_max` is the limit on the rows below the header.
-    pub fn new(name: &str, rows_max: usize, header_score: HeaderScorer<'a>, budget: &'a Budget) -> Self {
+    pub fn new(name: &str, rows_max: usize, score_header: HeaderScorer<'a>, budget: &'a Budget) -> Self {
         Sheet {
             name: name.to_owned(),
             is_hidden: false,
             is_csv: false,
-            counts_from_1904: false,
+            uses_1904_epoch: false,
             rows: Vec::new(),
-            hides_rows: false,
+            are_new_rows_hidden: false,
             warnings: Vec::new(),
             error: None,
             budget,
-            header_score,
+            score_header,
             rows_max,
             merged_areas: Vec::new(),
-            size: 0,
-            held_bytes: 0,
+            total_cell_bytes: 0,
+            charged_memory_bytes: 0,
         }
     }
 
     /// Adds a cell. Rows must arrive in order.
-    pub fn put(&mut self, row: u32, column: u32, text: &str) -> Result<(), Message> {
+    pub fn put_cell(&mut self, row: u32, column: u32, text: &str) -> Result<(), Message> {
         self.put_content(row, column, CellContent::Inline(trim_visible(text)))
     }
 
-    pub fn put_shared(&mut self, row: u32, column: u32, texts: &Arc<SharedTexts>, number: u32) -> Result<(), Message> {
+    pub fn put_shared_text(
+        &mut self,
+        row: u32,
+        column: u32,
+        texts: &Arc<SharedTexts>,
+        number: u32,
+    ) -> Result<(), Message> {
         self.put_content(row, column, CellContent::Shared(texts, number))
     }
 
     /// Adds a whole row.
-    pub fn push(&mut self, row: Row) -> Result<(), Message> {
-        if self.rows.len() == HEADER_SEARCH_ROWS && (self.header_score)(&self.rows) == 0 {
+    pub fn push_row(&mut self, row: Row) -> Result<(), Message> {
+        if self.rows.len() == HEADER_SEARCH_ROWS && (self.score_header)(&self.rows) == 0 {
             return Err(message!("only the first rows of this sheet were read", "이 시트는 앞부분만 읽었습니다."));
         }
         if self.rows.len() >= HEADER_SEARCH_ROWS + self.rows_max {
@@ -96,18 +102,18 @@ impl<'a> Sheet<'a> {
     }
 
     /// Copies a row to the following ones, before the row `end`. An empty row costs nothing.
-    pub fn repeat(&mut self, row: u32, end: u32) -> Result<(), Message> {
+    pub fn repeat_row(&mut self, row: u32, end: u32) -> Result<(), Message> {
         for next in row.saturating_add(1)..end {
             let Some(last) = self.rows.last().filter(|last| last.number == next) else { break };
             let mut copy = last.clone();
             copy.number += 1;
-            self.push(copy)?;
+            self.push_row(copy)?;
         }
         Ok(())
     }
 
     /// Records a cell that is merged with the rows below it, up to `last_row`.
-    pub fn merge(&mut self, (row, column): (u32, u32), last_row: u32) -> Result<(), Message> {
+    pub fn record_merged_area(&mut self, (row, column): (u32, u32), last_row: u32) -> Result<(), Message> {
         if last_row > row {
             self.charge_memory(AREA_BYTES)?;
             self.merged_areas.push(MergedArea { row, column, last_row });
@@ -116,7 +122,7 @@ impl<'a> Sheet<'a> {
     }
 
     /// Copies the value of each merged cell to its other rows. Empty rows stay empty.
-    pub fn fill_merged(&mut self) -> Result<(), Message> {
+    pub fn fill_merged_cells(&mut self) -> Result<(), Message> {
         for MergedArea { row, column, last_row } in std::mem::take(&mut self.merged_areas) {
             let Ok(first) = self.rows.binary_search_by_key(&row, |row| row.number - 1) else { continue };
             let end = self.rows.partition_point(|row| row.number - 1 <= last_row);
@@ -127,7 +133,7 @@ impl<'a> Sheet<'a> {
             let content = source.content(column as usize);
             let filled = (first + 1..end).try_for_each(|row_index| {
                 // `set_merged` searches the row's list of merged columns, so charge for that search too.
-                self.budget.charge_work(self.rows[row_index].merged.len() / 4)?;
+                self.budget.charge_work(self.rows[row_index].merged_columns.len() / 4)?;
                 self.charge_cell(row_index, content)?;
                 self.update_row(row_index, |row| row.set_merged(column as u16, content))
             });
@@ -151,8 +157,8 @@ impl<'a> Sheet<'a> {
         }
         if self.rows.last().is_none_or(|last| last.number != number) {
             let mut row = Row::new(number);
-            row.is_hidden = self.hides_rows;
-            self.push(row)?;
+            row.is_hidden = self.are_new_rows_hidden;
+            self.push_row(row)?;
         }
         let row_index = self.rows.len() - 1;
         self.charge_cell(row_index, content)?;
@@ -163,13 +169,14 @@ impl<'a> Sheet<'a> {
     fn charge_cell(&mut self, row_index: usize, content: CellContent<'_>) -> Result<(), Message> {
         let row = &self.rows[row_index];
         let length = content.text().len();
-        check_piece_size(row.text_bytes() + length, "a row").map_err(|error| error.in_row(row.number))?;
+        check_buffered_item_size(row.text_bytes() + length, "a row")
+            .map_err(|error| error.with_row_number(row.number))?;
         self.charge_cell_bytes(length + CELL_BYTES)
     }
 
     fn charge_cell_bytes(&mut self, bytes: usize) -> Result<(), Message> {
-        self.size += bytes;
-        self.budget.check_sheet(self.size)?;
+        self.total_cell_bytes += bytes;
+        self.budget.check_sheet_size(self.total_cell_bytes)?;
         self.budget.charge_work(bytes)
     }
 
@@ -177,20 +184,20 @@ impl<'a> Sheet<'a> {
     fn update_row(&mut self, row_index: usize, change: impl FnOnce(&mut Row)) -> Result<(), Message> {
         let before = self.rows[row_index].allocated_bytes();
         change(&mut self.rows[row_index]);
-        self.held_bytes -= before;
+        self.charged_memory_bytes -= before;
         self.budget.release_memory(before);
         self.charge_memory(self.rows[row_index].allocated_bytes())
     }
 
     fn charge_memory(&mut self, bytes: usize) -> Result<(), Message> {
-        self.held_bytes += bytes;
+        self.charged_memory_bytes += bytes;
         self.budget.charge_memory(bytes)
     }
 }
 
 impl Drop for Sheet<'_> {
     fn drop(&mut self) {
-        self.budget.release_memory(self.held_bytes);
+        self.budget.release_memory(self.charged_memory_bytes);
     }
 }
 

@@ -5,13 +5,13 @@ use std::mem::take;
 
 use super::budget::Budget;
 use super::cell::{self, DIGITS_KEPT, is_digits};
-use super::columns::{Choices, Column, Columns, Field, FieldsByHeader, normalize_header};
+use super::columns::{Column, Columns, Field, FieldsByHeader, ReadOptions, normalize_header};
 use super::formats;
 use super::row::Row;
 use super::sheet::{COLUMNS_MAX, too_many_rows};
 use super::totals;
 use crate::message::{Audience, Message, warning_with_list};
-use crate::text::truncate;
+use crate::text::truncate_to_width;
 
 pub struct Table<F> {
     pub columns: Columns<F>,
@@ -19,24 +19,28 @@ pub struct Table<F> {
     pub rows: Vec<Row>,
     header: Row,
     /// The normalized headers, for recognizing a second header among the rows.
-    header_keys: BTreeSet<String>,
+    normalized_headers: BTreeSet<String>,
     /// The number of columns. In CSV, a value to their right is a defect of its row.
     width: usize,
     is_csv: bool,
-    counts_from_1904: bool,
+    uses_1904_epoch: bool,
     warnings: Vec<Message>,
 }
 
 impl<F: Field> Table<F> {
     /// Reads the content of a file. The format is detected from it.
-    pub fn from_bytes(bytes: &[u8], choices: &Choices<F>) -> Result<Self, Message> {
-        Self::from_bytes_within(bytes, choices, &Budget::for_file(bytes))
+    pub fn from_bytes(bytes: &[u8], read_options: &ReadOptions<F>) -> Result<Self, Message> {
+        Self::from_bytes_with_budget(bytes, read_options, &Budget::for_file(bytes))
     }
 
-    pub(super) fn from_bytes_within(bytes: &[u8], choices: &Choices<F>, budget: &Budget) -> Result<Self, Message> {
-        let fields_by_header = FieldsByHeader::new(&choices.columns);
+    pub(super) fn from_bytes_with_budget(
+        bytes: &[u8],
+        read_options: &ReadOptions<F>,
+        budget: &Budget,
+    ) -> Result<Self, Message> {
+        let fields_by_header = FieldsByHeader::new(&read_options.column_mappings);
         let score = |rows: &[Row]| fields_by_header.find_header(rows).1;
-        let mut sheet = formats::read(bytes, choices.sheet.as_deref(), F::ROWS_MAX, &score, budget)?;
+        let mut sheet = formats::read(bytes, read_options.sheet.as_deref(), F::ROWS_MAX, &score, budget)?;
         let mut rows = take(&mut sheet.rows);
         let mut warnings = take(&mut sheet.warnings);
         let is_csv = sheet.is_csv;
@@ -53,7 +57,7 @@ impl<F: Field> Table<F> {
             &header,
             &rows,
             bytes.len().max(COLUMNS_MAX as usize * F::ROWS_MAX),
-            choices.ignored.len(),
+            read_options.ignored_headers.len(),
             budget,
         )?;
         // Printed lists and concatenated files repeat the header.
@@ -64,23 +68,23 @@ impl<F: Field> Table<F> {
         });
         let widest = rows.iter().filter(|_| !is_csv).map(|row| row.width()).max();
         let width = header.width().max(widest.unwrap_or(0));
-        let columns = Columns::new(&header, &rows, width, choices)?;
+        let columns = Columns::new(&header, &rows, width, read_options)?;
 
         warnings.extend(layout_warnings(&rows_above, &header, &rows, &columns));
-        let header_keys = keys.into_iter().filter(|key| !key.is_empty()).collect();
+        let normalized_headers = keys.into_iter().filter(|key| !key.is_empty()).collect();
         Ok(Table {
             columns,
             rows,
             header,
-            header_keys,
+            normalized_headers,
             width,
             is_csv,
-            counts_from_1904: sheet.counts_from_1904,
+            uses_1904_epoch: sheet.uses_1904_epoch,
             warnings,
         })
     }
 
-    pub fn header_row(&self) -> u32 {
+    pub fn header_row_number(&self) -> u32 {
         self.header.number
     }
 
@@ -94,33 +98,34 @@ impl<F: Field> Table<F> {
         let unused = self.columns.all().iter().filter(|column| !is_used(column)).filter(has_values);
         let text = message!("columns that are not used", "사용하지 않는 열");
         let unused = warning_with_list(text, unused.map(|column| &column.header));
-        let is_labeled = |row: &&Row| totals::has_label(&self.columns, row) && !totals::is_totals(&self.columns, row);
+        let is_labeled =
+            |row: &&Row| totals::has_total_label(&self.columns, row) && !totals::is_totals(&self.columns, row);
         let labeled = self.rows.iter().filter(is_labeled).map(|row| row.number);
         let text =
             message!("rows with a word for a total are read like all others", "합계처럼 보이지만 함께 가져오는 행");
         let labeled = warning_with_list(text, labeled);
-        self.warnings.iter().cloned().map(Message::sanitize).chain(unused).chain(labeled).collect()
+        self.warnings.iter().cloned().map(Message::escape_controls).chain(unused).chain(labeled).collect()
     }
 
     /// Fails unless each of the fields has a column.
-    pub fn require(&self, fields: &[F]) -> Result<(), String> {
+    pub fn require_columns(&self, fields: &[F]) -> Result<(), String> {
         let Some(field) = fields.iter().find(|field| self.columns.for_field(**field).is_none()) else { return Ok(()) };
         let name = field.name();
-        Err(self.missing(message!("a column {name}", "{name} 열이 필요합니다.")).into())
+        Err(self.missing_column_error(message!("a column {name}", "{name} 열이 필요합니다.")).into())
     }
 
     /// Returns an error message that names what is missing, and lists the existing columns.
-    pub(crate) fn missing(&self, expected: Message) -> Message {
+    pub(crate) fn missing_column_error(&self, expected: Message) -> Message {
         let headers: Vec<&str> = self.columns.all().iter().map(|column| column.header.as_str()).collect();
         let row = self.header.number;
-        let headers = truncate(&headers.join(", "), 200);
+        let headers = truncate_to_width(&headers.join(", "), 200);
         message!([expected] "expected {expected}; row {row} has {headers:?}", "{expected} {row}행의 머리글은 {headers:?}입니다.")
     }
 
     /// Converts each row. Stops at the first row with a defect or an error, and names it.
-    pub fn parse<T>(&self, mut read: impl FnMut(Record<'_, F>) -> Result<T, String>) -> Result<Vec<T>, String> {
+    pub fn parse_rows<T>(&self, mut read: impl FnMut(Record<'_, F>) -> Result<T, String>) -> Result<Vec<T>, String> {
         let parse_row = |row: &Row| {
-            let value = match self.defect(row) {
+            let value = match self.row_structure_error(row) {
                 Some(defect) => Err(defect.into()),
                 None => read(Record { table: self, row }),
             };
@@ -130,13 +135,13 @@ impl<F: Field> Table<F> {
     }
 
     /// Returns the reason if a row is not a record of the table, so that its cells cannot be trusted.
-    pub fn defect(&self, row: &Row) -> Option<Message> {
+    pub fn row_structure_error(&self, row: &Row) -> Option<Message> {
         if row.has_open_quote {
             Some(message!(
                 "a quotation mark is not closed, so a cell holds the lines after it",
                 "따옴표가 닫히지 않아 다음 줄까지 한 셀로 읽혔습니다.",
             ))
-        } else if (self.width..row.width()).any(|index| !row.cell(index).is_empty()) || self.is_shifted(row) {
+        } else if (self.width..row.width()).any(|index| !row.cell(index).is_empty()) || self.has_shifted_cells(row) {
             Some(message!(
                 "it has more cells than the header: a text with a separator in it needs quotation marks",
                 "머리글보다 셀이 많습니다. 쉼표 같은 구분 기호가 든 값은 따옴표로 묶으세요.",
@@ -147,13 +152,13 @@ impl<F: Field> Table<F> {
                 "합계 행입니다. 이 행을 지우세요. 일반 행이라면 합계를 뜻하는 단어를 바꾸세요.",
             ))
         } else if row.filled_cells().count() > 1
-            && row.filled_cells().all(|cell| self.header_keys.contains(&normalize_header(cell)))
+            && row.filled_cells().all(|cell| self.normalized_headers.contains(&normalize_header(cell)))
         {
             Some(message!(
                 "it is a second header with other columns: put its table into a file of its own",
                 "열 구성이 다른 두 번째 머리글입니다. 그 표는 별도 파일로 옮기세요.",
             ))
-        } else if self.counts_from_1904 && self.has_day_number(row) {
+        } else if self.uses_1904_epoch && self.has_serial_date(row) {
             Some(message!(
                 "its date is a bare number in a workbook that counts days from 1904: format the column as a date",
                 "1904 날짜 체계를 쓰는 통합 문서인데 날짜가 숫자로만 적혀 있습니다. 열 서식을 날짜로 바꾸세요.",
@@ -164,13 +169,13 @@ impl<F: Field> Table<F> {
     }
 
     /// Returns whether a date is a number such as 46432, rather than 20270214 or a fraction of a day.
-    fn has_day_number(&self, row: &Row) -> bool {
-        let mut dates = F::DATES.iter().filter_map(|field| self.columns.for_field(*field));
+    fn has_serial_date(&self, row: &Row) -> bool {
+        let mut dates = F::DATE_FIELDS.iter().filter_map(|field| self.columns.for_field(*field));
         dates.any(|column| row.cell(column.index).parse::<f64>().is_ok_and(|number| (3e4..8e4).contains(&number)))
     }
 
     /// Returns whether a CSV row is longer than the header, and has a value after the last column with a header.
-    fn is_shifted(&self, row: &Row) -> bool {
+    fn has_shifted_cells(&self, row: &Row) -> bool {
         let mut unnamed = (0..self.width).rev().take_while(|index| self.header.cell(*index).is_empty());
         self.is_csv && row.width() > self.width && unnamed.any(|index| !row.cell(index).is_empty())
     }
@@ -187,33 +192,35 @@ impl<'a, F: Field> Record<'a, F> {
     pub fn text(&self, field: F) -> Result<&'a str, String> {
         let Some(column) = self.table.columns.for_field(field) else { return Ok("") };
         let text = self.row.cell(column.index);
-        match cell::defect(text) {
+        match cell::bad_value_error(text) {
             Some(defect) => Err(format!("{}: {}", column.header, defect.text(Audience::Cli))),
-            None if cell::is_rounded(text) => Err(self.wrong(field, cell::expected_all_digits().text(Audience::Cli))),
+            None if cell::has_lost_digits(text) => {
+                Err(self.invalid_value_error(field, cell::expected_all_digits().text(Audience::Cli)))
+            }
             None => Ok(text),
         }
     }
 
     /// Converts the text of a field. A number in scientific notation arrives as plain digits.
-    pub fn value<T>(&self, field: F, expected: &str, parse: impl FnOnce(&str) -> Option<T>) -> Result<T, String> {
-        parse(&cell::expand_scientific(self.text(field)?)).ok_or_else(|| self.wrong(field, expected))
+    pub fn parse_field<T>(&self, field: F, expected: &str, parse: impl FnOnce(&str) -> Option<T>) -> Result<T, String> {
+        parse(&cell::expand_scientific(self.text(field)?)).ok_or_else(|| self.invalid_value_error(field, expected))
     }
 
     /// Returns the error message for a field that does not hold the expected value.
-    pub fn wrong(&self, field: F, expected: &str) -> String {
+    pub fn invalid_value_error(&self, field: F, expected: &str) -> String {
         let column = self.table.columns.for_field(field);
         let text = column.map_or("", |column| self.row.cell(column.index));
         let name = column.map_or(field.name(), |column| column.header.as_str());
-        format!("{name}: expected {expected}, got {:?}", truncate(text, 40))
+        format!("{name}: expected {expected}, got {:?}", truncate_to_width(text, 40))
     }
 
     /// Returns whether the value was copied from a merged cell that starts in an earlier row.
     pub fn is_merged(&self, field: F) -> bool {
-        self.table.columns.for_field(field).is_some_and(|column| self.row.merged.contains(&column.index))
+        self.table.columns.for_field(field).is_some_and(|column| self.row.merged_columns.contains(&column.index))
     }
 
     /// Returns whether a line of CSV ends before the column of a field.
-    pub fn ends_before(&self, field: F) -> bool {
+    pub fn csv_line_ends_before(&self, field: F) -> bool {
         self.table.is_csv && self.table.columns.for_field(field).is_some_and(|column| column.index >= self.row.width())
     }
 }

@@ -3,7 +3,7 @@
 use workbooks::xlsx::Xlsx;
 use workbooks::{xls, xlsb, zip};
 
-use super::{Choices, Field, Table};
+use super::{Field, ReadOptions, Table};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Column {
@@ -13,15 +13,15 @@ enum Column {
 
 impl Field for Column {
     const HEADERS: &'static [(Column, &'static [&'static str])] = &[(Column::Id, &["id"]), (Column::Value, &["value"])];
-    const DATES: &'static [Column] = &[Column::Value];
+    const DATE_FIELDS: &'static [Column] = &[Column::Value];
     const ROWS_MAX: usize = 100;
 }
 
 /// Returns the rows as `id=value`, followed by the warnings.
 fn read_sheet(bytes: impl AsRef<[u8]>, sheet: Option<&str>) -> Result<Vec<String>, String> {
-    let table = Table::<Column>::from_bytes(bytes.as_ref(), &Choices::sheet(sheet))?;
-    table.require(&[Column::Id, Column::Value])?;
-    let rows = table.parse(|row| Ok(format!("{}={}", row.text(Column::Id)?, row.text(Column::Value)?)))?;
+    let table = Table::<Column>::from_bytes(bytes.as_ref(), &ReadOptions::for_sheet(sheet))?;
+    table.require_columns(&[Column::Id, Column::Value])?;
+    let rows = table.parse_rows(|row| Ok(format!("{}={}", row.text(Column::Id)?, row.text(Column::Value)?)))?;
     Ok([rows, table.warnings(|column| column.field.is_some())].concat())
 }
 
@@ -242,7 +242,7 @@ fn a_long_sheet_is_read_whatever_other_sheets_come_first() {
     assert_eq!(read_sheet(xlsx(&[&table, &table]), Some("S1")).expect("chosen"), ["a=1"; 60]);
     // The only sheet is read to its end, because its columns can be named by their letters.
     let only = format!("<sheetData>{}{}</sheetData>", workbooks::xlsx::row(&["title"]), rows("x"));
-    let only = Table::<Column>::from_bytes(&xlsx(&[&only]), &Choices::sheet(None));
+    let only = Table::<Column>::from_bytes(&xlsx(&[&only]), &ReadOptions::for_sheet(None));
     assert_eq!(only.map(|table| table.rows.len()), Ok(60));
 }
 

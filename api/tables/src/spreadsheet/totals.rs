@@ -29,18 +29,18 @@ fn identifying_cell<'a, F: Field>(columns: &Columns<F>, row: &'a Row) -> &'a str
 }
 
 /// Returns whether a row is labeled like a row of totals.
-pub fn has_label<F: Field>(columns: &Columns<F>, row: &Row) -> bool {
+pub fn has_total_label<F: Field>(columns: &Columns<F>, row: &Row) -> bool {
     has_label_in_name(identifying_cell(columns, row)) || row.filled_cells().next().is_some_and(is_label)
 }
 
 /// Returns whether a row has a label, and none of its fields has a value that only a record has, such as a date.
 pub fn is_totals<F: Field>(columns: &Columns<F>, row: &Row) -> bool {
     let is_record_value = |field: F, text: &str| {
-        let is_date = F::DATES.contains(&field) && cell::day_and_time(text, None).is_ok();
+        let is_date = F::DATE_FIELDS.contains(&field) && cell::parse_date_and_time(text, None).is_ok();
         is_date || !is_quantity(text) && !has_label_in_name(text)
     };
     let mut fields = columns.all().iter().filter_map(|column| Some((column.field?, row.cell(column.index))));
-    has_label(columns, row)
+    has_total_label(columns, row)
         && (identifying_cell(columns, row).is_empty() || !fields.any(|(field, text)| is_record_value(field, text)))
 }
 
@@ -50,7 +50,7 @@ fn is_quantity(text: &str) -> bool {
     let text = text.trim_start_matches(['총', ' ', '-', '₩', '\\', '(']).trim_end_matches([')', '%']);
     let (number, unit) = text.split_at(text.find(|c: char| !matches!(c, '0'..='9' | ',' | '.')).unwrap_or(text.len()));
     let is_code = number.starts_with('0') && number.len() > 1 && !number.starts_with("0.");
-    let is_scientific = cell::is_rounded(text) || cell::expand_scientific(text) != text;
+    let is_scientific = cell::has_lost_digits(text) || cell::expand_scientific(text) != text;
     is_scientific
         || !is_code && number.matches('.').count() <= 1 && UNITS.contains(&unit.trim().to_lowercase().as_str())
 }

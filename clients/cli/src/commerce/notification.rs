@@ -7,7 +7,7 @@ use proto::notification::v1::{
 
 use crate::commerce::channel_name;
 use crate::common::failure::Failure;
-use crate::common::table::{Table, sanitize, truncate};
+use crate::common::table::{Table, escape_controls, truncate_to_width};
 use crate::common::{Context, timestamp};
 
 #[derive(Subcommand)]
@@ -34,20 +34,24 @@ pub async fn run(context: &mut Context, subcommand: NotificationSubcommand) -> R
         NotificationSubcommand::List { gift } => {
             let request = ListNotificationsRequest { gift_id: gift, ..Default::default() };
             let notifications = context.client.list_notifications(request).await?;
-            context.out.print_list("notifications", &notifications, table)?;
+            context.out.print_json_or_table("notifications", &notifications, table)?;
         }
         NotificationSubcommand::Get { id } => {
             let notification =
                 context.client.get_notification(GetNotificationRequest { id, ..Default::default() }).await?;
-            context.out.print_fields(&notification, &detail(&notification))?;
+            context.out.print_json_or_fields(&notification, &detail_fields(&notification))?;
         }
         NotificationSubcommand::Retry { id } => {
             let notification =
                 context.client.retry_notification(RetryNotificationRequest { id, ..Default::default() }).await?;
             // It may already have been delivered.
-            context.out.print(
+            context.out.print_json_or_line(
                 &notification,
-                &format!("{} is being retried; its state is {}", sanitize(&notification.id), state_name(&notification)),
+                &format!(
+                    "{} is being retried; its state is {}",
+                    escape_controls(&notification.id),
+                    state_name(&notification)
+                ),
             )?;
         }
     }
@@ -66,37 +70,37 @@ fn kind_name(notification: &Notification) -> &'static str {
 fn table(notifications: &[Notification]) -> Table {
     let mut table = Table::new(&["ID", "NEWS", "TO", "STATE", "CREATED", "LAST ERROR"]);
     for notification in notifications {
-        table.row([
+        table.add_row([
             notification.id.clone(),
             kind_name(notification).to_owned(),
             notification.to.clone(),
             state_name(notification).to_owned(),
-            timestamp::show(notification.created),
-            truncate(&sanitize(&notification.last_error), 60),
+            timestamp::format(notification.created),
+            truncate_to_width(&escape_controls(&notification.last_error), 60),
         ]);
     }
     table
 }
 
-fn detail(notification: &Notification) -> Vec<(&'static str, String)> {
+fn detail_fields(notification: &Notification) -> Vec<(&'static str, String)> {
     // A `Way` is a route for the message: a channel, such as SMS, and an address on it.
     let describe_route =
         |route: &Way| format!("{} {}", channel_name(route.channel().as_str_name()), route.address).trim().to_owned();
     let routes: Vec<String> = notification.ways.iter().map(describe_route).collect();
     vec![
-        ("ID", sanitize(&notification.id)),
-        ("GIFT", sanitize(&notification.gift_id)),
+        ("ID", escape_controls(&notification.id)),
+        ("GIFT", escape_controls(&notification.gift_id)),
         ("NEWS", kind_name(notification).to_owned()),
-        ("TO", sanitize(&notification.to)),
-        ("WAYS", sanitize(&routes.join(", "))),
+        ("TO", escape_controls(&notification.to)),
+        ("WAYS", escape_controls(&routes.join(", "))),
         ("STATE", state_name(notification).to_owned()),
-        ("CREATED", timestamp::with_relative(notification.created)),
-        ("ENDED", timestamp::with_relative(notification.ended)),
+        ("CREATED", timestamp::format_with_relative(notification.created)),
+        ("ENDED", timestamp::format_with_relative(notification.ended)),
         ("CHANNEL", channel_name(notification.channel().as_str_name())),
-        ("PROVIDER ID", sanitize(&notification.provider_id)),
+        ("PROVIDER ID", escape_controls(&notification.provider_id)),
         ("FAILURES", if notification.failures == 0 { String::new() } else { notification.failures.to_string() }),
-        ("LAST ERROR", sanitize(&notification.last_error)),
-        ("NEXT ATTEMPT", timestamp::with_relative(notification.next_attempt)),
+        ("LAST ERROR", escape_controls(&notification.last_error)),
+        ("NEXT ATTEMPT", timestamp::format_with_relative(notification.next_attempt)),
     ]
 }
 
@@ -121,7 +125,7 @@ mod tests {
         let text = table(std::slice::from_ref(&notification)).to_string();
         let line: Vec<&str> = text.lines().nth(1).expect("a line").split_whitespace().collect();
         assert_eq!(line, ["bosingak.gift.{g}.notify.7", "RESERVED", "김***", "DEAD", "-", "3104\\u{1b}[2J"]);
-        let rows = detail(&notification);
+        let rows = detail_fields(&notification);
         assert!(rows.contains(&("WAYS", "kakao ***78, operator".to_owned())), "{rows:?}");
         assert!(rows.contains(&("CHANNEL", String::new())), "{rows:?}");
     }

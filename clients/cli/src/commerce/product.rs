@@ -5,13 +5,13 @@ use proto::product::v1::{CodeForm, GetProductRequest, ListProductsRequest, Produ
 
 use crate::common::failure::Failure;
 use crate::common::omissions::{self, Omission, OmissionRules};
-use crate::common::table::{Table, sanitize, truncate};
+use crate::common::table::{Table, escape_controls, truncate_to_width};
 use crate::common::{Confirm, Context, money, paging, plural};
 
 const OMISSION_RULES: OmissionRules = OmissionRules {
-    ignored: &["version"],
+    response_only_fields: &["version"],
     defaults: &[("validDays", "30"), ("codeForm", r#""CODE_FORM_BASE32""#), ("onSale", "true"), ("remindHour", "10")],
-    groups: &[],
+    grouping_messages: &[],
 };
 
 #[derive(Subcommand)]
@@ -89,7 +89,7 @@ pub async fn run(context: &mut Context, subcommand: ProductSubcommand) -> Result
         ProductSubcommand::Put(options) => put(context, *options).await?,
         ProductSubcommand::Get { id } => {
             let product = context.client.get_product(GetProductRequest { id, ..Default::default() }).await?;
-            context.out.print_fields(&product, &detail(&product))?;
+            context.out.print_json_or_fields(&product, &detail_fields(&product))?;
         }
         ProductSubcommand::List { limit } => {
             let request = ListProductsRequest { page_size: paging::page_size(limit), ..Default::default() };
@@ -119,11 +119,11 @@ async fn put(context: &mut Context, options: PutOptions) -> Result<(), Failure> 
     request.expected_version = dropped.expected_version(request.expected_version, version);
     let product = context.client.put_product(request).await?;
     dropped.warn(context.out.format);
-    let id = sanitize(&product.id);
+    let id = escape_controls(&product.id);
     let version = product.version;
     let availability = if product.on_sale { "on sale" } else { "not on sale" };
-    let price = money::price(product.price_won);
-    context.out.print(&product, &format!("{id} is {availability} for {price}, version {version}"))
+    let price = money::format_won(product.price_won);
+    context.out.print_json_or_line(&product, &format!("{id} is {availability} for {price}, version {version}"))
 }
 
 /// Returns the settings of `stored` that `request` resets.
@@ -135,7 +135,7 @@ fn omitted_settings(mut stored: Product, request: &Product) -> Result<Vec<Omissi
     } else if stored.remind_days.is_empty() {
         stored.remind_days.push(proto::NONE);
     }
-    omissions::find(&stored, request, &OMISSION_RULES)
+    omissions::find_omissions(&stored, request, &OMISSION_RULES)
 }
 
 /// One value of `--remind-days`.
@@ -176,11 +176,11 @@ fn put_request(options: PutOptions) -> PutProductRequest {
 fn table(products: &[Product]) -> Table {
     let mut table = Table::new(&["ID", "BRAND", "NAME", "PRICE", "DAYS", "ON SALE", "VERSION"]);
     for product in products {
-        table.row([
+        table.add_row([
             product.id.clone(),
-            truncate(&sanitize(&product.brand), 20),
-            truncate(&sanitize(&product.name), 40),
-            money::price(product.price_won),
+            truncate_to_width(&escape_controls(&product.brand), 20),
+            truncate_to_width(&escape_controls(&product.name), 40),
+            money::format_won(product.price_won),
             product.valid_days.to_string(),
             if product.on_sale { "yes" } else { "no" }.to_owned(),
             product.version.to_string(),
@@ -189,20 +189,20 @@ fn table(products: &[Product]) -> Table {
     table
 }
 
-fn detail(product: &Product) -> Vec<(&'static str, String)> {
+fn detail_fields(product: &Product) -> Vec<(&'static str, String)> {
     let days: Vec<String> = product.remind_days.iter().map(|day| format!("D-{day}")).collect();
     let hour = product.remind_hour.map(|hour| format!(" at {hour}:00")).unwrap_or_default();
     let reminders = if days.is_empty() { String::new() } else { format!("{}{hour}", days.join(", ")) };
     vec![
-        ("ID", sanitize(&product.id)),
-        ("BRAND", sanitize(&product.brand)),
-        ("NAME", sanitize(&product.name)),
-        ("PRICE", money::price(product.price_won)),
+        ("ID", escape_controls(&product.id)),
+        ("BRAND", escape_controls(&product.brand)),
+        ("NAME", escape_controls(&product.name)),
+        ("PRICE", money::format_won(product.price_won)),
         ("VALID", plural(product.valid_days, "day")),
         ("REMINDERS", reminders),
         ("CODES", product.code_form().as_str_name().trim_start_matches("CODE_FORM_").to_lowercase()),
-        ("IMAGE", sanitize(&product.image_url)),
-        ("TOPIC", sanitize(&product.topic)),
+        ("IMAGE", escape_controls(&product.image_url)),
+        ("TOPIC", escape_controls(&product.topic)),
         ("ON SALE", if product.on_sale { "yes" } else { "no" }.to_owned()),
         ("VERSION", product.version.to_string()),
     ]
@@ -217,7 +217,7 @@ mod tests {
         let request = Product { on_sale: true, code_form: CodeForm::Base32.into(), ..Product::default() };
         let plain =
             Product { version: 2, valid_days: 30, remind_days: vec![3, 1], remind_hour: Some(10), ..request.clone() };
-        let lost = |stored| omissions::list(&omitted_settings(stored, &request).expect("compared"));
+        let lost = |stored| omissions::join_with_commas(&omitted_settings(stored, &request).expect("compared"));
         assert_eq!(lost(plain.clone()), "");
         let code_form = CodeForm::Digits.into();
         let remind_days = Vec::new();
@@ -243,7 +243,7 @@ mod tests {
         let expected = "ID      BRAND   NAME        PRICE      DAYS  ON SALE  VERSION\n\
                         coffee  별다방  아메리카노  4,500 won  30    yes      3\n";
         assert_eq!(table(std::slice::from_ref(&product)).to_string(), expected);
-        assert!(detail(&product).contains(&("REMINDERS", "D-3, D-1 at 10:00".to_owned())));
-        assert!(detail(&product).contains(&("TOPIC", "gift-events".to_owned())));
+        assert!(detail_fields(&product).contains(&("REMINDERS", "D-3, D-1 at 10:00".to_owned())));
+        assert!(detail_fields(&product).contains(&("TOPIC", "gift-events".to_owned())));
     }
 }

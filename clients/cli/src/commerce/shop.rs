@@ -8,7 +8,7 @@ use proto::shop::v1::{
 
 use crate::common::failure::Failure;
 use crate::common::output::print_note;
-use crate::common::table::{Table, sanitize, truncate};
+use crate::common::table::{Table, escape_controls, truncate_to_width};
 use crate::common::{Confirm, Context, paging, timestamp};
 
 #[derive(Subcommand)]
@@ -61,7 +61,7 @@ pub struct TerminalKey {
 
 impl TerminalKey {
     fn describe(&self) -> String {
-        format!("{} of {}", sanitize(&self.terminal), sanitize(&self.shop))
+        format!("{} of {}", escape_controls(&self.terminal), escape_controls(&self.shop))
     }
 }
 
@@ -71,13 +71,13 @@ pub async fn run(context: &mut Context, subcommand: ShopSubcommand) -> Result<u8
             let shop = Some(Shop { id, name, version: 0 });
             let request = PutShopRequest { shop, expected_version: expected, ..Default::default() };
             let shop = context.client.put_shop(request).await?;
-            let id = sanitize(&shop.id);
-            let name = sanitize(&shop.name);
-            context.out.print(&shop, &format!("{id} is {name}, version {}", shop.version))?;
+            let id = escape_controls(&shop.id);
+            let name = escape_controls(&shop.name);
+            context.out.print_json_or_line(&shop, &format!("{id} is {name}, version {}", shop.version))?;
         }
         ShopSubcommand::Get { id } => {
             let details = context.client.get_shop(GetShopRequest { id, ..Default::default() }).await?;
-            show(context, &details)?;
+            print_shop(context, &details)?;
         }
         ShopSubcommand::List { limit } => {
             let request = ListShopsRequest { page_size: paging::page_size(limit), ..Default::default() };
@@ -91,8 +91,8 @@ pub async fn run(context: &mut Context, subcommand: ShopSubcommand) -> Result<u8
             let terminal_id = key.terminal.clone();
             let request = RevokeTerminalRequest { shop_id, terminal_id, ..Default::default() };
             let response = context.client.revoke_terminal(request).await?;
-            let since = timestamp::show(response.terminal.as_ref().and_then(|terminal| terminal.revoked));
-            context.out.print(&response, &format!("{} is revoked since {since}", key.describe()))?;
+            let since = timestamp::format(response.terminal.as_ref().and_then(|terminal| terminal.revoked));
+            context.out.print_json_or_line(&response, &format!("{} is revoked since {since}", key.describe()))?;
         }
         ShopSubcommand::UnlockTerminal(key) => {
             let shop_id = key.shop.clone();
@@ -101,7 +101,7 @@ pub async fn run(context: &mut Context, subcommand: ShopSubcommand) -> Result<u8
             let response = context.client.unlock_terminal(request).await?;
             // `replayed` means that the call changed nothing.
             let state = if response.replayed { "was not locked" } else { "is unlocked" };
-            context.out.print(&response, &format!("{} {state}", key.describe()))?;
+            context.out.print_json_or_line(&response, &format!("{} {state}", key.describe()))?;
         }
     }
     Ok(0)
@@ -115,39 +115,41 @@ async fn add_terminal(context: &mut Context, key: TerminalKey) -> Result<(), Fai
     let response = context.client.add_terminal(request).await?;
     let note = format!("{} is registered. Keep its secret in a private file; it is not shown again:", key.describe());
     print_note(context.out.format, &note);
-    context.out.print(&response, &sanitize(&response.secret))
+    context.out.print_json_or_line(&response, &escape_controls(&response.secret))
 }
 
 fn table(shops: &[Shop]) -> Table {
     let mut table = Table::new(&["ID", "NAME", "VERSION"]);
     for shop in shops {
-        table.row([shop.id.clone(), truncate(&sanitize(&shop.name), 60), shop.version.to_string()]);
+        table.add_row([shop.id.clone(), truncate_to_width(&escape_controls(&shop.name), 60), shop.version.to_string()]);
     }
     table
 }
 
-fn show(context: &mut Context, details: &GetShopResponse) -> Result<(), Failure> {
+fn print_shop(context: &mut Context, details: &GetShopResponse) -> Result<(), Failure> {
     if context.out.is_json() {
-        return context.out.message(details);
+        return context.out.write_as_json(details);
     }
     let shop = details.shop.clone().unwrap_or_default();
-    for (name, text) in
-        [("ID", sanitize(&shop.id)), ("NAME", sanitize(&shop.name)), ("VERSION", shop.version.to_string())]
-    {
-        context.out.line(&format!("{name:<12} {text}"))?;
+    for (name, text) in [
+        ("ID", escape_controls(&shop.id)),
+        ("NAME", escape_controls(&shop.name)),
+        ("VERSION", shop.version.to_string()),
+    ] {
+        context.out.write_line(&format!("{name:<12} {text}"))?;
     }
-    context.out.section(&terminal_table(&details.terminals))
+    context.out.write_table_section(&terminal_table(&details.terminals))
 }
 
 fn terminal_table(terminals: &[Terminal]) -> Table {
     let mut table = Table::new(&["TERMINAL", "STATE", "WRONG", "ADDED"]);
     for terminal in terminals {
         let state = match (terminal.revoked, terminal.locked_until) {
-            (Some(revoked), _) => format!("revoked {}", timestamp::show(Some(revoked))),
-            (None, Some(until)) => format!("locked until {}", timestamp::show(Some(until))),
+            (Some(revoked), _) => format!("revoked {}", timestamp::format(Some(revoked))),
+            (None, Some(until)) => format!("locked until {}", timestamp::format(Some(until))),
             (None, None) => "in use".to_owned(),
         };
-        table.row([terminal.id.clone(), state, terminal.failures.to_string(), timestamp::show(terminal.added)]);
+        table.add_row([terminal.id.clone(), state, terminal.failures.to_string(), timestamp::format(terminal.added)]);
     }
     table
 }

@@ -7,7 +7,7 @@ use clap::Subcommand;
 use proto::user::v1;
 
 use crate::common::failure::Failure;
-use crate::common::table::sanitize;
+use crate::common::table::escape_controls;
 use crate::common::{Confirm, Context, text_file, timestamp};
 
 #[derive(Subcommand)]
@@ -95,14 +95,16 @@ pub async fn run(context: &mut Context, subcommand: UserSubcommand) -> Result<u8
             let request = v1::LogOutRequest { namespace, token: read_secret("TOKEN_FILE", &token_file)? };
             print(context, &client.send(request).await?, "the session has ended")
         }
-        UserSubcommand::Get { user } => show(context, client.send(v1::GetUserRequest { namespace, user }).await?.user),
+        UserSubcommand::Get { user } => {
+            print_user(context, client.send(v1::GetUserRequest { namespace, user }).await?.user)
+        }
         UserSubcommand::SetPassword { user, password_file } => {
             let request = v1::SetPasswordRequest { namespace, user, password: read_password(Some(password_file))? };
-            show(context, client.send(request).await?.user)
+            print_user(context, client.send(request).await?.user)
         }
         UserSubcommand::Block { user, reason, undo } => {
             let request = v1::BlockUserRequest { namespace, user, reason: reason.unwrap_or_default(), undo };
-            show(context, client.send(request).await?.user)
+            print_user(context, client.send(request).await?.user)
         }
         UserSubcommand::Erase { user, reason, confirm } => {
             confirm.ask("erasing a user")?;
@@ -124,7 +126,7 @@ fn read_secret(argument: &str, file: &Path) -> Result<String, Failure> {
     Ok(text.trim_end_matches(['\r', '\n']).to_owned())
 }
 
-fn show(context: &mut Context, user: Option<v1::User>) -> Result<u8, Failure> {
+fn print_user(context: &mut Context, user: Option<v1::User>) -> Result<u8, Failure> {
     let user = user.unwrap_or_default();
     let state = match (user.blocked, user.blocked_reason.as_str()) {
         (true, "") => "blocked".to_owned(),
@@ -135,10 +137,10 @@ fn show(context: &mut Context, user: Option<v1::User>) -> Result<u8, Failure> {
     print(
         context,
         &user,
-        &format!("{}, signed up {}, {with_or_without} a password, {state}", user.id, timestamp::show(user.created)),
+        &format!("{}, signed up {}, {with_or_without} a password, {state}", user.id, timestamp::format(user.created)),
     )
 }
 
 fn print(context: &mut Context, message: &impl prost::Name, text: &str) -> Result<u8, Failure> {
-    context.out.print(message, &sanitize(text)).map(|()| 0)
+    context.out.print_json_or_line(message, &escape_controls(text)).map(|()| 0)
 }

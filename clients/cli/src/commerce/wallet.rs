@@ -8,7 +8,7 @@ use proto::wallet::v1::{
 
 use crate::common::failure::Failure;
 use crate::common::operation_id::{OperationId, warn_of_reused_id};
-use crate::common::table::{Table, sanitize};
+use crate::common::table::{Table, escape_controls};
 use crate::common::{Confirm, Context, money, paging, timestamp};
 
 #[derive(Subcommand)]
@@ -76,7 +76,7 @@ pub async fn run(context: &mut Context, subcommand: WalletSubcommand) -> Result<
             };
             // The caller needs the id to retry safely.
             let response =
-                context.client.send(request).await.map_err(|error| Failure::from(error).with_subject(&charge_label))?;
+                context.client.send(request).await.map_err(|error| Failure::from(error).with_prefix(&charge_label))?;
             if response.replayed {
                 warn_of_reused_id(context.out.format, &charge_id, "added");
             }
@@ -85,21 +85,28 @@ pub async fn run(context: &mut Context, subcommand: WalletSubcommand) -> Result<
         WalletSubcommand::Get { user } => {
             context.client.send(GetWalletRequest { user_id: user, ..Default::default() }).await?.wallet
         }
-        WalletSubcommand::Movements { user, limit } => return movements(context, user, limit).await,
+        WalletSubcommand::Movements { user, limit } => return list_movements(context, user, limit).await,
         WalletSubcommand::Debit(options) => debit(context, options, false).await?,
         WalletSubcommand::Payout(options) => debit(context, options, true).await?,
     };
     let wallet = wallet.unwrap_or_default();
-    context.out.print(&wallet, &format!("{} has {}", sanitize(&wallet.user_id), money::price(wallet.balance_won)))?;
+    context.out.print_json_or_line(
+        &wallet,
+        &format!("{} has {}", escape_controls(&wallet.user_id), money::format_won(wallet.balance_won)),
+    )?;
     if !context.out.is_json() {
-        context.out.section(&table(&wallet.movements))?;
+        context.out.write_table_section(&table(&wallet.movements))?;
     }
     Ok(0)
 }
 
 async fn debit(context: &mut Context, options: DebitOptions, is_payout: bool) -> Result<Option<Wallet>, Failure> {
     let DebitOptions { user: user_id, amount: amount_won, reason, operator, id, confirm } = options;
-    confirm.ask(&format!("debiting {} from the wallet of {}", money::price(amount_won), sanitize(&user_id)))?;
+    confirm.ask(&format!(
+        "debiting {} from the wallet of {}",
+        money::format_won(amount_won),
+        escape_controls(&user_id)
+    ))?;
     let request_id = id.request_id.clone();
     let operator = operator.unwrap_or_default();
     let request = DebitWalletRequest {
@@ -118,14 +125,14 @@ async fn debit(context: &mut Context, options: DebitOptions, is_payout: bool) ->
     Ok(response.wallet)
 }
 
-async fn movements(context: &mut Context, user_id: String, limit: usize) -> Result<u8, Failure> {
+async fn list_movements(context: &mut Context, user_id: String, limit: usize) -> Result<u8, Failure> {
     let request = ListMovementsRequest { user_id, page_size: 1_000, ..Default::default() };
     let listing = paging::collect_pages(limit, async |_, page_token| {
         let page = context.client.send(ListMovementsRequest { page_token, ..request.clone() }).await?;
         Ok((page.movements, page.next_page_token))
     });
     let (movements, is_truncated) = listing.await?;
-    context.out.print_list("movements", &movements, table)?;
+    context.out.print_json_or_table("movements", &movements, table)?;
     paging::note_if_truncated(&context.out, is_truncated);
     Ok(0)
 }
@@ -134,12 +141,12 @@ fn table(movements: &[Movement]) -> Table {
     let mut table = Table::new(&["AT", "WHAT", "FOR", "AMOUNT", "BALANCE"]);
     for movement in movements {
         let kind = movement.kind().as_str_name().trim_start_matches("MOVEMENT_KIND_").to_lowercase();
-        table.row([
-            timestamp::show(movement.at),
+        table.add_row([
+            timestamp::format(movement.at),
             kind,
             movement.reference.clone(),
-            money::price(movement.amount_won),
-            money::price(movement.balance_won),
+            money::format_won(movement.amount_won),
+            money::format_won(movement.balance_won),
         ]);
     }
     table

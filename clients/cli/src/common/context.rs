@@ -22,7 +22,7 @@ pub struct Context {
     /// The addresses as the user gave them, separated by commas.
     pub addresses: String,
     /// The path of the file with the cluster's addresses and this client's credentials.
-    pub access: Option<std::path::PathBuf>,
+    pub access_file: Option<std::path::PathBuf>,
     pub namespace: String,
     pub out: Output,
     /// The time limit of a long operation.
@@ -55,13 +55,13 @@ impl Context {
             .timeout(timeout)
             .attempt_timeout(attempt_timeout.min(timeout))
             .connect_lazy()
-            .map_err(|error| Failure::from(error).or_hint(hint))?;
+            .map_err(|error| Failure::from(error).with_default_hint(hint))?;
         let addresses = global.address.clone().unwrap_or_else(|| client.endpoints().join(","));
         let long_timeout = global.timeout.unwrap_or(LONG_OPERATION_TIMEOUT);
         Ok(Context {
             client,
             addresses,
-            access: global.access.clone(),
+            access_file: global.access.clone(),
             namespace: global.namespace.clone(),
             out,
             long_timeout,
@@ -69,7 +69,7 @@ impl Context {
     }
 
     /// Returns the status of the cluster from a member. Fails if only nodes that are not members respond.
-    pub async fn member_status(&self) -> Result<StatusResponse, Failure> {
+    pub async fn status_from_member(&self) -> Result<StatusResponse, Failure> {
         let status = self.client.cluster_status().await?;
         if status.not_member { Err(Failure::not_member(status.node)) } else { Ok(status) }
     }
@@ -82,7 +82,7 @@ impl Context {
 }
 
 fn read_api_key(path: &Path) -> Result<String, Failure> {
-    input::file::read(path).map(|text| input::text::normalize_ascii(&text)).map_err(|error| {
+    input::file::read_text(path).map(|text| input::text::normalize_ascii(&text)).map_err(|error| {
         let message = format!("{}: {error}", path.display());
         Failure::usage("--api-key-file", message, "bosingak api-key new orders --role service")
     })
@@ -98,7 +98,7 @@ mod tests {
         for (words, expected) in
             [(&["bosingak"][..], LONG_OPERATION_TIMEOUT), (&["bosingak", "--timeout", "10s"], DEFAULT_TIMEOUT)]
         {
-            let global = crate::common::options::parse::<GlobalOptions>(words);
+            let global = crate::common::option_names::parse_options::<GlobalOptions>(words);
             let Ok(context) = Context::new(&global, Output::new(global.output)) else { panic!("{words:?}") };
             assert_eq!(context.long_running_client().policy().total, expected);
         }

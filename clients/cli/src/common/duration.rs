@@ -8,7 +8,7 @@ pub fn parse(text: &str) -> Result<Duration, String> {
 }
 
 /// Formats a duration with its two largest units: `3d 4h`, `1m 5s`, `250ms`.
-pub fn show(duration: Duration) -> String {
+pub fn format(duration: Duration) -> String {
     let ms = duration.as_millis();
     let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)];
     let Some(major_index) = units.iter().position(|(_, unit_ms)| ms >= *unit_ms) else {
@@ -46,7 +46,7 @@ mod tests {
         for (ms, text) in
             [(0, "0ms"), (250, "250ms"), (65_000, "1m 5s"), (60_000, "1m"), (1_500, "1s 500ms"), (273_600_000, "3d 4h")]
         {
-            assert_eq!(show(Duration::from_millis(ms)), text);
+            assert_eq!(format(Duration::from_millis(ms)), text);
         }
     }
 }

@@ -5,25 +5,25 @@ use std::io::Write;
 use client::{Error, FieldViolation, Reason};
 use proto::v1::Receipt;
 use serde_json::{Value, json};
-use tables::text::sanitize;
+use tables::text::escape_controls;
 use tonic::Code;
 
 use crate::common::format::Format;
 
 /// The exit code of any error that has no code below.
-pub const ERROR: u8 = 1;
+pub const EXIT_ERROR: u8 = 1;
 /// The exit code for invalid arguments, including fields that the server rejected.
-pub const USAGE: u8 = 2;
+pub const EXIT_USAGE: u8 = 2;
 /// The exit code for a missing object.
-pub const NOT_FOUND: u8 = 3;
+pub const EXIT_NOT_FOUND: u8 = 3;
 /// The exit code for a conflict, or an object in the wrong state.
-pub const CONFLICT: u8 = 4;
+pub const EXIT_CONFLICT: u8 = 4;
 /// The exit code for a partial success or an unhealthy cluster.
-pub const PARTIAL: u8 = 5;
+pub const EXIT_PARTIAL: u8 = 5;
 /// The exit code for an unavailable cluster or a timeout.
-pub const UNAVAILABLE: u8 = 6;
+pub const EXIT_UNAVAILABLE: u8 = 6;
 /// The exit code for denied access.
-pub const DENIED: u8 = 7;
+pub const EXIT_DENIED: u8 = 7;
 
 /// The hint for a server that lacks a feature.
 pub const UPGRADE_HINT: &str = "upgrade the server, which is older than this program";
@@ -31,10 +31,10 @@ pub const UPGRADE_HINT: &str = "upgrade the server, which is older than this pro
 /// The reason why a command stops early.
 #[derive(Debug)]
 pub struct Failure {
-    code: u8,
+    exit_code: u8,
     message: String,
     reason: Option<Reason>,
-    fields: Vec<FieldViolation>,
+    field_violations: Vec<FieldViolation>,
     /// The partition, log index and outcome of the command that the cluster rejected.
     receipt: Option<Box<Receipt>>,
     /// The suggested next step. It is printed after `try:`.
@@ -45,33 +45,36 @@ impl Failure {
     /// Creates a failure with the generic exit code.
     pub fn error(message: impl Into<String>) -> Self {
         let message = message.into();
-        Failure { code: ERROR, message, reason: None, fields: vec![], receipt: None, hint: None }
+        Failure { exit_code: EXIT_ERROR, message, reason: None, field_violations: vec![], receipt: None, hint: None }
     }
 
     /// Creates a failure for an invalid argument.
     pub fn usage(argument: &str, message: impl Into<String>, hint: impl Into<String>) -> Self {
         let message = format!("{argument}: {}", message.into());
-        Failure { code: USAGE, hint: Some(hint.into()), ..Failure::error(message) }
+        Failure { exit_code: EXIT_USAGE, hint: Some(hint.into()), ..Failure::error(message) }
     }
 
     /// Creates the failure for a response from a node that was removed, or has not been added yet.
     pub fn not_member(node: u64) -> Self {
         let failure = Failure::error(format!("node {node} is not a member of the cluster"));
-        Failure { code: UNAVAILABLE, ..failure.or_hint("--address with the address of a running member") }
+        Failure {
+            exit_code: EXIT_UNAVAILABLE,
+            ..failure.with_default_hint("--address with the address of a running member")
+        }
     }
 
     /// Ends the command silently with code 0, because the reader of stdout has closed the pipe.
     fn closed_pipe() -> Self {
-        Failure { code: 0, ..Failure::error(String::new()) }
+        Failure { exit_code: 0, ..Failure::error(String::new()) }
     }
 
     /// Sets the exit code.
-    pub fn with_code(self, code: u8) -> Self {
-        Failure { code, ..self }
+    pub fn with_exit_code(self, exit_code: u8) -> Self {
+        Failure { exit_code, ..self }
     }
 
     /// Sets the hint, unless there already is one.
-    pub fn or_hint(mut self, hint: impl Into<String>) -> Self {
+    pub fn with_default_hint(mut self, hint: impl Into<String>) -> Self {
         self.hint.get_or_insert_with(|| hint.into());
         self
     }
@@ -97,14 +100,14 @@ impl Failure {
     }
 
     /// Prefixes the message with `subject: `, which is usually the id of the object concerned.
-    pub fn with_subject(mut self, subject: &str) -> Self {
+    pub fn with_prefix(mut self, subject: &str) -> Self {
         self.message = format!("{subject}: {}", self.message);
         self
     }
 
     /// Replaces the description of each invalid field in the message. The JSON list of fields keeps the API's names.
     pub fn reword_fields(mut self, describe: impl Fn(&FieldViolation) -> String) -> Self {
-        for violation in &self.fields {
+        for violation in &self.field_violations {
             self.message = self.message.replacen(
                 &format!("{}: {}", violation.field, violation.description),
                 &describe(violation),
@@ -114,8 +117,8 @@ impl Failure {
         self
     }
 
-    pub fn code(&self) -> u8 {
-        self.code
+    pub fn exit_code(&self) -> u8 {
+        self.exit_code
     }
 
     /// Returns the message without the hint.
@@ -124,17 +127,17 @@ impl Failure {
     }
 
     pub fn to_json(&self) -> Value {
-        let fields = self.fields.iter();
-        let mut error = json!({ "message": self.message, "exitCode": self.code });
+        let fields = self.field_violations.iter();
+        let mut error = json!({ "message": self.message, "exitCode": self.exit_code });
         if let Some(reason) = self.reason.as_ref().filter(|reason| !reason.as_str().is_empty()) {
             error["reason"] = json!(reason.as_str());
         }
-        if !self.fields.is_empty() {
+        if !self.field_violations.is_empty() {
             error["fields"] = fields
                 .map(|violation| json!({ "field": violation.field, "description": violation.description }))
                 .collect();
         }
-        if let Some(receipt) = self.receipt.as_deref().and_then(|receipt| protojson::value(receipt).ok()) {
+        if let Some(receipt) = self.receipt.as_deref().and_then(|receipt| protojson::to_proto_json(receipt).ok()) {
             error["receipt"] = receipt;
         }
         if let Some(hint) = &self.hint {
@@ -145,7 +148,7 @@ impl Failure {
 
     /// Writes the failure to stderr, in the output format.
     pub fn print(&self, format: Format, stderr: &mut impl Write) {
-        if self.code == 0 {
+        if self.exit_code == 0 {
             return;
         }
         // A failed write to stderr cannot be reported anywhere.
@@ -164,7 +167,7 @@ impl Failure {
                 let hint = hint.unwrap_or_default();
                 let text = format!("error: {}{receipt}{hint}", self.message);
                 // A message may quote a server or a file, and may have several lines.
-                text.split('\n').try_for_each(|line| writeln!(stderr, "{}", sanitize(line)))
+                text.split('\n').try_for_each(|line| writeln!(stderr, "{}", escape_controls(line)))
             }
         };
     }
@@ -187,21 +190,21 @@ impl From<tls::Error> for Failure {
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        let code = match &error {
+        let exit_code = match &error {
             Error::Refused(refusal) => exit_code_for(refusal.code),
-            Error::Disconnected { .. } | Error::TimedOut { .. } => UNAVAILABLE,
-            Error::Invalid { .. } => USAGE,
-            Error::Closed => ERROR,
+            Error::Disconnected { .. } | Error::TimedOut { .. } => EXIT_UNAVAILABLE,
+            Error::Invalid { .. } => EXIT_USAGE,
+            Error::Closed => EXIT_ERROR,
         };
         let message = match &error {
             Error::TimedOut { after } => format!("no answer within {}", input::duration::format(*after)),
             _ => error.to_string(),
         };
         Failure {
-            code,
+            exit_code,
             message,
             reason: error.reason().cloned(),
-            fields: error.field_violations().to_vec(),
+            field_violations: error.field_violations().to_vec(),
             receipt: error.receipt().cloned().map(Box::new),
             hint: hint_for(&error).map(str::to_owned),
         }
@@ -218,12 +221,12 @@ pub fn none_if_not_found<T>(result: Result<T, Error>) -> Result<Option<T>, Error
 
 fn exit_code_for(code: Code) -> u8 {
     match code {
-        Code::InvalidArgument => USAGE,
-        Code::NotFound => NOT_FOUND,
-        Code::AlreadyExists | Code::FailedPrecondition | Code::Aborted | Code::OutOfRange => CONFLICT,
-        Code::Unavailable | Code::DeadlineExceeded | Code::ResourceExhausted | Code::Cancelled => UNAVAILABLE,
-        Code::PermissionDenied | Code::Unauthenticated => DENIED,
-        Code::Ok | Code::Unknown | Code::Internal | Code::DataLoss | Code::Unimplemented => ERROR,
+        Code::InvalidArgument => EXIT_USAGE,
+        Code::NotFound => EXIT_NOT_FOUND,
+        Code::AlreadyExists | Code::FailedPrecondition | Code::Aborted | Code::OutOfRange => EXIT_CONFLICT,
+        Code::Unavailable | Code::DeadlineExceeded | Code::ResourceExhausted | Code::Cancelled => EXIT_UNAVAILABLE,
+        Code::PermissionDenied | Code::Unauthenticated => EXIT_DENIED,
+        Code::Ok | Code::Unknown | Code::Internal | Code::DataLoss | Code::Unimplemented => EXIT_ERROR,
     }
 }
 
@@ -287,7 +290,7 @@ mod tests {
     #[test]
     fn control_characters_are_escaped_and_lines_are_kept() {
         let mut stderr = Vec::new();
-        Failure::error("a\x1b[2J\nb").or_hint("c\rd").print(Format::Table, &mut stderr);
+        Failure::error("a\x1b[2J\nb").with_default_hint("c\rd").print(Format::Table, &mut stderr);
         assert_eq!(String::from_utf8_lossy(&stderr), "error: a\\u{1b}[2J\nb\n  try: c\\rd\n");
     }
 }

@@ -9,23 +9,23 @@ use crate::common::failure::Failure;
 
 /// Converts a message to JSON. Fields with default values are included, so that scripts can rely on them. A UTF-8
 /// payload or output is also given as `payloadText` or `outputText`.
-pub fn value<M: Name>(message: &M) -> Result<Value, Failure> {
-    let value = protojson::value(message);
+pub fn to_value<M: Name>(message: &M) -> Result<Value, Failure> {
+    let value = protojson::to_proto_json(message);
     let mut value = value.map_err(|error| Failure::error(format!("{} as JSON: {error}", M::full_name())))?;
     add_decoded_texts(&mut value);
     Ok(value)
 }
 
 /// Converts each message as [`to_value`] does.
-pub fn values<M: Name>(messages: &[M]) -> Result<Vec<Value>, Failure> {
-    messages.iter().map(value).collect()
+pub fn to_values<M: Name>(messages: &[M]) -> Result<Vec<Value>, Failure> {
+    messages.iter().map(to_value).collect()
 }
 
 /// Converts JSON to a message, and rejects unknown fields.
 #[cfg(test)]
-pub fn message<M: Name + Default>(value: Value) -> Result<M, String> {
+pub fn to_message<M: Name + Default>(value: Value) -> Result<M, String> {
     match value {
-        Value::Object(object) => protojson::message(object).map_err(|error| error.to_string()),
+        Value::Object(object) => protojson::from_object(object).map_err(|error| error.to_string()),
         other => Err(format!("expected an object, got {other}")),
     }
 }
@@ -56,12 +56,12 @@ mod tests {
     #[test]
     fn payloads_are_shown_in_both_forms() {
         let text = Trigger { payload: "보신각".into(), ..Trigger::default() };
-        let value = value(&text).expect("it is a message");
+        let value = to_value(&text).expect("it is a message");
         assert_eq!(value["payloadText"], "보신각");
         assert_eq!(value["payload"], "67O07Iug6rCB");
         assert_eq!(value["generation"], "0");
         let bytes = Trigger { payload: vec![0xff].into(), ..Trigger::default() };
-        let value = super::value(&bytes).expect("it is a message");
+        let value = super::to_value(&bytes).expect("it is a message");
         assert_eq!(value["payload"], "/w==");
         assert!(value.get("payloadText").is_none());
     }
@@ -69,7 +69,7 @@ mod tests {
     #[test]
     fn outputs_have_a_text_form_and_labels_do_not() {
         let labels = [("output".to_owned(), "YQ==".to_owned())].into();
-        let value = value(&Trigger { output: "42".into(), labels, ..Trigger::default() }).expect("it is a message");
+        let value = to_value(&Trigger { output: "42".into(), labels, ..Trigger::default() }).expect("it is a message");
         assert_eq!(value["outputText"], "42");
         assert_eq!(value["labels"], serde_json::json!({ "output": "YQ==" }));
     }
@@ -77,11 +77,11 @@ mod tests {
     #[test]
     fn printed_json_can_be_parsed() {
         let request = ScheduleRequest { id: "x".into(), topic: "t".into(), ..Default::default() };
-        let printed = value(&request).expect("it is a message");
+        let printed = to_value(&request).expect("it is a message");
         let mut printed = printed.as_object().expect("an object").clone();
         printed.remove("payloadText");
-        assert_eq!(message::<ScheduleRequest>(printed.into()), Ok(request));
+        assert_eq!(to_message::<ScheduleRequest>(printed.into()), Ok(request));
         let unknown = serde_json::json!({ "topik": "t" });
-        assert!(message::<ScheduleRequest>(unknown).is_err_and(|error| error.contains("topik")));
+        assert!(to_message::<ScheduleRequest>(unknown).is_err_and(|error| error.contains("topik")));
     }
 }

@@ -13,16 +13,16 @@ use serde_json::Value;
 use crate::common::confirm::{Confirm, prompt_yes_or_no};
 use crate::common::failure::Failure;
 use crate::common::output::{Format, warn};
-use crate::common::table::{sanitize, truncate};
+use crate::common::table::{escape_controls, truncate_to_width};
 
 /// The facts about a record that its message does not declare. Fields have their JSON names.
 pub struct OmissionRules {
     /// The fields that only responses have.
-    pub ignored: &'static [&'static str],
+    pub response_only_fields: &'static [&'static str],
     /// The values that an omitted field gets, in JSON, unless they are zero or empty.
     pub defaults: &'static [(&'static str, &'static str)],
     /// The messages that only group settings, so that an empty one means the same as none.
-    pub groups: &'static [&'static str],
+    pub grouping_messages: &'static [&'static str],
 }
 
 /// A setting that differs from its default in the stored record, but not in the request.
@@ -36,9 +36,9 @@ pub struct Omission {
 }
 
 /// Returns the settings of `stored` that `request` leaves out.
-pub fn find<M: Name>(stored: &M, request: &M, rules: &OmissionRules) -> Result<Vec<Omission>, Failure> {
+pub fn find_omissions<M: Name>(stored: &M, request: &M, rules: &OmissionRules) -> Result<Vec<Omission>, Failure> {
     let to_dynamic = |message: &M| {
-        let descriptor = protojson::describe(&M::full_name()).map_err(comparison_failure)?;
+        let descriptor = protojson::message_descriptor(&M::full_name()).map_err(comparison_failure)?;
         DynamicMessage::decode(descriptor, message.encode_to_vec().as_slice()).map_err(comparison_failure)
     };
     rules.compare(&to_dynamic(stored)?, &to_dynamic(request)?, None, "")
@@ -70,7 +70,7 @@ pub fn confirm_dropping(
         return Ok(DroppedSettings { warning: None, is_confirmed: false });
     }
     if !confirm.is_interactive(format) {
-        let warning = format!("left out, and so removed or reset: {}", list(omitted));
+        let warning = format!("left out, and so removed or reset: {}", join_with_commas(omitted));
         return Ok(DroppedSettings { warning: Some(warning), is_confirmed: false });
     }
     let lines: String = omitted.iter().map(|setting| format!("  {setting}\n")).collect();
@@ -95,7 +95,7 @@ impl DroppedSettings {
     }
 }
 
-pub fn list(omitted: &[impl ToString]) -> String {
+pub fn join_with_commas(omitted: &[impl ToString]) -> String {
     omitted.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
@@ -107,21 +107,24 @@ impl OmissionRules {
         item: Option<&str>,
         prefix: &str,
     ) -> Result<Vec<Omission>, Failure> {
-        let old_json = protojson::dynamic_value(old).map_err(comparison_failure)?;
-        let new_json = protojson::dynamic_value(new).map_err(comparison_failure)?;
+        let old_json = protojson::dynamic_to_proto_json(old).map_err(comparison_failure)?;
+        let new_json = protojson::dynamic_to_proto_json(new).map_err(comparison_failure)?;
         let mut omissions = Vec::new();
         let descriptor = old.descriptor();
         for field in descriptor.fields() {
             let name = field.json_name();
             let path = format!("{prefix}{}", field.json_name());
             // A field such as `opensAtLocal` is only another form of `opensAt`, which is compared instead.
-            if self.ignored.contains(&name) || name.ends_with("Local") || self.is_default(old, &old_json, &field) {
+            if self.response_only_fields.contains(&name)
+                || name.ends_with("Local")
+                || self.is_default(old, &old_json, &field)
+            {
                 continue;
             }
             let old_value = old.get_field(&field);
             let new_value = new.get_field(&field);
             let is_nested = matches!(field.kind(), Kind::Message(nested) if nested.package_name() != "google.protobuf");
-            let compares_nested = is_nested && (new.has_field(&field) || self.groups.contains(&name));
+            let compares_nested = is_nested && (new.has_field(&field) || self.grouping_messages.contains(&name));
             if let Some((old, new)) = old_value.as_message().zip(new_value.as_message()).filter(|_| compares_nested) {
                 omissions.extend(self.compare(old, new, item, &format!("{path}."))?);
             } else if !items_with_ids(old, &field).is_empty() {
@@ -135,7 +138,7 @@ impl OmissionRules {
             } else if self.is_default(new, &new_json, &field) && !has_alternative(new, &field) {
                 let value = &old_json[name];
                 let is_short = !value.is_array() && !value.is_object() && field.kind() != Kind::Bytes;
-                let value = is_short.then(|| truncate(&sanitize(&value.to_string()), 40));
+                let value = is_short.then(|| truncate_to_width(&escape_controls(&value.to_string()), 40));
                 omissions.push(Omission { item: item.map(str::to_owned), path, value });
             }
         }

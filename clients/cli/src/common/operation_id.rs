@@ -3,7 +3,7 @@
 use clap::builder::NonEmptyStringValueParser;
 
 use crate::common::output::{Format, warn};
-use crate::common::table::sanitize;
+use crate::common::table::escape_controls;
 
 /// The option `--id`. It has no default, because only the operator knows whether a second command with the same amount
 /// is a retry or a new case.
@@ -17,5 +17,5 @@ pub struct OperationId {
 
 /// Warns that this id was used before. `effect` names the effect of the first use, such as "refunded".
 pub fn warn_of_reused_id(format: Format, id: &str, effect: &str) {
-    warn(format, &format!("the id {} was used before, so nothing more was {effect}", sanitize(id)));
+    warn(format, &format!("the id {} was used before, so nothing more was {effect}", escape_controls(id)));
 }

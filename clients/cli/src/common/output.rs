@@ -11,20 +11,20 @@ use crate::common::json;
 use crate::common::table::Table;
 
 /// The usual width of the labels of fields.
-pub const LABEL_COLUMNS: usize = 12;
+pub const LABEL_WIDTH: usize = 12;
 
 /// Standard output. If the reader closes the pipe, every method returns a failure that exits silently with code 0.
 pub struct Output {
     pub format: Format,
     stdout: std::io::BufWriter<StdoutLock<'static>>,
-    colour: bool,
+    uses_colour: bool,
 }
 
 impl Output {
     pub fn new(format: Format) -> Self {
         let stdout = std::io::stdout().lock();
         let colour = wants_colour() && stdout.is_terminal();
-        Output { format, stdout: std::io::BufWriter::new(stdout), colour }
+        Output { format, stdout: std::io::BufWriter::new(stdout), uses_colour: colour }
     }
 
     /// Returns whether the format is JSON or JSON lines.
@@ -33,7 +33,7 @@ impl Output {
     }
 
     /// Prints one JSON document.
-    pub fn json(&mut self, value: &Value) -> Result<(), Failure> {
+    pub fn write_json(&mut self, value: &Value) -> Result<(), Failure> {
         match self.format {
             Format::Jsonl => writeln!(self.stdout, "{value}")?,
             Format::Json | Format::Table => writeln!(self.stdout, "{value:#}")?,
@@ -42,33 +42,42 @@ impl Output {
     }
 
     /// Prints a protocol message as JSON.
-    pub fn message(&mut self, message: &impl Name) -> Result<(), Failure> {
-        let value = json::value(message)?;
-        self.json(&value)
+    pub fn write_as_json(&mut self, message: &impl Name) -> Result<(), Failure> {
+        let value = json::to_value(message)?;
+        self.write_json(&value)
     }
 
     /// Prints a response: the message as JSON, or else the text as a line.
-    pub fn print(&mut self, message: &impl Name, text: &str) -> Result<(), Failure> {
-        if self.is_json() { self.message(message) } else { self.line(text) }
+    pub fn print_json_or_line(&mut self, message: &impl Name, text: &str) -> Result<(), Failure> {
+        if self.is_json() { self.write_as_json(message) } else { self.write_line(text) }
     }
 
     /// Prints a response: the message as JSON, or else its fields.
-    pub fn print_fields(&mut self, message: &impl Name, fields: &[(&str, String)]) -> Result<(), Failure> {
-        if self.is_json() { self.message(message) } else { self.fields(LABEL_COLUMNS, fields) }
+    pub fn print_json_or_fields(&mut self, message: &impl Name, fields: &[(&str, String)]) -> Result<(), Failure> {
+        if self.is_json() { self.write_as_json(message) } else { self.write_fields(LABEL_WIDTH, fields) }
     }
 
     /// Prints messages: as a JSON list under `key`, or else as a table.
-    pub fn print_list<M: Name>(
+    pub fn print_json_or_table<M: Name>(
         &mut self,
         key: &str,
         items: &[M],
         table: impl FnOnce(&[M]) -> Table,
     ) -> Result<(), Failure> {
-        if self.is_json() { self.list(key, json::values(items)?, None) } else { self.table(&table(items)) }
+        if self.is_json() {
+            self.write_json_list(key, json::to_values(items)?, None)
+        } else {
+            self.write_table(&table(items))
+        }
     }
 
     /// Prints a list: as one document with the items under `key`, or one item per line.
-    pub fn list(&mut self, key: &str, items: Vec<Value>, next_page_token: Option<&str>) -> Result<(), Failure> {
+    pub fn write_json_list(
+        &mut self,
+        key: &str,
+        items: Vec<Value>,
+        next_page_token: Option<&str>,
+    ) -> Result<(), Failure> {
         if self.format == Format::Jsonl {
             for item in items {
                 writeln!(self.stdout, "{item}")?;
@@ -79,37 +88,37 @@ impl Output {
         if let Some(token) = next_page_token {
             document["nextPageToken"] = token.into();
         }
-        self.json(&document)
+        self.write_json(&document)
     }
 
     /// Prints one line of a stream, and flushes it.
-    pub fn event(&mut self, value: &Value) -> Result<(), Failure> {
+    pub fn stream_json_line(&mut self, value: &Value) -> Result<(), Failure> {
         writeln!(self.stdout, "{value}")?;
         self.flush()
     }
 
-    pub fn line(&mut self, text: &str) -> Result<(), Failure> {
+    pub fn write_line(&mut self, text: &str) -> Result<(), Failure> {
         writeln!(self.stdout, "{text}")?;
         Ok(())
     }
 
-    pub fn table(&mut self, table: &Table) -> Result<(), Failure> {
+    pub fn write_table(&mut self, table: &Table) -> Result<(), Failure> {
         write!(self.stdout, "{table}")?;
         Ok(())
     }
 
     /// Prints an empty line and a table, unless the table has no rows.
-    pub fn section(&mut self, table: &Table) -> Result<(), Failure> {
-        if table.is_empty() { Ok(()) } else { self.line("").and_then(|()| self.table(table)) }
+    pub fn write_table_section(&mut self, table: &Table) -> Result<(), Failure> {
+        if table.is_empty() { Ok(()) } else { self.write_line("").and_then(|()| self.write_table(table)) }
     }
 
     /// Prints a line for each field that has a value, with its label padded to `width`.
-    pub fn fields(&mut self, width: usize, fields: &[(&str, String)]) -> Result<(), Failure> {
+    pub fn write_fields(&mut self, width: usize, fields: &[(&str, String)]) -> Result<(), Failure> {
         let mut non_empty = fields.iter().filter(|(_, text)| !text.is_empty());
-        non_empty.try_for_each(|(label, text)| self.line(&format!("{label:<width$} {text}")))
+        non_empty.try_for_each(|(label, text)| self.write_line(&format!("{label:<width$} {text}")))
     }
 
-    pub fn bytes(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+    pub fn write_bytes(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         self.stdout.write_all(bytes)?;
         Ok(())
     }
@@ -121,7 +130,7 @@ impl Output {
 
     /// Returns the text in red if colour is enabled.
     pub fn in_red(&self, text: &str) -> String {
-        if self.colour { format!("\x1b[31m{text}\x1b[0m") } else { text.to_owned() }
+        if self.uses_colour { format!("\x1b[31m{text}\x1b[0m") } else { text.to_owned() }
     }
 }
 
@@ -142,7 +151,7 @@ pub fn warn(format: Format, text: &str) {
 }
 
 /// Returns whether `top` and `sale top` show a live view. Otherwise they print snapshots.
-pub fn is_live(format: Format) -> bool {
+pub fn shows_live_view(format: Format) -> bool {
     format == Format::Table && std::io::stdout().is_terminal()
 }
 

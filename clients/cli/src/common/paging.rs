@@ -41,25 +41,25 @@ pub async fn collect_pages<T>(
 /// Prints up to `limit` items of a stream. It reads one further item, to learn whether there are more.
 pub async fn print_stream<M: Name>(
     out: &mut Output,
-    key: &str,
+    json_key: &str,
     stream: impl Stream<Item = Result<M, client::Error>>,
     limit: usize,
     table: fn(&[M]) -> Table,
 ) -> Result<(), Failure> {
     let items: Vec<M> = stream.take(items_max(limit).saturating_add(1)).try_collect().await?;
-    print_first(out, key, &items, limit, table)
+    print_up_to_limit(out, json_key, &items, limit, table)
 }
 
 /// Prints up to `limit` items, and a note if there are more.
-pub fn print_first<M: Name>(
+pub fn print_up_to_limit<M: Name>(
     out: &mut Output,
-    key: &str,
+    json_key: &str,
     items: &[M],
     limit: usize,
     table: fn(&[M]) -> Table,
 ) -> Result<(), Failure> {
     let shown = items.len().min(items_max(limit));
-    out.print_list(key, &items[..shown], table)?;
+    out.print_json_or_table(json_key, &items[..shown], table)?;
     note_if_truncated(out, shown < items.len());
     Ok(())
 }

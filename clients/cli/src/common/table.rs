@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-pub use tables::text::{sanitize, truncate};
+pub use tables::text::{escape_controls, truncate_to_width};
 use unicode_width::UnicodeWidthStr;
 
 pub struct Table {
@@ -20,8 +20,8 @@ impl Table {
     }
 
     /// Adds a row, and escapes its control characters.
-    pub fn row<const N: usize>(&mut self, cells: [String; N]) {
-        self.rows.push(cells.iter().map(|cell| sanitize(cell)).collect());
+    pub fn add_row<const N: usize>(&mut self, cells: [String; N]) {
+        self.rows.push(cells.iter().map(|cell| escape_controls(cell)).collect());
     }
 }
 
@@ -56,8 +56,8 @@ mod tests {
     #[test]
     fn wide_letters_line_up() {
         let mut table = Table::new(&["ID", "TOPIC", "DUE"]);
-        table.row(["선물-1".into(), "gift".into(), "now".into()]);
-        table.row(["a".into(), String::new(), "later".into()]);
+        table.add_row(["선물-1".into(), "gift".into(), "now".into()]);
+        table.add_row(["a".into(), String::new(), "later".into()]);
         let expected = "ID      TOPIC  DUE\n선물-1  gift   now\na       -      later\n";
         assert_eq!(table.to_string(), expected);
     }

@@ -3,17 +3,18 @@
 use std::io::Read;
 use std::path::Path;
 
-use tables::spreadsheet::{Choices, FILE_MIB_MAX, Field, Table};
+use tables::spreadsheet::{FILE_MIB_MAX, Field, ReadOptions, Table};
 
 /// Reads a text file of at most 4 MiB; `-` is standard input. The error names the file.
 pub fn read(path: &Path) -> Result<String, String> {
-    let text = read_bytes(path, 4)
-        .and_then(|bytes| input::file::decode(&bytes).map_err(|error| format!("{error}; save a spreadsheet as CSV")));
+    let text = read_bytes(path, 4).and_then(|bytes| {
+        input::file::decode_text(&bytes).map_err(|error| format!("{error}; save a spreadsheet as CSV"))
+    });
     text.map_err(|error| format!("{}: {error}", path.display()))
 }
 
 /// Reads a CSV file or a workbook; `-` is standard input.
-pub fn read_table<F: Field>(path: &Path, choices: &Choices<F>) -> Result<Table<F>, String> {
+pub fn read_table<F: Field>(path: &Path, choices: &ReadOptions<F>) -> Result<Table<F>, String> {
     Ok(Table::from_bytes(&read_bytes(path, FILE_MIB_MAX)?, choices)?)
 }
 

@@ -42,7 +42,7 @@ pub enum ClockChangePolicy {
 
 impl WhenOptions {
     /// Returns the due time for the protocol, or `None` if neither option was given.
-    pub fn when(&self) -> Result<Option<When>, Failure> {
+    pub fn due_time(&self) -> Result<Option<When>, Failure> {
         let when = match (&self.at, self.after) {
             (Some(text), _) => parse_at(text)?,
             (None, Some(after)) => when::When::After(duration::to_proto(after)),
@@ -52,10 +52,10 @@ impl WhenOptions {
     }
 
     /// Returns the due time, and fails if none was given.
-    pub fn required(&self) -> Result<When, Failure> {
+    pub fn required_due_time(&self) -> Result<When, Failure> {
         let missing =
             || Failure::usage("--at", "a due time is required", "--in 5m or --at \"2027-02-14T00:00 Asia/Seoul\"");
-        self.when()?.ok_or_else(missing)
+        self.due_time()?.ok_or_else(missing)
     }
 
     fn with_policy(&self, when: when::When) -> Result<when::When, Failure> {
@@ -114,10 +114,10 @@ pub fn resolve_timestamp(argument: &str, text: &str) -> Result<Timestamp, Failur
         return Ok(moment);
     }
     let (date_time, name) = parse_local(argument, text)?;
-    let zone = input::time::zone(if name.is_empty() { input::time::DEFAULT_ZONE } else { &name });
+    let zone = input::time::find_zone(if name.is_empty() { input::time::DEFAULT_ZONE } else { &name });
     let zone = zone.ok_or_else(|| Failure::usage(argument, format!("unknown time zone {name:?}"), EXAMPLES))?;
-    let resolve_timestamp = input::time::date_time(&date_time).and_then(|time| zone.to_timestamp(time).ok());
-    resolve_timestamp
+    let resolved = input::time::parse_date_time(&date_time).and_then(|time| zone.to_timestamp(time).ok());
+    resolved
         .and_then(round_up_to_millis)
         .ok_or_else(|| Failure::usage(argument, format!("{text:?} is out of range"), EXAMPLES))
 }
@@ -149,8 +149,8 @@ fn parse_lunar(argument: &str, text: &str) -> Result<Option<(String, String)>, F
     let is_zone = |word: &str| word.starts_with(|c: char| c.is_ascii_alphabetic());
     let last_word = text.rsplit_once([' ', '[']).filter(|(_, word)| is_zone(word));
     // The last word may also belong to the time, as PM does.
-    let (parsed, zone) = match (lunar_formats::date_time(&text), last_word) {
-        (Err(_), Some((time, zone))) => (lunar_formats::date_time(time), zone.trim_end_matches(']')),
+    let (parsed, zone) = match (lunar_formats::parse_date_time(&text), last_word) {
+        (Err(_), Some((time, zone))) => (lunar_formats::parse_date_time(time), zone.trim_end_matches(']')),
         (parsed, _) => (parsed, ""),
     };
     let hint = format!("{argument} \"lunar 2027-08-15 09:00 Asia/Seoul\"");
@@ -160,7 +160,7 @@ fn parse_lunar(argument: &str, text: &str) -> Result<Option<(String, String)>, F
 
 /// Parses a timestamp with an offset. Returns `None` for any other text.
 pub fn parse_timestamp(text: &str) -> Option<Timestamp> {
-    input::time::typed_timestamp(text).and_then(round_up_to_millis)
+    input::time::parse_human_timestamp(text).and_then(round_up_to_millis)
 }
 
 /// Rounds up to a millisecond, as the server does, so that nothing fires early.

@@ -45,9 +45,9 @@ const EXAMPLES: &str = include_str!("examples.txt");
 const PARENT_EXAMPLES_MAX: usize = 3;
 
 /// Returns the definition of the command line with its complete help.
-pub fn command() -> Command {
+pub fn command_with_help() -> Command {
     let command = with_examples(Args::command(), "");
-    let template = overview(&command);
+    let template = top_level_template(&command);
     command.help_template(template)
 }
 
@@ -81,7 +81,7 @@ fn examples(path: &str) -> impl Iterator<Item = &'static str> {
 }
 
 /// Returns the template of the top-level help, which lists the commands by group.
-fn overview(root: &Command) -> String {
+fn top_level_template(root: &Command) -> String {
     let heading = root.get_styles().get_header();
     let literal = root.get_styles().get_literal();
     let width = root.get_subcommands().map(|command| command.get_name().len()).max().unwrap_or(0);

@@ -30,12 +30,12 @@ fn words(line: &str) -> Vec<String> {
 
 #[test]
 fn the_definitions_are_consistent() {
-    command().debug_assert();
+    command_with_help().debug_assert();
 }
 
 #[test]
 fn every_example_is_a_valid_command() {
-    let mut root = command();
+    let mut root = command_with_help();
     for line in EXAMPLES.lines().filter(|line| !line.is_empty()) {
         for call in words(line).split(|word| word == "|") {
             assert_eq!(call[0], "bosingak", "{line}");
@@ -49,7 +49,7 @@ fn every_example_is_a_valid_command() {
 
 #[test]
 fn every_command_shows_an_example() {
-    for (path, command) in descendants(&command()) {
+    for (path, command) in descendants(&command_with_help()) {
         let shown = command.get_after_help().map(ToString::to_string).unwrap_or_default();
         assert!(shown.contains(&format!("bosingak {path}")), "add an example of `{path}` to src/help/examples.txt");
     }
@@ -57,7 +57,7 @@ fn every_command_shows_an_example() {
 
 #[test]
 fn every_top_level_command_is_in_one_group() {
-    let root = command();
+    let root = command_with_help();
     let mut defined: Vec<&str> = root.get_subcommands().map(Command::get_name).collect();
     let mut grouped: Vec<&str> = GROUPS.iter().flat_map(|(_, names)| names.iter().copied()).collect();
     defined.sort_unstable();
@@ -67,7 +67,7 @@ fn every_top_level_command_is_in_one_group() {
 
 #[test]
 fn every_command_and_argument_is_described() {
-    for (path, command) in descendants(&command()) {
+    for (path, command) in descendants(&command_with_help()) {
         assert!(command.get_about().is_some(), "{path}");
         for argument in command.get_arguments() {
             assert!(argument.get_help().is_some(), "{path}: {}", argument.get_id());
@@ -78,7 +78,8 @@ fn every_command_and_argument_is_described() {
 #[test]
 fn global_options_have_their_own_heading() {
     for line in ["bosingak -h", "bosingak trigger list -h"] {
-        let help = command().try_get_matches_from(line.split(' ')).expect_err("help ends the parsing").to_string();
+        let help =
+            command_with_help().try_get_matches_from(line.split(' ')).expect_err("help ends the parsing").to_string();
         let (own, global) = help.split_once("\nGlobal options:\n").expect(line);
         assert!(global.contains("--address") && !own.contains("--address") && !global.contains("--limit"), "{help}");
     }

@@ -10,15 +10,15 @@ use proto::gift::v1::{
 use proto::product::v1::{GetProductRequest, Product};
 use proto::v1::LocalTime;
 use tables::import::RowKind;
-use tables::import::cells::Cells;
 use tables::import::columns::{Column, Field};
 use tables::import::due::DueTime;
 use tables::import::entry::{Outcome, RowResult};
+use tables::import::row_cells::RowCells;
 use tables::message::Message;
 use tables::spreadsheet::cell::expand_scientific;
 
 use super::ImportTarget;
-use super::used_ids::{cancelled, id_conflict};
+use super::used_ids::{cancelled_result, id_conflict_result};
 use crate::common::failure::none_if_not_found;
 use crate::common::money;
 
@@ -32,43 +32,43 @@ pub struct Gifts {
 
 impl RowKind for Gifts {
     type Request = ReserveRequest;
-    const REQUIRED: &'static [Field] = &[Field::Product, Field::Sender, Field::PaymentKey];
+    const REQUIRED_FIELDS: &'static [Field] = &[Field::Product, Field::Sender, Field::PaymentKey];
 
-    fn reads(column: &Column) -> bool {
-        !matches!(column.field, None | Some(Field::Topic | Field::Payload | Field::Other))
+    fn is_request_column(column: &Column) -> bool {
+        !matches!(column.field, None | Some(Field::Topic | Field::Payload | Field::PlainData))
     }
 
-    fn request(&mut self, cells: &mut Cells<'_>, id: &str, due: Option<&DueTime>) -> ReserveRequest {
+    fn build_request(&mut self, cells: &mut RowCells<'_>, id: &str, due: Option<&DueTime>) -> ReserveRequest {
         let is_valid_id =
             id.len() <= 64 && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
         cells.require(is_valid_id, Field::Id, Message::verbatim("at most 64 characters of [A-Za-z0-9_-]"));
         let sender = Party {
-            id: cells.identifier(Field::Sender, 64),
-            name: cells.name(Field::SenderName),
-            phone: cells.phone(Field::SenderPhone),
-            email: cells.email(Field::SenderEmail),
+            id: cells.read_identifier(Field::Sender, 64),
+            name: cells.read_person_name(Field::SenderName),
+            phone: cells.read_phone(Field::SenderPhone),
+            email: cells.read_email(Field::SenderEmail),
             ..Party::default()
         };
         let recipient = Party {
-            name: cells.name(Field::Name),
-            phone: cells.phone(Field::Phone),
-            email: cells.email(Field::Email),
-            time_zone: due.and_then(|due| due.moment.time_zone().iana_name()).unwrap_or_default().to_owned(),
+            name: cells.read_person_name(Field::Name),
+            phone: cells.read_phone(Field::Phone),
+            email: cells.read_email(Field::Email),
+            time_zone: due.and_then(|due| due.zoned_time.time_zone().iana_name()).unwrap_or_default().to_owned(),
             language: read_language(cells),
             ..Party::default()
         };
         // If a recipient has no address, the gift's secret URL goes to the sender to forward. In a spreadsheet, a
         // missing address is most likely a mistake.
-        let has_address = !recipient.phone.is_empty() || !cells.text(Field::Email).is_empty();
+        let has_address = !recipient.phone.is_empty() || !cells.read_field(Field::Email).is_empty();
         cells.require(has_address, Field::Phone, Message::verbatim("a phone number, or an e-mail address beside it"));
-        let payment_key = cells.identifier(Field::PaymentKey, 200);
+        let payment_key = cells.read_identifier(Field::PaymentKey, 200);
         cells.require(
             self.payment_keys.insert(payment_key.clone()),
             Field::PaymentKey,
             Message::verbatim("a payment that no other row has"),
         );
-        let amount = cells.text(Field::Amount);
-        let amount_won = input::number::won(&expand_scientific(amount)).unwrap_or(0);
+        let amount = cells.read_field(Field::Amount);
+        let amount_won = input::number::parse_won(&expand_scientific(amount)).unwrap_or(0);
         cells.require(
             amount.is_empty() || amount_won > 0,
             Field::Amount,
@@ -79,10 +79,10 @@ impl RowKind for Gifts {
         let when = due.map(|due| due.local.clone().map_or_else(|| send_time::When::At(due.to_proto()), local));
         ReserveRequest {
             gift_id: id.to_owned(),
-            product_id: cells.identifier(Field::Product, 128),
+            product_id: cells.read_identifier(Field::Product, 128),
             sender: Some(sender),
             recipient: Some(recipient),
-            message: cells.limited_text(Field::Message, 500, input::text::normalize_lines),
+            message: cells.read_limited_text(Field::Message, 500, input::text::normalize_lines),
             send: Some(SendTime { when }),
             payment: Some(PaymentRequest { payment_key, amount_won, ..PaymentRequest::default() }),
             ..ReserveRequest::default()
@@ -111,10 +111,11 @@ impl ImportTarget for Gifts {
             (gift.message == request.message, "message"),
         ];
         let difference = comparisons.iter().find(|(is_same, _)| !is_same);
-        Ok(difference.map_or_else(|| row_result(&gift, Outcome::Exists), |(_, field)| id_conflict(field, "gift")))
+        Ok(difference
+            .map_or_else(|| row_result(&gift, Outcome::AlreadyExists), |(_, field)| id_conflict_result(field, "gift")))
     }
 
-    async fn check_new(
+    async fn prepare_new_request(
         &mut self,
         client: &Client,
         request: &mut ReserveRequest,
@@ -135,8 +136,8 @@ impl ImportTarget for Gifts {
         } else if paid_won != 0 && paid_won != product.price_won {
             Some(format!(
                 "the amount is {}, and {id} costs {}",
-                money::price(paid_won),
-                money::price(product.price_won)
+                money::format_won(paid_won),
+                money::format_won(product.price_won)
             ))
         } else {
             let is_in_range =
@@ -149,7 +150,7 @@ impl ImportTarget for Gifts {
         let responses =
             futures::future::join_all(requests.into_iter().map(|request| client.reserve_gift(request))).await;
         let to_result = |response: ReserveResponse| {
-            let (outcome, note) = row_result(&response.gift.unwrap_or_default(), Outcome::Reserved);
+            let (outcome, note) = row_result(&response.gift.unwrap_or_default(), Outcome::GiftReserved);
             (outcome, response.warnings.into_iter().next().unwrap_or(note))
         };
         responses.into_iter().map(|response| response.map(to_result)).collect()
@@ -161,16 +162,16 @@ fn row_result(gift: &Gift, if_paid: Outcome) -> RowResult {
     // After the refund, only the gift's events show why it ended.
     let has_been = |state| gift.state() == state || gift.events.iter().any(|event| event.state() == state);
     match gift.state() {
-        GiftState::PendingPayment => (Outcome::Pending, "the payment is not decided yet".to_owned()),
-        _ if has_been(GiftState::Cancelled) => cancelled(),
-        _ if has_been(GiftState::Failed) => (Outcome::Failed, gift.trouble.clone()),
-        _ if if_paid == Outcome::Exists => (if_paid, crate::commerce::gift::show::state(gift)),
+        GiftState::PendingPayment => (Outcome::PaymentPending, "the payment is not decided yet".to_owned()),
+        _ if has_been(GiftState::Cancelled) => cancelled_result(),
+        _ if has_been(GiftState::Failed) => (Outcome::GiftFailed, gift.trouble.clone()),
+        _ if if_paid == Outcome::AlreadyExists => (if_paid, crate::commerce::gift::show::state_name(gift)),
         _ => (if_paid, String::new()),
     }
 }
 
-fn read_language(cells: &mut Cells<'_>) -> String {
-    match input::contact::language(cells.text(Field::Language)).as_str() {
+fn read_language(cells: &mut RowCells<'_>) -> String {
+    match input::contact::language_code(cells.read_field(Field::Language)).as_str() {
         "" | "ko" | "korean" | "한국어" => "ko".to_owned(),
         "en" | "english" | "영어" => "en".to_owned(),
         _ => {

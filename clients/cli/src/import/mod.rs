@@ -19,18 +19,18 @@ use jiff::{SignedDuration, Timestamp};
 use proto::v1::{BulkAction, BulkChange, PreviewBulkRequest, TriggerFilter};
 use tables::import::columns::Field;
 use tables::import::due::DueTime;
-use tables::import::entry::{Outcome, ReportEntry, RowResult, ready_indexes, set_all, time_warnings};
+use tables::import::entry::{Outcome, ReportEntry, RowResult, ready_indexes, set_results, time_warnings};
 use tables::import::sending::{BatchResults, BatchSender, send_rows};
-use tables::import::triggers::Triggers;
+use tables::import::triggers::TriggerImport;
 use tables::import::{ImportTable, RowKind};
 use tables::message::{Audience, Message};
 
 pub use options::ImportOptions;
 
 use crate::common::Context;
-use crate::common::failure::{DENIED, Failure, PARTIAL, UNAVAILABLE, USAGE, none_if_not_found};
+use crate::common::failure::{EXIT_DENIED, EXIT_PARTIAL, EXIT_UNAVAILABLE, EXIT_USAGE, Failure, none_if_not_found};
 use crate::common::output::{Format, print_note, warn};
-use crate::common::table::sanitize;
+use crate::common::table::escape_controls;
 
 const CONCURRENT_LOOKUPS: usize = 128;
 
@@ -46,7 +46,7 @@ trait ImportTarget: RowKind {
     -> Result<RowResult, Error>;
 
     /// Completes a request whose id is unused. Returns the reason why it cannot be sent, or `None` if it can.
-    async fn check_new(
+    async fn prepare_new_request(
         &mut self,
         client: &Client,
         request: &mut Self::Request,
@@ -59,7 +59,7 @@ trait ImportTarget: RowKind {
     }
 
     /// Returns a warning about the results, if one is needed.
-    fn warning(_: &[ReportEntry]) -> Option<String> {
+    fn results_warning(_: &[ReportEntry]) -> Option<String> {
         None
     }
 
@@ -68,18 +68,18 @@ trait ImportTarget: RowKind {
 }
 
 pub async fn run(context: &mut Context, options: ImportOptions) -> Result<u8, Failure> {
-    let list = options.read().map_err(|error| file_error(&options, error))?;
-    let has_column = |field| list.table.columns.for_field(field).is_some();
+    let spreadsheet = options.read_spreadsheet().map_err(|error| file_error(&options, error))?;
+    let has_column = |field| spreadsheet.table.columns.for_field(field).is_some();
     if options.topic.is_some() || options.product.is_none() && has_column(Field::Topic) {
         let labels = options.labels.iter().cloned().collect();
-        import(context, &options, &list, Triggers { labels, allow_past: options.allow_past }).await
+        import(context, &options, &spreadsheet, TriggerImport { labels, allow_past: options.allow_past }).await
     } else if options.product.is_none() && !has_column(Field::Product) {
         let expected = "a column topic or --topic for triggers, or product or --product for gifts";
-        Err(file_error(&options, list.missing(Message::verbatim(expected)).into()))
+        Err(file_error(&options, spreadsheet.missing_column_error(Message::verbatim(expected)).into()))
     } else if options.allow_past || !options.labels.is_empty() {
         Err(Failure::usage("--label, --allow-past", "are for triggers, and the rows are gifts", "without them"))
     } else {
-        import(context, &options, &list, gifts::Gifts::default()).await
+        import(context, &options, &spreadsheet, gifts::Gifts::default()).await
     }
 }
 
@@ -90,64 +90,69 @@ fn file_error(options: &ImportOptions, error: String) -> Failure {
 async fn import<K: ImportTarget>(
     context: &mut Context,
     options: &ImportOptions,
-    list: &ImportTable,
+    spreadsheet: &ImportTable,
     mut kind: K,
 ) -> Result<u8, Failure> {
-    let result_file = options.result_file()?;
+    let result_file = options.result_file_path()?;
     let format = context.out.format;
-    let entries = list.entries(&mut kind, &options.settings());
+    let entries = spreadsheet.entries_and_requests(&mut kind, &options.settings());
     let (mut entries, mut requests) = entries.map_err(|error| file_error(options, error.into()))?;
-    print_column_notes::<K>(list, format);
+    print_column_notes::<K>(spreadsheet, format);
     check_against_cluster(&context.client, &mut kind, &mut entries, &mut requests).await?;
     time_warnings(&entries).iter().for_each(|warning| warn(format, warning.text(Audience::Cli)));
 
-    let save = |entries: &[ReportEntry]| result_file.as_deref().map_or(Ok(()), |path| report::write(path, entries));
-    let is_blocked_by_errors = !options.skip_wrong && entries.iter().any(|entry| entry.outcome == Outcome::Wrong);
+    let save = |entries: &[ReportEntry]| {
+        result_file.as_deref().map_or(Ok(()), |path| report::write_result_file(path, entries))
+    };
+    let is_blocked_by_errors = !options.skip_wrong && entries.iter().any(|entry| entry.outcome == Outcome::Invalid);
     let ready = ready_indexes(&entries);
-    let mut sent = Ok(());
+    let mut send_result = Ok(());
     if !options.dry_run {
         if !is_blocked_by_errors {
             // Save the rows as unknown first, so that the result file is correct if this process is killed.
-            set_all(&mut entries, &ready, Outcome::Unknown, "import the file again");
+            set_results(&mut entries, &ready, Outcome::Unknown, "import the file again");
             save(&entries)?;
         }
-        set_all(&mut entries, &ready, Outcome::NotSent, "");
+        set_results(&mut entries, &ready, Outcome::NotSent, "");
         if !is_blocked_by_errors {
             let mut sender =
                 ClientSender::<K> { client: &context.client, requests, sent_count: 0, ready_count: ready.len() };
-            sent = send_rows(&mut sender, &mut entries, &ready).await;
+            send_result = send_rows(&mut sender, &mut entries, &ready).await;
         }
     }
-    let saved = save(&entries);
-    report::print(&mut context.out, K::NAME, &entries, result_file.as_deref().filter(|_| saved.is_ok()))?;
+    let save_result = save(&entries);
+    report::print(&mut context.out, K::NAME, &entries, result_file.as_deref().filter(|_| save_result.is_ok()))?;
     context.out.flush()?;
-    if let Some(warning) = K::warning(&entries) {
+    if let Some(warning) = K::results_warning(&entries) {
         warn(format, &warning);
     }
-    saved?;
-    sent.map_err(|error| Failure::from(error).with_subject("the import stopped, and can be repeated"))?;
+    save_result?;
+    send_result.map_err(|error| Failure::from(error).with_prefix("the import stopped, and can be repeated"))?;
     if is_blocked_by_errors && !options.dry_run {
         print_note(format, "nothing was imported: correct the wrong rows, or skip them with --skip-wrong");
     }
-    Ok(match entries.iter().all(|entry| entry.outcome.is_good()) {
+    Ok(match entries.iter().all(|entry| entry.outcome.is_ready_or_imported()) {
         true => 0,
-        false if is_blocked_by_errors => USAGE,
-        false => PARTIAL,
+        false if is_blocked_by_errors => EXIT_USAGE,
+        false => EXIT_PARTIAL,
     })
 }
 
 /// Prints the warnings about the file, and how its columns are used.
-fn print_column_notes<K: ImportTarget>(list: &ImportTable, format: Format) {
-    list.warnings::<K>().iter().for_each(|warning| warn(format, warning.text(Audience::Cli)));
-    if let Some(header) = &list.detected_time_header {
+fn print_column_notes<K: ImportTarget>(spreadsheet: &ImportTable, format: Format) {
+    spreadsheet.warnings::<K>().iter().for_each(|warning| warn(format, warning.text(Audience::Cli)));
+    if let Some(header) = &spreadsheet.detected_time_header {
         print_note(format, &format!("the time of day is read from {header:?}"));
     }
-    if let markers @ [_, ..] = &list.lunar_columns()[..] {
-        print_note(format, &format!("columns that mark lunar dates: {}", sanitize(&markers.join(", "))));
+    if let markers @ [_, ..] = &spreadsheet.lunar_marker_headers()[..] {
+        print_note(format, &format!("columns that mark lunar dates: {}", escape_controls(&markers.join(", "))));
     }
-    let payload_columns = list.payload_columns::<K>();
+    let payload_columns = spreadsheet.payload_headers::<K>();
     if !payload_columns.is_empty() {
-        print_note(format, &format!("columns that make up the payload: {}", sanitize(&payload_columns.join(", "))));
+        print_note(
+            format,
+            &format!("columns that make up the payload: {}", escape_controls(&payload_columns.join(", "))),
+        );
     }
 }
 
@@ -158,7 +163,7 @@ async fn check_against_cluster<K: ImportTarget>(
     entries: &mut [ReportEntry],
     requests: &mut [K::Request],
 ) -> Result<(), Failure> {
-    let now = now(client).await?;
+    let now = latest_known_time(client).await?;
     let ready = entries.iter_mut().zip(requests).filter(|(entry, _)| entry.outcome == Outcome::Ready);
     let ready = ready.filter_map(|(entry, request)| Some((entry.due.clone()?, entry, request)));
     let lookups = ready.map(|(due, entry, request)| async move {
@@ -168,27 +173,27 @@ async fn check_against_cluster<K: ImportTarget>(
     let mut new_rows = Vec::new();
     while let Some((lookup, due, entry, request)) = lookups.next().await {
         match none_if_not_found(lookup)? {
-            Some(row_result) => entry.set(row_result),
+            Some(row_result) => entry.set_result(row_result),
             None => new_rows.push((due, entry, request)),
         }
     }
-    let mut denials = BTreeMap::new();
+    let mut denial_by_topic = BTreeMap::new();
     let mut can_probe = true;
     for (due, entry, request) in new_rows {
         if let Some(topic) = K::topic(request) {
-            if can_probe && !denials.contains_key(topic) {
+            if can_probe && !denial_by_topic.contains_key(topic) {
                 // The import does not depend on this call, so it continues after an error.
-                let response = topic_denial(client, topic).await;
+                let response = probe_topic_denial(client, topic).await;
                 can_probe = response.is_ok();
-                denials.insert(topic.to_owned(), response.ok().flatten());
+                denial_by_topic.insert(topic.to_owned(), response.ok().flatten());
             }
-            if let Some(Some(reason)) = denials.get(topic) {
-                entry.set((Outcome::Wrong, reason.clone()));
+            if let Some(Some(reason)) = denial_by_topic.get(topic) {
+                entry.set_result((Outcome::Invalid, reason.clone()));
                 continue;
             }
         }
-        if let Some(error) = kind.check_new(client, request, due.timestamp().duration_since(now)).await? {
-            entry.set((Outcome::Wrong, error));
+        if let Some(error) = kind.prepare_new_request(client, request, due.timestamp().duration_since(now)).await? {
+            entry.set_result((Outcome::Invalid, error));
         }
     }
     Ok(())
@@ -196,7 +201,7 @@ async fn check_against_cluster<K: ImportTarget>(
 
 /// Returns the reason why the API key may not schedule in a topic. It probes with the preview of a bulk cancel, which
 /// needs the same right and changes nothing.
-async fn topic_denial(client: &Client, topic: &str) -> Result<Option<String>, Error> {
+async fn probe_topic_denial(client: &Client, topic: &str) -> Result<Option<String>, Error> {
     // No trigger is due in the year 3000, so the preview has nothing to count.
     let due_from = Some(prost_types::Timestamp { seconds: 32_503_680_000, nanos: 0 });
     let filter = Some(TriggerFilter { topic: topic.to_owned(), due_from, ..Default::default() });
@@ -208,7 +213,7 @@ async fn topic_denial(client: &Client, topic: &str) -> Result<Option<String>, Er
 }
 
 /// Returns this machine's time, or the cluster's time if that is later, as with a virtual clock.
-async fn now(client: &Client) -> Result<Timestamp, Error> {
+async fn latest_known_time(client: &Client) -> Result<Timestamp, Error> {
     let partitions = match client.cluster_status().await {
         Ok(status) => status.partitions,
         Err(error) if error.reason() == Some(&Reason::PermissionDenied) => Vec::new(),
@@ -246,7 +251,7 @@ impl<K: ImportTarget> BatchSender for ClientSender<'_, K> {
 
     fn handle_error(&mut self, error: &Error) -> RowResult {
         let outcome = match error.repeat() {
-            Repeat::Never => Outcome::Refused,
+            Repeat::Never => Outcome::Rejected,
             Repeat::NotExecuted => Outcome::NotSent,
             _ => Outcome::Unknown,
         };
@@ -254,6 +259,6 @@ impl<K: ImportTarget> BatchSender for ClientSender<'_, K> {
     }
 
     fn is_fatal(error: &Error) -> bool {
-        matches!(Failure::from(error.clone()).code(), UNAVAILABLE | DENIED)
+        matches!(Failure::from(error.clone()).exit_code(), EXIT_UNAVAILABLE | EXIT_DENIED)
     }
 }

@@ -2,16 +2,16 @@
 
 use std::path::{Path, PathBuf};
 
-use input::date_formats::Order;
+use input::date_formats::DateOrder;
 use jiff::SignedDuration;
 use tables::import::columns::{self, Field};
-use tables::import::{ImportTable, Settings, date_order, due};
+use tables::import::{ImportTable, Settings, due, parse_date_order};
 use tables::message::Audience;
-use tables::spreadsheet::{Choices, FILE_MIB_MAX, cell};
+use tables::spreadsheet::{FILE_MIB_MAX, ReadOptions, cell};
 
 use crate::common::failure::Failure;
 use crate::common::text_file;
-use crate::scheduling::trigger::list::label;
+use crate::scheduling::trigger::list::parse_label;
 
 const DEFAULTS_HEADING: &str = "Defaults for empty or missing cells";
 
@@ -48,10 +48,10 @@ pub struct ImportOptions {
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true, value_parser = parse_prefix)]
     pub id_prefix: String,
     /// The order of the parts in dates such as 03/04/2027 and 27.03.04: ymd, dmy or mdy.
-    #[arg(long, value_name = "ORDER", value_parser = date_order)]
-    pub date_order: Option<Order>,
+    #[arg(long, value_name = "ORDER", value_parser = parse_date_order)]
+    pub date_order: Option<DateOrder>,
     /// A label for every trigger, as in campaign=spring. Can be repeated.
-    #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = label)]
+    #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = parse_label)]
     pub labels: Vec<(String, String)>,
     /// The topic of the triggers.
     #[arg(long, help_heading = DEFAULTS_HEADING, conflicts_with_all = ["product", "sender", "sender_name", "message"])]
@@ -80,7 +80,7 @@ pub struct ImportOptions {
 }
 
 impl ImportOptions {
-    pub fn read(&self) -> Result<ImportTable, String> {
+    pub fn read_spreadsheet(&self) -> Result<ImportTable, String> {
         Ok(ImportTable::read(&text_file::read_bytes(&self.file, FILE_MIB_MAX)?, &self.settings())?)
     }
 
@@ -95,20 +95,20 @@ impl ImportOptions {
         ];
         let defaults = defaults.into_iter().filter_map(|(field, value)| Some((field, value.clone()?)));
         Settings {
-            choices: Choices {
+            read_options: ReadOptions {
                 sheet: self.sheet.clone(),
-                columns: self.columns.clone(),
-                ignored: self.ignored.clone(),
+                column_mappings: self.columns.clone(),
+                ignored_headers: self.ignored.clone(),
             },
             defaults: defaults.chain([(Field::Zone, self.zone.clone())]).collect(),
             id_prefix: self.id_prefix.clone(),
             date_order: self.date_order,
-            time: self.time,
+            default_time_of_day: self.time,
             audience: Audience::Cli,
         }
     }
 
-    pub fn result_file(&self) -> Result<Option<PathBuf>, Failure> {
+    pub fn result_file_path(&self) -> Result<Option<PathBuf>, Failure> {
         let has_default_file = !self.dry_run && self.file != Path::new("-");
         let path = self.result.clone().or_else(|| has_default_file.then(|| self.file.with_extension("result.csv")));
         let canonical = |path: &PathBuf| path.canonicalize().ok();
@@ -124,11 +124,11 @@ fn parse_column(text: &str) -> Result<(Field, String), String> {
 }
 
 fn parse_time(text: &str) -> Result<SignedDuration, &'static str> {
-    cell::time_of_day(text).ok_or("expected a time of day such as 09:30")
+    cell::parse_time_of_day(text).ok_or("expected a time of day such as 09:30")
 }
 
 fn parse_zone(text: &str) -> Result<String, &'static str> {
-    due::zone(text).map(|_| text.to_owned()).ok_or("expected a time zone such as Asia/Seoul")
+    due::parse_zone(text).map(|_| text.to_owned()).ok_or("expected a time zone such as Asia/Seoul")
 }
 
 fn parse_prefix(text: &str) -> Result<String, &'static str> {

@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use tables::import::entry::{Outcome, ReportEntry, result_file};
+use tables::import::entry::{Outcome, ReportEntry, to_csv};
 
 use crate::common::failure::Failure;
 use crate::common::output::Output;
-use crate::common::table::sanitize;
+use crate::common::table::escape_controls;
 
 /// The maximum number of problem rows that are printed.
-const SHOWN_MAX: usize = 20;
+const PROBLEM_ROWS_SHOWN_MAX: usize = 20;
 
-pub fn write(path: &Path, entries: &[ReportEntry]) -> Result<(), Failure> {
-    std::fs::write(path, result_file(entries)?).map_err(|error| {
+pub fn write_result_file(path: &Path, entries: &[ReportEntry]) -> Result<(), Failure> {
+    std::fs::write(path, to_csv(entries)?).map_err(|error| {
         let hint = "close it if a spreadsheet has it open, or name another with --result FILE";
-        Failure::error(format!("cannot write {}: {error}", path.display())).or_hint(hint)
+        Failure::error(format!("cannot write {}: {error}", path.display())).with_default_hint(hint)
     })
 }
 
@@ -24,33 +24,39 @@ pub fn print(out: &mut Output, kind: &str, entries: &[ReportEntry], file: Option
     let mut counts = BTreeMap::<Outcome, usize>::new();
     entries.iter().for_each(|entry| *counts.entry(entry.outcome).or_default() += 1);
     if out.is_json() {
-        let counts: BTreeMap<_, _> = counts.iter().map(|(outcome, count)| (outcome.word(), count)).collect();
+        let counts: BTreeMap<_, _> = counts.iter().map(|(outcome, count)| (outcome.as_str(), count)).collect();
         let row = |entry: &ReportEntry| {
-            let result = entry.outcome.word();
+            let result = entry.outcome.as_str();
             let due = entry.due.as_ref().map(|due| due.timestamp().to_string());
-            json!({ "row": entry.row, "id": entry.id, "result": result, "due": due, "detail": entry.detail })
+            json!({ "row": entry.row_number, "id": entry.id, "result": result, "due": due, "detail": entry.detail })
         };
         let rows = entries.iter().map(row).collect::<Value>();
         let file = file.map(|file| file.display().to_string());
-        return out.json(&json!({ "kind": kind, "counts": counts, "rows": rows, "resultFile": file }));
+        return out.write_json(&json!({ "kind": kind, "counts": counts, "rows": rows, "resultFile": file }));
     }
     let problem_rows: Vec<_> =
-        entries.iter().filter(|entry| !entry.outcome.is_good() && !entry.detail.is_empty()).collect();
-    for entry in problem_rows.iter().take(SHOWN_MAX) {
-        out.line(&format!("row {}, {}: {}", entry.row, entry.outcome.word(), sanitize(&entry.detail)))?;
+        entries.iter().filter(|entry| !entry.outcome.is_ready_or_imported() && !entry.detail.is_empty()).collect();
+    for entry in problem_rows.iter().take(PROBLEM_ROWS_SHOWN_MAX) {
+        out.write_line(&format!(
+            "row {}, {}: {}",
+            entry.row_number,
+            entry.outcome.as_str(),
+            escape_controls(&entry.detail)
+        ))?;
     }
-    if problem_rows.len() > SHOWN_MAX {
+    if problem_rows.len() > PROBLEM_ROWS_SHOWN_MAX {
         let full_list = if file.is_some() { "the result file" } else { "--result FILE" };
-        out.line(&format!("and {} more; {full_list} lists them", problem_rows.len() - SHOWN_MAX))?;
+        out.write_line(&format!("and {} more; {full_list} lists them", problem_rows.len() - PROBLEM_ROWS_SHOWN_MAX))?;
     }
-    let counts: Vec<String> = counts.iter().map(|(outcome, count)| format!("{count} {}", outcome.word())).collect();
-    out.line(&format!("{kind}: {}", counts.join(", ")))?;
-    let due_times = || entries.iter().filter(|entry| entry.outcome.is_good()).filter_map(|entry| entry.due.as_ref());
+    let counts: Vec<String> = counts.iter().map(|(outcome, count)| format!("{count} {}", outcome.as_str())).collect();
+    out.write_line(&format!("{kind}: {}", counts.join(", ")))?;
+    let due_times =
+        || entries.iter().filter(|entry| entry.outcome.is_ready_or_imported()).filter_map(|entry| entry.due.as_ref());
     if let (Some(first), Some(last)) =
         (due_times().min_by_key(|due| due.timestamp()), due_times().max_by_key(|due| due.timestamp()))
     {
         let is_single_time = first.timestamp() == last.timestamp();
-        out.line(&if is_single_time { format!("due {first}") } else { format!("due from {first} to {last}") })?;
+        out.write_line(&if is_single_time { format!("due {first}") } else { format!("due from {first} to {last}") })?;
     }
-    file.map_or(Ok(()), |file| out.line(&format!("results are in {}", file.display())))
+    file.map_or(Ok(()), |file| out.write_line(&format!("results are in {}", file.display())))
 }

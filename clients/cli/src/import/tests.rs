@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use tables::import::entry::time_warnings;
-use tables::import::triggers::Triggers;
+use tables::import::triggers::TriggerImport;
 
 use super::options::ImportOptions;
 
@@ -16,14 +16,14 @@ fn first_row_and_warnings(content: &str, options: &[&str]) -> Result<(String, St
     let file = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(&file, content).expect("written");
     let words = ["import", file.path().to_str().expect("text"), "--topic", "t"];
-    let options = crate::common::options::parse::<ImportOptions>(words.iter().chain(options));
-    let mut kind = Triggers { labels: BTreeMap::new(), allow_past: false };
-    let list = options.read()?;
-    let (entries, requests) = list.entries(&mut kind, &options.settings())?;
+    let options = crate::common::option_names::parse_options::<ImportOptions>(words.iter().chain(options));
+    let mut kind = TriggerImport { labels: BTreeMap::new(), allow_past: false };
+    let list = options.read_spreadsheet()?;
+    let (entries, requests) = list.entries_and_requests(&mut kind, &options.settings())?;
     match &entries[0].due {
         Some(due) if entries[0].detail.is_empty() => {
-            let row = format!("{} {}", due.moment.strftime("%F %R"), String::from_utf8_lossy(&requests[0].payload));
-            Ok((row, Vec::from_iter(list.warnings::<Triggers>().into_iter().map(String::from)).join("; ")))
+            let row = format!("{} {}", due.zoned_time.strftime("%F %R"), String::from_utf8_lossy(&requests[0].payload));
+            Ok((row, Vec::from_iter(list.warnings::<TriggerImport>().into_iter().map(String::from)).join("; ")))
         }
         _ => Err(entries[0].detail.clone()),
     }
@@ -250,9 +250,10 @@ fn a_time_that_the_file_does_not_determine_causes_a_warning() {
                 d,2030-11-03 01:30\ne,2030-11-03T01:30-05:00\nf,2030-02-14 22:00-06:00";
     let warnings = |options: &[&str]| {
         let words = ["import", "-", "--topic", "t", "--zone", "America/New_York"];
-        let settings = crate::common::options::parse::<ImportOptions>(words.iter().chain(options)).settings();
+        let settings =
+            crate::common::option_names::parse_options::<ImportOptions>(words.iter().chain(options)).settings();
         let list = tables::import::ImportTable::read(file.as_bytes(), &settings).expect("a table");
-        let entries = list.check(&mut Triggers { labels: BTreeMap::new(), allow_past: false }, &settings);
+        let entries = list.check_rows(&mut TriggerImport { labels: BTreeMap::new(), allow_past: false }, &settings);
         let rows = |warning: String| warning.split_once(": ").expect("rows").1.to_owned();
         Vec::from_iter(time_warnings(&entries.expect("rows")).into_iter().map(String::from).map(rows))
     };

@@ -5,14 +5,14 @@ use jiff::SignedDuration;
 use proto::v1::{GetRequest, ScheduleRequest, TriggerState};
 use tables::import::due::DueTime;
 use tables::import::entry::{Outcome, ReportEntry, RowResult};
-use tables::import::triggers::Triggers;
+use tables::import::triggers::TriggerImport;
 use tables::message::Audience;
 
-use super::used_ids::{cancelled, id_conflict};
-use super::{ImportTarget, topic_denial};
+use super::used_ids::{cancelled_result, id_conflict_result};
+use super::{ImportTarget, probe_topic_denial};
 use crate::scheduling::trigger::state_name;
 
-impl ImportTarget for Triggers {
+impl ImportTarget for TriggerImport {
     const NAME: &'static str = "triggers";
     const BATCH_ROWS: usize = 1_000;
 
@@ -25,29 +25,29 @@ impl ImportTarget for Triggers {
             // The API key may use the row's topic, so the denial concerns only this id, and the import can go on.
             Err(error)
                 if error.reason() == Some(&Reason::PermissionDenied)
-                    && matches!(topic_denial(client, &request.topic).await, Ok(None)) =>
+                    && matches!(probe_topic_denial(client, &request.topic).await, Ok(None)) =>
             {
-                return Ok((Outcome::Wrong, format!("the key may not read a trigger with this id: {error}")));
+                return Ok((Outcome::Invalid, format!("the key may not read a trigger with this id: {error}")));
             }
             stored => stored?,
         };
-        let Some(field) = Triggers::difference(&stored, request, due) else {
-            return Ok(imported_before(stored.state()));
+        let Some(field) = TriggerImport::first_differing_field(&stored, request, due) else {
+            return Ok(result_for_existing(stored.state()));
         };
-        let (outcome, mut cause) = id_conflict(field.text(Audience::Cli), "trigger");
+        let (outcome, mut cause) = id_conflict_result(field.text(Audience::Cli), "trigger");
         if stored.state() == TriggerState::Cancelled {
             cause += ". That trigger was cancelled: --id-prefix gives new ids, also to rows that were sent";
         }
         Ok((outcome, cause))
     }
 
-    async fn check_new(
+    async fn prepare_new_request(
         &mut self,
         _: &Client,
         _: &mut ScheduleRequest,
         until_due: SignedDuration,
     ) -> Result<Option<String>, Error> {
-        Ok(self.check_due(until_due).map(String::from))
+        Ok(self.due_range_error(until_due).map(String::from))
     }
 
     fn topic(request: &ScheduleRequest) -> Option<&str> {
@@ -57,14 +57,17 @@ impl ImportTarget for Triggers {
     async fn send(client: &Client, requests: Vec<ScheduleRequest>) -> Vec<Result<RowResult, Error>> {
         let count = requests.len();
         let responses = client.batch_schedule(requests).await.unwrap_or_else(|error| vec![Err(error); count]);
-        responses.into_iter().map(|response| response.map(|response| scheduled(response.state()))).collect()
+        responses
+            .into_iter()
+            .map(|response| response.map(|response| result_after_scheduling(response.state())))
+            .collect()
     }
 
-    fn warning(entries: &[ReportEntry]) -> Option<String> {
+    fn results_warning(entries: &[ReportEntry]) -> Option<String> {
         let ended =
             [TriggerState::Completed, TriggerState::DeadLettered, TriggerState::Cancelled, TriggerState::Aborted];
         let counts = ended.into_iter().filter_map(|state| {
-            let (outcome, detail) = imported_before(state);
+            let (outcome, detail) = result_for_existing(state);
             let count = entries.iter().filter(|entry| entry.outcome == outcome && entry.detail == detail).count();
             (count > 0).then(|| format!("{count} {}", state_name(state)))
         });
@@ -80,21 +83,21 @@ impl ImportTarget for Triggers {
 }
 
 /// Returns the result of a row that was scheduled, and whose trigger now has this state.
-fn scheduled(state: TriggerState) -> RowResult {
+fn result_after_scheduling(state: TriggerState) -> RowResult {
     match state {
-        TriggerState::Cancelled | TriggerState::Aborted => imported_before(state),
+        TriggerState::Cancelled | TriggerState::Aborted => result_for_existing(state),
         _ => (Outcome::Scheduled, String::new()),
     }
 }
 
 /// Returns the result of a row whose trigger exists in this state.
-fn imported_before(state: TriggerState) -> RowResult {
+fn result_for_existing(state: TriggerState) -> RowResult {
     match state {
-        TriggerState::Cancelled => cancelled(),
+        TriggerState::Cancelled => cancelled_result(),
         TriggerState::Aborted => {
-            (Outcome::Aborted, "it was imported before and then aborted; another try needs a new id".to_owned())
+            (Outcome::AbortedEarlier, "it was imported before and then aborted; another try needs a new id".to_owned())
         }
-        state => (Outcome::Exists, state.as_str_name().trim_start_matches("TRIGGER_STATE_").to_owned()),
+        state => (Outcome::AlreadyExists, state.as_str_name().trim_start_matches("TRIGGER_STATE_").to_owned()),
     }
 }
 
@@ -105,13 +108,13 @@ mod tests {
     #[test]
     fn rows_whose_trigger_has_ended_cause_a_warning() {
         let entry = |state| {
-            let (outcome, detail) = imported_before(state);
-            ReportEntry { row: 1, id: "x".into(), due: None, outcome, detail }
+            let (outcome, detail) = result_for_existing(state);
+            ReportEntry { row_number: 1, id: "x".into(), due: None, outcome, detail }
         };
-        assert!(!entry(TriggerState::Aborted).outcome.is_good());
-        assert_eq!(Triggers::warning(&[TriggerState::Scheduled, TriggerState::Fired].map(entry)), None);
+        assert!(!entry(TriggerState::Aborted).outcome.is_ready_or_imported());
+        assert_eq!(TriggerImport::results_warning(&[TriggerState::Scheduled, TriggerState::Fired].map(entry)), None);
         let entries = [TriggerState::Aborted, TriggerState::Completed, TriggerState::Aborted].map(entry);
-        let warning = Triggers::warning(&entries).expect("a warning");
+        let warning = TriggerImport::results_warning(&entries).expect("a warning");
         assert!(warning.contains("1 COMPLETED, 2 ABORTED") && warning.contains("restart"), "{warning}");
     }
 }

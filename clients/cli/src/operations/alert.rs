@@ -8,8 +8,8 @@ use proto::v1::{GetRequest, TriggerState};
 use tokio::time::Instant;
 
 use crate::common::Context;
-use crate::common::failure::{Failure, PARTIAL};
-use crate::common::table::sanitize;
+use crate::common::failure::{EXIT_PARTIAL, Failure};
+use crate::common::table::escape_controls;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -36,6 +36,6 @@ pub async fn run(context: &mut Context, AlertSubcommand::Test: AlertSubcommand) 
         Some(receipt) if delivered => format!("the alert was delivered by {}", receipt.executor),
         _ => format!("the alert was not delivered: bosingak -n {} trigger explain {}", request.namespace, request.id),
     };
-    context.out.print(&trigger, &sanitize(&text))?;
-    Ok(if delivered { 0 } else { PARTIAL })
+    context.out.print_json_or_line(&trigger, &escape_controls(&text))?;
+    Ok(if delivered { 0 } else { EXIT_PARTIAL })
 }

@@ -112,17 +112,17 @@ pub fn run(out: &mut Output, subcommand: ApiKeySubcommand) -> Result<(), Failure
             let [namespaces, topics] = [namespaces, topics]
                 .map(|list| list.iter().map(|name| input::text::normalize_ascii(name)).collect::<Vec<_>>());
             check_scope(role, &namespaces, &topics)?;
-            let shop = shop.map(|shop| checked_shop(role, &shop)).transpose()?;
-            let deny = checked_denials(out, role, &deny)?;
-            let key = ApiKey { namespaces, topics, shop, deny, ..ApiKey::new(&id, role.name()) };
+            let shop = shop.map(|shop| validate_shop_name(role, &shop)).transpose()?;
+            let deny = validate_denied_rights(out, role, &deny)?;
+            let key = ApiKey { namespaces, topics, shop, denied_rights: deny, ..ApiKey::new(&id, role.name()) };
             if let Some(folder) = folder {
-                return crate::operations::setup::add_key(out, &folder, &key);
+                return crate::operations::setup::add_api_key(out, &folder, &key);
             }
             print_key(out, &key)
         }
         ApiKeySubcommand::List { file } => list(out, &file),
-        ApiKeySubcommand::NodeSecret if out.is_json() => out.json(&json!({ "nodeSecret": new_secret() })),
-        ApiKeySubcommand::NodeSecret => out.line(&format!("node_secrets = [\"{}\"]", new_secret())),
+        ApiKeySubcommand::NodeSecret if out.is_json() => out.write_json(&json!({ "nodeSecret": new_secret() })),
+        ApiKeySubcommand::NodeSecret => out.write_line(&format!("node_secrets = [\"{}\"]", new_secret())),
     }
 }
 
@@ -138,8 +138,9 @@ fn check_id(id: &str) -> Result<(), Failure> {
 /// Prints a new key: its secret for the caller, and its entry for the keys file of the nodes.
 fn print_key(out: &mut Output, key: &ApiKey) -> Result<(), Failure> {
     if out.is_json() {
-        let mut document = json!({ "key": key.token(), "id": key.id, "sha256": key.sha256(), "role": key.role });
-        for (field, list) in [("namespaces", &key.namespaces), ("topics", &key.topics), ("deny", &key.deny)] {
+        let mut document =
+            json!({ "key": key.bearer_token(), "id": key.id, "sha256": key.secret_sha256(), "role": key.role });
+        for (field, list) in [("namespaces", &key.namespaces), ("topics", &key.topics), ("deny", &key.denied_rights)] {
             if !list.is_empty() {
                 document[field] = json!(list);
             }
@@ -147,22 +148,22 @@ fn print_key(out: &mut Output, key: &ApiKey) -> Result<(), Failure> {
         if let Some(shop) = &key.shop {
             document["shop"] = json!(shop);
         }
-        return out.json(&document);
+        return out.write_json(&document);
     }
-    out.line("# for the caller, in a file that nobody else can read; it is not shown again")?;
-    out.line(&key.token())?;
-    out.line("# for api.keys_file of every node")?;
-    out.line(&key.row())
+    out.write_line("# for the caller, in a file that nobody else can read; it is not shown again")?;
+    out.write_line(&key.bearer_token())?;
+    out.write_line("# for api.keys_file of every node")?;
+    out.write_line(&key.keys_file_entry())
 }
 
 fn list(out: &mut Output, path: &Path) -> Result<(), Failure> {
     let usage_error = |problem: &str| {
         Failure::usage("FILE", format!("{}: {problem}", path.display()), "bosingak api-key list shop/node-1/keys.toml")
     };
-    let text = input::file::read(path).map_err(|error| usage_error(&error.to_string()))?;
+    let text = input::file::read_text(path).map_err(|error| usage_error(&error.to_string()))?;
     // The full text of an error quotes the invalid line, which may contain a secret.
-    let file: Value =
-        input::file::parse_pasted(&text, |text| toml::from_str(text)).map_err(|error| usage_error(error.message()))?;
+    let file: Value = input::file::parse_tolerating_unicode_spaces(&text, |text| toml::from_str(text))
+        .map_err(|error| usage_error(error.message()))?;
     if file.get("node_secrets").is_none() {
         return Err(usage_error("expected a keys file, which has node_secrets"));
     }
@@ -170,19 +171,19 @@ fn list(out: &mut Output, path: &Path) -> Result<(), Failure> {
     if out.is_json() {
         let fields =
             |key: &Value| LISTED_FIELDS.iter().filter_map(|name| Some((*name, key.get(name)?.clone()))).collect();
-        return out.list("keys", keys.map(fields).collect(), None);
+        return out.write_json_list("keys", keys.map(fields).collect(), None);
     }
     let mut table = Table::new(&["ID", "ROLE", "NAMESPACES", "TOPICS", "SHOP", "DENY"]);
     let cell = |value: &Value| match value.as_array() {
         Some(names) => names.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(","),
         None => value.as_str().unwrap_or("-").to_owned(),
     };
-    keys.for_each(|key| table.row(LISTED_FIELDS.map(|name| cell(&key[name]))));
-    out.table(&table)
+    keys.for_each(|key| table.add_row(LISTED_FIELDS.map(|name| cell(&key[name]))));
+    out.write_table(&table)
 }
 
 /// Returns the names of the denied rights, and warns about those that a support key keeps.
-fn checked_denials(out: &Output, role: Role, deny: &[SupportRight]) -> Result<Vec<String>, Failure> {
+fn validate_denied_rights(out: &Output, role: Role, deny: &[SupportRight]) -> Result<Vec<String>, Failure> {
     const DENY_BOTH: &str = "--deny full-data,refunds-beyond-terms";
     let is_support = matches!(role, Role::Support);
     if !is_support && !deny.is_empty() {
@@ -224,7 +225,7 @@ fn check_scope(role: Role, namespaces: &[String], topics: &[String]) -> Result<(
 }
 
 /// Returns the name of a shop in the form that the nodes store.
-fn checked_shop(role: Role, given: &str) -> Result<String, Failure> {
+fn validate_shop_name(role: Role, given: &str) -> Result<String, Failure> {
     let hint = "bosingak api-key new till-1 --role shop --shop jongno";
     if !matches!(role, Role::Shop) {
         return Err(Failure::usage("--shop", "expected only with --role shop", hint));

@@ -40,11 +40,11 @@ pub async fn run(
     });
     let (entries, _) = listing.await?;
     if context.out.is_json() {
-        context.out.list("entries", json::values(&entries)?, None)?;
+        context.out.write_json_list("entries", json::to_values(&entries)?, None)?;
     } else if entries.is_empty() {
-        context.out.line(&format!("no entries match with --since {since}"))?;
+        context.out.write_line(&format!("no entries match with --since {since}"))?;
     } else {
-        context.out.table(&table(entries))?;
+        context.out.write_table(&table(entries))?;
     }
     Ok(0)
 }
@@ -66,8 +66,8 @@ fn table(entries: Vec<AuditEntry>) -> Table {
     for AuditEntry { time, key_id, address, method, outcome, subject, reason, .. } in entries {
         let or_placeholder =
             |text: String, placeholder: &str| if text.is_empty() { placeholder.to_owned() } else { text };
-        table.row([
-            timestamp::show(time),
+        table.add_row([
+            timestamp::format(time),
             or_placeholder(key_id, "(none)"),
             address,
             method,

@@ -13,9 +13,9 @@ use proto::admin::v1::backup_response::Part;
 use proto::admin::v1::{BackupChunk, BackupManifest, RecordBackupRequest};
 use sha2::{Digest, Sha256};
 
-use crate::common::failure::{Failure, PARTIAL};
+use crate::common::failure::{EXIT_PARTIAL, Failure};
 use crate::common::output::warn;
-use crate::common::table::sanitize;
+use crate::common::table::escape_controls;
 use crate::common::{Context, timestamp};
 
 const PARTITIONS_DIR: &str = "partitions";
@@ -24,27 +24,29 @@ const MANIFEST_FILE: &str = "BACKUP.json";
 pub async fn run(context: &mut Context, dir: &Path) -> Result<u8, Failure> {
     let locked_draft = claim_directory(dir)
         .map_err(|error| Failure::usage("DIR", format!("{}: {error}", dir.display()), "a new or empty directory"))?;
-    let (manifest, bytes) = receive(&context.client, dir).await.inspect_err(|_| {
+    let (manifest, bytes) = receive_files(&context.client, dir).await.inspect_err(|_| {
         let _ = remove_received_files(dir).and_then(|()| fs::remove_dir_all(dir.join(PARTITIONS_DIR)));
     })?;
-    commit_manifest(dir, locked_draft, &manifest.json).map_err(failure_at(&dir.join(MANIFEST_FILE)))?;
+    commit_manifest(dir, locked_draft, &manifest.json).map_err(failure_with_path(&dir.join(MANIFEST_FILE)))?;
     // The cluster remembers the time of its latest backup.
-    let recorded = context.client.send(RecordBackupRequest { time: manifest.time }).await;
+    let record_result = context.client.send(RecordBackupRequest { time: manifest.time }).await;
 
     if context.out.is_json() {
-        context.out.json(&serde_json::from_str(&manifest.json).map_err(io::Error::from)?)?;
+        context.out.write_json(&serde_json::from_str(&manifest.json).map_err(io::Error::from)?)?;
     } else {
-        let cluster = sanitize(&manifest.cluster);
-        let time = timestamp::show(manifest.time);
+        let cluster = escape_controls(&manifest.cluster);
+        let time = timestamp::format(manifest.time);
         let bytes = input::number::grouped(bytes);
-        context.out.line(&format!("backup of cluster {cluster} as of {time}: {bytes} bytes in {}", dir.display()))?;
+        context
+            .out
+            .write_line(&format!("backup of cluster {cluster} as of {time}: {bytes} bytes in {}", dir.display()))?;
         if manifest.needs_gift_key {
-            context.out.line("A restore also needs the key in gift.key_file. Store it separately.")?;
+            context.out.write_line("A restore also needs the key in gift.key_file. Store it separately.")?;
         }
     }
-    let Err(error) = recorded else { return Ok(0) };
+    let Err(error) = record_result else { return Ok(0) };
     warn(context.out.format, &format!("the backup is complete, but the cluster could not record it: {error}"));
-    Ok(PARTIAL)
+    Ok(EXIT_PARTIAL)
 }
 
 /// Claims an empty directory, or one that an interrupted backup has left. Returns the locked draft of the manifest.
@@ -97,14 +99,14 @@ fn remove_received_files(dir: &Path) -> io::Result<()> {
 }
 
 /// Stores the files that the node streams. Returns the manifest and the number of bytes.
-async fn receive(client: &Client, dir: &Path) -> Result<(BackupManifest, u64), Failure> {
+async fn receive_files(client: &Client, dir: &Path) -> Result<(BackupManifest, u64), Failure> {
     let mut backup = client.backup().await?;
     let mut open_file = None;
     let mut bytes = 0;
     loop {
         match backup.next().await? {
             Some(Part::Chunk(chunk)) => {
-                store_chunk(dir, &mut open_file, &chunk).map_err(failure_at(&dir.join(&chunk.path)))?;
+                store_chunk(dir, &mut open_file, &chunk).map_err(failure_with_path(&dir.join(&chunk.path)))?;
                 bytes += chunk.data.len() as u64;
             }
             Some(Part::Manifest(manifest)) if open_file.is_none() => return Ok((manifest, bytes)),
@@ -162,6 +164,6 @@ fn sync(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-fn failure_at(path: &Path) -> impl Fn(io::Error) -> Failure {
-    move |error| Failure::error(format!("{}: {error}", sanitize(&path.display().to_string())))
+fn failure_with_path(path: &Path) -> impl Fn(io::Error) -> Failure {
+    move |error| Failure::error(format!("{}: {error}", escape_controls(&path.display().to_string())))
 }

@@ -29,6 +29,9 @@ pub async fn run(context: &mut Context, subcommand: ClockSubcommand) -> Result<u
         (None, None) => None,
     };
     let response = context.long_running_client().advance_clock(AdvanceClockRequest { target }).await?;
-    context.out.print(&response, &format!("it is {}; {} fired", timestamp::show(response.now), response.fired))?;
+    context.out.print_json_or_line(
+        &response,
+        &format!("it is {}; {} fired", timestamp::format(response.now), response.fired),
+    )?;
     Ok(0)
 }

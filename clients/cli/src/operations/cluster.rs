@@ -11,9 +11,9 @@ use proto::admin::v1::{
     TransferLeaderRequest, UnpinLeaderRequest,
 };
 
-use crate::common::failure::{Failure, PARTIAL};
+use crate::common::failure::{EXIT_PARTIAL, Failure};
 use crate::common::output::{Output, print_note};
-use crate::common::table::{Table, sanitize};
+use crate::common::table::{Table, escape_controls};
 use crate::common::{Confirm, Context, json, plural, timestamp};
 use crate::operations::rebalance;
 use crate::scheduling::backlog;
@@ -121,7 +121,7 @@ pub enum ClusterSubcommand {
 pub async fn run(context: &mut Context, subcommand: ClusterSubcommand) -> Result<u8, Failure> {
     let client = context.client.clone();
     match subcommand {
-        ClusterSubcommand::Status => return status(context).await,
+        ClusterSubcommand::Status => return run_status(context).await,
         ClusterSubcommand::Late { node, limit } => return list_late(context, node, limit).await,
         ClusterSubcommand::Backup { dir } => return crate::operations::backup::run(context, &dir).await,
         ClusterSubcommand::Scrub => return super::scrub::run(context).await,
@@ -131,7 +131,7 @@ pub async fn run(context: &mut Context, subcommand: ClusterSubcommand) -> Result
                 "entry {index} of partition {partition} is skipped on {}",
                 plural(response.nodes.len(), "node")
             );
-            context.out.print(&response, &text)?;
+            context.out.print_json_or_line(&response, &text)?;
         }
         ClusterSubcommand::TransferLeader { partition, to } => {
             let response = client.transfer_leader(TransferLeaderRequest { partition, to }).await?;
@@ -139,7 +139,7 @@ pub async fn run(context: &mut Context, subcommand: ClusterSubcommand) -> Result
             let leader = response.leader;
             let term = response.term;
             let text = format!("partition {partition} is led by node {leader} in term {term}; {pin_note}");
-            context.out.print(&response, &text)?;
+            context.out.print_json_or_line(&response, &text)?;
         }
         ClusterSubcommand::UnpinLeader { partition } => {
             let response = client.send(UnpinLeaderRequest { partition }).await?;
@@ -147,23 +147,23 @@ pub async fn run(context: &mut Context, subcommand: ClusterSubcommand) -> Result
                 0 => format!("partition {partition} was not pinned"),
                 node => format!("partition {partition} is no longer pinned to node {node}"),
             };
-            context.out.print(&response, &text)?;
+            context.out.print_json_or_line(&response, &text)?;
         }
-        ClusterSubcommand::AddNode { node, addresses } => rebalance::add(context, node, addresses).await?,
-        ClusterSubcommand::RemoveNode(options) => rebalance::remove(context, options).await?,
-        ClusterSubcommand::ReplaceNode(options) => rebalance::replace(context, options).await?,
+        ClusterSubcommand::AddNode { node, addresses } => rebalance::add_node(context, node, addresses).await?,
+        ClusterSubcommand::RemoveNode(options) => rebalance::remove_node(context, options).await?,
+        ClusterSubcommand::ReplaceNode(options) => rebalance::replace_node(context, options).await?,
         ClusterSubcommand::Rebalance(options) => rebalance::run(context, options).await?,
         ClusterSubcommand::Drain { node, force } => {
             let response =
                 context.long_running_client().drain_node(DrainNodeRequest { node, undo: false, force }).await?;
             let text =
                 format!("node {node} leads {}", plural(count_led_partitions(&response.partitions, node), "partition"));
-            context.out.print(&response, &text)?;
+            context.out.print_json_or_line(&response, &text)?;
         }
         ClusterSubcommand::Undrain { node } => {
             let response =
                 context.long_running_client().drain_node(DrainNodeRequest { node, undo: true, force: false }).await?;
-            context.out.print(&response, &format!("node {node} may lead again"))?;
+            context.out.print_json_or_line(&response, &format!("node {node} may lead again"))?;
         }
         ClusterSubcommand::AcceptClock { partition, confirm } => {
             // The prompt continues with "cannot be undone".
@@ -171,7 +171,10 @@ pub async fn run(context: &mut Context, subcommand: ClusterSubcommand) -> Result
                 "accepting the clock of partition {partition} fires all triggers that are due by that clock, which"
             ))?;
             let response = client.accept_clock(AcceptClockRequest { partition }).await?;
-            context.out.print(&response, &format!("accepted {}", timestamp::with_relative(response.accepted)))?;
+            context.out.print_json_or_line(
+                &response,
+                &format!("accepted {}", timestamp::format_with_relative(response.accepted)),
+            )?;
         }
     }
     Ok(0)
@@ -181,7 +184,7 @@ fn count_led_partitions(partitions: &[PartitionStatus], node: u64) -> usize {
     partitions.iter().filter(|partition| partition.leader == node).count()
 }
 
-async fn status(context: &mut Context) -> Result<u8, Failure> {
+async fn run_status(context: &mut Context) -> Result<u8, Failure> {
     let (status, others) = tokio::join!(context.client.cluster_status(), status_at_each_address(&context.client));
     let mut status = status?;
     status.alarms.splice(..0, second_cluster_alarm(&status, &others));
@@ -192,7 +195,7 @@ async fn status(context: &mut Context) -> Result<u8, Failure> {
     }
     // Scripts use the exit code to check the health of the nodes. So it ignores a backlog of triggers, and
     // `review_alarms`, which are about gifts and orders that need manual review.
-    let code = if problem_summary(&status).is_empty() { 0 } else { PARTIAL };
+    let code = if problem_summary(&status).is_empty() { 0 } else { EXIT_PARTIAL };
     // The verdict predicts whether the work of the next 24 hours will be on time. A node that is not a member has none,
     // and `print_status` then prints no findings, so the error needs no text.
     let (verdict, findings) = if status.not_member {
@@ -201,10 +204,10 @@ async fn status(context: &mut Context) -> Result<u8, Failure> {
         backlog::fetch_verdict_and_findings(&context.client, is_brief).await
     };
     if context.out.is_json() {
-        let mut value = json::value(&status)?;
+        let mut value = json::to_value(&status)?;
         value["work"] = findings.iter().map(backlog::Finding::to_json).collect();
-        value["verdict"] = verdict.as_ref().ok().map(json::value).transpose()?.unwrap_or_default();
-        context.out.json(&value)?;
+        value["verdict"] = verdict.as_ref().ok().map(json::to_value).transpose()?.unwrap_or_default();
+        context.out.write_json(&value)?;
         return Ok(code);
     }
     let findings: Vec<_> = backlog::verdict_findings(verdict).into_iter().chain(findings).collect();
@@ -216,48 +219,48 @@ async fn status(context: &mut Context) -> Result<u8, Failure> {
 /// Prints the health, the alarms, the findings about the work, and the tables of nodes, partitions and executors.
 fn print_status(out: &mut Output, status: &StatusResponse, findings: &[backlog::Finding]) -> Result<(), Failure> {
     let problem_summary = problem_summary(status);
-    let healthy_text = if findings.iter().all(|finding| finding.command.is_empty()) {
+    let healthy_text = if findings.iter().all(|finding| finding.remedy_command.is_empty()) {
         "all is well"
     } else {
         "all is well with the nodes, but work needs attention"
     };
     let health = if problem_summary.is_empty() { healthy_text.to_owned() } else { out.in_red(&problem_summary) };
-    let cluster = sanitize(&status.cluster);
+    let cluster = escape_controls(&status.cluster);
     let node = status.node;
-    let version = sanitize(&status.version);
-    out.line(&format!("cluster {cluster}: {health} (as node {node} sees it, version {version})"))?;
+    let version = escape_controls(&status.version);
+    out.write_line(&format!("cluster {cluster}: {health} (as node {node} sees it, version {version})"))?;
     for alarm in &status.alarms {
-        let line = out.in_red(&format!("! {}", sanitize(alarm)));
-        out.line(&line)?;
+        let line = out.in_red(&format!("! {}", escape_controls(alarm)));
+        out.write_line(&line)?;
     }
     if status.not_member {
         return Ok(());
     }
     for warning in &status.warnings {
-        out.line(&format!("warning: {}", sanitize(warning)))?;
+        out.write_line(&format!("warning: {}", escape_controls(warning)))?;
     }
     for copy in &status.copies {
-        out.line(&super::copies::describe(copy))?;
+        out.write_line(&super::replica_copies::describe(copy))?;
     }
     for line in super::scrub::status_lines(status) {
-        out.line(&line)?;
+        out.write_line(&line)?;
     }
     for finding in findings {
         finding.print(out)?;
     }
-    out.line("")?;
-    out.table(&node_table(status))?;
+    out.write_line("")?;
+    out.write_table(&node_table(status))?;
     if !status.cluster_id.is_empty() {
-        out.line(&format!("cluster id: {}", sanitize(&status.cluster_id)))?;
+        out.write_line(&format!("cluster id: {}", escape_controls(&status.cluster_id)))?;
     }
-    out.line("")?;
-    out.table(&partition_table(status))?;
-    out.section(&executor::table(&executor::all_executors(status)))?;
+    out.write_line("")?;
+    out.write_table(&partition_table(status))?;
+    out.write_table_section(&executor::table(&executor::all_executors(status)))?;
     if status.partitions.iter().any(|partition| partition.leader != 0 && partition.leader != node) {
-        out.line("a partition's IN FLIGHT is known only to its leader; `bosingak top` shows them all")?;
+        out.write_line("a partition's IN FLIGHT is known only to its leader; `bosingak top` shows them all")?;
     }
-    if let unconfirmed @ [_, ..] = executor::unconfirmed_partitions(status).as_slice() {
-        out.line(&format!("the executors of partitions {unconfirmed:?} are unknown"))?;
+    if let unconfirmed @ [_, ..] = executor::partitions_missing_from_executor_list(status).as_slice() {
+        out.write_line(&format!("the executors of partitions {unconfirmed:?} are unknown"))?;
     }
     Ok(())
 }
@@ -333,7 +336,7 @@ fn node_table(status: &StatusResponse) -> Table {
             (true, false) if !node.unfit.is_empty() => "UNFIT",
             (true, false) => "UP",
         };
-        table.row([
+        table.add_row([
             node.node.to_string(),
             node.endpoint.clone(),
             node.peer_endpoint.clone(),
@@ -389,14 +392,14 @@ fn partition_table(status: &StatusResponse) -> Table {
             true => "?".to_owned(),
             false => value,
         };
-        table.row([
+        table.add_row([
             partition.partition.to_string(),
             leader_cell(partition),
             if_known("term", partition.term.to_string()),
             if_known("voters", voters),
             if_known("applied_index", format!("{}/{}", partition.applied_index, partition.committed_index)),
             if_known("lag", lagging.join(" ")),
-            if_known("watermark", timestamp::show(partition.watermark)),
+            if_known("watermark", timestamp::format(partition.watermark)),
             if_known("scheduled", partition.scheduled.to_string()),
             if_known("fired", partition.fired.to_string()),
             if_known("in_flight", partition.in_flight.to_string()),
@@ -421,14 +424,14 @@ fn leader_cell(partition: &PartitionStatus) -> String {
 async fn list_late(context: &mut Context, node: u64, limit: u32) -> Result<u8, Failure> {
     let response = context.client.list_late(ListLateRequest { node, limit }).await?;
     if context.out.is_json() {
-        context.out.list("triggers", json::values(&response.triggers)?, None)?;
+        context.out.write_json_list("triggers", json::to_values(&response.triggers)?, None)?;
     } else {
         let mut table =
             Table::new(&["DUE", "LATE MS", "CAUSE", "DETAIL", "NAMESPACE", "TOPIC", "ID", "PARTITION", "NODE"]);
         for trigger in &response.triggers {
             let late = trigger.late.as_ref().map_or(0, |late| late.seconds * 1_000 + i64::from(late.nanos / 1_000_000));
-            table.row([
-                timestamp::show(trigger.due),
+            table.add_row([
+                timestamp::format(trigger.due),
                 late.to_string(),
                 trigger.cause().as_str_name().trim_start_matches("LATE_CAUSE_").to_owned(),
                 trigger.detail.clone(),
@@ -439,7 +442,7 @@ async fn list_late(context: &mut Context, node: u64, limit: u32) -> Result<u8, F
                 trigger.node.to_string(),
             ]);
         }
-        context.out.table(&table)?;
+        context.out.write_table(&table)?;
     }
     for node in &response.missing {
         print_note(
@@ -447,7 +450,7 @@ async fn list_late(context: &mut Context, node: u64, limit: u32) -> Result<u8, F
             &format!("node {node} did not answer: its late triggers are missing from this list"),
         );
     }
-    Ok(if response.missing.is_empty() { 0 } else { PARTIAL })
+    Ok(if response.missing.is_empty() { 0 } else { EXIT_PARTIAL })
 }
 
 /// Formats the age of the newest completed canary, which is the end-to-end test trigger of a partition.

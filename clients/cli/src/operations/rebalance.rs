@@ -13,9 +13,9 @@ use serde_json::json;
 
 use crate::common::failure::Failure;
 use crate::common::output::{print_note, warn};
-use crate::common::table::{Table, sanitize};
+use crate::common::table::{Table, escape_controls};
 use crate::common::{Confirm, Context, json, plural};
-use crate::operations::copies;
+use crate::operations::replica_copies;
 use crate::operations::setup::initial_members;
 
 /// The time limit of one attempt to make a move. A node responds sooner, even if the move takes longer.
@@ -82,7 +82,7 @@ pub struct ReplaceNodeOptions {
 }
 
 impl NodeAddresses {
-    fn request(self, node: u64) -> AddNodeRequest {
+    fn into_add_request(self, node: u64) -> AddNodeRequest {
         AddNodeRequest { node, endpoint: self.endpoint, peer_endpoint: self.peer_endpoint }
     }
 }
@@ -104,21 +104,21 @@ pub async fn run(context: &mut Context, options: RebalanceOptions) -> Result<(),
     let request = RebalanceRequest { replicas, force: options.force, ..Default::default() };
     let (replicas, moved) = move_all_with_progress(context, request).await?;
     match context.out.is_json() {
-        true => context.out.json(&json!({ "replicas": replicas, "moved": json::values(&moved)? })),
-        false => context.out.line(&format!("the cluster is balanced after {}", plural(moved.len(), "move"))),
+        true => context.out.write_json(&json!({ "replicas": replicas, "moved": json::to_values(&moved)? })),
+        false => context.out.write_line(&format!("the cluster is balanced after {}", plural(moved.len(), "move"))),
     }
 }
 
 async fn print_plan(context: &mut Context, replicas: u32) -> Result<(), Failure> {
     let plan = context.client.send(PlanRebalanceRequest { replicas, ..Default::default() }).await?;
     if context.out.is_json() {
-        return context.out.message(&plan);
+        return context.out.write_as_json(&plan);
     }
     let mut table = Table::new(&["PARTITION", "FROM", "TO", "VOTERS AFTER"]);
     for replica_move in &plan.moves {
         let node = |node: u64| if node == 0 { String::new() } else { node.to_string() };
         let voters: Vec<String> = replica_move.voters.iter().map(u64::to_string).collect();
-        table.row([
+        table.add_row([
             replica_move.partition.to_string(),
             node(replica_move.from),
             node(replica_move.to),
@@ -127,14 +127,16 @@ async fn print_plan(context: &mut Context, replicas: u32) -> Result<(), Failure>
     }
     let moves = plural(plan.moves.len(), "move");
     let replicas = plural(plan.replicas as usize, "replica");
-    context.out.line(&format!("{moves}, for {replicas} of each partition"))?;
+    context.out.write_line(&format!("{moves}, for {replicas} of each partition"))?;
     if !plan.objection.is_empty() {
-        context.out.line(&format!("warning: --apply needs --force, because {}", sanitize(&plan.objection)))?;
+        context
+            .out
+            .write_line(&format!("warning: --apply needs --force, because {}", escape_controls(&plan.objection)))?;
     }
     if !plan.obstacle.is_empty() {
-        context.out.line(&format!("warning: --apply would fail, because {}", sanitize(&plan.obstacle)))?;
+        context.out.write_line(&format!("warning: --apply would fail, because {}", escape_controls(&plan.obstacle)))?;
     }
-    context.out.section(&table)
+    context.out.write_table_section(&table)
 }
 
 /// Describes the change of the replica count that a rebalance would make, if it lowers the count.
@@ -152,25 +154,28 @@ async fn describe_count_reduction(context: &Context, target_count: Option<u32>) 
 }
 
 /// Runs `cluster add-node`.
-pub async fn add(context: &mut Context, node: u64, addresses: NodeAddresses) -> Result<(), Failure> {
-    let response =
-        copies::with_progress(context, context.long_running_client().add_node(addresses.request(node))).await?;
-    response.warnings.iter().for_each(|warning| warn(context.out.format, &sanitize(warning)));
+pub async fn add_node(context: &mut Context, node: u64, addresses: NodeAddresses) -> Result<(), Failure> {
+    let response = replica_copies::with_progress(
+        context,
+        context.long_running_client().add_node(addresses.into_add_request(node)),
+    )
+    .await?;
+    response.warnings.iter().for_each(|warning| warn(context.out.format, &escape_controls(warning)));
     initial_members::convert_to_joining(context);
     let count = count_voting_partitions(&response.partitions, node);
     let advice = if count == 0 { "; `bosingak cluster rebalance --apply` gives it its share" } else { "" };
-    context.out.print(&response, &format!("node {node} votes in {}{advice}", plural(count, "partition")))
+    context.out.print_json_or_line(&response, &format!("node {node} votes in {}{advice}", plural(count, "partition")))
 }
 
 /// Runs `cluster remove-node`.
-pub async fn remove(context: &mut Context, options: RemoveNodeOptions) -> Result<(), Failure> {
+pub async fn remove_node(context: &mut Context, options: RemoveNodeOptions) -> Result<(), Failure> {
     let RemoveNodeOptions { node, replicas, force, confirm } = options;
     let reduction = if replicas.is_some() { describe_count_reduction(context, replicas).await? } else { None };
     confirm
         .ask(&format!("removing node {node}{}", reduction.map(|text| format!(" and {text}")).unwrap_or_default()))?;
     // RemoveNode would move the replicas too, but it reports no progress. So a rebalance moves them first: `without`
     // names the node to empty, and `repair_only` skips moves that only improve the balance.
-    let mut target_count = context.member_status().await?.replicas;
+    let mut target_count = context.status_from_member().await?.replicas;
     if target_count != 0 || replicas.is_some() {
         let request = RebalanceRequest { replicas: replicas.unwrap_or(0), without: node, repair_only: true, force };
         (target_count, _) = move_all_with_progress(context, request).await?;
@@ -180,15 +185,16 @@ pub async fn remove(context: &mut Context, options: RemoveNodeOptions) -> Result
         warn(context.out.format, &format!("fewer than {target_count} nodes store each partition until you add a node"));
     }
     initial_members::convert_to_joining(context);
-    advise_retirement(context, node);
-    context
-        .out
-        .print(&response, &format!("node {node} is removed from {}", plural(response.partitions.len(), "partition")))
+    advise_disabling_node(context, node);
+    context.out.print_json_or_line(
+        &response,
+        &format!("node {node} is removed from {}", plural(response.partitions.len(), "partition")),
+    )
 }
 
 /// Advises the operator to disable a removed node. The cluster no longer contacts it, so with an empty disk it could
 /// bootstrap a second cluster.
-fn advise_retirement(context: &Context, node: u64) {
+fn advise_disabling_node(context: &Context, node: u64) {
     let advice = format!(
         "disable the service of node {node}, and remove its address from all clients: with an empty disk and without \
          cluster.join, it could start a second cluster"
@@ -197,11 +203,11 @@ fn advise_retirement(context: &Context, node: u64) {
 }
 
 /// Runs `cluster replace-node`. Each step is skipped or harmless if an earlier run has made it.
-pub async fn replace(context: &mut Context, options: ReplaceNodeOptions) -> Result<(), Failure> {
+pub async fn replace_node(context: &mut Context, options: ReplaceNodeOptions) -> Result<(), Failure> {
     let ReplaceNodeOptions { node, with, addresses, force, confirm } = options;
     let new_node = with.unwrap_or(node);
     let client = context.long_running_client();
-    let status = context.member_status().await?;
+    let status = context.status_from_member().await?;
     let member = |id: u64| status.nodes.iter().find(|member| member.node == id);
     if new_node != node && member(node).is_none() && member(new_node).is_none() {
         let message = format!("expected a member of the cluster, got {node}");
@@ -211,15 +217,15 @@ pub async fn replace(context: &mut Context, options: ReplaceNodeOptions) -> Resu
     let both_members = member(node).zip(member(new_node)).filter(|_| new_node != node);
     if let Some((old, existing)) = both_members {
         let remaining_nodes = plural(status.nodes.len() - 1, "node");
-        let is_too_few = !old.lost_data && status.nodes.len() <= status.replicas as usize;
-        if is_too_few || existing.endpoint != addresses.endpoint {
+        let would_leave_too_few = !old.lost_data && status.nodes.len() <= status.replicas as usize;
+        if would_leave_too_few || existing.endpoint != addresses.endpoint {
             let message = format!(
                 "expected the number of a new node, but node {new_node} is the member at {}",
                 existing.endpoint
             );
             return Err(Failure::usage(
                 "--with",
-                sanitize(&message),
+                escape_controls(&message),
                 "the `node.id` of an empty node with `cluster.join = true`",
             ));
         }
@@ -236,16 +242,17 @@ pub async fn replace(context: &mut Context, options: ReplaceNodeOptions) -> Resu
     if both_members.is_none() {
         print_note(context.out.format, &format!("adding node {new_node}"));
     }
-    let mut response = copies::with_progress(context, client.add_node(addresses.request(new_node))).await?;
+    let mut response =
+        replica_copies::with_progress(context, client.add_node(addresses.into_add_request(new_node))).await?;
     if new_node != node && member(node).is_some() {
         if status.replicas != 0 {
             move_all_with_progress(context, RebalanceRequest { replicas: 0, without: node, repair_only: true, force })
                 .await?;
         }
         response.partitions = client.remove_node(RemoveNodeRequest { node }).await?.partitions;
-        advise_retirement(context, node);
+        advise_disabling_node(context, node);
     }
-    response.warnings.iter().for_each(|warning| warn(context.out.format, &sanitize(warning)));
+    response.warnings.iter().for_each(|warning| warn(context.out.format, &escape_controls(warning)));
     initial_members::convert_to_joining(context);
     let partitions = plural(count_voting_partitions(&response.partitions, new_node), "partition");
     // A repeated command cannot be distinguished from a mistyped number, so neither reports a replacement.
@@ -255,7 +262,7 @@ pub async fn replace(context: &mut Context, options: ReplaceNodeOptions) -> Resu
         _ if both_members.is_some() => format!("node {node} is removed; node {new_node} is a member already"),
         _ => format!("node {new_node} has replaced node {node}"),
     };
-    context.out.print(&response, &format!("{outcome}, and votes in {partitions}"))
+    context.out.print_json_or_line(&response, &format!("{outcome}, and votes in {partitions}"))
 }
 
 /// Returns the number of partitions in which a node votes.
@@ -268,7 +275,7 @@ async fn move_all_with_progress(
     context: &Context,
     request: RebalanceRequest,
 ) -> Result<(u32, Vec<ReplicaMove>), Failure> {
-    copies::with_progress(context, move_all(context, request)).await
+    replica_copies::with_progress(context, move_all(context, request)).await
 }
 
 async fn move_all(context: &Context, mut request: RebalanceRequest) -> Result<(u32, Vec<ReplicaMove>), Failure> {
@@ -282,10 +289,16 @@ async fn move_all(context: &Context, mut request: RebalanceRequest) -> Result<(u
         request.replicas = 0;
         let total = moved.len() + response.moves.len();
         if let Some(finished) = response.finished {
-            print_note(context.out.format, &format!("{}/{} {}: done", moved.len() + 1, total + 1, describe(&finished)));
+            print_note(
+                context.out.format,
+                &format!("{}/{} {}: done", moved.len() + 1, total + 1, describe_move(&finished)),
+            );
             moved.push(finished);
         } else if let Some(running) = response.moves.first().filter(|running| announced.as_ref() != Some(*running)) {
-            print_note(context.out.format, &format!("{}/{total} {}: in progress", moved.len() + 1, describe(running)));
+            print_note(
+                context.out.format,
+                &format!("{}/{total} {}: in progress", moved.len() + 1, describe_move(running)),
+            );
             announced = Some(running.clone());
         }
         if response.moves.is_empty() {
@@ -295,7 +308,7 @@ async fn move_all(context: &Context, mut request: RebalanceRequest) -> Result<(u
 }
 
 /// Describes a move. `from` is 0 if it only adds a replica, and `to` is 0 if it only removes one.
-fn describe(replica_move: &ReplicaMove) -> String {
+fn describe_move(replica_move: &ReplicaMove) -> String {
     match (replica_move.partition, replica_move.from, replica_move.to) {
         (partition, 0, to) => format!("copy partition {partition} to node {to}"),
         (partition, from, 0) => format!("remove partition {partition} from node {from}"),

@@ -2,9 +2,9 @@
 
 use proto::admin::v1::{ErasedData, ScrubRequest, StatusResponse};
 
-use crate::common::failure::{Failure, PARTIAL};
+use crate::common::failure::{EXIT_PARTIAL, Failure};
 use crate::common::output::print_note;
-use crate::common::table::sanitize;
+use crate::common::table::escape_controls;
 use crate::common::{Context, timestamp};
 
 pub async fn run(context: &mut Context) -> Result<u8, Failure> {
@@ -31,16 +31,16 @@ pub async fn run(context: &mut Context) -> Result<u8, Failure> {
     // Only nodes in an unknown state remain, so there is no activity to describe.
     let mut lines: Vec<String> = response.remaining.iter().flat_map(|node| describe(node, "")).collect();
     lines.push(match lines.is_empty() {
-        true => format!("no data erased until {} is in a file of any node", timestamp::show(response.erased_until)),
+        true => format!("no data erased until {} is in a file of any node", timestamp::format(response.erased_until)),
         false => "the scrub is incomplete; run it again when these nodes can confirm it".to_owned(),
     });
-    context.out.print(&response, &lines.join("\n"))?;
-    Ok(if response.remaining.is_empty() { 0 } else { PARTIAL })
+    context.out.print_json_or_line(&response, &lines.join("\n"))?;
+    Ok(if response.remaining.is_empty() { 0 } else { EXIT_PARTIAL })
 }
 
 pub fn status_lines(status: &StatusResponse) -> Vec<String> {
     let describe_node = |node: &ErasedData| {
-        describe(node, &format!("will remove erased data from its disk by {}", timestamp::show(node.deadline)))
+        describe(node, &format!("will remove erased data from its disk by {}", timestamp::format(node.deadline)))
     };
     status.erased_data.iter().flat_map(describe_node).collect()
 }
@@ -50,11 +50,12 @@ fn describe(data: &ErasedData, activity: &str) -> Vec<String> {
     let node = data.node;
     let mut lines = Vec::new();
     if data.erased_at.is_some() {
-        let obstacle = if data.obstacle.is_empty() { String::new() } else { format!("; {}", sanitize(&data.obstacle)) };
+        let obstacle =
+            if data.obstacle.is_empty() { String::new() } else { format!("; {}", escape_controls(&data.obstacle)) };
         lines.push(format!("node {node} {activity}{obstacle}"));
     }
     if !data.unknown.is_empty() {
-        lines.push(format!("erased data on node {node} is unknown: {}", sanitize(&data.unknown)));
+        lines.push(format!("erased data on node {node} is unknown: {}", escape_controls(&data.unknown)));
     }
     lines
 }

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::common::failure::Failure;
 use crate::common::output::Output;
-use crate::common::table::{sanitize, truncate};
+use crate::common::table::{escape_controls, truncate_to_width};
 use crate::common::{duration, timestamp};
 use crate::scheduling::pause;
 
@@ -27,17 +27,21 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct Finding {
     pub text: String,
     /// Empty if there is nothing to do.
-    pub command: String,
+    pub remedy_command: String,
 }
 
 impl Finding {
     pub fn to_json(&self) -> Value {
-        json!({ "text": self.text, "command": self.command })
+        json!({ "text": self.text, "command": self.remedy_command })
     }
 
     pub fn print(&self, out: &mut Output) -> Result<(), Failure> {
-        out.line(&sanitize(&self.text))?;
-        if self.command.is_empty() { Ok(()) } else { out.line(&format!("    {}", sanitize(&self.command))) }
+        out.write_line(&escape_controls(&self.text))?;
+        if self.remedy_command.is_empty() {
+            Ok(())
+        } else {
+            out.write_line(&format!("    {}", escape_controls(&self.remedy_command)))
+        }
     }
 }
 
@@ -45,7 +49,7 @@ impl Finding {
 /// `omits_duplicates`, a problem that both have appears in only one of them.
 pub async fn fetch_verdict_and_findings(
     client: &Client,
-    is_brief: bool,
+    omits_duplicates: bool,
 ) -> (Result<GetVerdictResponse, String>, Vec<Finding>) {
     let client = client.with_policy(Policy { total: CALL_TIMEOUT, attempt: CALL_TIMEOUT, ..client.policy() });
     let (mut verdict, backlog) = tokio::join!(
@@ -53,19 +57,20 @@ pub async fn fetch_verdict_and_findings(
         client.send(ListBacklogRequest { namespace: "*".into(), ..Default::default() })
     );
     let problems = match &mut verdict {
-        Ok(verdict) if is_brief => &mut verdict.problems,
+        Ok(verdict) if omits_duplicates => &mut verdict.problems,
         _ => &mut Vec::new(),
     };
     let findings = match backlog {
         Ok(backlog) => backlog_findings(&client, &backlog, problems).await,
         // Release 0.1.0 reports no backlog.
         Err(error) if pause::is_unsupported_by_node(&error) => Vec::new(),
-        Err(error) => vec![note(format!("the state of the work is unknown: {error}"))],
+        Err(error) => vec![info_finding(format!("the state of the work is unknown: {error}"))],
     };
     // The backlog's finding about a pause also names its author and its reason, so it replaces the verdict's problem
     // about the same pause. Both have the same resume command.
     problems.retain(|problem| {
-        problem.kind() != FindingKind::Paused || findings.iter().all(|state| state.command != remedy_command(problem))
+        problem.kind() != FindingKind::Paused
+            || findings.iter().all(|state| state.remedy_command != remedy_command(problem))
     });
     let reason =
         |error| if pause::is_unsupported_by_node(&error) { "this release has none".into() } else { error.to_string() };
@@ -73,18 +78,18 @@ pub async fn fetch_verdict_and_findings(
 }
 
 /// Returns a finding that needs no action.
-fn note(text: String) -> Finding {
-    Finding { text, command: String::new() }
+fn info_finding(text: String) -> Finding {
+    Finding { text, remedy_command: String::new() }
 }
 
 /// Returns the lines that describe a verdict, or its absence.
 pub fn verdict_findings(verdict: Result<GetVerdictResponse, String>) -> Vec<Finding> {
     let verdict = match verdict {
         Ok(verdict) => verdict,
-        Err(reason) => return vec![note(format!("no verdict: {reason}"))],
+        Err(reason) => return vec![info_finding(format!("no verdict: {reason}"))],
     };
     let format_time = |at: prost_types::Timestamp, rounds_up: bool| {
-        timestamp::show(Some(prost_types::Timestamp {
+        timestamp::format(Some(prost_types::Timestamp {
             seconds: at.seconds + i64::from(rounds_up && at.nanos > 0),
             nanos: 0,
         }))
@@ -97,10 +102,10 @@ pub fn verdict_findings(verdict: Result<GetVerdictResponse, String>) -> Vec<Find
     let problems = verdict
         .problems
         .iter()
-        .map(|finding| Finding { text: format!("problem: {}", finding.text), command: remedy_command(finding) });
+        .map(|finding| Finding { text: format!("problem: {}", finding.text), remedy_command: remedy_command(finding) });
     // Doubts may go wrong. Unjudged work is blocked, so its start cannot be predicted.
-    let doubts = verdict.doubts.iter().map(|finding| note(format!("doubt: {}", finding.text)));
-    let unjudged = verdict.unjudged.iter().map(|finding| note(format!("not judged: {}", finding.text)));
+    let doubts = verdict.doubts.iter().map(|finding| info_finding(format!("doubt: {}", finding.text)));
+    let unjudged = verdict.unjudged.iter().map(|finding| info_finding(format!("not judged: {}", finding.text)));
     let peaks = verdict.peaks.iter().map(|peak| {
         let finish = match (peak.finish, peak.not_before) {
             (Some(at), _) => format!("should finish by {}", format_time(at, true)),
@@ -108,12 +113,12 @@ pub fn verdict_findings(verdict: Result<GetVerdictResponse, String>) -> Vec<Find
             (None, None) => "will finish at an unknown time".to_owned(),
         };
         let v1::Peak { namespace, topic, count, start, .. } = peak;
-        note(format!(
+        info_finding(format!(
             "peak: {namespace}/{topic}: {count} triggers from {} {finish}",
             format_time(start.unwrap_or_default(), false)
         ))
     });
-    [note(format!("the next 24 hours: {readiness}"))]
+    [info_finding(format!("the next 24 hours: {readiness}"))]
         .into_iter()
         .chain(problems)
         .chain(doubts)
@@ -126,7 +131,7 @@ fn remedy_command(problem: &v1::Finding) -> String {
     let v1::Finding { namespace, topic, .. } = problem;
     match problem.kind() {
         FindingKind::Paused => pause::resume_command(&problem.pause.clone().unwrap_or_default(), namespace, topic),
-        FindingKind::NoExecutor | FindingKind::SlowExecutors => executor_command(namespace, topic),
+        FindingKind::NoExecutor | FindingKind::SlowExecutors => start_executor_command(namespace, topic),
         FindingKind::RateLimit => format!("bosingak -n {namespace} topic update {topic} --rate N"),
         FindingKind::ConcurrencyLimit => format!("bosingak -n {namespace} topic update {topic} --max-concurrency N"),
         FindingKind::Failing | FindingKind::DeadLetter => {
@@ -164,12 +169,13 @@ async fn backlog_findings(
     let paused = pauses.into_values().map(|(pause, waiting)| Finding {
         text: format!("{waiting} due, {}", pause::describe(&pause)),
         // The empty namespace and topic are needed only for the pause of a single topic.
-        command: pause::resume_command(&pause, "", ""),
+        remedy_command: pause::resume_command(&pause, "", ""),
     });
     let mut findings: Vec<_> =
         paused.chain(backlog.topics.iter().flat_map(|topic| topic_findings(topic, problems))).collect();
     if !backlog.unconfirmed.is_empty() {
-        findings.push(note(format!("the backlog of partitions {:?} is not confirmed yet", backlog.unconfirmed)));
+        findings
+            .push(info_finding(format!("the backlog of partitions {:?} is not confirmed yet", backlog.unconfirmed)));
     }
     findings
 }
@@ -177,12 +183,13 @@ async fn backlog_findings(
 fn topic_findings(backlog: &TopicBacklog, problems: &[v1::Finding]) -> Vec<Finding> {
     let TopicBacklog { namespace, topic, waiting, retrying, refused, dead_lettered, .. } = backlog;
     let mut findings = Vec::new();
-    let mut add =
-        |text: String, command| findings.push(Finding { text: format!("{namespace}/{topic}: {text}"), command });
+    let mut add = |text: String, command| {
+        findings.push(Finding { text: format!("{namespace}/{topic}: {text}"), remedy_command: command })
+    };
     let has_problem = |kind| {
         problems.iter().any(|problem| (&problem.namespace, &problem.topic, problem.kind()) == (namespace, topic, kind))
     };
-    let error = truncate(&backlog.last_error, 120);
+    let error = truncate_to_width(&backlog.last_error, 120);
     match (&backlog.pause, duration::from_proto(backlog.past_target)) {
         // A pause without a namespace is that of this topic alone.
         (Some(pause), _) if pause.namespace.is_empty() => {
@@ -190,10 +197,10 @@ fn topic_findings(backlog: &TopicBacklog, problems: &[v1::Finding]) -> Vec<Findi
         }
         _ if has_problem(FindingKind::NoExecutor) || has_problem(FindingKind::Late) => {}
         (None, _) if *waiting > 0 && backlog.executors == 0 => {
-            add(format!("{waiting} due, and no executor is connected"), executor_command(namespace, topic))
+            add(format!("{waiting} due, and no executor is connected"), start_executor_command(namespace, topic))
         }
         (None, Some(lateness)) => add(
-            format!("{waiting} due, the oldest is {} past its target", duration::show(lateness)),
+            format!("{waiting} due, the oldest is {} past its target", duration::format(lateness)),
             "bosingak cluster late".to_owned(),
         ),
         _ => {}
@@ -220,7 +227,7 @@ fn topic_findings(backlog: &TopicBacklog, problems: &[v1::Finding]) -> Vec<Findi
 }
 
 /// Returns the command that starts an executor for a topic.
-pub fn executor_command(namespace: &str, topic: &str) -> String {
+pub fn start_executor_command(namespace: &str, topic: &str) -> String {
     match topic.split_once('.') {
         Some(("gift" | "notify" | "payment" | "operator", _)) => {
             format!("bosingak -n {namespace} executor run --gift FILE")

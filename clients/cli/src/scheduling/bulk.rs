@@ -12,10 +12,10 @@ use proto::v1::{
 
 use crate::common::failure::Failure;
 use crate::common::output::{print_note, warn};
-use crate::common::table::{Table, sanitize};
+use crate::common::table::{Table, escape_controls};
 use crate::common::{Confirm, Context, duration, plural, timestamp};
 use crate::scheduling::dead_letter::DeadLetterConditions;
-use crate::scheduling::trigger::list::{FilterOptions, label};
+use crate::scheduling::trigger::list::{FilterOptions, parse_label};
 
 #[derive(Subcommand)]
 pub enum BulkSubcommand {
@@ -68,7 +68,7 @@ pub struct BulkOptions {
     #[arg(long, required_unless_present_any = ["labels", "due_from", "due_to"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
     topic: Option<String>,
     /// Only triggers with this label. Can be repeated.
-    #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = label)]
+    #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = parse_label)]
     labels: Vec<(String, String)>,
     /// Only triggers due at or after this time. The default time zone is Asia/Seoul.
     #[arg(long, value_name = "TIME")]
@@ -163,15 +163,15 @@ pub async fn run(context: &mut Context, subcommand: BulkSubcommand) -> Result<u8
         .apply_bulk(ApplyBulkRequest { change: Some(change), token, reason, ..Default::default() })
         .await
         .map_err(Failure::from)
-        .map_err(|failure| if preview_count.is_some() { failure.with_subject(&retry_hint) } else { failure })?;
+        .map_err(|failure| if preview_count.is_some() { failure.with_prefix(&retry_hint) } else { failure })?;
     if !is_token_given && preview_count.is_none() && result.changed == 0 {
         warn(context.out.format, "that shift had nothing left to move; to start a new one, repeat this command");
     }
     if context.out.is_json() {
-        context.out.message(&result)?;
+        context.out.write_as_json(&result)?;
         return Ok(0);
     }
-    context.out.line(&describe_result(action, past_verb, &result, preview_count))?;
+    context.out.write_line(&describe_result(action, past_verb, &result, preview_count))?;
     Ok(0)
 }
 
@@ -208,29 +208,29 @@ fn earlier_shift_warnings(shifts: &[BulkShift]) -> Vec<String> {
         let BulkChange { filter, by, earlier, .. } = shift.change.clone().unwrap_or_default();
         let filter = filter.unwrap_or_default();
         let by = duration::from_proto(by).unwrap_or_default();
-        let mut words = vec![format!("bulk shift {}{}", if earlier { '-' } else { '+' }, duration::show(by))];
+        let mut words = vec![format!("bulk shift {}{}", if earlier { '-' } else { '+' }, duration::format(by))];
         words.extend((!filter.topic.is_empty()).then(|| format!("--topic {}", filter.topic)));
         words.extend(filter.labels.iter().map(|(key, value)| format!("--label {key}={value}")));
-        words.extend(filter.due_from.map(|at| format!("--due-from {}", timestamp::show(Some(at)))));
-        words.extend(filter.due_to.map(|at| format!("--due-to {}", timestamp::show(Some(at)))));
-        let command = sanitize(&words.join(" "));
-        let at = timestamp::show(shift.started);
+        words.extend(filter.due_from.map(|at| format!("--due-from {}", timestamp::format(Some(at)))));
+        words.extend(filter.due_to.map(|at| format!("--due-to {}", timestamp::format(Some(at)))));
+        let command = escape_controls(&words.join(" "));
+        let at = timestamp::format(shift.started);
         match shift.finished {
             Some(_) => format!("`{command}` of {at} may have moved these triggers already"),
-            None => format!("`{command}` of {at} is unfinished; its token is {}", sanitize(&shift.token)),
+            None => format!("`{command}` of {at} is unfinished; its token is {}", escape_controls(&shift.token)),
         }
     };
     let unfinished = shifts.iter().filter(|shift| shift.finished.is_none());
     unfinished.chain(shifts.iter().find(|shift| shift.finished.is_some())).map(describe).collect()
 }
 
-fn takes_dead_letters(action: BulkAction) -> bool {
+fn acts_on_dead_letters(action: BulkAction) -> bool {
     matches!(action, BulkAction::Requeue | BulkAction::Drop)
 }
 
 /// Returns a count with its noun, as in "2 dead letters".
 fn count_with_noun(action: BulkAction, count: u64) -> String {
-    let noun = if takes_dead_letters(action) { "dead letter" } else { "trigger" };
+    let noun = if acts_on_dead_letters(action) { "dead letter" } else { "trigger" };
     plural(count, noun)
 }
 
@@ -242,38 +242,41 @@ fn print_preview(
 ) -> Result<(), Failure> {
     let out = &mut context.out;
     if out.is_json() && dry_run {
-        return out.message(preview);
+        return out.write_as_json(preview);
     } else if out.is_json() {
-        left_alone_lines(action, preview).iter().for_each(|line| warn(out.format, line));
+        describe_excluded_triggers(action, preview).iter().for_each(|line| warn(out.format, line));
         return Ok(());
     }
     let mut table = Table::new(&["FIRST", "TOPIC", "DUE"]);
     for sample in &preview.first {
-        table.row([sample.id.clone(), sample.topic.clone(), timestamp::show(sample.due)]);
+        table.add_row([sample.id.clone(), sample.topic.clone(), timestamp::format(sample.due)]);
     }
     match preview.topics.is_empty() {
-        true => out.line(&format!("nothing to change in namespace {}", context.namespace))?,
-        false => out.table(&table)?,
+        true => out.write_line(&format!("nothing to change in namespace {}", context.namespace))?,
+        false => out.write_table(&table)?,
     }
     for (topic, count) in &preview.topics {
-        out.line(&format!("{} of {}", count_with_noun(action, *count), sanitize(topic)))?;
+        out.write_line(&format!("{} of {}", count_with_noun(action, *count), escape_controls(topic)))?;
     }
-    left_alone_lines(action, preview).iter().try_for_each(|line| out.line(line))?;
+    describe_excluded_triggers(action, preview).iter().try_for_each(|line| out.write_line(line))?;
     if dry_run {
-        out.line(&format!("nothing was changed; to change exactly these, use --token {}", sanitize(&preview.token)))?;
+        out.write_line(&format!(
+            "nothing was changed; to change exactly these, use --token {}",
+            escape_controls(&preview.token)
+        ))?;
     }
     out.flush()
 }
 
 /// Returns a line for each kind of matching trigger that the change leaves alone, with the way to change it.
-fn left_alone_lines(action: BulkAction, preview: &PreviewBulkResponse) -> Vec<String> {
+fn describe_excluded_triggers(action: BulkAction, preview: &PreviewBulkResponse) -> Vec<String> {
     const ABORT_ADVICE: &str = "; to stop such work, use `bosingak bulk abort` with the same filter";
     // `kept` counts the triggers that are excluded because of their kind. `left_pending` counts those that are excluded
     // because of their state, and will still run.
     let debounced = preview.kept_debounced;
     let series = preview.kept_series;
     let others = preview.kept.saturating_sub(debounced + series);
-    let kinds = if takes_dead_letters(action) {
+    let kinds = if acts_on_dead_letters(action) {
         vec![(others, "dead letter", " of gifts, orders, payments or series; use the commands of their owners")]
     } else if action == BulkAction::Skip {
         vec![(preview.kept, "blocked trigger", ABORT_ADVICE), (preview.left_pending, "future trigger", ABORT_ADVICE)]
@@ -309,8 +312,10 @@ mod tests {
             (BulkAction::Skip, 0, 1, "1 future trigger"),
             (BulkAction::Cancel, 0, 990, "990 fired triggers"),
         ] {
-            let lines =
-                left_alone_lines(action, &PreviewBulkResponse { kept: blocked, left_pending, ..Default::default() });
+            let lines = describe_excluded_triggers(
+                action,
+                &PreviewBulkResponse { kept: blocked, left_pending, ..Default::default() },
+            );
             assert!(
                 matches!(&lines[..], [line] if line.contains(expected) && line.contains("bulk abort")),
                 "{lines:?}"
@@ -322,7 +327,7 @@ mod tests {
     fn triggers_that_are_left_alone_are_named_by_their_owner() {
         let counts = |kept, kept_debounced, kept_series| {
             let preview = PreviewBulkResponse { kept, kept_debounced, kept_series, ..Default::default() };
-            let lines = super::left_alone_lines(BulkAction::Cancel, &preview);
+            let lines = super::describe_excluded_triggers(BulkAction::Cancel, &preview);
             lines.iter().filter_map(|line| line.split([':', ';']).nth(1)).collect::<String>()
         };
         assert_eq!(counts(0, 0, 0), "");

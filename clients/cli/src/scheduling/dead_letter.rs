@@ -8,11 +8,11 @@ use proto::v1::{
 
 use crate::common::failure::Failure;
 use crate::common::output::{Format, print_note};
-use crate::common::table::{Table, sanitize, truncate};
+use crate::common::table::{Table, escape_controls, truncate_to_width};
 use crate::common::{Confirm, Context, paging, plural, timestamp};
-pub use crate::scheduling::trigger::conditions::DeadLetterConditions;
+pub use crate::scheduling::trigger::dead_letter_conditions::DeadLetterConditions;
 use crate::scheduling::trigger::list::OrderOption;
-use crate::scheduling::trigger::{BatchResults, check_expected};
+use crate::scheduling::trigger::{BatchResults, check_expected_needs_single_id};
 
 #[derive(Subcommand)]
 pub enum DeadLetterSubcommand {
@@ -71,7 +71,7 @@ pub async fn run(context: &mut Context, subcommand: DeadLetterSubcommand) -> Res
         }
         DeadLetterSubcommand::Summary { topic, conditions } => return summary(context, topic, conditions).await,
         DeadLetterSubcommand::Requeue { ids, expected } => {
-            check_expected(&ids, expected)?;
+            check_expected_needs_single_id(&ids, expected)?;
             for id in ids {
                 let request = RequeueDeadLetterRequest {
                     id: id.clone(),
@@ -80,12 +80,12 @@ pub async fn run(context: &mut Context, subcommand: DeadLetterSubcommand) -> Res
                 };
                 let response = context.client.requeue_dead_letter(request).await;
                 results.record(&id, response, |response| {
-                    format!("{} is requeued, generation {}", sanitize(&id), response.generation)
+                    format!("{} is requeued, generation {}", escape_controls(&id), response.generation)
                 })?;
             }
         }
         DeadLetterSubcommand::Drop { ids, expected, reason, confirm } => {
-            check_expected(&ids, expected)?;
+            check_expected_needs_single_id(&ids, expected)?;
             confirm.ask(&format!("dropping {}", plural(ids.len(), "dead letter")))?;
             for id in ids {
                 let request = DropDeadLetterRequest {
@@ -95,7 +95,7 @@ pub async fn run(context: &mut Context, subcommand: DeadLetterSubcommand) -> Res
                     ..DropDeadLetterRequest::default()
                 };
                 let response = context.client.drop_dead_letter(request).await;
-                results.record(&id, response, |_| format!("{} is dropped", sanitize(&id)))?;
+                results.record(&id, response, |_| format!("{} is dropped", escape_controls(&id)))?;
             }
         }
     }
@@ -137,8 +137,8 @@ async fn summary(
         SummarizeDeadLettersRequest { topic, error_contains, error_group, died_from, died_to, ..Default::default() };
     let summary = context.client.send(request).await?;
     match context.out.format {
-        Format::Json => context.out.message(&summary)?,
-        _ => context.out.print_list("groups", &summary.groups, groups_table)?,
+        Format::Json => context.out.write_as_json(&summary)?,
+        _ => context.out.print_json_or_table("groups", &summary.groups, groups_table)?,
     }
     let total = summary.total.unwrap_or_default();
     let unlisted = total.count.saturating_sub(summary.groups.iter().map(|group| group.count).sum());
@@ -156,11 +156,11 @@ async fn summary(
 fn groups_table(groups: &[ErrorGroup]) -> Table {
     let mut table = Table::new(&["COUNT", "TOPIC", "FIRST", "LAST", "EXAMPLE", "ERROR"]);
     for group in groups {
-        table.row([
+        table.add_row([
             group.count.to_string(),
             group.topic.clone(),
-            timestamp::show(group.first),
-            timestamp::show(group.last),
+            timestamp::format(group.first),
+            timestamp::format(group.last),
             group.example_id.clone(),
             group.error.clone(),
         ]);
@@ -171,13 +171,13 @@ fn groups_table(groups: &[ErrorGroup]) -> Table {
 fn table(triggers: &[Trigger]) -> Table {
     let mut table = Table::new(&["ID", "TOPIC", "DUE", "DIED", "FAILED", "LAST ERROR"]);
     for trigger in triggers {
-        table.row([
+        table.add_row([
             trigger.id.clone(),
             trigger.topic.clone(),
-            timestamp::show(trigger.due),
-            timestamp::relative(trigger.receipt.as_ref().and_then(|receipt| receipt.decided)),
+            timestamp::format(trigger.due),
+            timestamp::format_relative(trigger.receipt.as_ref().and_then(|receipt| receipt.decided)),
             trigger.attempt.to_string(),
-            truncate(&sanitize(&trigger.last_error), 60),
+            truncate_to_width(&escape_controls(&trigger.last_error), 60),
         ]);
     }
     table

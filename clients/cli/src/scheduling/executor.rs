@@ -12,9 +12,9 @@ use proto::admin::v1::{ExecutorStatus, PartitionStatus, StatusResponse};
 use serde_json::json;
 use tokio::sync::{Notify, mpsc};
 
-use crate::common::failure::{Failure, PARTIAL, UNAVAILABLE};
+use crate::common::failure::{EXIT_PARTIAL, EXIT_UNAVAILABLE, Failure};
 use crate::common::output::{Format, print_note, warn};
-use crate::common::table::{Table, sanitize, truncate};
+use crate::common::table::{Table, escape_controls, truncate_to_width};
 use crate::common::{Context, json, timestamp};
 use crate::scheduling::trigger::format_payload;
 
@@ -52,13 +52,13 @@ pub async fn run(context: &mut Context, subcommand: ExecutorSubcommand) -> Resul
 }
 
 async fn list(context: &mut Context) -> Result<u8, Failure> {
-    let status = context.member_status().await?;
+    let status = context.status_from_member().await?;
     let executors = all_executors(&status);
-    let unconfirmed = unconfirmed_partitions(&status);
+    let unconfirmed = partitions_missing_from_executor_list(&status);
     if context.out.format == Format::Json {
-        context.out.json(&json!({ "executors": json::values(&executors)?, "unconfirmed": unconfirmed }))?;
+        context.out.write_json(&json!({ "executors": json::to_values(&executors)?, "unconfirmed": unconfirmed }))?;
     } else {
-        context.out.print_list("executors", &executors, table)?;
+        context.out.print_json_or_table("executors", &executors, table)?;
     }
     if !unconfirmed.is_empty() {
         context.out.flush()?;
@@ -75,7 +75,7 @@ pub fn all_executors(status: &StatusResponse) -> Vec<ExecutorStatus> {
 }
 
 /// Returns the partitions whose executors a status lacks.
-pub fn unconfirmed_partitions(status: &StatusResponse) -> Vec<u32> {
+pub fn partitions_missing_from_executor_list(status: &StatusResponse) -> Vec<u32> {
     let is_listed = |partition: &PartitionStatus| match status.executor_partitions.as_slice() {
         // Releases before 0.4.0 list the executors of the partitions that the node leads.
         [] => partition.leader == status.node,
@@ -84,23 +84,28 @@ pub fn unconfirmed_partitions(status: &StatusResponse) -> Vec<u32> {
     status.partitions.iter().filter(|partition| !is_listed(partition)).map(|partition| partition.partition).collect()
 }
 
-async fn run_executor(context: &mut Context, options: WorkerOptions, print: bool, count: u64) -> Result<u8, Failure> {
+async fn run_executor(
+    context: &mut Context,
+    options: WorkerOptions,
+    prints_deliveries: bool,
+    stop_after_results: u64,
+) -> Result<u8, Failure> {
     let durable_results = Arc::new(AtomicU64::new(0));
     let stop_signal = Arc::new(Notify::new());
     let stop_at_count = stop_signal.clone();
     // The problem, if any, that currently keeps the executor from getting work.
-    let trouble = Arc::new(Mutex::new(None));
-    let trouble_writer = trouble.clone();
+    let current_trouble = Arc::new(Mutex::new(None));
+    let trouble_writer = current_trouble.clone();
     let mut builder = options
         .builder(context.client.clone(), &context.namespace)
         .observe(move |_| {
-            if count > 0 && durable_results.fetch_add(1, Ordering::Relaxed) + 1 >= count {
+            if stop_after_results > 0 && durable_results.fetch_add(1, Ordering::Relaxed) + 1 >= stop_after_results {
                 stop_at_count.notify_one();
             }
         })
         .observe_trouble(move |current| *trouble_writer.lock() = current.cloned());
     let (deliveries, mut print_queue) = mpsc::channel(64);
-    if print {
+    if prints_deliveries {
         for topic in &options.run.topics {
             let deliveries = deliveries.clone();
             builder = builder.handler(topic, move |delivery: Delivery| {
@@ -133,14 +138,14 @@ async fn run_executor(context: &mut Context, options: WorkerOptions, print: bool
     let running = reloader.run(executor, stop_signal.notified());
     tokio::pin!(running);
     let mut is_queue_open = true;
-    let mut output = Ok(());
+    let mut print_result = Ok(());
     let summary = loop {
         tokio::select! {
             summary = &mut running => break summary,
             delivery = print_queue.recv(), if is_queue_open => match delivery {
                 Some((delivery, acknowledge)) => {
-                    output = output.and_then(|()| print_delivery(context, &delivery));
-                    if output.is_ok() {
+                    print_result = print_result.and_then(|()| print_delivery(context, &delivery));
+                    if print_result.is_ok() {
                         let _ = acknowledge.send(());
                     } else {
                         // A closed pipe ends the command, once the unprinted deliveries have been handed back.
@@ -151,31 +156,31 @@ async fn run_executor(context: &mut Context, options: WorkerOptions, print: bool
             },
         }
     };
-    output?;
-    let trouble = trouble.lock().take();
-    let code = print_summary(context, summary, print)?;
+    print_result?;
+    let trouble = current_trouble.lock().take();
+    let code = print_summary(context, summary, prints_deliveries)?;
     // An executor that never connected to any partition exits with the reason.
     match trouble {
         Some(Trouble { error: Some(error), .. }) if summary.partitions == 0 => Err(error.into()),
-        Some(Trouble { error: None, .. }) if summary.partitions == 0 => Ok(UNAVAILABLE),
+        Some(Trouble { error: None, .. }) if summary.partitions == 0 => Ok(EXIT_UNAVAILABLE),
         _ => Ok(code),
     }
 }
 
 fn print_delivery(context: &mut Context, delivery: &Delivery) -> Result<(), Failure> {
     if context.out.is_json() {
-        return context.out.event(&json::value(delivery.as_proto())?);
+        return context.out.stream_json_line(&json::to_value(delivery.as_proto())?);
     }
     let message = delivery.as_proto();
     let line = format!(
         "{} {} {} attempt {} {}",
-        timestamp::show(message.fired),
-        sanitize(delivery.topic()),
-        sanitize(delivery.id()),
+        timestamp::format(message.fired),
+        escape_controls(delivery.topic()),
+        escape_controls(delivery.id()),
         delivery.attempt(),
-        truncate(&format_payload(delivery.payload()), 60)
+        truncate_to_width(&format_payload(delivery.payload()), 60)
     );
-    context.out.line(line.trim_end())?;
+    context.out.write_line(line.trim_end())?;
     context.out.flush()
 }
 
@@ -191,11 +196,11 @@ fn handler_option_error(error: ::executor::Error) -> Failure {
 }
 
 /// Prints the counts of a run, and returns its exit code.
-fn print_summary(context: &mut Context, summary: Summary, print: bool) -> Result<u8, Failure> {
+fn print_summary(context: &mut Context, summary: Summary, prints_deliveries: bool) -> Result<u8, Failure> {
     let Summary { started, accepted, already_decided, superseded, refused, aborted, streams, partitions, left } =
         summary;
-    if context.out.is_json() && !print {
-        context.out.json(&json!({
+    if context.out.is_json() && !prints_deliveries {
+        context.out.write_json(&json!({
             "started": started, "accepted": accepted, "alreadyDecided": already_decided, "superseded": superseded,
             "refused": refused, "aborted": aborted, "streams": streams, "partitions": partitions, "left": left,
         }))?;
@@ -203,7 +208,7 @@ fn print_summary(context: &mut Context, summary: Summary, print: bool) -> Result
         let text = format!("{started} started, {accepted} accepted, {aborted} aborted, {left} left to others");
         print_note(context.out.format, &text);
     }
-    Ok(if left == 0 { 0 } else { PARTIAL })
+    Ok(if left == 0 { 0 } else { EXIT_PARTIAL })
 }
 
 /// Returns the table of executors that `executor list` and `cluster status` print.
@@ -212,7 +217,7 @@ pub fn table(executors: &[ExecutorStatus]) -> Table {
     for executor in executors {
         // `topics` lacks the topics that have had no trigger in this partition. Older nodes send nothing else.
         let topics = if executor.subscribed.is_empty() { &executor.topics } else { &executor.subscribed };
-        table.row([
+        table.add_row([
             executor.executor.clone(),
             executor.partition.to_string(),
             topics.join(","),
@@ -233,7 +238,10 @@ mod tests {
         let led = |(partition, leader)| PartitionStatus { partition, leader, ..PartitionStatus::default() };
         let partitions = (0..).zip([1, 2, 0]).map(led).collect();
         let older = StatusResponse { node: 1, partitions, ..StatusResponse::default() };
-        assert_eq!(unconfirmed_partitions(&older), [1, 2]);
-        assert_eq!(unconfirmed_partitions(&StatusResponse { executor_partitions: vec![1], ..older }), [0, 2]);
+        assert_eq!(partitions_missing_from_executor_list(&older), [1, 2]);
+        assert_eq!(
+            partitions_missing_from_executor_list(&StatusResponse { executor_partitions: vec![1], ..older }),
+            [0, 2]
+        );
     }
 }

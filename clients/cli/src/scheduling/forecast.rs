@@ -33,11 +33,11 @@ pub async fn run(context: &mut Context, options: ForecastOptions) -> Result<u8, 
     };
     let forecast = context.client.forecast(request).await?;
     if context.out.is_json() {
-        context.out.message(&forecast)?;
+        context.out.write_as_json(&forecast)?;
         return Ok(0);
     }
     for line in chart(&forecast) {
-        context.out.line(&line)?;
+        context.out.write_line(&line)?;
     }
     Ok(0)
 }
@@ -46,12 +46,12 @@ pub async fn run(context: &mut Context, options: ForecastOptions) -> Result<u8, 
 fn chart(forecast: &ForecastResponse) -> Vec<String> {
     let largest = forecast.cells.iter().map(|cell| cell.count).max().unwrap_or(0).max(1);
     let digits = largest.to_string().len();
-    let width = forecast.cells.iter().map(|cell| timestamp::show(cell.start).width()).max().unwrap_or(0);
+    let width = forecast.cells.iter().map(|cell| timestamp::format(cell.start).width()).max().unwrap_or(0);
     let mut lines = Vec::new();
     for cell in &forecast.cells {
         let topics: Vec<String> = cell.topics.iter().map(|entry| format!("{} {}", entry.topic, entry.count)).collect();
         let topics = if cell.topics.len() > 1 { format!("  {}", topics.join(", ")) } else { String::new() };
-        let start = timestamp::show(cell.start);
+        let start = timestamp::format(cell.start);
         lines.push(format!("{start:<width$}  {:>digits$}  {}{topics}", cell.count, bar(cell.count, largest)));
     }
     if forecast.cells.is_empty() {
@@ -60,7 +60,7 @@ fn chart(forecast: &ForecastResponse) -> Vec<String> {
     if forecast.beyond > 0 {
         lines.push(format!("later: {}", forecast.beyond));
     }
-    lines.push(format!("as of {}", timestamp::show(forecast.as_of)));
+    lines.push(format!("as of {}", timestamp::format(forecast.as_of)));
     lines
 }
 

@@ -8,7 +8,7 @@ use proto::v1::{
 use crate::common::Context;
 use crate::common::failure::Failure;
 use crate::common::output::print_note;
-use crate::common::table::{Table, sanitize};
+use crate::common::table::{Table, escape_controls};
 use crate::scheduling::pause::{self, PauseProgress};
 
 #[derive(Subcommand)]
@@ -52,7 +52,7 @@ pub struct UpdateOptions {
 }
 
 fn parse_limit<T: TryFrom<u64>>(text: &str) -> Result<T, &'static str> {
-    let number = input::number::whole(text).ok_or("expected a whole number such as 2000, or 0 for unlimited")?;
+    let number = input::number::parse_whole(text).ok_or("expected a whole number such as 2000, or 0 for unlimited")?;
     T::try_from(number).map_err(|_| "expected a smaller number")
 }
 
@@ -63,23 +63,25 @@ pub async fn run(context: &mut Context, subcommand: NamespaceSubcommand) -> Resu
         NamespaceSubcommand::Pause { name, options } => {
             let response =
                 context.client.send(PauseNamespaceRequest { namespace: name.clone(), reason: options.reason }).await?;
-            let mut progress =
-                PauseProgress { outstanding: Some(response.outstanding), unconfirmed: response.unconfirmed };
+            let mut progress = PauseProgress {
+                outstanding_deliveries: Some(response.outstanding),
+                unconfirmed_partitions: response.unconfirmed,
+            };
             if options.wait {
                 // The empty topic name selects all topics of the namespace.
-                progress.wait(context, &name, "").await?;
+                progress.wait_for_executors(context, &name, "").await?;
             }
             let namespace = response.namespace.unwrap_or_default();
             if !context.out.is_json() {
-                show(context, &namespace)?;
+                print_namespace(context, &namespace)?;
             }
             return progress.print(context, &namespace);
         }
         NamespaceSubcommand::Resume { name } => {
             let response = context.client.send(ResumeNamespaceRequest { namespace: name }).await?;
             let namespace = response.namespace.unwrap_or_default();
-            show(context, &namespace)?;
-            return pause::report_resume(context, &namespace.unconfirmed);
+            print_namespace(context, &namespace)?;
+            return pause::warn_of_unconfirmed_resume(context, &namespace.unconfirmed);
         }
     }
     Ok(0)
@@ -93,14 +95,14 @@ async fn update(context: &mut Context, options: UpdateOptions) -> Result<(), Fai
         sealed: (options.sealed || options.not_sealed).then_some(options.sealed),
     };
     let namespace = context.client.send(request).await?.namespace.unwrap_or_default();
-    let mut line = format!("{}: {} pending", sanitize(&namespace.name), format_pending(&namespace));
+    let mut line = format!("{}: {} pending", escape_controls(&namespace.name), format_pending(&namespace));
     if namespace.schedules_per_second > 0 {
         line += &format!(", at most {} schedules per second", namespace.schedules_per_second);
     }
     if namespace.sealed {
         line += ", new payloads are sealed";
     }
-    context.out.print(&namespace, &line)
+    context.out.print_json_or_line(&namespace, &line)
 }
 
 fn format_pending(namespace: &Namespace) -> String {
@@ -110,25 +112,25 @@ fn format_pending(namespace: &Namespace) -> String {
     }
 }
 
-fn show(context: &mut Context, namespace: &Namespace) -> Result<(), Failure> {
+fn print_namespace(context: &mut Context, namespace: &Namespace) -> Result<(), Failure> {
     if context.out.is_json() {
-        return context.out.message(namespace);
+        return context.out.write_as_json(namespace);
     }
     if namespace.topics == 0 && namespace.name != "*" && namespace.unconfirmed.is_empty() {
         print_note(context.out.format, "this namespace has no topics; check its name with `bosingak namespace list`");
     }
-    context.out.line(&format!(
+    context.out.write_line(&format!(
         "{:<16} {}\n{:<16} {}",
         "NAMESPACE",
-        sanitize(&namespace.name),
+        escape_controls(&namespace.name),
         "STATE",
-        state(namespace)
+        describe_pause_state(namespace)
     ))
 }
 
 async fn list(context: &mut Context) -> Result<(), Failure> {
     let namespaces = context.client.send(ListNamespacesRequest {}).await?.namespaces;
-    context.out.print_list("namespaces", &namespaces, table)
+    context.out.print_json_or_table("namespaces", &namespaces, table)
 }
 
 fn table(namespaces: &[Namespace]) -> Table {
@@ -139,19 +141,19 @@ fn table(namespaces: &[Namespace]) -> Table {
             max => format!("{} of {max}", namespace.schedules_per_second_used),
         };
         let sealed = if namespace.sealed { "yes" } else { "no" }.to_owned();
-        table.row([
+        table.add_row([
             namespace.name.clone(),
             namespace.topics.to_string(),
             format_pending(namespace),
             rate,
             sealed,
-            state(namespace),
+            describe_pause_state(namespace),
         ]);
     }
     table
 }
 
-fn state(namespace: &Namespace) -> String {
+fn describe_pause_state(namespace: &Namespace) -> String {
     match namespace.pause.clone() {
         None => "running".to_owned(),
         Some(own_pause) if own_pause.namespace == namespace.name => {

@@ -5,9 +5,9 @@ use std::time::Duration;
 use client::Reason;
 use proto::v1::{ListBacklogRequest, Pause};
 
-use crate::common::failure::{Failure, PARTIAL};
+use crate::common::failure::{EXIT_PARTIAL, Failure};
 use crate::common::output::{print_note, warn};
-use crate::common::table::sanitize;
+use crate::common::table::escape_controls;
 use crate::common::{Context, json, plural, timestamp};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -25,32 +25,32 @@ pub struct PauseOptions {
 /// The progress of a pause.
 pub struct PauseProgress {
     /// The number of deliveries that executors still hold, or `None` if the server is too old to report it.
-    pub outstanding: Option<u64>,
+    pub outstanding_deliveries: Option<u64>,
     /// The partitions that have not confirmed the pause.
-    pub unconfirmed: Vec<u32>,
+    pub unconfirmed_partitions: Vec<u32>,
 }
 
 impl PauseProgress {
     /// Waits until executors hold no paused work. An empty `topic` means all topics. Returns at once if a partition has
     /// not confirmed the pause.
-    pub async fn wait(&mut self, context: &Context, namespace: &str, topic: &str) -> Result<(), Failure> {
-        if !self.unconfirmed.is_empty() {
+    pub async fn wait_for_executors(&mut self, context: &Context, namespace: &str, topic: &str) -> Result<(), Failure> {
+        if !self.unconfirmed_partitions.is_empty() {
             return Ok(());
         }
-        if let Some(count @ 1..) = self.outstanding {
+        if let Some(count @ 1..) = self.outstanding_deliveries {
             print_note(
                 context.out.format,
                 &format!("paused; waiting for {} that executors hold", plural(count, "trigger")),
             );
         }
-        while self.outstanding.is_some_and(|count| count > 0) {
+        while self.outstanding_deliveries.is_some_and(|count| count > 0) {
             tokio::time::sleep(POLL_INTERVAL).await;
             let request = ListBacklogRequest { namespace: namespace.into(), topic: topic.into(), partition: None };
             let backlog = context.client.send(request).await?;
             let outstanding =
                 backlog.topics.iter().filter(|entry| entry.stopped).map(|entry| entry.outstanding).reduce(|a, b| a + b);
             if backlog.unconfirmed.is_empty() {
-                self.outstanding =
+                self.outstanding_deliveries =
                     Some(outstanding.ok_or_else(|| Failure::error("another caller resumed the work during the wait"))?);
             }
         }
@@ -59,16 +59,16 @@ impl PauseProgress {
 
     /// Prints the paused topic or namespace with the progress as JSON, or only the progress as text. Returns the exit
     /// code.
-    pub fn print(self, context: &mut Context, paused: &impl prost::Name) -> Result<u8, Failure> {
+    pub fn print(self, context: &mut Context, topic_or_namespace: &impl prost::Name) -> Result<u8, Failure> {
         if context.out.is_json() {
-            let mut value = json::value(paused)?;
-            value["outstanding"] = self.outstanding.map(|count| count.to_string()).into();
-            value["unconfirmed"] = self.unconfirmed.clone().into();
-            context.out.json(&value)?;
-        } else if let Some(count) = self.outstanding {
-            context.out.line(&format!("{:<16} {count} with executors", "OUTSTANDING"))?;
+            let mut value = json::to_value(topic_or_namespace)?;
+            value["outstanding"] = self.outstanding_deliveries.map(|count| count.to_string()).into();
+            value["unconfirmed"] = self.unconfirmed_partitions.clone().into();
+            context.out.write_json(&value)?;
+        } else if let Some(count) = self.outstanding_deliveries {
+            context.out.write_line(&format!("{:<16} {count} with executors", "OUTSTANDING"))?;
         }
-        let warning = match (self.outstanding, self.unconfirmed) {
+        let warning = match (self.outstanding_deliveries, self.unconfirmed_partitions) {
             (None, _) => "a node of an older release answered: work that has fired may still go out".to_owned(),
             (_, partitions) if partitions.is_empty() => return Ok(0),
             (_, partitions) => format!(
@@ -78,19 +78,19 @@ impl PauseProgress {
         };
         context.out.flush()?;
         print_note(context.out.format, &format!("{warning}. Repeat the command to check."));
-        Ok(PARTIAL)
+        Ok(EXIT_PARTIAL)
     }
 }
 
 /// Warns about the partitions that have not confirmed a resume. Returns the exit code.
-pub fn report_resume(context: &mut Context, unconfirmed: &[u32]) -> Result<u8, Failure> {
+pub fn warn_of_unconfirmed_resume(context: &mut Context, unconfirmed: &[u32]) -> Result<u8, Failure> {
     if unconfirmed.is_empty() {
         return Ok(0);
     }
     context.out.flush()?;
     let text = format!("partitions {unconfirmed:?} did not confirm the resume. They get it when they have a leader");
     warn(context.out.format, &text);
-    Ok(PARTIAL)
+    Ok(EXIT_PARTIAL)
 }
 
 /// Returns whether the call failed because a node is of an older release.
@@ -102,8 +102,9 @@ pub fn is_unsupported_by_node(error: &client::Error) -> bool {
 
 /// Formats a pause, as in `paused with namespace shop since … by kim: provider down`.
 pub fn describe(pause: &Pause) -> String {
-    let part =
-        |label: &str, text: &str| if text.is_empty() { String::new() } else { format!("{label} {}", sanitize(text)) };
+    let part = |label: &str, text: &str| {
+        if text.is_empty() { String::new() } else { format!("{label} {}", escape_controls(text)) }
+    };
     let scope = if pause.namespace == "*" {
         " with all namespaces".to_owned()
     } else {
@@ -111,7 +112,7 @@ pub fn describe(pause: &Pause) -> String {
     };
     format!(
         "paused{scope}{}{}{}",
-        part(" since", &timestamp::show(pause.since)),
+        part(" since", &timestamp::format(pause.since)),
         part(" by", &pause.key_id),
         part(":", &pause.reason)
     )
@@ -119,7 +120,7 @@ pub fn describe(pause: &Pause) -> String {
 
 /// Returns the command that ends this pause. `pause.namespace` is empty if the topic itself was paused.
 pub fn resume_command(pause: &Pause, namespace: &str, topic: &str) -> String {
-    sanitize(&match pause.namespace.as_str() {
+    escape_controls(&match pause.namespace.as_str() {
         "" => format!("bosingak -n {namespace} topic resume {topic}"),
         "*" => "bosingak namespace resume '*'".to_owned(),
         name => format!("bosingak namespace resume {name}"),

@@ -13,7 +13,7 @@ use tonic::Code;
 
 use crate::common::failure::Failure;
 use crate::common::output::{print_note, warn};
-use crate::common::table::{Table, sanitize};
+use crate::common::table::{Table, escape_controls};
 use crate::common::{Confirm, Context, duration, plural};
 use crate::scheduling::pause::{self, PauseProgress};
 use crate::scheduling::retry::RetryOptions;
@@ -102,25 +102,30 @@ pub async fn run(context: &mut Context, subcommand: TopicSubcommand) -> Result<u
         TopicSubcommand::List => return list(context).await,
         TopicSubcommand::Get { name } => client.get_topic(GetTopicRequest { name, ..Default::default() }).await?,
         TopicSubcommand::Update(update) => {
-            let target = update.target.map(duration::to_proto);
-            let topic = client.update_topic(update.request()).await?;
-            let request = SetTopicTargetRequest { name: topic.name.clone(), target, ..Default::default() };
-            if target.is_some() { client.send(request).await?.topic.unwrap_or_default() } else { topic }
+            let lateness_target = update.target.map(duration::to_proto);
+            let topic = client.update_topic(update.into_request()).await?;
+            let request =
+                SetTopicTargetRequest { name: topic.name.clone(), target: lateness_target, ..Default::default() };
+            if lateness_target.is_some() { client.send(request).await?.topic.unwrap_or_default() } else { topic }
         }
         TopicSubcommand::Pause { name, options } => return pause_topic(context, name, options).await,
         TopicSubcommand::Delete { names, confirm } => return delete(context, names, confirm).await,
         TopicSubcommand::Resume { name } => {
             let topic = client.resume_topic(ResumeTopicRequest { name, ..Default::default() }).await?;
-            show(context, &topic)?;
-            return pause::report_resume(context, &topic.unconfirmed);
+            print_topic(context, &topic)?;
+            return pause::warn_of_unconfirmed_resume(context, &topic.unconfirmed);
         }
     };
-    show(context, &topic)?;
+    print_topic(context, &topic)?;
     Ok(0)
 }
 
-fn show(context: &mut Context, topic: &Topic) -> Result<(), Failure> {
-    if context.out.is_json() { context.out.message(topic) } else { context.out.fields(16, &detail(topic)) }
+fn print_topic(context: &mut Context, topic: &Topic) -> Result<(), Failure> {
+    if context.out.is_json() {
+        context.out.write_as_json(topic)
+    } else {
+        context.out.write_fields(16, &detail_rows(topic))
+    }
 }
 
 /// Pauses a topic with `PauseDelivery`. On nodes of an older release it falls back to `PauseTopic`, which does not hold
@@ -130,11 +135,14 @@ async fn pause_topic(context: &mut Context, name: String, options: pause::PauseO
     let (topic, mut progress) = match context.client.send(request).await {
         Ok(response) => (
             response.topic.unwrap_or_default(),
-            PauseProgress { outstanding: Some(response.outstanding), unconfirmed: response.unconfirmed },
+            PauseProgress {
+                outstanding_deliveries: Some(response.outstanding),
+                unconfirmed_partitions: response.unconfirmed,
+            },
         ),
         Err(error) if pause::is_unsupported_by_node(&error) => {
             let topic = context.client.pause_topic(PauseTopicRequest { name, ..Default::default() }).await?;
-            (topic, PauseProgress { outstanding: None, unconfirmed: Vec::new() })
+            (topic, PauseProgress { outstanding_deliveries: None, unconfirmed_partitions: Vec::new() })
         }
         Err(error) => return Err(error.into()),
     };
@@ -145,10 +153,10 @@ async fn pause_topic(context: &mut Context, name: String, options: pause::PauseO
         );
     }
     if options.wait {
-        progress.wait(context, &topic.namespace, &topic.name).await?;
+        progress.wait_for_executors(context, &topic.namespace, &topic.name).await?;
     }
     if !context.out.is_json() {
-        show(context, &topic)?;
+        print_topic(context, &topic)?;
     }
     progress.print(context, &topic)
 }
@@ -165,19 +173,19 @@ async fn delete(context: &mut Context, patterns: Vec<String>, confirm: Confirm) 
     for name in &names {
         let Some(response) = responses.next().await else { break };
         // Only these errors are about one topic. Any other would repeat for all, each after a timeout.
-        let concerns_all = response.as_ref().is_err_and(
+        let error_affects_all_topics = response.as_ref().is_err_and(
             |error| !matches!(error, client::Error::Refused(refusal) if SINGLE_TOPIC_ERRORS.contains(&refusal.code)),
         );
         results.record(name, response, |response| match response.deleted {
-            true => format!("{} is deleted", sanitize(name)),
-            false => format!("there is no topic {}", sanitize(name)),
+            true => format!("{} is deleted", escape_controls(name)),
+            false => format!("there is no topic {}", escape_controls(name)),
         })?;
-        if concerns_all {
+        if error_affects_all_topics {
             break;
         }
     }
     if names.len() > 1 {
-        print_note(context.out.format, &format!("{} of {} topics are gone", results.succeeded, names.len()));
+        print_note(context.out.format, &format!("{} of {} topics are gone", results.success_count, names.len()));
     }
     results.print(context)
 }
@@ -195,7 +203,7 @@ async fn expand_patterns(context: &Context, patterns: Vec<String>) -> Result<BTr
         let is_match = |name: &&String| name.starts_with(prefix) && !name.starts_with("bosingak.");
         let matches: Vec<String> = topics.iter().map(|topic| &topic.name).filter(is_match).cloned().collect();
         if matches.is_empty() {
-            warn(context.out.format, &format!("no topic matches {}", sanitize(&pattern)));
+            warn(context.out.format, &format!("no topic matches {}", escape_controls(&pattern)));
         }
         names.extend(matches);
     }
@@ -203,7 +211,7 @@ async fn expand_patterns(context: &Context, patterns: Vec<String>) -> Result<BTr
 }
 
 impl UpdateOptions {
-    fn request(self) -> UpdateTopicRequest {
+    fn into_request(self) -> UpdateTopicRequest {
         let backoff = self.retry.policy();
         let changes_retry = backoff.is_some() || self.multiplier.is_some() || self.jitter.is_some();
         let retry = changes_retry.then(|| RetryPolicy {
@@ -230,7 +238,7 @@ impl UpdateOptions {
 
 async fn list(context: &mut Context) -> Result<u8, Failure> {
     let topics = context.client.list_topics(ListTopicsRequest::default()).await?;
-    context.out.print_list("topics", &topics, table)?;
+    context.out.print_json_or_table("topics", &topics, table)?;
     if let Some(topic) = topics.iter().find(|topic| !topic.unconfirmed.is_empty()) {
         context.out.flush()?;
         warn(context.out.format, &format!("the list and its counts are {}", partial_counts_note(topic)));
@@ -254,7 +262,7 @@ fn table(topics: &[Topic]) -> Table {
     for topic in topics {
         let counts = topic.counts.unwrap_or_default();
         let limits = topic.limits.unwrap_or_default();
-        table.row([
+        table.add_row([
             topic.name.clone(),
             state(topic),
             format_count(topic, counts.scheduled),
@@ -262,7 +270,7 @@ fn table(topics: &[Topic]) -> Table {
             format_count(topic, counts.retrying),
             format_count(topic, counts.dead_lettered),
             format_count(topic, counts.completed_total),
-            per_second(limits.rate_per_second),
+            format_rate_limit(limits.rate_per_second),
             format_duration(limits.lease),
             format_count(topic, counts.blocked),
         ]);
@@ -284,16 +292,16 @@ fn state(topic: &Topic) -> String {
 }
 
 fn format_duration(value: Option<prost_types::Duration>) -> String {
-    duration::from_proto(value).map(duration::show).unwrap_or_default()
+    duration::from_proto(value).map(duration::format).unwrap_or_default()
 }
 
-fn per_second(rate: Option<u32>) -> String {
+fn format_rate_limit(rate: Option<u32>) -> String {
     rate.filter(|rate| *rate > 0).map(|rate| format!("{rate}/s")).unwrap_or_default()
 }
 
 /// Formats the configured limit, and the effective limit if that is higher. Release 0.1.0 does not report the effective
 /// limit.
-fn concurrency(configured: u32, effective: u32) -> String {
+fn format_concurrency_limit(configured: u32, effective: u32) -> String {
     match configured {
         0 => String::new(),
         configured if effective > configured => format!("{configured} in a partition, {effective} over all"),
@@ -301,11 +309,11 @@ fn concurrency(configured: u32, effective: u32) -> String {
     }
 }
 
-fn detail(topic: &Topic) -> Vec<(&'static str, String)> {
+fn detail_rows(topic: &Topic) -> Vec<(&'static str, String)> {
     let limits = topic.limits.unwrap_or_default();
     let mut rows = vec![
-        ("NAME", sanitize(&topic.name)),
-        ("NAMESPACE", sanitize(&topic.namespace)),
+        ("NAME", escape_controls(&topic.name)),
+        ("NAMESPACE", escape_controls(&topic.namespace)),
         ("STATE", state(topic)),
         ("PAUSE", topic.pause.as_ref().map(pause::describe).unwrap_or_default()),
         ("VERSION", topic.version.to_string()),
@@ -313,8 +321,11 @@ fn detail(topic: &Topic) -> Vec<(&'static str, String)> {
         ("MAX RUN TIME", format_duration(limits.max_run_time)),
         ("TARGET", format_duration(topic.target)),
         ("RETENTION", format_duration(limits.retention)),
-        ("RATE", per_second(limits.rate_per_second)),
-        ("MAX CONCURRENCY", concurrency(limits.max_concurrency.unwrap_or(0), topic.max_concurrency_in_force)),
+        ("RATE", format_rate_limit(limits.rate_per_second)),
+        (
+            "MAX CONCURRENCY",
+            format_concurrency_limit(limits.max_concurrency.unwrap_or(0), topic.max_concurrency_in_force),
+        ),
     ];
     if let Some(retry) = limits.retry {
         rows.push(("MAX ATTEMPTS", retry.max_attempts.to_string()));

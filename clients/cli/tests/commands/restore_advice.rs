@@ -37,7 +37,7 @@ fn advised() -> BTreeMap<&'static str, &'static str> {
 #[test]
 fn every_call_of_a_business_moves_no_money_or_has_advice() {
     let is_get = |name: &str| proto::calls::CALLS.iter().any(|call| call.name == name && call.verb == "GET");
-    let services = protojson::POOL.services().filter(|service| {
+    let services = protojson::DESCRIPTOR_POOL.services().filter(|service| {
         service.package_name().starts_with("bosingak.") && !NO_BUSINESS.contains(&service.package_name())
     });
     let methods = services.flat_map(|service| service.methods().collect::<Vec<_>>());

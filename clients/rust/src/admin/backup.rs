@@ -18,7 +18,7 @@ impl Client {
         let open = |channel, request| async move {
             RecoveryServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX).backup(request).await
         };
-        self.call(CallOptions::repeatable(), BackupRequest {}, open).await.map(Backup)
+        self.call_with_retries(CallOptions::idempotent(), BackupRequest {}, open).await.map(Backup)
     }
 }
 

@@ -38,22 +38,27 @@ impl Client {
     /// Returns the status from the node at `endpoint`, in a single attempt.
     pub async fn cluster_status_of(&self, endpoint: &str) -> Result<StatusResponse, Error> {
         let send = |channel, request| async move { service(channel).status(request).await };
-        self.attempt(endpoint, self.policy.attempt, StatusRequest {}, &send).await
+        self.attempt_call(endpoint, self.policy.attempt, StatusRequest {}, &send).await
     }
 
     /// Moves the leadership of a partition and pins it there. The call is retried only if it names the target.
     pub async fn transfer_leader(&self, request: TransferLeaderRequest) -> Result<TransferLeaderResponse, Error> {
         // With `to` = 0 the server picks the new leader, so a retry could move the leadership twice.
-        let options =
-            CallOptions { partition: Some(request.partition), repeatable: request.to != 0, ..CallOptions::default() };
-        self.call(options, request, |channel, request| async move { service(channel).transfer_leader(request).await })
-            .await
+        let options = CallOptions {
+            partition: Some(request.partition),
+            is_idempotent: request.to != 0,
+            ..CallOptions::default()
+        };
+        self.call_with_retries(options, request, |channel, request| async move {
+            service(channel).transfer_leader(request).await
+        })
+        .await
     }
 
     /// Adds a running, empty node to every partition. Returns when it is a voter in all of them, which may take longer
     /// than the default timeout.
     pub async fn add_node(&self, request: AddNodeRequest) -> Result<AddNodeResponse, Error> {
-        self.call(CallOptions::repeatable(), request, |channel, request| async move {
+        self.call_with_retries(CallOptions::idempotent(), request, |channel, request| async move {
             service(channel).add_node(request).await
         })
         .await
@@ -61,7 +66,7 @@ impl Client {
 
     /// Removes a node from every partition.
     pub async fn remove_node(&self, request: RemoveNodeRequest) -> Result<RemoveNodeResponse, Error> {
-        self.call(CallOptions::repeatable(), request, |channel, request| async move {
+        self.call_with_retries(CallOptions::idempotent(), request, |channel, request| async move {
             service(channel).remove_node(request).await
         })
         .await
@@ -69,7 +74,7 @@ impl Client {
 
     /// Moves leadership off a node. With `undo`, lets the node lead again.
     pub async fn drain_node(&self, request: DrainNodeRequest) -> Result<DrainNodeResponse, Error> {
-        self.call(CallOptions::repeatable(), request, |channel, request| async move {
+        self.call_with_retries(CallOptions::idempotent(), request, |channel, request| async move {
             service(channel).drain_node(request).await
         })
         .await
@@ -78,15 +83,17 @@ impl Client {
     /// Accepts the clock of a partition's leader after a jump that no majority confirmed. It is not retried after an
     /// unknown outcome, because the clock may have changed again.
     pub async fn accept_clock(&self, request: AcceptClockRequest) -> Result<AcceptClockResponse, Error> {
-        let options = CallOptions { partition: Some(request.partition), ..CallOptions::once() };
-        self.call(options, request, |channel, request| async move { service(channel).accept_clock(request).await })
-            .await
+        let options = CallOptions { partition: Some(request.partition), ..CallOptions::not_idempotent() };
+        self.call_with_retries(options, request, |channel, request| async move {
+            service(channel).accept_clock(request).await
+        })
+        .await
     }
 
     /// Advances the virtual clock. It is not retried after an unknown outcome, because the clock would move twice. The
     /// call lasts until the work that becomes due is done; use [`Client::with_policy`] to allow more time.
     pub async fn advance_clock(&self, request: AdvanceClockRequest) -> Result<AdvanceClockResponse, Error> {
-        self.call(CallOptions::once(), request, |channel, request| async move {
+        self.call_with_retries(CallOptions::not_idempotent(), request, |channel, request| async move {
             service(channel).advance_clock(request).await
         })
         .await

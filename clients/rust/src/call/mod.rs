@@ -1,11 +1,11 @@
 //! The [`Client`] type and its call loop: pick a node, make an attempt, and let [`crate::retry`] decide what follows.
 
-mod declared;
-mod erased;
 pub(crate) mod ids;
 mod pagination;
 pub(crate) mod reconnect;
+mod send;
 pub(crate) mod settings;
+mod type_erased;
 
 use std::collections::HashMap;
 use std::future::Future;
@@ -42,10 +42,10 @@ pub struct Client {
 
 /// The state that clones of a client share.
 pub(crate) struct SharedState {
-    started: Instant,
+    created_at: Instant,
     leaders: Mutex<Leaders>,
     channels: Mutex<HashMap<String, Connection>>,
-    time: ServerTime,
+    server_time: ServerTime,
     settings: Settings,
 }
 
@@ -55,19 +55,19 @@ pub(crate) struct CallOptions {
     /// The partition that the call is for, if known.
     pub partition: Option<u32>,
     /// Whether the call may be retried after an unknown outcome.
-    pub repeatable: bool,
+    pub is_idempotent: bool,
     /// The time that the server may wait in a long poll. It is added to the call's time limits.
     pub long_poll_wait: Duration,
 }
 
 impl CallOptions {
     /// Returns the options for an idempotent call to any node.
-    pub(crate) fn repeatable() -> Self {
-        CallOptions { repeatable: true, ..CallOptions::default() }
+    pub(crate) fn idempotent() -> Self {
+        CallOptions { is_idempotent: true, ..CallOptions::default() }
     }
 
     /// Returns the options for a call that is not idempotent.
-    pub(crate) fn once() -> Self {
+    pub(crate) fn not_idempotent() -> Self {
         CallOptions::default()
     }
 }
@@ -75,13 +75,13 @@ impl CallOptions {
 impl Client {
     pub(crate) fn new(settings: Settings) -> Client {
         let inner = SharedState {
-            started: Instant::now(),
+            created_at: Instant::now(),
             leaders: Mutex::new(Leaders::new(settings.endpoints.clone())),
             channels: Mutex::default(),
-            time: ServerTime::default(),
+            server_time: ServerTime::default(),
             settings,
         };
-        Client { policy: inner.settings.policy, inner: Arc::new(inner) }
+        Client { policy: inner.settings.retry_policy, inner: Arc::new(inner) }
     }
 
     /// Returns a clone of this client with another retry policy.
@@ -107,7 +107,7 @@ impl Client {
     /// Fetches the leader of each partition, and updates the leader cache.
     pub async fn leaders(&self) -> Result<LeadersResponse, Error> {
         let response = self
-            .call(CallOptions::repeatable(), LeadersRequest {}, |channel, request| async move {
+            .call_with_retries(CallOptions::idempotent(), LeadersRequest {}, |channel, request| async move {
                 ExecutorServiceClient::new(channel).leaders(request).await
             })
             .await?;
@@ -121,19 +121,23 @@ impl Client {
             .map(|leader| (leader.partition, valid_endpoint(&leader.endpoint).unwrap_or_default(), leader.term));
         let mut leaders = self.inner.leaders.lock();
         // Record each partition's leader, and remember all nodes of the cluster as endpoints to fall back to.
-        leaders.learned(self.now(), reported);
+        leaders.learned(self.monotonic_now(), reported);
         response.endpoints.iter().filter_map(valid_endpoint).for_each(|endpoint| leaders.met(&endpoint));
         drop(leaders);
         Ok(response)
     }
 
     /// Returns the time since the client was created.
-    pub(crate) fn now(&self) -> Duration {
-        self.inner.started.elapsed()
+    pub(crate) fn monotonic_now(&self) -> Duration {
+        self.inner.created_at.elapsed()
     }
 
     pub(crate) fn new_request_id(&self) -> String {
-        self.inner.settings.ids.as_ref().map_or_else(|| self.inner.time.new_id(self.now()), |ids| ids())
+        self.inner
+            .settings
+            .id_generator
+            .as_ref()
+            .map_or_else(|| self.inner.server_time.new_id(self.monotonic_now()), |ids| ids())
     }
 
     /// Fills in the default namespace and a new request id, where they are empty.
@@ -152,57 +156,67 @@ impl Client {
 
     /// Returns the options for an idempotent call to the leader for an id.
     pub(crate) fn options_for_id(&self, namespace: &str, id: &str) -> CallOptions {
-        let partition =
-            if self.inner.settings.routing { route::partition(namespace, id, self.partitions()) } else { None };
-        CallOptions { partition, ..CallOptions::repeatable() }
+        let partition = if self.inner.settings.routes_to_leader {
+            route::partition(namespace, id, self.partitions())
+        } else {
+            None
+        };
+        CallOptions { partition, ..CallOptions::idempotent() }
     }
 
     /// Returns the endpoint that a call for this id would try first. Use it to group the items of a batch by node.
     pub fn endpoint_of(&self, namespace: &str, id: &str) -> String {
         let mut namespace = namespace.to_owned();
         self.fill_namespace(&mut namespace);
-        self.inner.pick(self.now(), self.options_for_id(&namespace, id).partition)
+        self.inner.pick_endpoint(self.monotonic_now(), self.options_for_id(&namespace, id).partition)
     }
 
     /// Makes a call, and retries it as the policy allows. `request` is cloned for each attempt.
-    pub(crate) async fn call<Req, Res, F, Fut>(&self, options: CallOptions, request: Req, send: F) -> Result<Res, Error>
+    pub(crate) async fn call_with_retries<Req, Res, F, Fut>(
+        &self,
+        options: CallOptions,
+        request: Req,
+        send: F,
+    ) -> Result<Res, Error>
     where
         Req: Clone,
         F: Fn(Connection, Request<Req>) -> Fut,
         Fut: Future<Output = Result<Response<Res>, Status>>,
     {
-        self.refresh_in_background(options);
+        self.refresh_leaders_if_due(options);
         let policy = Policy {
             total: self.policy.total.saturating_add(options.long_poll_wait),
             attempt: self.policy.attempt.saturating_add(options.long_poll_wait),
             ..self.policy
         };
-        let mut attempts = Attempts::new(policy, self.now(), options.repeatable);
+        let mut attempts = Attempts::new(policy, self.monotonic_now(), options.is_idempotent);
         let mut next_endpoint: Option<String> = None;
         let mut last_error = None;
         // The first node that could not serve the call's partition. The whole partition may be down, so the node is
         // marked as failed only if another node then succeeds.
-        let mut suspect: Option<String> = None;
+        let mut suspect_endpoint: Option<String> = None;
         loop {
-            let Some(timeout) = attempts.begin(self.now()) else {
+            let Some(timeout) = attempts.begin(self.monotonic_now()) else {
                 // The deadline has passed. `verdict` chooses the call's error from the errors of all its attempts.
                 return Err(attempts.verdict(last_error.unwrap_or(Error::TimedOut { after: policy.total })));
             };
-            let endpoint = next_endpoint.take().unwrap_or_else(|| self.inner.pick(self.now(), options.partition));
-            let error = match self.attempt(&endpoint, timeout, request.clone(), &send).await {
+            let endpoint = next_endpoint
+                .take()
+                .unwrap_or_else(|| self.inner.pick_endpoint(self.monotonic_now(), options.partition));
+            let error = match self.attempt_call(&endpoint, timeout, request.clone(), &send).await {
                 Ok(response) => {
-                    if let Some(suspect) = suspect.filter(|suspect| *suspect != endpoint) {
-                        self.inner.leaders.lock().failed(self.now(), &suspect);
+                    if let Some(suspect) = suspect_endpoint.filter(|suspect| *suspect != endpoint) {
+                        self.inner.leaders.lock().failed(self.monotonic_now(), &suspect);
                     }
                     return Ok(response);
                 }
                 Err(error) => error,
             };
-            match attempts.failed(self.now(), &error, rand::random()) {
+            match attempts.failed(self.monotonic_now(), &error, rand::random()) {
                 Next::GiveUp => {
                     // A call that cannot be retried, such as a poll, still marks the node as failed, so that the next
                     // call goes to another one.
-                    if !options.repeatable && error.is_retryable() {
+                    if !options.is_idempotent && error.is_retryable() {
                         self.record_failure(options.partition, &endpoint, Target::Other);
                     }
                     return Err(attempts.verdict(error));
@@ -210,8 +224,8 @@ impl Client {
                 Next::Again { after, target } => {
                     next_endpoint = match (target, error.reason()) {
                         (Target::Other, Some(Reason::NotLeader | Reason::NoQuorum | Reason::OutcomeUnknown)) => {
-                            suspect.get_or_insert_with(|| endpoint.clone());
-                            self.inner.leaders.lock().next_after(self.now(), &endpoint)
+                            suspect_endpoint.get_or_insert_with(|| endpoint.clone());
+                            self.inner.leaders.lock().next_endpoint_after(self.monotonic_now(), &endpoint)
                         }
                         (target, _) => self.record_failure(options.partition, &endpoint, target),
                     };
@@ -224,7 +238,7 @@ impl Client {
         }
     }
 
-    pub(crate) async fn attempt<Req, Res, F, Fut>(
+    pub(crate) async fn attempt_call<Req, Res, F, Fut>(
         &self,
         endpoint: &str,
         timeout: Duration,
@@ -240,11 +254,11 @@ impl Client {
         request.set_timeout(timeout);
         match tokio::time::timeout(timeout, send(channel, request)).await {
             Ok(Ok(response)) => {
-                self.inner.time.observe(self.now(), response.metadata());
+                self.inner.server_time.observe(self.monotonic_now(), response.metadata());
                 Ok(response.into_inner())
             }
             Ok(Err(status)) => {
-                self.inner.time.observe(self.now(), status.metadata());
+                self.inner.server_time.observe(self.monotonic_now(), status.metadata());
                 Err(Error::from_status(&status, endpoint, timeout))
             }
             Err(_) => Err(Error::TimedOut { after: timeout }),
@@ -257,7 +271,7 @@ impl Client {
         match target {
             Target::Same => Some(endpoint.to_owned()),
             Target::Other => {
-                leaders.failed(self.now(), endpoint);
+                leaders.failed(self.monotonic_now(), endpoint);
                 None
             }
             // Ignore an invalid leader hint.
@@ -273,8 +287,8 @@ impl Client {
     }
 
     /// Refreshes the leader cache in a background task, if the call is routed by partition and a refresh is due.
-    fn refresh_in_background(&self, options: CallOptions) {
-        if options.partition.is_none() || !self.inner.leaders.lock().take_refresh(self.now()) {
+    fn refresh_leaders_if_due(&self, options: CallOptions) {
+        if options.partition.is_none() || !self.inner.leaders.lock().take_refresh(self.monotonic_now()) {
             return;
         }
         let client = self.clone();
@@ -297,7 +311,7 @@ pub(crate) async fn open_stream<T>(
 }
 
 impl SharedState {
-    pub(crate) fn pick(&self, now: Duration, partition: Option<u32>) -> String {
+    pub(crate) fn pick_endpoint(&self, now: Duration, partition: Option<u32>) -> String {
         self.leaders.lock().pick(now, partition).to_owned()
     }
 
@@ -318,7 +332,7 @@ impl SharedState {
             .keep_alive_timeout(timeouts::PING_TIMEOUT)
             .initial_stream_window_size(4 << 20)
             .initial_connection_window_size(16 << 20);
-        let dial = self.settings.dial.as_deref().unwrap_or(&crate::transport::dial::plain);
+        let dial = self.settings.dial.as_deref().unwrap_or(&crate::transport::dial::tcp_channel);
         let channel = Connection::new(dial(parsed_endpoint), self.settings.api_key.clone());
         channels.insert(endpoint.to_owned(), channel.clone());
         Ok(channel)

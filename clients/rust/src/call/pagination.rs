@@ -18,24 +18,24 @@ impl Client {
         set_token: fn(&mut R, String),
         split: fn(R::Response) -> (Vec<Item>, String),
     ) -> impl Stream<Item = Result<Item, Error>> {
-        self.all_pages_of(first_request, set_token, move |client, request| async move {
+        self.all_pages_with_fetcher(first_request, set_token, move |client, request| async move {
             client.send(request).await.map(split)
         })
     }
 
     /// Like [`all_pages`](Self::all_pages). `fetch_page` makes the call, and returns the items and the next token.
-    pub(crate) fn all_pages_of<R: Clone, Item, Fut>(
+    pub(crate) fn all_pages_with_fetcher<R: Clone, Item, Fut>(
         &self,
         first_request: R,
         set_token: fn(&mut R, String),
-        page: impl Fn(Client, R) -> Fut,
+        fetch_page: impl Fn(Client, R) -> Fut,
     ) -> impl Stream<Item = Result<Item, Error>>
     where
         Fut: Future<Output = Result<(Vec<Item>, String), Error>>,
     {
         let client = self.clone();
         stream_items(first_request, move |mut request: R| {
-            let page = page(client.clone(), request.clone());
+            let page = fetch_page(client.clone(), request.clone());
             async move {
                 let (items, token) = page.await?;
                 let has_more = !token.is_empty();

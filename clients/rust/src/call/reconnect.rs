@@ -8,7 +8,7 @@ use crate::retry::{Attempts, Next};
 use crate::transport::connection::Connection;
 
 /// The state that determines where and when a watch connects next.
-pub(crate) struct Reconnect {
+pub(crate) struct Reconnector {
     pub client: Client,
     /// The endpoint for the next connection, if the last error determined one.
     next_endpoint: Option<String>,
@@ -16,13 +16,13 @@ pub(crate) struct Reconnect {
     attempts: Option<Attempts>,
 }
 
-impl Reconnect {
+impl Reconnector {
     pub fn new(client: &Client) -> Self {
-        Reconnect { client: client.clone(), next_endpoint: None, attempts: None }
+        Reconnector { client: client.clone(), next_endpoint: None, attempts: None }
     }
 
     /// Forgets the earlier attempts, so that the next reconnection has the client's whole timeout.
-    pub fn reset(&mut self) {
+    pub fn reset_attempts(&mut self) {
         self.attempts = None;
     }
 
@@ -35,8 +35,8 @@ impl Reconnect {
     where
         Fut: Future<Output = Result<Response<T>, Status>>,
     {
-        let now = self.client.now();
-        let endpoint = self.next_endpoint.take().unwrap_or_else(|| self.client.inner.pick(now, partition));
+        let now = self.client.monotonic_now();
+        let endpoint = self.next_endpoint.take().unwrap_or_else(|| self.client.inner.pick_endpoint(now, partition));
         let Some(timeout) = self.attempts().begin(now) else {
             return Err((endpoint, Error::TimedOut { after: self.client.policy.total }));
         };
@@ -49,9 +49,9 @@ impl Reconnect {
 
     /// Waits until the next attempt is due, or returns the failure if there is to be none.
     pub async fn back_off(&mut self, endpoint: &str, failure: Error) -> Result<(), Error> {
-        let now = self.client.now();
+        let now = self.client.monotonic_now();
         let Next::Again { after, target } = self.attempts().failed(now, &failure, rand::random()) else {
-            self.reset();
+            self.reset_attempts();
             return Err(failure);
         };
         self.next_endpoint = self.client.record_failure(None, endpoint, target);
@@ -61,6 +61,6 @@ impl Reconnect {
 
     fn attempts(&mut self) -> &mut Attempts {
         // `true`: opening a watch is idempotent.
-        self.attempts.get_or_insert_with(|| Attempts::new(self.client.policy, self.client.now(), true))
+        self.attempts.get_or_insert_with(|| Attempts::new(self.client.policy, self.client.monotonic_now(), true))
     }
 }

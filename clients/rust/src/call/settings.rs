@@ -8,21 +8,21 @@ use tonic::transport::Endpoint;
 use crate::error::Error;
 use crate::retry::Policy;
 use crate::transport::connection::ApiKey;
-use crate::transport::dial::Dial;
+use crate::transport::dial::Dialer;
 
 /// The values that the builder collects. Its methods describe them.
 #[derive(Clone)]
 pub(crate) struct Settings {
     pub endpoints: Vec<String>,
     pub namespace: String,
-    pub policy: Policy,
+    pub retry_policy: Policy,
     pub connect_timeout: Duration,
-    pub routing: bool,
+    pub routes_to_leader: bool,
     pub api_key: ApiKey,
-    pub dial: Option<Dial>,
+    pub dial: Option<Dialer>,
     /// Whether all connections use TLS. Set when the client is built.
-    pub secure: bool,
-    pub ids: Option<IdGenerator>,
+    pub uses_tls: bool,
+    pub id_generator: Option<IdGenerator>,
 }
 
 /// A generator of request ids.
@@ -33,13 +33,13 @@ impl Default for Settings {
         Settings {
             endpoints: Vec::new(),
             namespace: String::new(),
-            policy: Policy::default(),
+            retry_policy: Policy::default(),
             connect_timeout: timeouts::CONNECT,
-            routing: true,
+            routes_to_leader: true,
             api_key: ApiKey::default(),
             dial: None,
-            secure: false,
-            ids: None,
+            uses_tls: false,
+            id_generator: None,
         }
     }
 }
@@ -48,7 +48,7 @@ impl Settings {
     /// Normalizes an endpoint, so that each has one spelling. Nodes advertise endpoints without a scheme.
     pub(crate) fn normalize_endpoint(&self, text: &str) -> String {
         let text = text.trim_end_matches('/');
-        let scheme = if self.secure { "https" } else { "http" };
+        let scheme = if self.uses_tls { "https" } else { "http" };
         if text.contains("://") { text.to_owned() } else { format!("{scheme}://{text}") }
     }
 
@@ -59,8 +59,8 @@ impl Settings {
         let parsed_endpoint = Endpoint::from_shared(endpoint.clone()).map_err(|_| invalid("is not a valid address"))?;
         let uri = parsed_endpoint.uri();
         match (uri.scheme_str(), uri.port_u16()) {
-            (Some("https"), _) if self.secure => Ok(parsed_endpoint),
-            _ if self.secure => {
+            (Some("https"), _) if self.uses_tls => Ok(parsed_endpoint),
+            _ if self.uses_tls => {
                 Err(invalid("is not https://host:port, but the access file or another address has TLS"))
             }
             (Some("http"), Some(_)) => Ok(parsed_endpoint),

@@ -7,7 +7,7 @@ use proto::gift::v1::{
 };
 
 use crate::call::{CallOptions, Client, MESSAGE_BYTES_MAX};
-use crate::error::{Error, no_response};
+use crate::error::{Error, missing_item_result};
 use crate::retry::Policy;
 use crate::transport::connection::Connection;
 
@@ -37,18 +37,19 @@ impl Client {
         }
         let options = items
             .first()
-            .map_or_else(CallOptions::repeatable, |first| self.options_for_id(&first.namespace, &first.gift_id));
+            .map_or_else(CallOptions::idempotent, |first| self.options_for_id(&first.namespace, &first.gift_id));
         let without_retries = self.with_policy(Policy { attempts_max: 1, ..self.policy });
         let item_count = items.len();
         let request = BatchBeginSendRequest { items };
-        let response = without_retries
-            .call(options, request, |channel, request| async move { service(channel).batch_begin_send(request).await });
+        let response = without_retries.call_with_retries(options, request, |channel, request| async move {
+            service(channel).batch_begin_send(request).await
+        });
         let results = response.await?.results.into_iter().map(|result| match result.result {
             Some(batch_begin_send_result::Result::Ok(turn)) => Ok(turn),
             Some(batch_begin_send_result::Result::Error(error)) => Err(Error::from_item(&error)),
-            None => Err(no_response()),
+            None => Err(missing_item_result()),
         });
-        Ok(results.chain(std::iter::repeat_with(|| Err(no_response()))).take(item_count).collect())
+        Ok(results.chain(std::iter::repeat_with(|| Err(missing_item_result()))).take(item_count).collect())
     }
 
     /// Returns the link of a gift (the recipient's secret URL), and the details of a message that may have been sent.

@@ -6,7 +6,7 @@ use http::uri::PathAndQuery;
 use proto::gift::v1::{Gift, WatchGiftRequest, WatchGiftResponse};
 use proto::sale::v1::{Order, WatchOrderRequest, WatchOrderResponse};
 
-use crate::call::reconnect::Reconnect;
+use crate::call::reconnect::Reconnector;
 use crate::call::{Client, MESSAGE_BYTES_MAX};
 use crate::error::Error;
 use crate::transport::connection::Connection;
@@ -71,7 +71,7 @@ impl Client {
 
 /// A watch of one record. It reconnects to another node if its node fails.
 pub struct RecordWatch<R: WatchRecord> {
-    reconnect: Reconnect,
+    reconnect: Reconnector,
     request: R,
     /// The open stream, with its endpoint.
     stream: Option<(String, tonic::Streaming<R::Response>)>,
@@ -82,7 +82,7 @@ pub struct RecordWatch<R: WatchRecord> {
 
 impl<R: WatchRecord> RecordWatch<R> {
     pub(crate) fn new(client: &Client, request: R) -> Self {
-        RecordWatch { reconnect: Reconnect::new(client), request, stream: None, last_version: None, has_ended: false }
+        RecordWatch { reconnect: Reconnector::new(client), request, stream: None, last_version: None, has_ended: false }
     }
 
     /// Returns the current record on the first call. Later calls wait for the next change without a time limit, and
@@ -134,7 +134,7 @@ impl<R: WatchRecord> RecordWatch<R> {
             Ok(message) => {
                 // Reset only after a message, not when the stream opens. Every stream begins with the current state, so
                 // one that fails before its first message counts as a failed attempt.
-                self.reconnect.reset();
+                self.reconnect.reset_attempts();
                 Ok(message.map(R::record))
             }
             Err(status) => {

@@ -9,42 +9,42 @@ use proto::v1::{
     batch_cancel_result, batch_schedule_result,
 };
 
-use super::triggers::service;
+use super::triggers::scheduler_service;
 use crate::call::{CallOptions, Client};
-use crate::error::{Error, Repeat, no_response};
-use crate::retry::verdict;
+use crate::error::{Error, Repeat, missing_item_result};
+use crate::retry::final_error;
 
 /// The results of a batch's items so far, in request order.
 struct BatchResults<T> {
     results: Vec<Option<Result<T, Error>>>,
     /// For each item, the latest error that left its outcome unknown.
-    unknown: Vec<Option<Error>>,
+    unknown_outcomes: Vec<Option<Error>>,
     /// The indexes of the items in the current round.
-    round: Vec<usize>,
+    pending_indexes: Vec<usize>,
 }
 
 impl<T> BatchResults<T> {
     fn new(items: usize) -> Self {
         BatchResults {
             results: (0..items).map(|_| None).collect(),
-            unknown: vec![None; items],
-            round: (0..items).collect(),
+            unknown_outcomes: vec![None; items],
+            pending_indexes: (0..items).collect(),
         }
     }
 
     /// Records the results of a round. Items with a retryable error form the next round. An item that the server
     /// omitted has an unknown outcome.
     fn record_round(&mut self, outcomes: impl IntoIterator<Item = Result<T, Error>>) {
-        let round = std::mem::take(&mut self.round);
+        let round = std::mem::take(&mut self.pending_indexes);
         let mut outcomes = outcomes.into_iter();
         for index in round {
-            let outcome = outcomes.next().unwrap_or_else(|| Err(no_response()));
+            let outcome = outcomes.next().unwrap_or_else(|| Err(missing_item_result()));
             if let Err(error) = &outcome {
                 if error.is_retryable() {
-                    self.round.push(index);
+                    self.pending_indexes.push(index);
                 }
                 if error.repeat() == Repeat::MaybeExecuted {
-                    self.unknown[index] = Some(error.clone());
+                    self.unknown_outcomes[index] = Some(error.clone());
                 }
             }
             self.results[index] = Some(outcome);
@@ -58,15 +58,17 @@ impl<T> BatchResults<T> {
 
     /// Returns the longest retry delay that the server requested for an item of the next round.
     fn requested_wait(&self) -> Option<Duration> {
-        let errors = self.round.iter().filter_map(|&index| self.results[index].as_ref()?.as_ref().err());
+        let errors = self.pending_indexes.iter().filter_map(|&index| self.results[index].as_ref()?.as_ref().err());
         errors.filter_map(Error::retry_after).max()
     }
 
     fn finish(self) -> Vec<Result<T, Error>> {
-        let items = self.results.into_iter().zip(self.unknown);
+        let items = self.results.into_iter().zip(self.unknown_outcomes);
         items
             .map(|(result, unknown)| {
-                result.unwrap_or_else(|| Err(no_response())).map_err(|last_error| verdict(unknown.as_ref(), last_error))
+                result
+                    .unwrap_or_else(|| Err(missing_item_result()))
+                    .map_err(|last_error| final_error(unknown.as_ref(), last_error))
             })
             .collect()
     }
@@ -86,13 +88,13 @@ impl Client {
         mut items: Vec<ScheduleRequest>,
     ) -> Result<Vec<Result<ScheduleResponse, Error>>, Error> {
         for item in &mut items {
-            self.fill_schedule(item);
+            self.fill_schedule_defaults(item);
         }
         let send = |items: Vec<ScheduleRequest>| async {
             let request = BatchScheduleRequest { items };
             let response = self
-                .call(CallOptions::repeatable(), request, |channel, request| async move {
-                    service(channel).batch_schedule(request).await
+                .call_with_retries(CallOptions::idempotent(), request, |channel, request| async move {
+                    scheduler_service(channel).batch_schedule(request).await
                 })
                 .await?;
             let results = response.results.into_iter();
@@ -100,7 +102,7 @@ impl Client {
                 .map(|result| match result.result {
                     Some(batch_schedule_result::Result::Ok(ok)) => Ok(ok),
                     Some(batch_schedule_result::Result::Error(error)) => Err(Error::from_item(&error)),
-                    None => Err(no_response()),
+                    None => Err(missing_item_result()),
                 })
                 .collect())
         };
@@ -119,8 +121,8 @@ impl Client {
         let send = |items: Vec<CancelRequest>| async {
             let request = BatchCancelRequest { items };
             let response = self
-                .call(CallOptions::repeatable(), request, |channel, request| async move {
-                    service(channel).batch_cancel(request).await
+                .call_with_retries(CallOptions::idempotent(), request, |channel, request| async move {
+                    scheduler_service(channel).batch_cancel(request).await
                 })
                 .await?;
             let results = response.results.into_iter();
@@ -128,7 +130,7 @@ impl Client {
                 .map(|result| match result.result {
                     Some(batch_cancel_result::Result::Ok(ok)) => Ok(ok),
                     Some(batch_cancel_result::Result::Error(error)) => Err(Error::from_item(&error)),
-                    None => Err(no_response()),
+                    None => Err(missing_item_result()),
                 })
                 .collect())
         };
@@ -141,10 +143,10 @@ impl Client {
         F: Fn(Vec<Item>) -> Fut,
         Fut: Future<Output = Result<Vec<Result<T, Error>>, Error>>,
     {
-        let deadline = self.now().saturating_add(self.policy.total);
+        let deadline = self.monotonic_now().saturating_add(self.policy.total);
         let mut results = BatchResults::new(items.len());
         for round_number in 1.. {
-            let round: Vec<Item> = results.round.iter().map(|&index| items[index].clone()).collect();
+            let round: Vec<Item> = results.pending_indexes.iter().map(|&index| items[index].clone()).collect();
             if round.is_empty() {
                 break;
             }
@@ -159,9 +161,9 @@ impl Client {
             }
             let backoff = self.policy.backoff.delay(round_number, rand::random());
             let wait = results.requested_wait().unwrap_or_default().saturating_add(backoff);
-            if results.round.is_empty()
+            if results.pending_indexes.is_empty()
                 || round_number >= self.policy.attempts_max
-                || self.now().saturating_add(wait) >= deadline
+                || self.monotonic_now().saturating_add(wait) >= deadline
             {
                 break;
             }
@@ -181,9 +183,9 @@ mod tests {
         let mut results = BatchResults::new(4);
         let passing = || Error::TimedOut { after: Duration::ZERO };
         results.record_round([Ok('a'), Err(passing()), Err(Error::Closed)]);
-        assert_eq!(results.round, [1, 3]);
+        assert_eq!(results.pending_indexes, [1, 3]);
         results.record_round([Ok('b'), Err(passing())]);
-        assert_eq!(results.round, [3]);
+        assert_eq!(results.pending_indexes, [3]);
         let shown: Vec<String> =
             results.finish().iter().map(|r| r.as_ref().map_or_else(|e| e.to_string(), |c| c.to_string())).collect();
         assert_eq!(shown, ["a", "b", "closed", "no answer within 0 ms"]);
@@ -192,7 +194,8 @@ mod tests {
     /// Fails if `finish` returns each item's last error, which would hide that an earlier round may have taken effect.
     #[test]
     fn an_item_with_an_unknown_outcome_never_ends_as_not_executed() {
-        let refused = |reason| Error::Refused(Box::new(Refusal::of(tonic::Code::ResourceExhausted, reason)));
+        let refused =
+            |reason| Error::Refused(Box::new(Refusal::without_details(tonic::Code::ResourceExhausted, reason)));
         let full = || Err(refused(Reason::Overloaded));
         let unknown = || Err(Error::TimedOut { after: Duration::ZERO });
         let mut results = BatchResults::<char>::new(6);

@@ -15,14 +15,15 @@ impl Client {
     pub async fn list_dead_letters(&self, request: ListDeadLettersRequest) -> Result<ListDeadLettersResponse, Error> {
         let filters_by_error = !request.error_contains.is_empty() || !request.error_group.is_empty();
         // An `order` of 0 is the default, one partition after another.
-        let has_options = request.order != 0 || filters_by_error || request.died_from.or(request.died_to).is_some();
+        let needs_release_0_4 =
+            request.order != 0 || filters_by_error || request.died_from.or(request.died_to).is_some();
         let page = self.send(request).await?;
-        Error::check_options_applied(has_options, page.options_applied).map(|()| page)
+        Error::check_list_options_applied(needs_release_0_4, page.options_applied).map(|()| page)
     }
 
     /// Streams all dead letters, fetching pages as needed. The stream ends after the first error.
     pub fn list_all_dead_letters(&self, request: ListDeadLettersRequest) -> impl Stream<Item = Result<Trigger, Error>> {
-        self.all_pages_of(
+        self.all_pages_with_fetcher(
             request,
             |request, token| request.page_token = token,
             |client, request| async move {

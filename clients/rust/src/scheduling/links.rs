@@ -6,16 +6,16 @@ use std::time::Duration;
 use proto::v1::operation::Operation as Kind;
 use proto::v1::{CloseChildrenRequest, CloseChildrenResponse, ScheduleRequest, TransactRequest, Trigger, WaitRequest};
 
-use super::triggers::service;
+use super::triggers::scheduler_service;
 use crate::call::{CallOptions, Client};
 use crate::error::Error;
 use crate::route;
 
 const ID_BYTES_MAX: usize = 128;
 /// The longest wait of one call. A node that hangs delays the result by about this much.
-const WAIT_MAX: Duration = Duration::from_secs(5);
+const LONG_POLL_MAX: Duration = Duration::from_secs(5);
 /// The shortest wait of one call.
-const WAIT_MIN: Duration = Duration::from_millis(1);
+const LONG_POLL_MIN: Duration = Duration::from_millis(1);
 
 /// Returns an id for the trigger of `request`. Linked triggers must have the same [tag](route::tag), which puts them in
 /// one partition. So the id is `{TAG}-UNIQUE` with the tag of the request's links, or just `unique` if they require no
@@ -23,7 +23,7 @@ const WAIT_MIN: Duration = Duration::from_millis(1);
 ///
 /// Returns an empty id if the tag is too long for that, or contains `}`. The server then asks for an id.
 pub fn id_for(request: &ScheduleRequest, unique: String) -> String {
-    match linked_id(request) {
+    match required_tag_source(request) {
         Some(linked) => {
             let id = format!("{{{}}}-{unique}", route::tag(linked));
             if id.len() <= ID_BYTES_MAX && route::tag(&id) == route::tag(linked) { id } else { String::new() }
@@ -33,7 +33,7 @@ pub fn id_for(request: &ScheduleRequest, unique: String) -> String {
 }
 
 /// Returns the parent id, dependency id or concurrency key whose tag the trigger's own id must have.
-fn linked_id(request: &ScheduleRequest) -> Option<&String> {
+fn required_tag_source(request: &ScheduleRequest) -> Option<&String> {
     let parent = Some(&request.parent).filter(|id| !id.is_empty());
     parent.or(request.depends_on.first()).or(request.concurrency.as_ref().map(|concurrency| &concurrency.key))
 }
@@ -61,19 +61,19 @@ impl Client {
     /// ```
     pub async fn wait(&self, mut request: WaitRequest, timeout: Duration) -> Result<Trigger, Error> {
         self.fill_namespace(&mut request.namespace);
-        let deadline = self.now().saturating_add(timeout);
-        let time_left = || deadline.saturating_sub(self.now());
+        let deadline = self.monotonic_now().saturating_add(timeout);
+        let time_left = || deadline.saturating_sub(self.monotonic_now());
         let send = |channel, mut request: tonic::Request<WaitRequest>| {
-            request.get_mut().wait = time_left().clamp(WAIT_MIN, WAIT_MAX).try_into().ok();
-            async move { service(channel).wait(request).await }
+            request.get_mut().wait = time_left().clamp(LONG_POLL_MIN, LONG_POLL_MAX).try_into().ok();
+            async move { scheduler_service(channel).wait(request).await }
         };
         let mut failures = 0;
         let mut last_error = Error::TimedOut { after: timeout };
         loop {
             let options =
-                CallOptions { long_poll_wait: WAIT_MAX, ..self.options_for_id(&request.namespace, &request.id) };
+                CallOptions { long_poll_wait: LONG_POLL_MAX, ..self.options_for_id(&request.namespace, &request.id) };
             let call_timeout = time_left().saturating_add(self.policy.attempt);
-            match tokio::time::timeout(call_timeout, self.call(options, request.clone(), send)).await {
+            match tokio::time::timeout(call_timeout, self.call_with_retries(options, request.clone(), send)).await {
                 Ok(Ok(response)) if response.ended => return Ok(response.trigger.unwrap_or_default()),
                 Ok(Ok(_)) => (failures, last_error) = (0, Error::TimedOut { after: timeout }),
                 Ok(Err(error)) if !error.is_retryable() => return Err(error),
@@ -95,7 +95,7 @@ impl Client {
 
     /// Generates an id, with the tag that its links require, for each trigger in a Schedule or Transact request that
     /// has links and no id. Other requests are left unchanged.
-    pub(crate) fn fill_linked_ids(&self, request: &mut dyn Any) {
+    pub(crate) fn generate_ids_for_linked_triggers(&self, request: &mut dyn Any) {
         if let Some(request) = request.downcast_mut::<ScheduleRequest>() {
             if request.id.is_empty() && !request.restarts() && request.has_links() {
                 request.id = id_for(request, self.new_request_id());
@@ -103,7 +103,7 @@ impl Client {
         } else if let Some(request) = request.downcast_mut::<TransactRequest>() {
             for operation in &mut request.operations {
                 if let Some(Kind::Schedule(request)) = &mut operation.operation {
-                    self.fill_linked_ids(request);
+                    self.generate_ids_for_linked_triggers(request);
                 }
             }
         }

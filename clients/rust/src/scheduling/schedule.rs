@@ -85,21 +85,25 @@ impl<'a> Schedule<'a> {
     /// By default, a time that a clock change skips moves later, and a repeated time means its first occurrence. See
     /// [`Schedule::local_policy`]. A Korean lunar date is written as in `lunar 2027-08-15T09:00`.
     pub fn at_local(self, date_time: impl Into<String>, time_zone: impl Into<String>) -> Self {
-        self.local(LocalTime { date_time: date_time.into(), time_zone: time_zone.into(), ..LocalTime::default() })
+        self.with_local_time(LocalTime {
+            date_time: date_time.into(),
+            time_zone: time_zone.into(),
+            ..LocalTime::default()
+        })
     }
 
     /// Like [`Schedule::at_local`], but takes the types of `chrono` and `chrono-tz`.
     pub fn at_local_in(self, date_time: NaiveDateTime, zone: Tz) -> Self {
-        self.local(zoned::local_time(date_time, zone))
+        self.with_local_time(zoned::local_time(date_time, zone))
     }
 
     /// Sets the due time to the local time of `instant` in its zone. Unlike with [`Schedule::at`], the trigger keeps
     /// that local time if the rules of the zone change.
     pub fn at_zoned(self, instant: DateTime<Tz>) -> Self {
-        self.local(zoned::local_time_of(instant))
+        self.with_local_time(zoned::local_time_of(instant))
     }
 
-    fn local(mut self, local: LocalTime) -> Self {
+    fn with_local_time(mut self, local: LocalTime) -> Self {
         self.request.when = Some(When { when: Some(when::When::Local(local)) });
         self
     }

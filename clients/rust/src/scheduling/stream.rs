@@ -15,9 +15,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
-use super::triggers::service;
+use super::triggers::scheduler_service;
 use crate::call::{Client, open_stream};
-use crate::error::{Error, no_response};
+use crate::error::{Error, missing_item_result};
 use crate::retry::Target;
 use crate::route;
 use crate::window::{Answered, Window};
@@ -95,7 +95,7 @@ impl StreamScheduler {
     /// Schedules one trigger. Waits while the window is full. Dropping the future after it was first polled leaves the
     /// outcome unknown.
     pub async fn schedule_request(&self, mut request: ScheduleRequest) -> Result<ScheduleResponse, Error> {
-        self.client.fill_schedule(&mut request);
+        self.client.fill_schedule_defaults(&mut request);
         let stream_count = u32::try_from(self.streams.len()).unwrap_or(1);
         let index = route::partition(&request.namespace, &request.id, stream_count).unwrap_or(0);
         let stream = &self.streams[index as usize];
@@ -105,7 +105,7 @@ impl StreamScheduler {
         stream.queue.send(pending).map_err(|_| Error::Closed)?;
         // The channel closes only if the stream's task was dropped with its runtime. It may already have sent this
         // item.
-        response.await.unwrap_or_else(|_| Err(no_response()))
+        response.await.unwrap_or_else(|_| Err(missing_item_result()))
     }
 }
 
@@ -116,11 +116,11 @@ struct StreamDriver {
     partition: Option<u32>,
     capacity: usize,
     window: Window<PendingRequest>,
-    open: Option<OpenStream>,
+    stream: Option<OpenStream>,
     /// The endpoint for the next stream, after a leader hint.
     next_endpoint: Option<String>,
     /// The number of consecutive stream failures, which determines `reopen_at`.
-    failures: u32,
+    consecutive_failures: u32,
     reopen_at: Duration,
 }
 
@@ -138,9 +138,9 @@ impl StreamDriver {
             partition,
             capacity,
             window,
-            open: None,
+            stream: None,
             next_endpoint: None,
-            failures: 0,
+            consecutive_failures: 0,
             reopen_at: Duration::ZERO,
         }
     }
@@ -149,45 +149,45 @@ impl StreamDriver {
         let mut received = Vec::with_capacity(BATCH_MAX);
         let mut has_callers = true;
         while has_callers || !self.window.is_empty() {
-            self.tick();
-            if self.open.is_none() && self.window.has_unsent() && self.client.now() >= self.reopen_at {
+            self.check_timeouts();
+            if self.stream.is_none() && self.window.has_unsent() && self.client.monotonic_now() >= self.reopen_at {
                 self.reopen().await;
             }
-            if let Some(open) = &self.open {
-                self.send(&open.requests.clone());
+            if let Some(open) = &self.stream {
+                self.send_unsent_items(&open.requests.clone());
             }
             let wake = self.next_wakeup();
             tokio::select! {
                 count = queue.recv_many(&mut received, BATCH_MAX), if has_callers => {
                     has_callers = count > 0;
-                    let now = self.client.now();
+                    let now = self.client.monotonic_now();
                     for pending in received.drain(..) {
                         self.window.offered(now, pending);
                     }
                 }
-                response = next_response(&mut self.open), if self.open.is_some() => self.handle_response(response),
+                response = next_response(&mut self.stream), if self.stream.is_some() => self.handle_response(response),
                 () = wake => {}
             }
         }
     }
 
     /// Fails the items that have timed out, and closes the stream if it has stalled.
-    fn tick(&mut self) {
-        let now = self.client.now();
+    fn check_timeouts(&mut self) {
+        let now = self.client.monotonic_now();
         for (pending, error) in self.window.tick(now) {
             // The caller may have dropped its future.
             let _ = pending.reply.send(Err(error));
         }
-        if self.open.is_some() && self.window.is_stalled(now) {
+        if self.stream.is_some() && self.window.is_stalled(now) {
             let after = self.client.policy.attempt;
             self.close(&Error::TimedOut { after });
         }
     }
 
     fn next_wakeup(&self) -> impl Future<Output = ()> + use<> {
-        let reopen = (self.open.is_none() && self.window.has_unsent()).then_some(self.reopen_at);
+        let reopen = (self.stream.is_none() && self.window.has_unsent()).then_some(self.reopen_at);
         let wake_at = [self.window.wake_at(), reopen].into_iter().flatten().min();
-        let now = self.client.now();
+        let now = self.client.monotonic_now();
         async move {
             match wake_at {
                 Some(wake_at) => tokio::time::sleep(wake_at.saturating_sub(now)).await,
@@ -196,8 +196,8 @@ impl StreamDriver {
         }
     }
 
-    fn send(&mut self, requests: &mpsc::Sender<ScheduleStreamRequest>) {
-        let now = self.client.now();
+    fn send_unsent_items(&mut self, requests: &mpsc::Sender<ScheduleStreamRequest>) {
+        let now = self.client.monotonic_now();
         // The channel is as large as the window, so it has room unless the stream is broken.
         while requests.capacity() > 0
             && let Some((sequence, pending)) = self.window.take_unsent(now)
@@ -211,7 +211,7 @@ impl StreamDriver {
     }
 
     fn handle_response(&mut self, response: Result<Option<ScheduleStreamResponse>, tonic::Status>) {
-        let endpoint = self.open.as_ref().map(|open| open.endpoint.clone()).unwrap_or_default();
+        let endpoint = self.stream.as_ref().map(|open| open.endpoint.clone()).unwrap_or_default();
         let response = match response {
             Ok(Some(response)) => response,
             Ok(None) => {
@@ -223,13 +223,13 @@ impl StreamDriver {
                 return self.close(&Error::from_status(&status, &endpoint, after));
             }
         };
-        self.failures = 0;
+        self.consecutive_failures = 0;
         let result = match response.result {
             Some(schedule_stream_response::Result::Ok(ok)) => Ok(ok),
             Some(schedule_stream_response::Result::Error(error)) => Err(Error::from_item(&error)),
             None => Err(Error::Disconnected { endpoint, message: "the response has no result".to_owned() }),
         };
-        let now = self.client.now();
+        let now = self.client.monotonic_now();
         let rejection = result.as_ref().err();
         match self.window.answered(now, response.sequence, rejection, rand::random()) {
             Answered::Settled(pending) => {
@@ -251,19 +251,19 @@ impl StreamDriver {
     }
 
     async fn reopen(&mut self) {
-        let now = self.client.now();
-        let pick_endpoint = || self.client.inner.pick(now, self.partition);
+        let now = self.client.monotonic_now();
+        let pick_endpoint = || self.client.inner.pick_endpoint(now, self.partition);
         let endpoint = self.next_endpoint.take().unwrap_or_else(pick_endpoint);
         let timeout = self.client.policy.attempt;
         let (requests, outbound) = mpsc::channel(self.capacity);
         // Queue the items first: a server may send its headers only after it has read a message.
-        self.send(&requests);
+        self.send_unsent_items(&requests);
         let opened = async {
-            let mut service = service(self.client.inner.channel(&endpoint)?);
+            let mut service = scheduler_service(self.client.inner.channel(&endpoint)?);
             open_stream(&endpoint, timeout, service.schedule_stream(ReceiverStream::new(outbound))).await
         };
         match opened.await {
-            Ok(responses) => self.open = Some(OpenStream { endpoint, requests, responses }),
+            Ok(responses) => self.stream = Some(OpenStream { endpoint, requests, responses }),
             Err(error) => {
                 self.window.disconnected(&error);
                 self.handle_stream_failure(&endpoint, &error);
@@ -273,7 +273,7 @@ impl StreamDriver {
 
     fn close(&mut self, error: &Error) {
         self.window.disconnected(error);
-        if let Some(open) = self.open.take() {
+        if let Some(open) = self.stream.take() {
             self.handle_stream_failure(&open.endpoint, error);
         }
     }
@@ -282,18 +282,18 @@ impl StreamDriver {
     /// first failure.
     fn handle_stream_failure(&mut self, endpoint: &str, error: &Error) {
         tracing::debug!(endpoint, %error, "schedule stream lost");
-        self.failures += 1;
+        self.consecutive_failures += 1;
         let target = match error.leader_endpoint() {
             Some(leader) => Target::Leader(leader.to_owned()),
             None => Target::Other,
         };
         self.next_endpoint = self.client.record_failure(self.partition, endpoint, target);
-        let wait = match self.failures {
+        let wait = match self.consecutive_failures {
             1 => Duration::ZERO,
             failures => self.client.policy.backoff.delay(failures - 1, rand::random()),
         };
         let server_delay = error.retry_after().unwrap_or_default();
-        self.reopen_at = self.client.now().saturating_add(wait.max(server_delay));
+        self.reopen_at = self.client.monotonic_now().saturating_add(wait.max(server_delay));
     }
 }
 

@@ -13,7 +13,7 @@ use crate::call::{Client, MESSAGE_BYTES_MAX};
 use crate::error::Error;
 use crate::transport::connection::Connection;
 
-pub(crate) fn service(channel: Connection) -> SchedulerServiceClient<Connection> {
+pub(crate) fn scheduler_service(channel: Connection) -> SchedulerServiceClient<Connection> {
     SchedulerServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
@@ -75,10 +75,10 @@ impl Client {
     }
 
     /// Fills in the namespace and the ids of a schedule request where they are empty, so that retries are safe.
-    pub(crate) fn fill_schedule(&self, request: &mut ScheduleRequest) {
+    pub(crate) fn fill_schedule_defaults(&self, request: &mut ScheduleRequest) {
         if request.has_links() {
             self.fill_namespace(&mut request.namespace);
-            self.fill_linked_ids(request);
+            self.generate_ids_for_linked_triggers(request);
         } else {
             self.fill_namespace_and_id(&mut request.namespace, &mut request.id);
         }
@@ -96,15 +96,15 @@ impl Client {
     /// release has ignored the order, or the conditions on dead letters.
     pub async fn list(&self, request: ListRequest) -> Result<ListResponse, Error> {
         // An `order` of 0 is the default, one partition after another.
-        let has_options =
+        let needs_release_0_4 =
             request.order != 0 || request.filter.as_ref().is_some_and(|filter| filter.dead_letters.is_some());
         let page = self.send(request).await?;
-        Error::check_options_applied(has_options, page.options_applied).map(|()| page)
+        Error::check_list_options_applied(needs_release_0_4, page.options_applied).map(|()| page)
     }
 
     /// Streams all matching triggers, fetching pages as needed. The stream ends after the first error.
     pub fn list_all(&self, request: ListRequest) -> impl Stream<Item = Result<Trigger, Error>> {
-        self.all_pages_of(
+        self.all_pages_with_fetcher(
             request,
             |request, token| request.page_token = token,
             |client, request| async move { client.list(request).await.map(|page| (page.triggers, page.next_page_token)) },

@@ -5,15 +5,15 @@ use std::time::Duration;
 use futures::Stream;
 use proto::v1::{WatchRequest, WatchResponse};
 
-use super::triggers::service;
+use super::triggers::scheduler_service;
 use crate::call::Client;
-use crate::call::reconnect::Reconnect;
+use crate::call::reconnect::Reconnector;
 use crate::error::Error;
 use crate::transport::connection::Connection;
 
 /// A watch of triggers. Every change is returned at least once, and may be repeated after a reconnection.
 pub struct Watch {
-    reconnect: Reconnect,
+    reconnect: Reconnector,
     request: WatchRequest,
     /// The open stream, with its endpoint.
     stream: Option<(String, tonic::Streaming<WatchResponse>)>,
@@ -23,7 +23,7 @@ impl Client {
     /// Watches the matching triggers: their current state, then every change. The watch reconnects if a node fails.
     pub fn watch(&self, mut request: WatchRequest) -> Watch {
         self.fill_namespace(&mut request.namespace);
-        Watch { reconnect: Reconnect::new(self), request, stream: None }
+        Watch { reconnect: Reconnector::new(self), request, stream: None }
     }
 }
 
@@ -41,10 +41,11 @@ impl Watch {
         loop {
             let (endpoint, failure) = match self.next_event().await {
                 Ok(event) => {
-                    let has_options = self.request.filter.as_ref().is_some_and(|filter| filter.dead_letters.is_some());
-                    Error::check_options_applied(has_options, event.options_applied)
+                    let needs_release_0_4 =
+                        self.request.filter.as_ref().is_some_and(|filter| filter.dead_letters.is_some());
+                    Error::check_list_options_applied(needs_release_0_4, event.options_applied)
                         .inspect_err(|_| self.stream = None)?;
-                    self.reconnect.reset();
+                    self.reconnect.reset_attempts();
                     if !event.cursor.is_empty() {
                         self.request.cursor.clone_from(&event.cursor);
                     }
@@ -78,12 +79,12 @@ impl Watch {
                     id => self.reconnect.client.options_for_id(&self.request.namespace, id).partition,
                 };
                 let request = self.request.clone();
-                let open = |channel: Connection| async move { service(channel).watch(request).await };
+                let open = |channel: Connection| async move { scheduler_service(channel).watch(request).await };
                 let (endpoint, stream) = self.reconnect.open(partition, open).await?;
                 // A resumed watch may have no event for a long time. A new watch always gets one, so an error before
                 // that event counts as a failed attempt.
                 if !self.request.cursor.is_empty() {
-                    self.reconnect.reset();
+                    self.reconnect.reset_attempts();
                 }
                 (endpoint, stream)
             }

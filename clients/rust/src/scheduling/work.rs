@@ -44,13 +44,14 @@ impl Client {
     pub async fn poll(&self, mut request: PollRequest) -> Result<PollResponse, Error> {
         self.fill_namespace(&mut request.namespace);
         let long_poll_wait = request.wait.and_then(|wait| wait.try_into().ok()).unwrap_or_default();
-        let options = CallOptions { long_poll_wait, ..CallOptions::once() };
-        self.call(options, request, |channel, request| async move { service(channel).poll(request).await }).await
+        let options = CallOptions { long_poll_wait, ..CallOptions::not_idempotent() };
+        self.call_with_retries(options, request, |channel, request| async move { service(channel).poll(request).await })
+            .await
     }
 
     /// Reports outcomes, and returns their results in request order. A retry gets the verdict ALREADY_DECIDED.
     pub async fn complete(&self, request: CompleteRequest) -> Result<CompleteResponse, Error> {
-        self.call(CallOptions::repeatable(), request, |channel, request| async move {
+        self.call_with_retries(CallOptions::idempotent(), request, |channel, request| async move {
             service(channel).complete(request).await
         })
         .await

@@ -12,10 +12,10 @@ use tonic::transport::{Channel, Endpoint};
 use crate::coalescing::CoalescingStream;
 
 /// A function that opens a channel to an endpoint. The endpoint carries the connect timeout.
-pub(crate) type Dial = Arc<dyn Fn(Endpoint) -> Channel + Send + Sync>;
+pub(crate) type Dialer = Arc<dyn Fn(Endpoint) -> Channel + Send + Sync>;
 
 /// Returns a channel that connects over TCP on first use.
-pub(crate) fn plain(endpoint: Endpoint) -> Channel {
+pub(crate) fn tcp_channel(endpoint: Endpoint) -> Channel {
     endpoint
         .connect_with_connector_lazy(tower::service_fn(|uri| async move { connect_tcp(&uri).await.map(TokioIo::new) }))
 }
@@ -24,7 +24,7 @@ pub(crate) fn plain(endpoint: Endpoint) -> Channel {
 ///
 /// Nodes advertise their internal addresses, which a public certificate does not list. A discovered node may therefore
 /// present a certificate for the name of the first seed instead.
-pub(crate) fn secure(connector: Connector, seeds: Vec<Uri>) -> Dial {
+pub(crate) fn tls_dialer(connector: Connector, seeds: Vec<Uri>) -> Dialer {
     Arc::new(move |endpoint| {
         let fallback_seed = seeds.first().filter(|_| !seeds.contains(endpoint.uri())).cloned();
         let connector = connector.clone();

@@ -7,12 +7,12 @@ use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
 
-use super::progress::{BACKFILL_KEY, CLEANUP_KEY, PassProgress, read_progress};
+use super::backfill_progress::{BACKFILL_KEY, CLEANUP_KEY, PassProgress, read_progress};
 use super::{phone_index, time_index};
 use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::{keys, stored};
-use crate::gift::personal_data::scrub;
+use crate::gift::personal_data::redaction;
 use crate::gift::sending::undelivered;
 use crate::gift::{Gift, save};
 
@@ -22,7 +22,7 @@ const GIFTS_PER_COMMAND: usize = 200;
 /// Adds the partition's next gifts, in all namespaces, to the indexes by send time and by phone number. It answers
 /// whether the indexes are complete.
 #[derive(Clone, Copy, Debug)]
-pub struct Backfill;
+pub struct IndexBackfill;
 
 /// Brings the partition's next gifts up to feature level 4, and answers whether all gifts are done. For each gift, it:
 ///
@@ -30,11 +30,11 @@ pub struct Backfill;
 /// - clears the mark "undelivered" if the recipient has received the gift's URL;
 /// - removes the erased people and former recipients that earlier levels left.
 #[derive(Clone, Copy, Debug)]
-pub struct Cleanup;
+pub struct Level4Cleanup;
 
-impl Business for Backfill {
+impl Business for IndexBackfill {
     const NUMBER: u32 = 11;
-    const LEVEL: u32 = LEVEL_0_3;
+    const FEATURE_LEVEL: u32 = LEVEL_0_3;
     type Command = ();
     type Answer = bool;
 
@@ -48,9 +48,9 @@ fn index_gift(cx: &mut Context, gift: Gift) -> Result<(), DomainError> {
     phone_index::add(cx, &gift)
 }
 
-impl Business for Cleanup {
+impl Business for Level4Cleanup {
     const NUMBER: u32 = 19;
-    const LEVEL: u32 = LEVEL_0_4;
+    const FEATURE_LEVEL: u32 = LEVEL_0_4;
     type Command = ();
     type Answer = bool;
 
@@ -64,7 +64,7 @@ fn clean_gift(cx: &mut Context, mut gift: Gift) -> Result<(), DomainError> {
     // A prepared gift's second row must be merged before its main row is written. That is not needed here: its main row
     // is RESERVED, and such a row does not change below.
     let has_cleared_mark = undelivered::clear_mark_if_arrived(cx, &mut gift)?;
-    if scrub::upgrade_to_level_4(cx, &mut gift)? || has_cleared_mark { save(cx, &mut gift) } else { Ok(()) }
+    if redaction::upgrade_to_level_4(cx, &mut gift)? || has_cleared_mark { save(cx, &mut gift) } else { Ok(()) }
 }
 
 /// Visits the next gifts of the pass whose progress is at `key`, each in its namespace.
@@ -77,17 +77,17 @@ fn advance_pass(
     if before.is_complete {
         return Ok(CommandOutcome::replayed(true));
     }
-    let from = Some(&before.next[..]).filter(|key| !key.is_empty());
-    let (gifts, next) = stored::page::<Gift>(cx, "gift", keys::GIFT, from, GIFTS_PER_COMMAND)?;
+    let from = Some(&before.next_key[..]).filter(|key| !key.is_empty());
+    let (gifts, next) = stored::scan_table_page::<Gift>(cx, "gift", keys::GIFT, from, GIFTS_PER_COMMAND)?;
     for (namespace, gift) in gifts {
         visit(&mut cx.in_namespace(&namespace), gift)?;
     }
-    let after = PassProgress { is_complete: next.is_none(), next: next.unwrap_or_default().into() };
+    let after = PassProgress { is_complete: next.is_none(), next_key: next.unwrap_or_default().into() };
     cx.put(key, &after)?;
     Ok(CommandOutcome::applied(after.is_complete))
 }
 
 /// Returns whether the partition has a gift in any namespace.
 pub fn has_gifts(rows: &dyn Read) -> Result<bool, StoreError> {
-    Ok(!stored::page::<Gift>(rows, "gift", keys::GIFT, None, 1)?.0.is_empty())
+    Ok(!stored::scan_table_page::<Gift>(rows, "gift", keys::GIFT, None, 1)?.0.is_empty())
 }

@@ -10,7 +10,7 @@ use scheduler::store::{Read, StoreError};
 
 use crate::base::context::Context;
 use crate::base::{keys, stored};
-use crate::gift::{Gift, Party, get, is_indexed, is_phone, list, normalized_phone};
+use crate::gift::{Gift, Party, get, is_index_backfill_complete, is_phone, list, normalized_phone};
 
 /// Returns the numbers by which searches and erasures find a sender or a recipient, in E.164.
 pub(crate) fn phones_of(party: &Party) -> impl Iterator<Item = String> {
@@ -85,7 +85,7 @@ pub(crate) fn change_parties(
 
 /// Examines at most `max` gifts whose ids follow `after`, in order. Returns the id of each, with the gift if its sender
 /// or recipient has the number `phone`, in E.164. Fewer than `max` results mean that no further gift has it.
-pub fn list_of_phone(
+pub fn list_by_phone(
     rows: &dyn Read,
     namespace: &str,
     phone: &str,
@@ -94,21 +94,21 @@ pub fn list_of_phone(
 ) -> Result<Vec<(String, Option<Gift>)>, StoreError> {
     let has_phone =
         |gift: &Gift| phones_of(gift.sender()).chain(phones_of(gift.recipient())).any(|number| number == phone);
-    list_of_term(rows, namespace, phone, &has_phone, after, max)
+    list_by_term(rows, namespace, phone, &has_phone, after, max)
 }
 
 /// Like [`list_by_phone`], for the gifts whose recipient has this id.
-pub(crate) fn list_of_recipient(
+pub(crate) fn list_by_recipient(
     rows: &dyn Read,
     namespace: &str,
     id: &str,
     after: &str,
     max: usize,
 ) -> Result<Vec<(String, Option<Gift>)>, StoreError> {
-    list_of_term(rows, namespace, &id_term(id), &|gift| gift.recipient().id == id, after, max)
+    list_by_term(rows, namespace, &id_term(id), &|gift| gift.recipient().id == id, after, max)
 }
 
-fn list_of_term(
+fn list_by_term(
     rows: &dyn Read,
     namespace: &str,
     term: &str,
@@ -116,7 +116,7 @@ fn list_of_term(
     after: &str,
     max: usize,
 ) -> Result<Vec<(String, Option<Gift>)>, StoreError> {
-    if !is_indexed(rows)? {
+    if !is_index_backfill_complete(rows)? {
         let examine = |gift: Gift| (gift.id.clone(), Some(gift).filter(has_term));
         return Ok(list(rows, namespace, after, max)?.into_iter().map(examine).collect());
     }

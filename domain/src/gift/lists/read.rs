@@ -10,44 +10,44 @@ use crate::gift::{Gift, GiftSecrets, State};
 
 /// Returns the gift with this id.
 pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Gift>, StoreError> {
-    Ok(get_with_preparation(rows, namespace, id)?.map(|(gift, _)| gift))
+    Ok(get_with_prepared_secrets(rows, namespace, id)?.map(|(gift, _)| gift))
 }
 
 /// Like [`get`]. For a prepared gift whose sending has not begun, it also returns the link and the code that it will
 /// get.
-pub fn get_with_preparation(
+pub fn get_with_prepared_secrets(
     rows: &dyn Read,
     namespace: &str,
     id: &str,
 ) -> Result<Option<(Gift, Option<GiftSecrets>)>, StoreError> {
     let Some(mut gift) = stored::read(rows, "gift", &keys::gift(namespace, id))? else { return Ok(None) };
-    let secrets = add_prepared_steps(rows, namespace, &mut gift)?;
+    let secrets = merge_prepared_row(rows, namespace, &mut gift)?;
     Ok(Some((gift, secrets)))
 }
 
 /// Updates `gift` with the progress of sending that only its prepared row records. If sending has not begun, returns
 /// the link and code that the gift will get.
-fn add_prepared_steps(rows: &dyn Read, namespace: &str, gift: &mut Gift) -> Result<Option<GiftSecrets>, StoreError> {
+fn merge_prepared_row(rows: &dyn Read, namespace: &str, gift: &mut Gift) -> Result<Option<GiftSecrets>, StoreError> {
     let prepared = if gift.state() == State::Reserved { PreparedGift::get(rows, namespace, &gift.id)? } else { None };
     match prepared {
-        Some(PreparedGift { begun: None, secrets, .. }) => return Ok(secrets),
-        Some(prepared) => prepared.add_to(gift),
+        Some(PreparedGift { begin_entry: None, secrets, .. }) => return Ok(secrets),
+        Some(prepared) => prepared.merge_into(gift),
         None => {}
     }
     Ok(None)
 }
 
 /// Returns the gift of a link, by the hash of its token. The link may be an earlier recipient's.
-pub fn by_link(rows: &dyn Read, namespace: &str, hash: &[u8]) -> Result<Option<Gift>, StoreError> {
-    by_index_key(rows, namespace, &keys::link(namespace, hash))
+pub fn get_by_link_hash(rows: &dyn Read, namespace: &str, hash: &[u8]) -> Result<Option<Gift>, StoreError> {
+    get_by_index_key(rows, namespace, &keys::gift_of_link(namespace, hash))
 }
 
 /// Returns the gift of a code, by the hash of the code.
-pub fn by_code(rows: &dyn Read, namespace: &str, hash: &[u8]) -> Result<Option<Gift>, StoreError> {
-    by_index_key(rows, namespace, &keys::code(namespace, hash))
+pub fn get_by_code_hash(rows: &dyn Read, namespace: &str, hash: &[u8]) -> Result<Option<Gift>, StoreError> {
+    get_by_index_key(rows, namespace, &keys::gift_of_code(namespace, hash))
 }
 
-fn by_index_key(rows: &dyn Read, namespace: &str, key: &[u8]) -> Result<Option<Gift>, StoreError> {
+fn get_by_index_key(rows: &dyn Read, namespace: &str, key: &[u8]) -> Result<Option<Gift>, StoreError> {
     match rows.get(key)? {
         // The link and code of a prepared gift are already indexed, but must not work before sending begins.
         Some(id) => Ok(get(rows, namespace, decode_id(&id)?)?.filter(|gift| gift.secrets.is_some())),
@@ -59,20 +59,20 @@ fn by_index_key(rows: &dyn Read, namespace: &str, key: &[u8]) -> Result<Option<G
 pub fn list(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result<Vec<Gift>, StoreError> {
     let (_, to) = keys::namespace_range(keys::GIFT, namespace);
     let mut gifts = stored::scan(rows, "gift", &[keys::gift(namespace, after), vec![0]].concat(), &to, max)?;
-    gifts.iter_mut().try_for_each(|gift| add_prepared_steps(rows, namespace, gift).map(drop))?;
+    gifts.iter_mut().try_for_each(|gift| merge_prepared_row(rows, namespace, gift).map(drop))?;
     Ok(gifts)
 }
 
 /// Returns at most `max` of a sender's gifts in this partition, newest first. Unless `before` is 0, they were created
 /// before the command with that generation.
-pub fn list_of_sender(
+pub fn list_by_sender(
     rows: &dyn Read,
     namespace: &str,
     sender: &str,
     before: u64,
     max: usize,
 ) -> Result<Vec<Gift>, StoreError> {
-    let start = keys::gifts_of_sender(namespace, sender);
+    let start = keys::gifts_of_sender_prefix(namespace, sender);
     let mut end = start.clone();
     // Nine bytes sort after every eight-byte generation.
     end.extend_from_slice(&[0xff; 9]);
@@ -84,11 +84,11 @@ pub fn list_of_sender(
 }
 
 /// Returns at most `max` gifts that need manual review and whose ids follow `after`, in order.
-pub fn list_attention(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result<Vec<Gift>, StoreError> {
-    let (mut from, to) = keys::namespace_range(keys::ATTENTION, namespace);
+pub fn list_needing_review(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result<Vec<Gift>, StoreError> {
+    let (mut from, to) = keys::namespace_range(keys::GIFT_NEEDING_REVIEW, namespace);
     let prefix_len = from.len();
     if !after.is_empty() {
-        from = keys::attention(namespace, after);
+        from = keys::gift_needing_review(namespace, after);
         from.push(0);
     }
     list_from_index(rows, namespace, &from, &to, max, |key, _| decode_id(&key[prefix_len..]).map(str::to_owned))

@@ -12,14 +12,14 @@ use scheduler::time::Timestamp;
 
 use crate::base::context::Context;
 use crate::base::{keys, stored};
-use crate::gift::{Gift, get, is_indexed, list};
+use crate::gift::{Gift, get, is_index_backfill_complete, list};
 use crate::ledger::Day;
 
 /// The most days with gifts that a query merges. Each costs a seek, so a longer period reads all gifts instead.
 const MERGED_DAYS_MAX: usize = 100;
 
 fn day_of(ms: u64) -> u32 {
-    Day::of(Timestamp::from_millis(ms)).0
+    Day::containing(Timestamp::from_millis(ms)).0
 }
 
 pub(crate) fn key(namespace: &str, gift: &Gift) -> Vec<u8> {
@@ -52,7 +52,7 @@ pub fn list_in_period(
     after: &str,
     max: usize,
 ) -> Result<Vec<(String, Option<Gift>)>, StoreError> {
-    let can_use_index = *period != (0..u64::MAX) && is_indexed(rows)?;
+    let can_use_index = *period != (0..u64::MAX) && is_index_backfill_complete(rows)?;
     let days = if can_use_index { days_with_gifts(rows, namespace, period)? } else { None };
     let Some(days) = days else {
         let examine = |gift: Gift| (gift.id.clone(), period.contains(&gift.send_at).then_some(gift));

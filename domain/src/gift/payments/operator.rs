@@ -6,7 +6,7 @@ use scheduler::time::{Delay, Timestamp};
 
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
-use crate::base::idempotency::Request;
+use crate::base::idempotency::IdempotentRequest;
 use crate::base::refusal::Refusal;
 
 use crate::gift::{Gift, add_event, end_review, find, get, save};
@@ -26,28 +26,28 @@ pub(crate) fn is_stalled(cx: &Context, id: &str) -> Result<bool, DomainError> {
 
 /// Returns whether the gift is on the review list.
 pub(crate) fn needs_review(cx: &Context, id: &str) -> Result<bool, DomainError> {
-    Ok(get_gift(cx, id)?.attention)
+    Ok(get_gift(cx, id)?.needs_review)
 }
 
 /// Returns the answer to a request that was already applied.
 pub(crate) fn duplicate_answer(
     cx: &Context,
     id: &str,
-    request: &Request,
+    request: &IdempotentRequest,
 ) -> Result<Option<CommandOutcome<Gift>>, DomainError> {
     let gift = get_gift(cx, id)?;
-    Ok(request.find_original(cx, id, &gift.requests)?.map(|original| original.replay(gift)))
+    Ok(request.find_original(cx, id, &gift.recent_requests)?.map(|original| original.replayed_outcome(gift)))
 }
 
 /// Records an operator's decision and removes the gift from the review list. The caller applies its effect.
 pub(crate) fn record_decision(
     cx: &mut Context,
     id: &str,
-    request: &Request,
+    request: &IdempotentRequest,
     description: &str,
 ) -> Result<Gift, DomainError> {
     let mut gift = find(cx, id)?;
-    request.remember(cx, id, &mut gift.requests)?;
+    request.remember(cx, id, &mut gift.recent_requests)?;
     add_event(cx, &mut gift, description);
     end_review(cx, &mut gift)?;
     save(cx, &mut gift)?;

@@ -5,7 +5,7 @@ use scheduler::time::Timestamp;
 
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
-use crate::base::idempotency::Request;
+use crate::base::idempotency::IdempotentRequest;
 use crate::payment::{self, Payment};
 
 use super::operator;
@@ -13,7 +13,7 @@ use crate::gift::{Gift, request_review, reserve};
 
 pub(crate) struct GiftPaymentOwner;
 
-impl payment::Owner for GiftPaymentOwner {
+impl payment::PaymentHooks for GiftPaymentOwner {
     type Record = Gift;
 
     fn handle_paid(&self, cx: &mut Context, payment: &mut Payment, refundable_until: u64) -> Result<Gift, DomainError> {
@@ -28,12 +28,12 @@ impl payment::Owner for GiftPaymentOwner {
         reserve::awaits_payment_since(cx, id)
     }
 
-    fn may_withdraw(&self, cx: &Context, id: &str) -> Result<bool, DomainError> {
-        reserve::may_withdraw(cx, id)
+    fn may_undo_unsent_payment(&self, cx: &Context, id: &str) -> Result<bool, DomainError> {
+        reserve::may_delete_reservation(cx, id)
     }
 
-    fn withdraw(&self, cx: &mut Context, id: &str) -> Result<(), DomainError> {
-        reserve::withdraw(cx, id)
+    fn undo_unsent_payment(&self, cx: &mut Context, id: &str) -> Result<(), DomainError> {
+        reserve::delete_reservation(cx, id)
     }
 
     fn handle_refunded(&self, cx: &mut Context, payment: &Payment) -> Result<Gift, DomainError> {
@@ -52,20 +52,20 @@ impl payment::Owner for GiftPaymentOwner {
         operator::is_stalled(cx, &payment.id)
     }
 
-    fn duplicate_answer(
+    fn answer_if_duplicate(
         &self,
         cx: &Context,
         id: &str,
-        request: &Request,
+        request: &IdempotentRequest,
     ) -> Result<Option<CommandOutcome<Gift>>, DomainError> {
         operator::duplicate_answer(cx, id, request)
     }
 
-    fn record_decision(
+    fn record_operator_decision(
         &self,
         cx: &mut Context,
         id: &str,
-        request: &Request,
+        request: &IdempotentRequest,
         description: &str,
     ) -> Result<Gift, DomainError> {
         operator::record_decision(cx, id, request, description)

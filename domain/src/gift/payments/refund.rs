@@ -12,8 +12,8 @@ use crate::gift::record::Gift;
 pub(crate) fn start_refund(cx: &mut Context, gift: &Gift, from: Account, reason: &str) -> Result<Payment, DomainError> {
     let mut payment = payment::find(cx, &gift.id)?;
     if from != Account::InTransit {
-        ledger::post(cx, &gift.id, from, Account::InTransit, payment.captured_won)?;
+        ledger::post_movement(cx, &gift.id, from, Account::InTransit, payment.captured_won)?;
     }
-    payment::refund(cx, &mut payment, reason)?;
+    payment::request_full_refund(cx, &mut payment, reason)?;
     Ok(payment)
 }

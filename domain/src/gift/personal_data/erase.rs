@@ -7,7 +7,7 @@ use scheduler::domain::DomainError;
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
 use crate::gift::lists::phone_index;
-use crate::gift::lists::read::{get, list_of_sender};
+use crate::gift::lists::read::{get, list_by_sender};
 use crate::gift::{Gift, find, save};
 
 /// The most gifts that one command overwrites.
@@ -18,7 +18,7 @@ pub const ERASE_GIFTS_MAX: usize = 100;
 pub struct Erase {
     /// True if the person is the recipient of these gifts, false if the sender.
     #[prost(bool, tag = "1")]
-    pub recipient: bool,
+    pub as_recipient: bool,
     /// At most [`ERASE_GIFTS_MAX`] gifts.
     #[prost(message, repeated, tag = "2")]
     pub gifts: Vec<GiftVersion>,
@@ -45,10 +45,10 @@ pub(crate) fn erase(cx: &mut Context, command: &Erase) -> Result<bool, DomainErr
     }
     for expected in &command.gifts {
         let mut gift = find(cx, &expected.id)?;
-        if command.recipient {
+        if command.as_recipient {
             gift.recipient_erased = true;
         } else {
-            mark_sender(cx, &mut gift)?;
+            mark_sender_erased(cx, &mut gift)?;
         }
         save(cx, &mut gift)?;
     }
@@ -59,22 +59,22 @@ pub(crate) fn erase(cx: &mut Context, command: &Erase) -> Result<bool, DomainErr
 
 /// Marks up to [`ERASE_GIFTS_MAX`] of an erased user's gifts, newest first. Unless `before` is 0, they were created
 /// before the command with that generation. Returns the `before` of the next call, or 0 if no gifts are left.
-pub(crate) fn erase_of_sender(cx: &mut Context, sender: &str, before: u64) -> Result<u64, DomainError> {
-    let gifts = list_of_sender(cx, cx.namespace(), sender, before, ERASE_GIFTS_MAX)?;
+pub(crate) fn erase_sender_from_gifts(cx: &mut Context, sender: &str, before: u64) -> Result<u64, DomainError> {
+    let gifts = list_by_sender(cx, cx.namespace(), sender, before, ERASE_GIFTS_MAX)?;
     let continue_before = gifts.last().map_or(0, |last| last.created_generation);
     for listed_gift in gifts.iter().filter(|gift| !gift.sender_erased) {
         let mut gift = find(cx, &listed_gift.id)?;
-        mark_sender(cx, &mut gift)?;
+        mark_sender_erased(cx, &mut gift)?;
         save(cx, &mut gift)?;
         cx.request_scrub()?;
     }
     Ok(continue_before)
 }
 
-fn mark_sender(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
+fn mark_sender_erased(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     gift.sender_erased = true;
     // From feature level 4 on, every write does this.
-    if gift.state().is_held() && !cx.has_level_4() {
+    if gift.state().is_held_by_recipient() && !cx.has_level_4() {
         phone_index::change_parties(cx, gift, Gift::erase_sender)?;
     }
     Ok(())

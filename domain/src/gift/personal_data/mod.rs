@@ -3,5 +3,5 @@
 pub(crate) mod erase;
 pub(crate) mod person;
 pub(crate) mod privacy;
+pub(crate) mod redaction;
 pub(crate) mod retention;
-pub(crate) mod scrub;

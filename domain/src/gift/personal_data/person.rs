@@ -2,19 +2,19 @@
 
 use scheduler::store::{Read, StoreError};
 
-use crate::gift::lists::phone_index::{kakao_phone, list_of_recipient, phones_of};
-use crate::gift::{ERASE_GIFTS_MAX, Erase, Gift, GiftVersion, Party, get, list, list_of_phone, list_of_sender};
+use crate::gift::lists::phone_index::{kakao_phone, list_by_recipient, phones_of};
+use crate::gift::{ERASE_GIFTS_MAX, Erase, Gift, GiftVersion, Party, get, list, list_by_phone, list_by_sender};
 
 /// The number of gifts that one search by address examines.
 const GIFTS_PER_SEARCH: usize = 1_000;
 /// A search by id lists the gifts that the person sent, and then those that the person received. A cursor in the first
 /// list is a generation; in the second it is this prefix and a gift id.
-const RECEIVED_PREFIX: &str = "to:";
+const RECEIVED_CURSOR_PREFIX: &str = "to:";
 
 /// A person to erase. An id or an address matches senders and recipients alike.
 ///
 /// It has no `Debug`, so that an address cannot reach a log.
-pub enum Person {
+pub enum PersonToErase {
     /// The caller's id for the person.
     Id(String),
     /// Like `Id`, but only as a recipient. An erased user's own gifts have a command of their own.
@@ -26,14 +26,14 @@ pub enum Person {
     Kakao(String, Option<String>),
 }
 
-impl Person {
+impl PersonToErase {
     /// Returns whether a sender or a recipient is this person.
     pub fn matches(&self, party: &Party) -> bool {
         match self {
-            Person::Id(id) | Person::RecipientId(id) => party.id == *id,
-            Person::Phone(phone) => phones_of(party).any(|number| number == *phone),
-            Person::Email(email) => party.email.trim_start_matches("mailto:").eq_ignore_ascii_case(email),
-            Person::Kakao(id, address) => {
+            PersonToErase::Id(id) | PersonToErase::RecipientId(id) => party.id == *id,
+            PersonToErase::Phone(phone) => phones_of(party).any(|number| number == *phone),
+            PersonToErase::Email(email) => party.email.trim_start_matches("mailto:").eq_ignore_ascii_case(email),
+            PersonToErase::Kakao(id, address) => {
                 let phone = kakao_phone(address.as_ref().unwrap_or(id));
                 let has_phone = phones_of(party).any(|number| Some(number) == phone);
                 party.kakao == *id || address.as_ref() == Some(&party.kakao) || has_phone
@@ -43,7 +43,7 @@ impl Person {
 
     /// Returns up to [`ERASE_GIFTS_MAX`] of the person's gifts, and the cursor to pass as `after` if there may be more.
     /// `after` is empty at first.
-    pub fn gifts(
+    pub fn find_gifts(
         &self,
         rows: &dyn Read,
         namespace: &str,
@@ -52,38 +52,38 @@ impl Person {
         let mut gifts = Vec::new();
         let mut prefix = "";
         let examined: Vec<(String, Option<Gift>)> = match self {
-            Person::Id(id) => {
-                let received_after = after.strip_prefix(RECEIVED_PREFIX);
+            PersonToErase::Id(id) => {
+                let received_after = after.strip_prefix(RECEIVED_CURSOR_PREFIX);
                 if received_after.is_none() {
-                    gifts = list_of_sender(rows, namespace, id, after.parse().unwrap_or_default(), ERASE_GIFTS_MAX)?;
+                    gifts = list_by_sender(rows, namespace, id, after.parse().unwrap_or_default(), ERASE_GIFTS_MAX)?;
                 }
                 if let Some(next) = gifts.get(ERASE_GIFTS_MAX - 1).map(|last| last.created_generation.to_string()) {
                     return Ok((gifts, Some(next)));
                 }
-                prefix = RECEIVED_PREFIX;
-                let received = list_of_recipient(rows, namespace, id, received_after.unwrap_or(""), GIFTS_PER_SEARCH)?;
+                prefix = RECEIVED_CURSOR_PREFIX;
+                let received = list_by_recipient(rows, namespace, id, received_after.unwrap_or(""), GIFTS_PER_SEARCH)?;
                 let has_other_sender = |gift: &Gift| gift.sender().id != *id;
                 received.into_iter().map(|(gift_id, gift)| (gift_id, gift.filter(has_other_sender))).collect()
             }
-            Person::RecipientId(id) => list_of_recipient(rows, namespace, id, after, GIFTS_PER_SEARCH)?,
+            PersonToErase::RecipientId(id) => list_by_recipient(rows, namespace, id, after, GIFTS_PER_SEARCH)?,
             // Support's search by phone number is the same query.
-            Person::Phone(phone) => list_of_phone(rows, namespace, phone, after, GIFTS_PER_SEARCH)?,
-            Person::Email(_) | Person::Kakao(..) => {
-                let has_person = |gift: &Gift| self.is_in(gift, true) || self.is_in(gift, false);
+            PersonToErase::Phone(phone) => list_by_phone(rows, namespace, phone, after, GIFTS_PER_SEARCH)?,
+            PersonToErase::Email(_) | PersonToErase::Kakao(..) => {
+                let has_person = |gift: &Gift| self.is_party_of(gift, true) || self.is_party_of(gift, false);
                 let all = list(rows, namespace, after, GIFTS_PER_SEARCH)?.into_iter();
                 all.map(|gift| (gift.id.clone(), Some(gift).filter(has_person))).collect()
             }
         };
         let last_examined_id = examined.get(GIFTS_PER_SEARCH - 1).map(|(id, _)| id.clone());
-        let free_slots = ERASE_GIFTS_MAX - gifts.len();
-        gifts.extend(examined.into_iter().filter_map(|(_, gift)| gift).take(free_slots));
+        let remaining_capacity = ERASE_GIFTS_MAX - gifts.len();
+        gifts.extend(examined.into_iter().filter_map(|(_, gift)| gift).take(remaining_capacity));
         let next = gifts.get(ERASE_GIFTS_MAX - 1).map(|last| last.id.clone()).or(last_examined_id);
         Ok((gifts, next.map(|id| format!("{prefix}{id}"))))
     }
 
     /// Returns the command that erases the person as the recipient, or else as the sender, of the gifts in
     /// `candidates`. It reads them again, because the command for the other role may have changed them.
-    pub fn erasure(
+    pub fn erase_command(
         &self,
         rows: &dyn Read,
         namespace: &str,
@@ -92,20 +92,21 @@ impl Person {
     ) -> Result<Erase, StoreError> {
         // An erasure before feature level 3 did not clear the hash of the reservation, so it must be repeated.
         let is_marked = |gift: &Gift| {
-            if as_recipient { gift.recipient_erased } else { gift.sender_erased && gift.fingerprint == 0 }
+            if as_recipient { gift.recipient_erased } else { gift.sender_erased && gift.reservation_fingerprint == 0 }
         };
         let mut gifts = Vec::new();
         for Gift { id, .. } in candidates {
-            let unmarked = get(rows, namespace, id)?.filter(|gift| self.is_in(gift, as_recipient) && !is_marked(gift));
+            let unmarked =
+                get(rows, namespace, id)?.filter(|gift| self.is_party_of(gift, as_recipient) && !is_marked(gift));
             gifts.extend(unmarked.map(|gift| GiftVersion { id: gift.id, version: gift.version }));
         }
-        Ok(Erase { recipient: as_recipient, gifts })
+        Ok(Erase { as_recipient, gifts })
     }
 
-    fn is_in(&self, gift: &Gift, as_recipient: bool) -> bool {
+    fn is_party_of(&self, gift: &Gift, as_recipient: bool) -> bool {
         match as_recipient {
             true => self.matches(gift.recipient()),
-            false => !matches!(self, Person::RecipientId(_)) && self.matches(gift.sender()),
+            false => !matches!(self, PersonToErase::RecipientId(_)) && self.matches(gift.sender()),
         }
     }
 }

@@ -6,7 +6,7 @@ use scheduler::domain::DomainError;
 use scheduler::upgrade::LEVEL_0_3;
 
 use super::erase::{self, Erase};
-use super::retention::{self, Delete};
+use super::retention::{self, DeleteGifts};
 use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 
@@ -17,19 +17,19 @@ pub struct Privacy;
 /// A command of [`Privacy`].
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PrivacyCommand {
-    #[prost(oneof = "PrivacyKind", tags = "1, 2, 3")]
-    pub kind: Option<PrivacyKind>,
+    #[prost(oneof = "PrivacyAction", tags = "1, 2, 3")]
+    pub kind: Option<PrivacyAction>,
 }
 
 /// The action of a [`PrivacyCommand`].
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
-pub enum PrivacyKind {
+pub enum PrivacyAction {
     /// Sets the days that ended gifts are kept; 0: forever. Partition 0 stores it.
     #[prost(uint32, tag = "1")]
     SetRetention(u32),
     /// Deletes ended gifts. If it is incomplete, the same command continues the work.
     #[prost(message, tag = "2")]
-    Delete(Delete),
+    Delete(DeleteGifts),
     /// Erases a person from gifts. If it is incomplete, nothing has changed, and the leader must search again.
     #[prost(message, tag = "3")]
     Erase(Erase),
@@ -37,24 +37,24 @@ pub enum PrivacyKind {
 
 impl Business for Privacy {
     const NUMBER: u32 = 9;
-    const LEVEL: u32 = LEVEL_0_3;
+    const FEATURE_LEVEL: u32 = LEVEL_0_3;
     type Command = PrivacyCommand;
     type Answer = bool;
 
     fn apply(cx: &mut Context, command: PrivacyCommand) -> Result<CommandOutcome<bool>, DomainError> {
         let is_complete = match command.kind {
-            Some(PrivacyKind::SetRetention(keep_days)) => retention::set(cx, keep_days).map(|()| true),
-            Some(PrivacyKind::Delete(command)) => retention::delete(cx, &command),
-            Some(PrivacyKind::Erase(command)) => erase::erase(cx, &command),
+            Some(PrivacyAction::SetRetention(keep_days)) => retention::set(cx, keep_days).map(|()| true),
+            Some(PrivacyAction::Delete(command)) => retention::delete(cx, &command),
+            Some(PrivacyAction::Erase(command)) => erase::erase(cx, &command),
             None => Err(DomainError::Halt("a privacy command that this build does not know".to_owned())),
         };
         is_complete.map(CommandOutcome::applied)
     }
 
-    fn triggers(command: &PrivacyCommand) -> usize {
+    fn extra_trigger_count(command: &PrivacyCommand) -> usize {
         match &command.kind {
             // Erasing from a prepared gift first merges its second row, which may schedule triggers.
-            Some(PrivacyKind::Erase(erase)) => erase.gifts.len() * crate::gift::prepared::SETTLE_TRIGGERS,
+            Some(PrivacyAction::Erase(erase)) => erase.gifts.len() * crate::gift::prepared::SETTLE_TRIGGERS_MAX,
             _ => 0,
         }
     }

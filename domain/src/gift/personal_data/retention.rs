@@ -21,33 +21,33 @@ use crate::gift::{Gift, get, watch_id};
 use crate::{notification, payment};
 
 /// The bounds of a retention. Within the shortest, the last notifications and provider checks of a gift have ended.
-pub const KEEP_DAYS: RangeInclusive<u32> = 7..=36_500;
+pub const RETENTION_DAYS_RANGE: RangeInclusive<u32> = 7..=36_500;
 /// The most gifts that one command deletes. Each has up to 12 rows and 32 notifications, besides its idempotency
 /// records.
 pub const DELETE_GIFTS_MAX: usize = 20;
 /// The most idempotency records that one command deletes.
-const REQUEST_ROWS_MAX: usize = 100;
+const IDEMPOTENCY_RECORDS_MAX: usize = 100;
 const DAY_MS: u64 = 86_400_000;
 
 /// Deletes those of the listed gifts that are past the retention, and whose payment is settled.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Delete {
+pub struct DeleteGifts {
     /// The retention that partition 0 had when the leader proposed this.
     #[prost(uint32, tag = "1")]
     pub keep_days: u32,
     /// At most [`DELETE_GIFTS_MAX`] gifts.
     #[prost(message, repeated, tag = "2")]
-    pub gifts: Vec<OldGift>,
+    pub gifts: Vec<GiftToDelete>,
 }
 
 /// A gift to delete.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct OldGift {
+pub struct GiftToDelete {
     #[prost(string, tag = "1")]
     pub id: String,
     /// For a transferred gift, the hash of its first recipient's link, which the gift itself does not store.
     #[prost(bytes = "bytes", tag = "2")]
-    pub first_link: Bytes,
+    pub pre_transfer_link_hash: Bytes,
 }
 
 impl Gift {
@@ -55,33 +55,33 @@ impl Gift {
     pub fn is_past_retention(&self, keep_days: u32, now: Timestamp) -> bool {
         let last_event = self.events.last().map_or(self.created, |event| event.at);
         let kept_until = last_event.saturating_add(u64::from(keep_days) * DAY_MS);
-        self.has_ended() && !self.attention && kept_until <= now.as_millis()
+        self.has_ended() && !self.needs_review && kept_until <= now.as_millis()
     }
 }
 
 /// Returns the days that a namespace keeps ended gifts; 0: forever. `rows` are those of partition 0.
-pub fn retention(rows: &dyn Read, namespace: &str) -> Result<u32, StoreError> {
+pub fn retention_days(rows: &dyn Read, namespace: &str) -> Result<u32, StoreError> {
     Ok(stored::read(rows, "gift retention", &keys::gift_retention(namespace))?.unwrap_or(0))
 }
 
 /// Returns every namespace that has a retention, with its days. `rows` are those of partition 0.
-pub fn retentions(rows: &dyn Read) -> Result<Vec<(String, u32)>, StoreError> {
-    Ok(stored::page(rows, "gift retention", keys::GIFT_RETENTION, None, usize::MAX)?.0)
+pub fn retention_days_by_namespace(rows: &dyn Read) -> Result<Vec<(String, u32)>, StoreError> {
+    Ok(stored::scan_table_page(rows, "gift retention", keys::GIFT_RETENTION, None, usize::MAX)?.0)
 }
 
 /// Links that were found, each with its gift, and the last hash that was read if there may be more.
-pub type FirstLinks = (Vec<OldGift>, Option<Bytes>);
+pub type PreTransferLinksPage = (Vec<GiftToDelete>, Option<Bytes>);
 
 /// Reads up to `max` rows of the link index, starting after the hash `after`. Returns the links among them that the
 /// `transferred` gifts had before their transfer.
-pub fn first_links(
+pub fn scan_pre_transfer_links(
     rows: &dyn Read,
     namespace: &str,
     transferred: &BTreeSet<String>,
     after: &[u8],
     max: usize,
-) -> Result<FirstLinks, StoreError> {
-    let (start, end) = keys::namespace_range(keys::LINK, namespace);
+) -> Result<PreTransferLinksPage, StoreError> {
+    let (start, end) = keys::namespace_range(keys::GIFT_OF_LINK, namespace);
     let from = [&start[..], after, &[0]].concat();
     let mut links = Vec::new();
     let mut rows_read = 0;
@@ -89,7 +89,7 @@ pub fn first_links(
     rows.scan(&from, &end, &mut |key, value| {
         let hash = || Bytes::copy_from_slice(&key[start.len()..]);
         if let Some(id) = std::str::from_utf8(value).ok().and_then(|id| transferred.get(id)) {
-            links.push(OldGift { id: id.clone(), first_link: hash() });
+            links.push(GiftToDelete { id: id.clone(), pre_transfer_link_hash: hash() });
         }
         rows_read += 1;
         if rows_read < max {
@@ -100,15 +100,16 @@ pub fn first_links(
     })?;
     // The index also has each gift's current link, and may have one from before a restore from backup. The gift stores
     // both itself, so leave them out.
-    let mut first_holder_links = Vec::new();
+    let mut pre_transfer_links = Vec::new();
     for link in links {
-        let gift = get(rows, namespace, &link.id)?.filter(|gift| !gift.is_former_link(&link.first_link));
+        let gift =
+            get(rows, namespace, &link.id)?.filter(|gift| !gift.is_pre_restore_link(&link.pre_transfer_link_hash));
         let current = gift.and_then(|gift| gift.secrets?.link);
-        if current.is_some_and(|current| current.hash != link.first_link) {
-            first_holder_links.push(link);
+        if current.is_some_and(|current| current.hash != link.pre_transfer_link_hash) {
+            pre_transfer_links.push(link);
         }
     }
-    Ok((first_holder_links, last_hash))
+    Ok((pre_transfer_links, last_hash))
 }
 
 pub(crate) fn set(cx: &mut Context, keep_days: u32) -> Result<(), DomainError> {
@@ -121,48 +122,51 @@ pub(crate) fn set(cx: &mut Context, keep_days: u32) -> Result<(), DomainError> {
 }
 
 fn check_days(keep_days: u32) -> Result<(), Refusal> {
-    if KEEP_DAYS.contains(&keep_days) {
+    if RETENTION_DAYS_RANGE.contains(&keep_days) {
         return Ok(());
     }
-    let expected = format!("{} to {} days, or 0 to keep gifts forever", KEEP_DAYS.start(), KEEP_DAYS.end());
+    let expected =
+        format!("{} to {} days, or 0 to keep gifts forever", RETENTION_DAYS_RANGE.start(), RETENTION_DAYS_RANGE.end());
     Err(Refusal::invalid("keep_days", expected))
 }
 
 /// Deletes the listed gifts that are past the retention. Returns false if it stopped at the limit of idempotency
 /// records, so that the command must be repeated.
-pub(crate) fn delete(cx: &mut Context, command: &Delete) -> Result<bool, DomainError> {
+pub(crate) fn delete(cx: &mut Context, command: &DeleteGifts) -> Result<bool, DomainError> {
     check_days(command.keep_days)?;
     if command.gifts.len() > DELETE_GIFTS_MAX {
         return Err(Refusal::invalid("gifts", format!("at most {DELETE_GIFTS_MAX}")).into());
     }
-    let mut requests_left = REQUEST_ROWS_MAX;
+    let mut record_deletions_left = IDEMPOTENCY_RECORDS_MAX;
     for candidate in &command.gifts {
         let Some(gift) = get(cx, cx.namespace(), &candidate.id)? else { continue };
-        if !gift.is_past_retention(command.keep_days, cx.now()) || !payment::is_settled(cx, &gift.id)? {
+        if !gift.is_past_retention(command.keep_days, cx.now()) || !payment::has_no_pending_work(cx, &gift.id)? {
             continue;
         }
-        requests_left -= idempotency::delete_rows(cx, &gift.id, requests_left)?;
-        if requests_left == 0 {
+        record_deletions_left -= idempotency::delete_records(cx, &gift.id, record_deletions_left)?;
+        if record_deletions_left == 0 {
             return Ok(false);
         }
-        delete_rows(cx, &gift, &candidate.first_link)?;
+        delete_rows(cx, &gift, &candidate.pre_transfer_link_hash)?;
     }
     Ok(true)
 }
 
-fn delete_rows(cx: &mut Context, gift: &Gift, first_link: &[u8]) -> Result<(), DomainError> {
+fn delete_rows(cx: &mut Context, gift: &Gift, pre_transfer_link_hash: &[u8]) -> Result<(), DomainError> {
     let namespace = cx.namespace();
-    let mut secret_keys = vec![keys::link(namespace, first_link)];
+    let mut secret_keys = vec![keys::gift_of_link(namespace, pre_transfer_link_hash)];
     if let Some((link, code)) = gift.secrets.as_ref().and_then(crate::gift::GiftSecrets::link_and_code) {
-        secret_keys.extend([keys::link(namespace, &link.hash), keys::code(namespace, &code.hash)]);
+        secret_keys.extend([keys::gift_of_link(namespace, &link.hash), keys::gift_of_code(namespace, &code.hash)]);
     }
-    if let Some(restored) = &gift.restored {
-        secret_keys
-            .extend([keys::link(namespace, &restored.former_link), keys::code(namespace, &restored.former_code)]);
+    if let Some(restored) = &gift.restore_marks {
+        secret_keys.extend([
+            keys::gift_of_link(namespace, &restored.pre_restore_link_hash),
+            keys::gift_of_code(namespace, &restored.pre_restore_code_hash),
+        ]);
     }
     for key in secret_keys {
         // A gift that could not be sent has released its code, and another gift may have it now.
-        if cx.get_raw(&key)?.is_some_and(|owner| owner == gift.id.as_bytes()) {
+        if cx.get_raw(&key)?.is_some_and(|indexed_gift_id| indexed_gift_id == gift.id.as_bytes()) {
             cx.delete(&key)?;
         }
     }
@@ -170,11 +174,11 @@ fn delete_rows(cx: &mut Context, gift: &Gift, first_link: &[u8]) -> Result<(), D
     if cx.has_level_4() {
         // The send trigger's error may quote the recipient's address, and without the gift no later erasure could find
         // it.
-        cx.drop_dead_letter(&gift.send_trigger)?;
-        cx.abort_trigger(&gift.send_trigger)?;
+        cx.drop_dead_letter(&gift.send_trigger_id)?;
+        cx.abort_trigger(&gift.send_trigger_id)?;
     }
-    payment::archive(cx, &gift.id, gift.events.iter().map(|event| event.what.as_str()))?;
-    cx.delete(&keys::gift_unknown(namespace, &gift.id))?;
+    payment::archive_and_delete(cx, &gift.id, gift.events.iter().map(|event| event.what.as_str()))?;
+    cx.delete(&keys::gift_with_unknown_payment(namespace, &gift.id))?;
     cx.delete(&keys::gift_of_sender(namespace, &gift.sender().id, Generation::from_number(gift.created_generation)))?;
     time_index::remove(cx, gift)?;
     phone_index::remove(cx, gift)?;

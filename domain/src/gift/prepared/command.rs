@@ -9,7 +9,7 @@ pub struct Command {
     #[prost(message, repeated, tag = "1")]
     pub prepare: Vec<Prepare>,
     #[prost(message, repeated, tag = "2")]
-    pub begin: Vec<Begin>,
+    pub begin: Vec<BeginFirstTurn>,
     /// The ids of sent gifts to settle: their prepared row is merged into the gift's own row.
     #[prost(string, repeated, tag = "3")]
     pub settle: Vec<String>,
@@ -19,7 +19,7 @@ pub struct Command {
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Prepare {
     #[prost(string, tag = "1")]
-    pub gift: String,
+    pub gift_id: String,
     /// The recipient's secret URL and the redemption code that the gift will get.
     #[prost(message, optional, tag = "2")]
     pub secrets: Option<GiftSecrets>,
@@ -28,19 +28,19 @@ pub struct Prepare {
 /// Requests the first turn (an executor's permission to send) of a prepared gift. If it is not granted, the caller uses
 /// [`BeginSend`](crate::gift::BeginSend).
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct Begin {
+pub struct BeginFirstTurn {
     #[prost(string, tag = "1")]
-    pub gift: String,
+    pub gift_id: String,
     /// The version from which the caller builds the message.
     #[prost(uint64, tag = "2")]
-    pub version: u64,
+    pub expected_version: u64,
     #[prost(uint64, tag = "3")]
     pub expires_at: u64,
     #[prost(uint64, repeated, tag = "4")]
     pub remind_at: Vec<u64>,
     /// The first channels of the gift, if the executor has no provider for them. Ignored below feature level 4.
     #[prost(enumeration = "Channel", repeated, tag = "5")]
-    pub passed_over: Vec<i32>,
+    pub skipped_channels: Vec<i32>,
     /// The channel to send on instead, if `skipped_channels` is not empty.
     #[prost(enumeration = "Channel", tag = "6")]
     pub channel: i32,

@@ -22,18 +22,18 @@
 mod command;
 mod record;
 mod search;
-mod steps;
+mod transitions;
 
 use scheduler::domain::DomainError;
 use scheduler::upgrade::LEVEL_0_3;
 
-pub use command::{Begin, Command, Prepare};
+pub use command::{BeginFirstTurn, Command, Prepare};
 pub use record::PreparedGift;
-pub use search::{UnsettledGift, busy_minutes, due_gifts, list_prepared, unsettled};
-pub(crate) use steps::record_sent;
-pub(super) use steps::settle;
+pub use search::{UnsettledGift, busy_minutes, gifts_to_prepare, list_prepared, list_unsettled};
+pub(crate) use transitions::record_sent;
+pub(super) use transitions::settle;
 
-use super::{GiftSecrets, Secret, Turn};
+use super::{GiftSecrets, Secret, SendTurn};
 use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::keys;
@@ -42,7 +42,7 @@ use crate::base::refusal::Refusal;
 /// The most gifts in one list of a [`Command`].
 pub const GIFTS_MAX: usize = 100;
 /// The most triggers that settling a gift schedules: its timer, its delivery check, a notification and an event.
-pub(crate) const SETTLE_TRIGGERS: usize = 4;
+pub(crate) const SETTLE_TRIGGERS_MAX: usize = 4;
 
 /// The business of prepared gifts.
 #[derive(Clone, Copy, Debug)]
@@ -61,7 +61,7 @@ pub struct Answer {
 pub struct GrantedTurn {
     /// The index in [`Command::begin`].
     #[prost(uint32, tag = "1")]
-    pub place: u32,
+    pub request_index: u32,
     #[prost(int32, tag = "2")]
     channel: i32,
     #[prost(uint64, tag = "3")]
@@ -72,14 +72,14 @@ pub struct GrantedTurn {
 
 impl GrantedTurn {
     /// Returns the turn, as [`BeginSend`](super::BeginSend) would have. It belongs to round 1.
-    pub fn turn(&self) -> Turn {
-        Turn { channel: self.channel, begun_at: self.begun_at, number: 1, ..Turn::default() }
+    pub fn to_send_turn(&self) -> SendTurn {
+        SendTurn { channel: self.channel, begun_at: self.begun_at, number: 1, ..SendTurn::default() }
     }
 }
 
 impl Business for Preparation {
     const NUMBER: u32 = 12;
-    const LEVEL: u32 = LEVEL_0_3;
+    const FEATURE_LEVEL: u32 = LEVEL_0_3;
     type Command = Command;
     type Answer = Answer;
 
@@ -88,42 +88,42 @@ impl Business for Preparation {
             return Err(Refusal::invalid("gifts", format!("at most {GIFTS_MAX}")).into());
         }
         for prepare in command.prepare {
-            steps::prepare(cx, prepare)?;
+            transitions::prepare(cx, prepare)?;
         }
         let mut granted = Vec::with_capacity(command.begin.len());
         for (index, begin) in (0..).zip(command.begin) {
-            granted.extend(steps::begin(cx, begin)?.map(|row| GrantedTurn {
-                place: index,
+            granted.extend(transitions::begin(cx, begin)?.map(|row| GrantedTurn {
+                request_index: index,
                 channel: row.channel,
                 begun_at: cx.now().as_millis(),
                 link: row.secrets.and_then(|secrets| secrets.link),
             }));
         }
         for id in &command.settle {
-            steps::settle_if_sent(cx, id)?;
+            transitions::settle_if_sent(cx, id)?;
         }
         Ok(CommandOutcome::applied(Answer { granted }))
     }
 
-    fn triggers(command: &Command) -> usize {
-        command.settle.len() * SETTLE_TRIGGERS
+    fn extra_trigger_count(command: &Command) -> usize {
+        command.settle.len() * SETTLE_TRIGGERS_MAX
     }
 
-    fn reads(command: &Command, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
-        for Prepare { gift, secrets } in &command.prepare {
+    fn prefetch_keys(command: &Command, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
+        for Prepare { gift_id: gift, secrets } in &command.prepare {
             prefetch_key(keys::gift(namespace, gift));
-            prefetch_key(keys::prepared(namespace, gift));
+            prefetch_key(keys::prepared_gift(namespace, gift));
             if let Some((link, code)) = secrets.as_ref().and_then(GiftSecrets::link_and_code) {
-                prefetch_key(keys::link(namespace, &link.hash));
-                prefetch_key(keys::code(namespace, &code.hash));
+                prefetch_key(keys::gift_of_link(namespace, &link.hash));
+                prefetch_key(keys::gift_of_code(namespace, &code.hash));
             }
         }
         for begin in &command.begin {
-            prefetch_key(keys::prepared(namespace, &begin.gift));
+            prefetch_key(keys::prepared_gift(namespace, &begin.gift_id));
         }
         for gift in &command.settle {
             prefetch_key(keys::gift(namespace, gift));
-            prefetch_key(keys::prepared(namespace, gift));
+            prefetch_key(keys::prepared_gift(namespace, gift));
             prefetch_key(keys::notifications(namespace, gift));
         }
     }

@@ -4,8 +4,8 @@
 use scheduler::store::{Read, StoreError};
 
 use crate::base::{keys, stored};
-use crate::gift::record::{BEGUN_EVENT, sent_event};
-use crate::gift::sending::channels::passed_over_attempt;
+use crate::gift::record::{SENDING_STARTED_EVENT, sent_event};
+use crate::gift::sending::channels::skipped_channel_rejection;
 use crate::gift::{Event, Gift, GiftSecrets, SendAttempt, SendProgress, State};
 use crate::notification::Channel;
 
@@ -26,7 +26,7 @@ pub struct PreparedGift {
     pub secrets: Option<GiftSecrets>,
     /// The start of the first turn.
     #[prost(message, optional, tag = "6")]
-    pub begun: Option<StepEntry>,
+    pub begin_entry: Option<LogEntryRef>,
     /// The expiry and the reminders are set with the turn.
     #[prost(uint64, tag = "7")]
     pub expires_at: u64,
@@ -34,13 +34,13 @@ pub struct PreparedGift {
     pub remind_at: Vec<u64>,
     /// The report that a provider accepted the message.
     #[prost(message, optional, tag = "9")]
-    pub sent: Option<StepEntry>,
+    pub sent_entry: Option<LogEntryRef>,
     #[prost(string, tag = "10")]
     pub provider_id: String,
     /// The channels that the first turn skipped, because the executor had no provider for them. Empty below feature
     /// level 4.
     #[prost(enumeration = "Channel", repeated, tag = "11")]
-    pub passed_over: Vec<i32>,
+    pub skipped_channels: Vec<i32>,
     /// The nonce of the request for the first turn. 0 below feature level 4.
     #[prost(fixed64, tag = "12")]
     pub nonce: u64,
@@ -48,7 +48,7 @@ pub struct PreparedGift {
 
 /// The time and index of the log entry that made a change.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
-pub struct StepEntry {
+pub struct LogEntryRef {
     #[prost(uint64, tag = "1")]
     pub at: u64,
     #[prost(uint64, tag = "2")]
@@ -58,39 +58,39 @@ pub struct StepEntry {
 impl PreparedGift {
     /// Returns the row of a gift, if it is prepared and not settled.
     pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<PreparedGift>, StoreError> {
-        stored::read(rows, "prepared gift", &keys::prepared(namespace, id))
+        stored::read(rows, "prepared gift", &keys::prepared_gift(namespace, id))
     }
 
     /// Returns whether a gift is prepared and not settled.
     pub fn exists(rows: &dyn Read, namespace: &str, id: &str) -> Result<bool, StoreError> {
-        Ok(rows.get(&keys::prepared(namespace, id))?.is_some())
+        Ok(rows.get(&keys::prepared_gift(namespace, id))?.is_some())
     }
 
     /// Updates the stored gift to what it would be if it had been sent without preparation, except for its triggers.
-    pub(in crate::gift) fn add_to(self, gift: &mut Gift) {
-        let Some(begun) = self.begun else { return };
-        let rejected = self.passed_over().map(|channel| passed_over_attempt(channel, begun.at)).collect();
-        let mut add_step = |StepEntry { at, log_index }: StepEntry, state: State, description: String| {
+    pub(in crate::gift) fn merge_into(self, gift: &mut Gift) {
+        let Some(begun) = self.begin_entry else { return };
+        let rejected = self.skipped_channels().map(|channel| skipped_channel_rejection(channel, begun.at)).collect();
+        let mut record_transition = |LogEntryRef { at, log_index }: LogEntryRef, state: State, description: String| {
             gift.state = state.into();
             gift.push_event(Event { at, state: state.into(), what: description, log_index });
             SendAttempt { channel: self.channel, at, ..SendAttempt::default() }
         };
-        let begun = add_step(begun, State::Sending, BEGUN_EVENT.to_owned());
-        let sent = self.sent.map(|sent| add_step(sent, State::Sent, sent_event(self.channel())));
+        let begun = record_transition(begun, State::Sending, SENDING_STARTED_EVENT.to_owned());
+        let sent = self.sent_entry.map(|sent| record_transition(sent, State::Sent, sent_event(self.channel())));
         let sent = sent.map(|sent| SendAttempt { provider_id: self.provider_id, ..sent });
         let begun = sent.is_none().then_some(begun);
-        gift.sending = Some(SendProgress {
+        gift.send_progress = Some(SendProgress {
             round: 1,
-            turns: 1,
-            begun,
-            rejected,
-            sent,
-            nonce: self.nonce,
+            turn_count: 1,
+            attempt_in_flight: begun,
+            rejected_attempts: rejected,
+            accepted_attempt: sent,
+            newest_turn_nonce: self.nonce,
             ..SendProgress::default()
         });
         gift.version = self.version;
         gift.secrets = self.secrets;
-        gift.holder = 1;
+        gift.holder_number = 1;
         gift.expires_at = self.expires_at;
         gift.remind_at = self.remind_at;
     }

@@ -8,7 +8,7 @@ use scheduler::time::{Delay, Timestamp};
 
 use super::PreparedGift;
 use crate::base::{keys, stored, triggers};
-use crate::gift::{EDIT_BEFORE, Gift, State};
+use crate::gift::{EDIT_CUTOFF_BEFORE_SEND, Gift, State};
 
 const MINUTE: Delay = Delay::from_secs(60);
 
@@ -18,13 +18,13 @@ pub struct UnsettledGift {
     #[prost(string, tag = "1")]
     pub namespace: String,
     #[prost(string, tag = "2")]
-    pub gift: String,
+    pub gift_id: String,
 }
 
 impl Gift {
     /// Returns whether the gift waits for its send time, and nothing unusual has happened to it.
     pub(super) fn can_be_prepared(&self, now: Timestamp) -> bool {
-        self.state() == State::Reserved && now.as_millis() < self.send_at && self.restored_at == 0 && !self.attention
+        self.state() == State::Reserved && now.as_millis() < self.send_at && self.restored_at == 0 && !self.needs_review
     }
 }
 
@@ -38,7 +38,7 @@ pub fn busy_minutes(
 ) -> Result<Vec<Timestamp>, StoreError> {
     let mut busy = Vec::new();
     let mut minute = scheduler::keys::minute_of(now).after(MINUTE);
-    while minute.after(MINUTE) <= now.after(EDIT_BEFORE) {
+    while minute.after(MINUTE) <= now.after(EDIT_CUTOFF_BEFORE_SEND) {
         if read::minute_count(rows, minute, lane)? >= triggers_min {
             busy.push(minute);
         }
@@ -49,7 +49,7 @@ pub fn busy_minutes(
 
 /// Reads at most `max` send triggers of a lane, from `from` to the end of that minute. Returns their gifts that can be
 /// prepared, and the position of the last trigger.
-pub fn due_gifts(
+pub fn gifts_to_prepare(
     rows: &dyn Read,
     namespace: &str,
     (lane, from): (LaneId, Position),
@@ -57,9 +57,9 @@ pub fn due_gifts(
     max: usize,
 ) -> Result<(Vec<Gift>, Option<Position>), StoreError> {
     let end = scheduler::keys::minute_of(from.due).after(MINUTE);
-    let send_triggers = read::ids_before(rows, lane, from, end, max)?;
+    let send_triggers = read::ids_due_before(rows, lane, from, end, max)?;
     let mut gifts = Vec::with_capacity(send_triggers.len());
-    for parsed_id in send_triggers.iter().filter_map(|(_, id)| triggers::parse(id)) {
+    for parsed_id in send_triggers.iter().filter_map(|(_, id)| triggers::parse_id(id)) {
         if !PreparedGift::exists(rows, namespace, &parsed_id.subject)? {
             let gift = stored::read::<Gift>(rows, "gift", &keys::gift(namespace, &parsed_id.subject))?;
             gifts.extend(gift.filter(|gift| gift.can_be_prepared(now)));
@@ -70,11 +70,11 @@ pub fn due_gifts(
 
 /// Returns at most `max` gifts that wait to be settled, in the order in which they were sent. Each comes with its
 /// version, which is at least `from_version`.
-pub fn unsettled(rows: &dyn Read, from: u64, max: usize) -> Result<Vec<(u64, UnsettledGift)>, StoreError> {
+pub fn list_unsettled(rows: &dyn Read, from_version: u64, max: usize) -> Result<Vec<(u64, UnsettledGift)>, StoreError> {
     let mut gifts = Vec::new();
-    rows.scan(&keys::unsettled(from), &[keys::UNSETTLED + 1], &mut |key, value| {
-        let number = key.last_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes));
-        gifts.push(stored::decode("unsettled gift", value).map(|gift| (number, gift)));
+    rows.scan(&keys::unsettled_gift(from_version), &[keys::UNSETTLED_GIFT + 1], &mut |key, value| {
+        let version = key.last_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes));
+        gifts.push(stored::decode("unsettled gift", value).map(|gift| (version, gift)));
         stored::continue_if(gifts.len() < max)
     })?;
     gifts.into_iter().collect()
@@ -83,7 +83,7 @@ pub fn unsettled(rows: &dyn Read, from: u64, max: usize) -> Result<Vec<(u64, Uns
 /// Returns the first `max` prepared gifts of all namespaces, as (namespace, id, row).
 pub fn list_prepared(rows: &dyn Read, max: usize) -> Result<Vec<(String, String, PreparedGift)>, StoreError> {
     let mut gifts = Vec::new();
-    rows.scan(&[keys::PREPARED], &[keys::PREPARED + 1], &mut |key, value| {
+    rows.scan(&[keys::PREPARED_GIFT], &[keys::PREPARED_GIFT + 1], &mut |key, value| {
         let row = stored::decode("prepared gift", value);
         gifts.push(row.map(|row| (keys::namespace_of(key), keys::text_fields(key).0, row)));
         stored::continue_if(gifts.len() < max)

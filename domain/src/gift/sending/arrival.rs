@@ -18,8 +18,8 @@ pub(crate) const REDIRECTED_EVENT: &str = "its link reached nobody, it goes to a
 pub(crate) const CORRECTED_EVENT: &str = "the recipient's number was corrected by the seller";
 
 /// Records that the current holder has the link.
-pub(crate) fn record(cx: &Context, gift: &mut Gift) {
-    gift.arrived = cx.has_level_4();
+pub(crate) fn mark_arrived(cx: &Context, gift: &mut Gift) {
+    gift.has_link_arrived = cx.has_level_4();
 }
 
 /// Returns whether the current holder is known to have the link. Always false below feature level 4.
@@ -27,25 +27,25 @@ pub(crate) fn is_proven(cx: &Context, gift: &Gift) -> bool {
     // Earlier releases recorded only the acceptance. A later holder inherits that state without accepting.
     let has_accepted = || {
         gift.state() == State::Accepted
-            && (gift.holder == 1 || events_of_holder(gift).any(|event| event.what == ACCEPTED_EVENT))
+            && (gift.holder_number == 1 || events_of_current_holder(gift).any(|event| event.what == ACCEPTED_EVENT))
     };
-    cx.has_level_4() && (gift.arrived || has_accepted())
+    cx.has_level_4() && (gift.has_link_arrived || has_accepted())
 }
 
 /// Returns whether the link has arrived, or is in a message that has neither failed nor stayed unconfirmed for a day.
 /// Always false below feature level 4.
 pub(crate) fn is_likely(cx: &Context, gift: &Gift) -> Result<bool, DomainError> {
-    let unconfirmed_count = events_of_holder(gift).filter(|event| event.what == UNCONFIRMED_EVENT).count();
-    Ok(is_proven(cx, gift) || messages_not_failed(cx, gift)? > unconfirmed_count)
+    let unconfirmed_count = events_of_current_holder(gift).filter(|event| event.what == UNCONFIRMED_EVENT).count();
+    Ok(is_proven(cx, gift) || count_unfailed_messages(cx, gift)? > unconfirmed_count)
 }
 
 /// Returns whether the link has arrived, or may still arrive. Always false below feature level 4.
 pub(crate) fn is_possible(cx: &Context, gift: &Gift) -> Result<bool, DomainError> {
-    Ok(is_proven(cx, gift) || messages_not_failed(cx, gift)? > 0)
+    Ok(is_proven(cx, gift) || count_unfailed_messages(cx, gift)? > 0)
 }
 
 /// Counts the messages with the current link that a provider accepted and has not reported as failed.
-fn messages_not_failed(cx: &Context, gift: &Gift) -> Result<usize, DomainError> {
+fn count_unfailed_messages(cx: &Context, gift: &Gift) -> Result<usize, DomainError> {
     if !cx.has_level_4() {
         return Ok(0);
     }
@@ -53,14 +53,14 @@ fn messages_not_failed(cx: &Context, gift: &Gift) -> Result<usize, DomainError> 
     let has_original =
         original.is_some_and(|original| original.channel() != Channel::Unspecified && original.error.is_empty());
     let notifications = notification::list(cx, cx.namespace(), &gift.id)?.into_iter().filter(|notification| {
-        let has_link = notification.holder == gift.holder && notification.news().has_link();
+        let has_link = notification.holder_number == gift.holder_number && notification.news().contains_gift_link();
         has_link && notification.status() == NotificationStatus::Sent && !notification.undelivered
     });
     Ok(usize::from(has_original) + notifications.count())
 }
 
 /// Returns the events since the gift got its current holder, newest first.
-fn events_of_holder(gift: &Gift) -> impl Iterator<Item = &Event> {
+fn events_of_current_holder(gift: &Gift) -> impl Iterator<Item = &Event> {
     let holder_changes = [TRANSFERRED_EVENT, REDIRECTED_EVENT, CORRECTED_EVENT];
     gift.events.iter().rev().take_while(move |event| !holder_changes.contains(&event.what.as_str()))
 }

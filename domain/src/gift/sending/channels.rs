@@ -12,7 +12,7 @@ pub struct NextChannel {
     /// `None` if no channel is left.
     pub channel: Option<Channel>,
     /// The channels before it, for which the executor has no provider.
-    pub passed_over: Vec<Channel>,
+    pub skipped_channels: Vec<Channel>,
 }
 
 impl Gift {
@@ -22,23 +22,24 @@ impl Gift {
         let mut channels = self.recipient().gift_channels();
         if channels.is_empty() {
             // The recipient has no address. `Unspecified` means that the sender gets the gift's URL, and forwards it.
-            return NextChannel { channel: Some(Channel::Unspecified), passed_over: Vec::new() };
+            return NextChannel { channel: Some(Channel::Unspecified), skipped_channels: Vec::new() };
         }
-        let sending = self.sending.as_ref();
-        let rejected = sending.map_or(&[][..], |sending| &sending.rejected);
+        let sending = self.send_progress.as_ref();
+        let rejected = sending.map_or(&[][..], |sending| &sending.rejected_attempts);
         channels.retain(|channel| !rejected.iter().any(|attempt| attempt.channel() == *channel));
-        let channel_in_flight = sending.and_then(|sending| sending.begun.as_ref()).map(SendAttempt::channel);
+        let channel_in_flight =
+            sending.and_then(|sending| sending.attempt_in_flight.as_ref()).map(SendAttempt::channel);
         let index = channels
             .iter()
             .position(|channel| channel_in_flight == Some(*channel) || !without_provider.contains(channel));
         let channel = index.map(|index| channels[index]);
         channels.truncate(index.unwrap_or(channels.len()));
-        NextChannel { channel, passed_over: channels }
+        NextChannel { channel, skipped_channels: channels }
     }
 }
 
 /// Returns the rejection that is stored for a skipped channel. It keeps an executor that has this channel from sending
 /// there while a turn on a later channel is open.
-pub(crate) fn passed_over_attempt(channel: Channel, at: u64) -> SendAttempt {
+pub(crate) fn skipped_channel_rejection(channel: Channel, at: u64) -> SendAttempt {
     SendAttempt { channel: channel.into(), at, error: "NOT_CONFIGURED".to_owned(), ..SendAttempt::default() }
 }

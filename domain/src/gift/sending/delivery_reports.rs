@@ -30,7 +30,7 @@ pub(crate) fn apply_notification_result(
     let gift_id = command.gift.clone();
     let notification = notification::apply_report(cx, command)?;
     let replayed = notification.is_none();
-    if let Some(notification) = notification.filter(|notification| notification.news().has_link()) {
+    if let Some(notification) = notification.filter(|notification| notification.news().contains_gift_link()) {
         after_link_notification(cx, &gift_id, &notification)?;
     }
     Ok(CommandOutcome { replayed, ..CommandOutcome::applied(()) })
@@ -45,9 +45,9 @@ fn after_link_notification(cx: &mut Context, id: &str, notification: &Notificati
     let Some(mut gift) = load(cx, id)? else { return Ok(()) };
     // An obsolete notification, or one for an earlier holder, did not deliver the current link. Holder number 0 means
     // that the notification names no holder.
-    let has_link = notification.status() == NotificationStatus::Sent
-        && (notification.holder == 0 || notification.holder == gift.holder);
-    if cx.has_level_2() && !has_link {
+    let sent_current_link = notification.status() == NotificationStatus::Sent
+        && (notification.holder_number == 0 || notification.holder_number == gift.holder_number);
+    if cx.has_level_2() && !sent_current_link {
         return Ok(());
     }
     if undelivered::clear_mark(cx, &mut gift)? {
@@ -66,14 +66,14 @@ pub(crate) fn apply_report(
     gift: Gift,
     command: &ResolveSend,
 ) -> Result<CommandOutcome<Gift>, DomainError> {
-    if cx.has_level_3() && command.found() == SendCheckResult::Nothing {
+    if cx.has_level_3() && command.check_result() == SendCheckResult::Nothing {
         return handle_unconfirmed(cx, gift, &command.provider_id);
     }
-    if cx.has_level_4() && command.found() == SendCheckResult::Sent {
+    if cx.has_level_4() && command.check_result() == SendCheckResult::Sent {
         return handle_delivered(cx, gift, &command.provider_id);
     }
-    let has_failed = command.found() == SendCheckResult::NotSent && !command.provider_id.is_empty();
-    if !cx.has_level_2() || !has_failed || !gift.state().is_held() {
+    let has_failed = command.check_result() == SendCheckResult::NotSent && !command.provider_id.is_empty();
+    if !cx.has_level_2() || !has_failed || !gift.state().is_held_by_recipient() {
         return Ok(CommandOutcome::replayed(gift));
     }
     handle_failed(cx, gift, command)
@@ -81,9 +81,14 @@ pub(crate) fn apply_report(
 
 /// Records that a message was not delivered. Sends the link again, or requests a review if no channel is left.
 fn handle_failed(cx: &mut Context, mut gift: Gift, command: &ResolveSend) -> Result<CommandOutcome<Gift>, DomainError> {
-    let (kind, mut failed_channels) = notification::mark_undelivered(cx, &gift.id, gift.holder, &command.provider_id)?;
+    let (kind, mut failed_channels) =
+        notification::mark_undelivered(cx, &gift.id, gift.holder_number, &command.provider_id)?;
     // The report may be about the original gift message, if its link is still the current one.
-    let original = gift.sending.as_mut().and_then(|sending| sending.sent.as_mut()).filter(|_| gift.holder == 1);
+    let original = gift
+        .send_progress
+        .as_mut()
+        .and_then(|sending| sending.accepted_attempt.as_mut())
+        .filter(|_| gift.holder_number == 1);
     let mut is_original = false;
     if let Some(original) = original {
         is_original = original.provider_id == command.provider_id && original.error.is_empty();
@@ -106,11 +111,14 @@ fn handle_failed(cx: &mut Context, mut gift: Gift, command: &ResolveSend) -> Res
     }
     let try_failed_last =
         |channels: &mut Vec<Channel>| channels.sort_by_key(|channel| failed_channels.contains(channel));
-    if record_account_outage(cx, &mut gift, command) && notify::send_on(cx, &gift, kind, try_failed_last)? {
+    if record_account_outage(cx, &mut gift, command)
+        && notify::send_with_adjusted_channels(cx, &gift, kind, try_failed_last)?
+    {
         save(cx, &mut gift)?;
         return Ok(CommandOutcome::applied(gift));
     }
-    let has_next_channel = gift.is_valid_at(cx.now()) && notify::send_except(cx, &gift, kind, &failed_channels)?;
+    let has_next_channel =
+        gift.is_valid_at(cx.now()) && notify::send_excluding_channels(cx, &gift, kind, &failed_channels)?;
     let description = if has_next_channel {
         "its message reached nobody, the next channel is tried"
     } else {
@@ -130,11 +138,11 @@ fn record_account_outage(cx: &Context, gift: &mut Gift, report: &ResolveSend) ->
         return false;
     }
     let now = cx.now().as_millis();
-    let sending = gift.sending.get_or_insert_default();
-    let waited_ms = now.saturating_sub(sending.waiting_since);
+    let sending = gift.send_progress.get_or_insert_default();
+    let waited_ms = now.saturating_sub(sending.outage_since);
     // A message gets its report within about a day, so an older outage has ended.
-    if sending.waiting_since == 0 || waited_ms > 3 * OUTAGE_MAX.as_millis() {
-        sending.waiting_since = now;
+    if sending.outage_since == 0 || waited_ms > 3 * OUTAGE_MAX.as_millis() {
+        sending.outage_since = now;
         add_event(cx, gift, "a provider is down, it waits");
         return true;
     }
@@ -143,23 +151,26 @@ fn record_account_outage(cx: &Context, gift: &mut Gift, report: &ResolveSend) ->
 
 /// Records that the holder has the link, if the delivered message contained the current one.
 fn handle_delivered(cx: &mut Context, mut gift: Gift, provider_id: &str) -> Result<CommandOutcome<Gift>, DomainError> {
-    if !gift.state().is_held() || gift.arrived || !has_current_link(cx, &gift, provider_id)? {
+    if !gift.state().is_held_by_recipient()
+        || gift.has_link_arrived
+        || !message_has_current_link(cx, &gift, provider_id)?
+    {
         return Ok(CommandOutcome::replayed(gift));
     }
-    arrival::record(cx, &mut gift);
+    arrival::mark_arrived(cx, &mut gift);
     undelivered::clear_mark(cx, &mut gift)?;
     save(cx, &mut gift)?;
     Ok(CommandOutcome::applied(gift))
 }
 
 /// Returns whether this message contains the current link, and is not known to have failed.
-fn has_current_link(cx: &Context, gift: &Gift, provider_id: &str) -> Result<bool, DomainError> {
+fn message_has_current_link(cx: &Context, gift: &Gift, provider_id: &str) -> Result<bool, DomainError> {
     if provider_id.is_empty() {
         return Ok(false);
     }
     let original = gift.original_message();
     let is_original = original.is_some_and(|original| original.provider_id == provider_id && original.error.is_empty());
-    Ok(is_original || notification::may_have_brought_link(cx, &gift.id, gift.holder, provider_id)?)
+    Ok(is_original || notification::may_have_delivered_link(cx, &gift.id, gift.holder_number, provider_id)?)
 }
 
 /// Puts a gift up for manual review, because the last check found the message with its link neither delivered nor
@@ -170,9 +181,9 @@ fn handle_unconfirmed(
     provider_id: &str,
 ) -> Result<CommandOutcome<Gift>, DomainError> {
     // A later holder can inherit the state ACCEPTED without ever seeing the link.
-    let has_link = gift.state() == State::Accepted && gift.holder == 1 || arrival::is_proven(cx, &gift);
-    let awaits_delivery = gift.state().is_held() && !has_link && !undelivered::is_marked(&gift);
-    if !awaits_delivery || !has_current_link(cx, &gift, provider_id)? {
+    let holder_has_link = gift.state() == State::Accepted && gift.holder_number == 1 || arrival::is_proven(cx, &gift);
+    let awaits_delivery = gift.state().is_held_by_recipient() && !holder_has_link && !undelivered::is_marked(&gift);
+    if !awaits_delivery || !message_has_current_link(cx, &gift, provider_id)? {
         return Ok(CommandOutcome::replayed(gift));
     }
     add_event(cx, &mut gift, arrival::UNCONFIRMED_EVENT);

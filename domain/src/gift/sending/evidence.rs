@@ -26,13 +26,13 @@ pub(super) fn apply_mail_report(
     let is_reported_attempt = |sending: &SendProgress| {
         sending.channel_of_attempt() == Channel::Email && sending.nonce_of_attempt() == report.nonce
     };
-    if !awaits_result || !gift.sending.as_ref().is_some_and(is_reported_attempt) {
+    if !awaits_result || !gift.send_progress.as_ref().is_some_and(is_reported_attempt) {
         return Ok(CommandOutcome::replayed(gift));
     }
-    match report.found() {
+    match report.check_result() {
         SendCheckResult::Sent => mark_sent(cx, &mut gift, Channel::Email, report.provider_id)?,
         // After a restore from a backup, this report proves nothing: the old cluster may have sent the gift.
-        SendCheckResult::NotSent if gift.restored_at == 0 => withdraw_attempt(cx, &mut gift)?,
+        SendCheckResult::NotSent if gift.restored_at == 0 => discard_unsent_attempt(cx, &mut gift)?,
         SendCheckResult::NotSent | SendCheckResult::Nothing => return Ok(CommandOutcome::replayed(gift)),
     }
     Ok(CommandOutcome::applied(gift))
@@ -40,10 +40,10 @@ pub(super) fn apply_mail_report(
 
 /// Lets the next turn send the gift. A gift in SEND_UNKNOWN has no send trigger any more, so it gets one for a new
 /// retry round.
-fn withdraw_attempt(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
+fn discard_unsent_attempt(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     let needs_round = gift.state() == State::SendUnknown;
-    let sending = gift.sending.get_or_insert_default();
-    sending.begun = None;
+    let sending = gift.send_progress.get_or_insert_default();
+    sending.attempt_in_flight = None;
     if needs_round {
         sending.round += 1;
         let round = sending.round;
@@ -60,6 +60,6 @@ pub(crate) fn handle_link_used(cx: &mut Context, gift: &mut Gift) -> Result<(), 
     if !cx.has_level_5() || gift.state() != State::SendUnknown {
         return Ok(());
     }
-    let channel = gift.sending.as_ref().map_or(Channel::Unspecified, SendProgress::channel_of_attempt);
+    let channel = gift.send_progress.as_ref().map_or(Channel::Unspecified, SendProgress::channel_of_attempt);
     mark_sent(cx, gift, channel, String::new())
 }

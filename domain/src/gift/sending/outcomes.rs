@@ -33,12 +33,12 @@ pub(super) fn mark_sent(
         provider_id: truncate(provider_id, 128),
         ..SendAttempt::default()
     };
-    let sending = gift.sending.get_or_insert_default();
-    sending.begun = None;
-    sending.sent = Some(attempt);
+    let sending = gift.send_progress.get_or_insert_default();
+    sending.attempt_in_flight = None;
+    sending.accepted_attempt = Some(attempt);
     change_state(cx, gift, State::Sent, &sent_event(channel))?;
-    count(cx, State::Sent)?;
-    ledger::post(cx, &gift.id, Account::InTransit, Account::Delivered, gift.price())?;
+    count_send_outcome(cx, State::Sent)?;
+    ledger::post_movement(cx, &gift.id, Account::InTransit, Account::Delivered, gift.price())?;
     schedule_after_sending(cx, gift)?;
     save(cx, gift)
 }
@@ -48,7 +48,9 @@ pub(super) fn mark_sent(
 pub(crate) fn schedule_after_sending(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     end_review(cx, gift)?;
     timers::schedule_lifetime_timer(cx, gift, 0)?;
-    let Some(sent) = gift.sending.as_ref().and_then(|sending| sending.sent.as_ref()) else { return Ok(()) };
+    let Some(sent) = gift.send_progress.as_ref().and_then(|sending| sending.accepted_attempt.as_ref()) else {
+        return Ok(());
+    };
     timers::schedule_delivery_check(cx, gift, sent.channel(), &sent.provider_id)?;
     // Without a channel, the recipient has no address, so the sender gets the gift's URL to forward.
     let kind = if sent.channel() == Channel::Unspecified { NotificationKind::PassOn } else { NotificationKind::Sent };
@@ -56,17 +58,17 @@ pub(crate) fn schedule_after_sending(cx: &mut Context, gift: &mut Gift) -> Resul
 }
 
 /// Moves the gift to SEND_UNKNOWN and schedules a check with the provider. If that finds nothing, an operator decides.
-pub(super) fn mark_unknown(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
+pub(super) fn mark_send_unknown(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     change_state(cx, gift, State::SendUnknown, "it may have been sent")?;
-    count(cx, State::SendUnknown)?;
-    let round = gift.sending.as_ref().map_or(0, |sending| sending.round);
+    count_send_outcome(cx, State::SendUnknown)?;
+    let round = gift.send_progress.as_ref().map_or(0, |sending| sending.round);
     let due = cx.now().after(SEND_CHECK_DELAY);
     let plan = TriggerPlan {
         subject: &gift.id,
-        purpose: Purpose::Find,
-        topic: triggers::GIFT_FIND,
+        purpose: Purpose::CheckSend,
+        topic: triggers::GIFT_SEND_CHECK_TOPIC,
         due,
-        local: None,
+        local_time: None,
         payload: SendWork { gift: gift.id.clone(), round, ..SendWork::default() }.encode_to_vec(),
         class: Class::Normal,
         retry: triggers::retry_policy(20, 5_000, 600_000),
@@ -76,16 +78,16 @@ pub(super) fn mark_unknown(cx: &mut Context, gift: &mut Gift) -> Result<(), Doma
 }
 
 /// Fails a gift that will not be sent, starts the refund and notifies the sender.
-pub(super) fn fail(cx: &mut Context, gift: &mut Gift, reason: &str) -> Result<(), DomainError> {
+pub(super) fn fail_and_refund(cx: &mut Context, gift: &mut Gift, reason: &str) -> Result<(), DomainError> {
     // The ledger moves the price from `Held` to `InTransit` when sending starts.
     let account = if gift.state() == State::Reserved { Account::Held } else { Account::InTransit };
     if gift.trouble.is_empty() {
         gift.trouble = reason.to_owned();
     }
     change_state(cx, gift, State::Failed, reason)?;
-    count(cx, State::Failed)?;
+    count_send_outcome(cx, State::Failed)?;
     if let Some(secrets) = &gift.secrets {
-        secrets::release(cx, secrets)?;
+        secrets::remove_from_indexes(cx, secrets)?;
     }
     end_review(cx, gift)?;
     start_refund(cx, gift, account, "the gift could not be sent")?;
@@ -93,12 +95,12 @@ pub(super) fn fail(cx: &mut Context, gift: &mut Gift, reason: &str) -> Result<()
     save(cx, gift)
 }
 
-pub(crate) fn count(cx: &mut Context, state: State) -> Result<(), DomainError> {
-    if cx.has_level_2() { cx.add(&keys::send_outcomes(cx.namespace(), state.name()), 1) } else { Ok(()) }
+pub(crate) fn count_send_outcome(cx: &mut Context, state: State) -> Result<(), DomainError> {
+    if cx.has_level_2() { cx.add_to_counter(&keys::send_outcomes(cx.namespace(), state.name()), 1) } else { Ok(()) }
 }
 
 /// Returns how often sending a gift ended in SENT, FAILED or SEND_UNKNOWN in a namespace, since feature level 2.
-pub fn send_outcomes(rows: &dyn Read, namespace: &str) -> Result<Vec<(State, i64)>, StoreError> {
+pub fn send_outcome_counts(rows: &dyn Read, namespace: &str) -> Result<Vec<(State, i64)>, StoreError> {
     let read_counter = |state: State| {
         let value = rows.get(&keys::send_outcomes(namespace, state.name()))?;
         Ok((state, value.map_or(0, |value| decode_counter(&value))))

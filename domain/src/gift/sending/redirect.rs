@@ -9,7 +9,7 @@ use super::arrival;
 use crate::base::context::Context;
 use crate::base::keys;
 use crate::base::refusal::Refusal;
-use crate::gift::personal_data::scrub;
+use crate::gift::personal_data::redaction;
 use crate::gift::{Edit, Gift, GiftSecrets, Party, State, add_event, notify, receive, validate};
 use crate::notification::{Channel, NotificationKind};
 
@@ -18,7 +18,7 @@ const HOLDERS_MAX: u32 = 10;
 
 /// Replaces the addresses of a gift's recipient with a phone number.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Correction {
+pub struct PhoneCorrection {
     /// In E.164.
     #[prost(string, tag = "1")]
     pub phone: String,
@@ -32,13 +32,13 @@ pub struct Correction {
 }
 
 /// Applies an edit to a gift that is marked as undelivered.
-pub(crate) fn edit(cx: &mut Context, gift: &mut Gift, command: Edit) -> Result<(), DomainError> {
+pub(crate) fn edit_recipient(cx: &mut Context, gift: &mut Gift, command: Edit) -> Result<(), DomainError> {
     let state = gift.state();
     receive::check_not_expired(cx, gift, state)?;
     if command.message.is_some() || command.send_at != 0 {
         return Err(Refusal::invalid("recipient", "alone: the gift was sent, only where it goes can be changed").into());
     }
-    if gift.transferred && !command.sender.is_empty() {
+    if gift.transferred && !command.expected_sender_id.is_empty() {
         return Err(Refusal::too_late(state, state, "by its sender until it was passed on").into());
     }
     if arrival::is_likely(cx, gift)? {
@@ -49,14 +49,14 @@ pub(crate) fn edit(cx: &mut Context, gift: &mut Gift, command: Edit) -> Result<(
     if recipient.gift_channels().is_empty() {
         return Err(Refusal::invalid("recipient", "a phone number, a Kakao id or an e-mail address").into());
     }
-    send_to(cx, gift, recipient, command.secrets, arrival::REDIRECTED_EVENT)
+    send_new_link(cx, gift, recipient, command.secrets, arrival::REDIRECTED_EVENT)
 }
 
 /// Corrects the number of a gift that its holder has not accepted.
-pub(crate) fn correct(
+pub(crate) fn correct_phone(
     cx: &mut Context,
     gift: &mut Gift,
-    Correction { phone, secrets, .. }: Correction,
+    PhoneCorrection { phone, secrets, .. }: PhoneCorrection,
 ) -> Result<(), DomainError> {
     if !crate::gift::is_phone(&phone) {
         return Err(Refusal::invalid("phone", "E.164, such as +821012345678").into());
@@ -65,44 +65,44 @@ pub(crate) fn correct(
         return Err(Refusal::invalid("phone", "a number other than the recipient's current one").into());
     }
     // As in an edit, the other addresses are removed: they may be the stranger's, and KakaoTalk would be tried first.
-    let recipient = Party { phone, name: gift.recipient().name.clone(), ..gift.recipient().erased() };
+    let recipient = Party { phone, name: gift.recipient().name.clone(), ..gift.recipient().without_personal_data() };
     if gift.state() == State::Reserved {
-        scrub::replace_recipient(cx, gift, recipient)?;
+        redaction::replace_recipient(cx, gift, recipient)?;
         add_event(cx, gift, arrival::CORRECTED_EVENT);
         return Ok(());
     }
     receive::check_not_expired(cx, gift, gift.state())?;
-    if gift.holder >= HOLDERS_MAX {
+    if gift.holder_number >= HOLDERS_MAX {
         let text = format!("the gift has gone to {HOLDERS_MAX} addresses, which is the limit");
-        return Err(Refusal::named("LIMIT_REACHED", text, []).into());
+        return Err(Refusal::with_reason("LIMIT_REACHED", text, []).into());
     }
-    send_to(cx, gift, recipient, secrets, arrival::CORRECTED_EVENT)
+    send_new_link(cx, gift, recipient, secrets, arrival::CORRECTED_EVENT)
 }
 
 /// Sends a new link to `recipient`. The old link is invalidated, in case the wrong person received it.
-fn send_to(
+fn send_new_link(
     cx: &mut Context,
     gift: &mut Gift,
     recipient: Party,
     secrets: Option<GiftSecrets>,
     event: &str,
 ) -> Result<(), DomainError> {
-    notify_withdrawal(cx, gift)?;
+    notify_link_revoked(cx, gift)?;
     let old_link_hash = gift.secrets.as_ref().and_then(|secrets| secrets.link.as_ref()).map(|link| link.hash.clone());
     receive::change_holder(cx, gift, recipient, secrets)?;
-    crate::gift::restored::release_former_secrets(cx, gift)?;
+    crate::gift::restored::unindex_pre_restore_secrets(cx, gift)?;
     if let Some(old_link_hash) = old_link_hash {
-        cx.delete(&keys::link(cx.namespace(), &old_link_hash))?;
+        cx.delete(&keys::gift_of_link(cx.namespace(), &old_link_hash))?;
     }
     add_event(cx, gift, event);
     notify::send(cx, gift, NotificationKind::Arrived).map(drop)
 }
 
 /// Notifies the current holder that the link is about to stop working, unless the holder was erased or never reached.
-pub(crate) fn notify_withdrawal(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
+pub(crate) fn notify_link_revoked(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
     if !gift.recipient_erased && arrival::is_possible(cx, gift)? {
         // KakaoTalk needs an approved template, and this notification has none.
-        notify::send_except(cx, gift, NotificationKind::Withdrawn, &[Channel::Kakao])?;
+        notify::send_excluding_channels(cx, gift, NotificationKind::Withdrawn, &[Channel::Kakao])?;
     }
     Ok(())
 }

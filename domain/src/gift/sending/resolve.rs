@@ -2,7 +2,7 @@
 
 use scheduler::domain::DomainError;
 
-use super::outcomes::{fail, mark_sent};
+use super::outcomes::{fail_and_refund, mark_sent};
 use super::{delivery_reports, evidence};
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
@@ -19,22 +19,27 @@ pub(crate) fn resolve_send(cx: &mut Context, command: ResolveSend) -> Result<Com
         return evidence::apply_mail_report(cx, gift, command);
     }
     if gift.state() != State::SendUnknown {
-        let wanted = if command.found() == SendCheckResult::Sent { State::Sent } else { State::Failed };
+        let target_state = if command.check_result() == SendCheckResult::Sent { State::Sent } else { State::Failed };
         // A provider's report may be about the delivery of an accepted message. An operator gets an error.
-        return match command.by.as_str() {
+        return match command.reported_by.as_str() {
             "provider" => delivery_reports::apply_report(cx, gift, &command),
-            _ => Err(Refusal::wrong_state(gift.state(), wanted).into()),
+            _ => Err(Refusal::wrong_state(gift.state(), target_state).into()),
         };
     }
-    let channel = gift.sending.as_ref().and_then(|sending| sending.begun.as_ref()).map(SendAttempt::channel);
-    match command.found() {
+    let channel =
+        gift.send_progress.as_ref().and_then(|sending| sending.attempt_in_flight.as_ref()).map(SendAttempt::channel);
+    match command.check_result() {
         SendCheckResult::Sent => {
-            add_event(cx, &mut gift, &format!("{} says that it was sent", cx.truncate(command.by, 64)));
+            add_event(cx, &mut gift, &format!("{} says that it was sent", cx.truncate_text(command.reported_by, 64)));
             mark_sent(cx, &mut gift, channel.unwrap_or(Channel::Unspecified), command.provider_id)?;
         }
         SendCheckResult::NotSent => {
-            add_event(cx, &mut gift, &format!("{} says that it was not sent", cx.truncate(command.by, 64)));
-            fail(cx, &mut gift, "it was not sent")?;
+            add_event(
+                cx,
+                &mut gift,
+                &format!("{} says that it was not sent", cx.truncate_text(command.reported_by, 64)),
+            );
+            fail_and_refund(cx, &mut gift, "it was not sent")?;
         }
         SendCheckResult::Nothing => {
             const REVIEW_REASON: &str = "nobody knows whether it was sent";

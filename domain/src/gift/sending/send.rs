@@ -21,7 +21,7 @@
 //! ```
 
 use scheduler::domain::DomainError;
-use scheduler::planted::{self, Bug};
+use scheduler::injected_bugs::{self, Bug};
 use scheduler::time::{Delay, Timestamp};
 
 use crate::base::business::CommandOutcome;
@@ -31,15 +31,15 @@ use crate::base::text::truncate;
 use crate::ledger::{self, Account};
 use crate::notification::Channel;
 
-use super::channels::passed_over_attempt;
-use super::outcomes::{fail, mark_sent, mark_unknown};
-use crate::gift::record::{BEGUN_EVENT, SendAttempt};
+use super::channels::skipped_channel_rejection;
+use super::outcomes::{fail_and_refund, mark_send_unknown, mark_sent};
+use crate::gift::record::{SENDING_STARTED_EVENT, SendAttempt};
 use crate::gift::store::secrets;
 use crate::gift::timers::schedule_send;
-use crate::gift::validate::check_validity;
+use crate::gift::validate::check_expiry_and_reminders;
 use crate::gift::{
-    BeginSend, Gift, GiftSecrets, SendLater, SendProgress, SendUnknown, Sent, State, Turn, add_event, change_state,
-    find, save,
+    BeginSend, Gift, GiftSecrets, ReportSent, SendLater, SendProgress, SendTurn, SendUnknown, State, add_event,
+    change_state, find, save,
 };
 
 /// The number of retries after the first attempt.
@@ -52,36 +52,43 @@ const OUTAGE_PAUSE: Delay = Delay::from_secs(30);
 pub(super) const OUTAGE_MAX: Delay = Delay::from_secs(24 * 3_600);
 
 /// Returns the most rounds that sending can take in `ms` milliseconds, with at most a day of outages in total.
-pub fn rounds_within(ms: u64) -> u32 {
+pub fn max_send_rounds_within(ms: u64) -> u32 {
     let outage_rounds = ms.min(OUTAGE_MAX.as_millis()) / OUTAGE_PAUSE.as_millis();
     2 + RETRIES_MAX + outage_rounds as u32
 }
 
 /// Grants an executor the next turn, or answers that there is nothing to send now.
-pub(crate) fn begin_send(cx: &mut Context, command: BeginSend) -> Result<CommandOutcome<(Gift, Turn)>, DomainError> {
-    let mut gift = find(cx, &command.gift)?;
-    let is_in_round = gift.sending.as_ref().is_some_and(|sending| sending.round == command.round);
+pub(crate) fn begin_send(
+    cx: &mut Context,
+    command: BeginSend,
+) -> Result<CommandOutcome<(Gift, SendTurn)>, DomainError> {
+    let mut gift = find(cx, &command.gift_id)?;
+    let is_in_round = gift.send_progress.as_ref().is_some_and(|sending| sending.round == command.round);
     match gift.state() {
         State::Reserved => start_sending(cx, &mut gift, &command)?,
-        State::Sending if planted::is(Bug::DrawsEveryTurn) => gift.secrets = Some(claim_secrets(cx, &gift, &command)?),
-        State::Sending if gift.has_lost_link() && is_in_round => {
+        State::Sending if injected_bugs::is_enabled(Bug::DrawsEveryTurn) => {
+            gift.secrets = Some(claim_secrets(cx, &gift, &command)?)
+        }
+        State::Sending if gift.is_link_lost_in_restore() && is_in_round => {
             crate::gift::restored::replace_lost_secrets(cx, &mut gift, command.secrets.as_ref())?;
         }
         State::Sending => {}
         _ => return Ok(nothing_to_send(gift)),
     }
-    let Some(mut sending) = gift.sending.clone().filter(|sending| sending.round == command.round) else {
+    let Some(mut sending) = gift.send_progress.clone().filter(|sending| sending.round == command.round) else {
         return Ok(nothing_to_send(gift));
     };
     let nonce = if cx.has_level_4() { command.nonce } else { 0 };
-    if let Some(attempt) = sending.begun.as_ref().filter(|_| nonce != 0 && nonce == sending.nonce) {
+    if let Some(attempt) =
+        sending.attempt_in_flight.as_ref().filter(|_| nonce != 0 && nonce == sending.newest_turn_nonce)
+    {
         // The request is a duplicate, and gets the same turn again.
-        let turn = Turn {
+        let turn = SendTurn {
             channel: attempt.channel,
             begun_at: attempt.at,
             resumed: sending.was_resumed,
-            number: sending.turns,
-            ..Turn::default()
+            number: sending.turn_count,
+            ..SendTurn::default()
         };
         return Ok(CommandOutcome::replayed((gift, turn)));
     }
@@ -90,34 +97,36 @@ pub(crate) fn begin_send(cx: &mut Context, command: BeginSend) -> Result<Command
     if is_newest_turn(cx, &sending, command.turn) {
         record_rejections(cx, &gift, &mut sending, command.rejected);
     }
-    gift.sending = Some(sending.clone());
+    gift.send_progress = Some(sending.clone());
     let next = gift.next_channel(&without_provider);
     let now = cx.now().as_millis();
-    sending.rejected.extend(next.passed_over.into_iter().map(|channel| passed_over_attempt(channel, now)));
-    let Some(channel) = next.channel else { return no_channel_left(cx, gift, sending) };
-    let attempt = sending.begun.take().filter(|attempt| attempt.channel() == channel);
+    sending
+        .rejected_attempts
+        .extend(next.skipped_channels.into_iter().map(|channel| skipped_channel_rejection(channel, now)));
+    let Some(channel) = next.channel else { return handle_no_channel_left(cx, gift, sending) };
+    let attempt = sending.attempt_in_flight.take().filter(|attempt| attempt.channel() == channel);
     let resumed = attempt.is_some();
     if !resumed {
         // The validity starts now, however long the earlier rounds took.
-        check_validity(cx, command.expires_at, &command.remind_at)?;
+        check_expiry_and_reminders(cx, command.expires_at, &command.remind_at)?;
         gift.expires_at = command.expires_at;
         gift.remind_at = command.remind_at;
     }
     let attempt = attempt.unwrap_or(SendAttempt { channel: channel.into(), at: now, ..SendAttempt::default() });
     let begun_at = attempt.at;
-    sending.begun = Some(attempt);
+    sending.attempt_in_flight = Some(attempt);
     if cx.has_level_5() {
-        sending.first_nonce = if resumed { sending.nonce_of_attempt() } else { 0 };
+        sending.resumed_attempt_nonce = if resumed { sending.nonce_of_attempt() } else { 0 };
     }
-    sending.nonce = nonce;
+    sending.newest_turn_nonce = nonce;
     sending.was_resumed = resumed && nonce != 0;
     if cx.has_level_2() {
-        sending.turns = sending.turns.saturating_add(1);
+        sending.turn_count = sending.turn_count.saturating_add(1);
     }
-    let number = sending.turns;
-    gift.sending = Some(sending);
+    let number = sending.turn_count;
+    gift.send_progress = Some(sending);
     save(cx, &mut gift)?;
-    let turn = Turn { channel: channel.into(), resumed, begun_at, over: false, gift: None, number, later: false };
+    let turn = SendTurn { channel: channel.into(), resumed, begun_at, over: false, gift: None, number, later: false };
     Ok(CommandOutcome::applied((gift, turn)))
 }
 
@@ -125,32 +134,38 @@ pub(crate) fn begin_send(cx: &mut Context, command: BeginSend) -> Result<Command
 fn record_rejections(cx: &Context, gift: &Gift, sending: &mut SendProgress, rejections: Vec<SendAttempt>) {
     let channels = gift.recipient().gift_channels();
     for rejected in rejections {
-        let is_recorded = sending.rejected.iter().any(|attempt| attempt.channel == rejected.channel);
+        let is_recorded = sending.rejected_attempts.iter().any(|attempt| attempt.channel == rejected.channel);
         if !is_recorded && channels.contains(&rejected.channel()) {
             let provider_id = truncate(rejected.provider_id, 128);
             let error = truncate(rejected.error, 128);
             let is_account_error = rejected.is_account_error && cx.has_level_2();
             let at = cx.now().as_millis();
-            sending.rejected.push(SendAttempt { channel: rejected.channel, at, provider_id, error, is_account_error });
+            sending.rejected_attempts.push(SendAttempt {
+                channel: rejected.channel,
+                at,
+                provider_id,
+                error,
+                is_account_error,
+            });
         }
     }
 }
 
 /// Fails a gift that every channel has rejected. If a provider account caused a rejection, the gift waits instead.
-fn no_channel_left(
+fn handle_no_channel_left(
     cx: &mut Context,
     mut gift: Gift,
     mut sending: SendProgress,
-) -> Result<CommandOutcome<(Gift, Turn)>, DomainError> {
-    if sending.rejected.iter().any(|attempt| attempt.is_account_error) {
-        let turn = Turn { later: true, number: sending.turns, ..Turn::default() };
-        sending.begun = None;
-        gift.sending = Some(sending);
+) -> Result<CommandOutcome<(Gift, SendTurn)>, DomainError> {
+    if sending.rejected_attempts.iter().any(|attempt| attempt.is_account_error) {
+        let turn = SendTurn { later: true, number: sending.turn_count, ..SendTurn::default() };
+        sending.attempt_in_flight = None;
+        gift.send_progress = Some(sending);
         save(cx, &mut gift)?;
         return Ok(CommandOutcome::applied((gift, turn)));
     }
-    gift.sending = Some(sending);
-    fail(cx, &mut gift, "no channel takes it for this recipient")?;
+    gift.send_progress = Some(sending);
+    fail_and_refund(cx, &mut gift, "no channel takes it for this recipient")?;
     Ok(nothing_to_send(gift))
 }
 
@@ -163,10 +178,10 @@ fn start_sending(cx: &mut Context, gift: &mut Gift, command: &BeginSend) -> Resu
         return Err(Refusal::invalid("gift", "one whose moment to be sent has come").into());
     }
     gift.secrets = Some(claim_secrets(cx, gift, command)?);
-    gift.holder = 1;
-    gift.sending = Some(SendProgress { round: command.round, ..SendProgress::default() });
-    change_state(cx, gift, State::Sending, BEGUN_EVENT)?;
-    ledger::post(cx, &gift.id, Account::Held, Account::InTransit, gift.price())
+    gift.holder_number = 1;
+    gift.send_progress = Some(SendProgress { round: command.round, ..SendProgress::default() });
+    change_state(cx, gift, State::Sending, SENDING_STARTED_EVENT)?;
+    ledger::post_movement(cx, &gift.id, Account::Held, Account::InTransit, gift.price())
 }
 
 /// Indexes the command's link and code for this gift. Rejects them if another gift has one of them.
@@ -174,15 +189,15 @@ fn claim_secrets(cx: &mut Context, gift: &Gift, command: &BeginSend) -> Result<G
     let Some(secrets) = command.secrets.as_ref().filter(|secrets| secrets.link_and_code().is_some()) else {
         return Err(Refusal::invalid("draw", "a link and a code").into());
     };
-    if secrets::claim(cx, &gift.id, secrets)? {
+    if secrets::try_add_to_indexes(cx, &gift.id, secrets)? {
         Ok(secrets.clone())
     } else {
-        Err(Refusal::collision("the code or link").into())
+        Err(Refusal::secret_collision("the code or link").into())
     }
 }
 
-fn nothing_to_send(gift: Gift) -> CommandOutcome<(Gift, Turn)> {
-    CommandOutcome::applied((gift, Turn { over: true, ..Turn::default() }))
+fn nothing_to_send(gift: Gift) -> CommandOutcome<(Gift, SendTurn)> {
+    CommandOutcome::applied((gift, SendTurn { over: true, ..SendTurn::default() }))
 }
 
 /// Returns the gift if it is being sent in this round. Otherwise the inner error is the answer to the outdated report.
@@ -192,26 +207,26 @@ fn find_in_round(cx: &mut Context, id: &str, round: u32) -> Result<Result<Gift, 
     // complete the trigger, and nothing would ever send the gift.
     let is_future_round = match gift.state() {
         State::Reserved => true,
-        State::Sending => gift.sending.as_ref().is_some_and(|sending| sending.round < round),
+        State::Sending => gift.send_progress.as_ref().is_some_and(|sending| sending.round < round),
         _ => false,
     };
     if is_future_round && cx.has_level_4() {
         return Err(Refusal::invalid("round", "one in which sending has begun").into());
     }
-    let is_current_round = gift.sending.as_ref().is_some_and(|sending| sending.round == round);
+    let is_current_round = gift.send_progress.as_ref().is_some_and(|sending| sending.round == round);
     Ok(if gift.state() == State::Sending && is_current_round { Ok(gift) } else { Err(CommandOutcome::replayed(gift)) })
 }
 
 /// Returns whether a report about this turn counts, because no later turn has begun. Turn 0 means that the executor
 /// gave no number.
 fn is_newest_turn(cx: &Context, sending: &SendProgress, turn: u32) -> bool {
-    !cx.has_level_2() || turn == 0 || turn == sending.turns
+    !cx.has_level_2() || turn == 0 || turn == sending.turn_count
 }
 
 /// Rejects a report about an earlier turn. Treating it as a duplicate would complete the trigger that the newest turn
 /// is using.
 fn check_newest_turn(cx: &Context, gift: &Gift, turn: u32) -> Result<(), Refusal> {
-    match gift.sending.as_ref().is_none_or(|sending| is_newest_turn(cx, sending, turn)) {
+    match gift.send_progress.as_ref().is_none_or(|sending| is_newest_turn(cx, sending, turn)) {
         true => Ok(()),
         false => Err(Refusal::invalid("turn", "the last one that was given out")),
     }
@@ -219,13 +234,13 @@ fn check_newest_turn(cx: &Context, gift: &Gift, turn: u32) -> Result<(), Refusal
 
 /// Rejects a report about a gift for which no attempt is in flight.
 fn check_attempt_in_flight(gift: &Gift) -> Result<(), Refusal> {
-    match gift.sending.as_ref().is_some_and(|sending| sending.begun.is_some()) {
+    match gift.send_progress.as_ref().is_some_and(|sending| sending.attempt_in_flight.is_some()) {
         true => Ok(()),
         false => Err(Refusal::invalid("round", "one in which sending has begun")),
     }
 }
 
-pub(crate) fn record_sent(cx: &mut Context, command: Sent) -> Result<CommandOutcome<Gift>, DomainError> {
+pub(crate) fn record_sent(cx: &mut Context, command: ReportSent) -> Result<CommandOutcome<Gift>, DomainError> {
     match find_in_round(cx, &command.gift, command.round)? {
         Ok(mut gift) => {
             check_attempt_in_flight(&gift)?;
@@ -244,38 +259,38 @@ pub(crate) fn send_later(cx: &mut Context, command: SendLater) -> Result<Command
         Err(reply) => return Ok(reply),
     };
     check_newest_turn(cx, &gift, command.turn)?;
-    let mut sending = gift.sending.take().unwrap_or_default();
-    sending.begun = None;
+    let mut sending = gift.send_progress.take().unwrap_or_default();
+    sending.attempt_in_flight = None;
     // Retry only the channels that failed because of the provider account, which may have been fixed.
-    sending.rejected.retain(|attempt| !attempt.is_account_error);
+    sending.rejected_attempts.retain(|attempt| !attempt.is_account_error);
     gift.trouble = truncate(command.error, 256);
     let now = cx.now();
-    let is_known_outage = command.outage && sending.waiting_since != 0;
+    let is_known_outage = command.outage && sending.outage_since != 0;
     let pause = if command.outage {
-        if sending.waiting_since == 0 {
-            sending.waiting_since = now.as_millis();
+        if sending.outage_since == 0 {
+            sending.outage_since = now.as_millis();
         }
-        if now.since(Timestamp::from_millis(sending.waiting_since)) > OUTAGE_MAX {
-            gift.sending = Some(sending);
-            fail(cx, &mut gift, "the provider was down for a day")?;
+        if now.since(Timestamp::from_millis(sending.outage_since)) > OUTAGE_MAX {
+            gift.send_progress = Some(sending);
+            fail_and_refund(cx, &mut gift, "the provider was down for a day")?;
             return Ok(CommandOutcome::applied(gift));
         }
         OUTAGE_PAUSE
     } else {
-        sending.waiting_since = 0;
-        sending.failures += 1;
-        if sending.failures > RETRIES_MAX {
-            gift.sending = Some(sending);
-            fail(cx, &mut gift, "it could not be sent, four times")?;
+        sending.outage_since = 0;
+        sending.failed_rounds += 1;
+        if sending.failed_rounds > RETRIES_MAX {
+            gift.send_progress = Some(sending);
+            fail_and_refund(cx, &mut gift, "it could not be sent, four times")?;
             return Ok(CommandOutcome::applied(gift));
         }
-        Delay::from_millis(FIRST_RETRY_PAUSE.as_millis() << (2 * (sending.failures - 1)))
+        Delay::from_millis(FIRST_RETRY_PAUSE.as_millis() << (2 * (sending.failed_rounds - 1)))
     };
     sending.round += 1;
     let requested_pause = Delay::from_millis(command.after_ms.min(Delay::from_secs(3_600).as_millis()));
     let due = now.after(pause.max(requested_pause));
     let round = sending.round;
-    gift.sending = Some(sending);
+    gift.send_progress = Some(sending);
     // Record an outage once. It may last thousands of rounds.
     if !is_known_outage {
         add_event(
@@ -289,13 +304,13 @@ pub(crate) fn send_later(cx: &mut Context, command: SendLater) -> Result<Command
     Ok(CommandOutcome::applied(gift))
 }
 
-pub(crate) fn send_unknown(cx: &mut Context, command: SendUnknown) -> Result<CommandOutcome<Gift>, DomainError> {
+pub(crate) fn record_send_unknown(cx: &mut Context, command: SendUnknown) -> Result<CommandOutcome<Gift>, DomainError> {
     match find_in_round(cx, &command.gift, command.round)? {
         Ok(mut gift) => {
             check_newest_turn(cx, &gift, command.turn)?;
             check_attempt_in_flight(&gift)?;
             gift.trouble = truncate(command.error, 256);
-            mark_unknown(cx, &mut gift)?;
+            mark_send_unknown(cx, &mut gift)?;
             Ok(CommandOutcome::applied(gift))
         }
         Err(reply) => Ok(reply),
@@ -303,17 +318,17 @@ pub(crate) fn send_unknown(cx: &mut Context, command: SendUnknown) -> Result<Com
 }
 
 /// Handles a send trigger that became a dead letter because its executors kept crashing.
-pub(crate) fn dead_lettered(cx: &mut Context, id: &str) -> Result<(), DomainError> {
+pub(crate) fn handle_dead_letter(cx: &mut Context, id: &str) -> Result<(), DomainError> {
     let mut gift = find(cx, id)?;
-    if crate::gift::restored::review_dead_letter(cx, &gift)? {
+    if crate::gift::restored::request_review_if_possibly_sent(cx, &gift)? {
         return Ok(());
     }
     gift.trouble = "every attempt to send it was given up".to_owned();
-    let is_in_flight = gift.sending.as_ref().is_some_and(|sending| sending.begun.is_some());
+    let is_in_flight = gift.send_progress.as_ref().is_some_and(|sending| sending.attempt_in_flight.is_some());
     match gift.state() {
-        State::Reserved => fail(cx, &mut gift, "nobody could begin to send it"),
-        State::Sending if is_in_flight => mark_unknown(cx, &mut gift),
-        State::Sending => fail(cx, &mut gift, "nobody could send it"),
+        State::Reserved => fail_and_refund(cx, &mut gift, "nobody could begin to send it"),
+        State::Sending if is_in_flight => mark_send_unknown(cx, &mut gift),
+        State::Sending => fail_and_refund(cx, &mut gift, "nobody could send it"),
         _ => Ok(()),
     }
 }

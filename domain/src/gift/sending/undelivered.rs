@@ -18,19 +18,19 @@ const REVIEW_REASON: &str = "its link reached nobody: tell it again, or pass it 
 
 /// Returns whether the gift's link is marked as undelivered.
 pub(crate) fn is_marked(gift: &Gift) -> bool {
-    gift.is_link_undelivered || gift.attention && gift.trouble == REVIEW_REASON
+    gift.is_link_undelivered || gift.needs_review && gift.trouble == REVIEW_REASON
 }
 
 /// Handles the dead letter of a notification that was to deliver the link.
-pub(crate) fn dead_lettered(cx: &mut Context, id: &str, notification: &Notification) -> Result<(), DomainError> {
+pub(crate) fn handle_dead_letter(cx: &mut Context, id: &str, notification: &Notification) -> Result<(), DomainError> {
     let Some(gift) = get(cx, cx.namespace(), id)? else { return Ok(()) };
-    let is_current = match notification.holder {
+    let is_for_current_holder = match notification.holder_number {
         // The notification is from before holder numbers were stored. `Arrived` went to a later holder. Any other kind
         // has the first holder's link, which is useless after a transfer.
         0 => notification.news() == NotificationKind::Arrived || !gift.transferred,
-        holder => holder == gift.holder,
+        holder => holder == gift.holder_number,
     };
-    if gift.state().is_held() && is_current {
+    if gift.state().is_held_by_recipient() && is_for_current_holder {
         mark(cx, id)?;
     }
     Ok(())
@@ -42,11 +42,11 @@ pub(crate) fn mark(cx: &mut Context, id: &str) -> Result<Gift, DomainError> {
         return request_review(cx, id, REVIEW_REASON);
     }
     let mut stored_gift = find(cx, id)?;
-    if review_failed_renewal(cx, &mut stored_gift)? || arrival::is_proven(cx, &stored_gift) {
+    if review_if_renewed_link_failed(cx, &mut stored_gift)? || arrival::is_proven(cx, &stored_gift) {
         return Ok(stored_gift);
     }
     // Keep an existing review reason: a later delivery of the link does not resolve it.
-    let has_other_reason = stored_gift.attention && stored_gift.trouble != REVIEW_REASON;
+    let has_other_reason = stored_gift.needs_review && stored_gift.trouble != REVIEW_REASON;
     let mut gift = if has_other_reason { stored_gift } else { request_review(cx, id, REVIEW_REASON)? };
     gift.is_link_undelivered = true;
     save(cx, &mut gift)?;
@@ -57,7 +57,7 @@ pub(crate) fn mark(cx: &mut Context, id: &str) -> Result<Gift, DomainError> {
 pub(crate) fn clear_mark(cx: &mut Context, gift: &mut Gift) -> Result<bool, DomainError> {
     let was_marked = is_marked(gift);
     gift.is_link_undelivered = false;
-    if gift.attention && gift.trouble == REVIEW_REASON {
+    if gift.needs_review && gift.trouble == REVIEW_REASON {
         gift.trouble.clear();
         end_review(cx, gift)?;
     }
@@ -81,10 +81,11 @@ pub(crate) fn clear_other_review_reasons(cx: &mut Context, gift: &mut Gift) -> R
 
 /// Puts a gift back on the review list if the undelivered link replaced one that a restore from a backup had made
 /// unusable. Returns whether it did. Unlike the usual mark, this does not let the sender redirect the gift.
-fn review_failed_renewal(cx: &mut Context, gift: &mut Gift) -> Result<bool, DomainError> {
-    let awaits_renewed_link = |restored: &&mut RestoreMarks| restored.renewed_holder == gift.holder && !gift.arrived;
-    let Some(restored) = gift.restored.as_deref_mut().filter(awaits_renewed_link) else { return Ok(false) };
-    restored.is_link_lost = true;
+fn review_if_renewed_link_failed(cx: &mut Context, gift: &mut Gift) -> Result<bool, DomainError> {
+    let awaits_renewed_link =
+        |marks: &&mut RestoreMarks| marks.holder_number_after_renewal == gift.holder_number && !gift.has_link_arrived;
+    let Some(marks) = gift.restore_marks.as_deref_mut().filter(awaits_renewed_link) else { return Ok(false) };
+    marks.is_link_lost = true;
     // For a gift whose link is lost, this starts a review instead of ending one.
     end_review(cx, gift)?;
     save(cx, gift)?;

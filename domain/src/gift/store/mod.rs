@@ -1,8 +1,8 @@
 //! The operations that most commands about a gift share: load it, index its secret URL and code, request a manual
 //! review, and save it.
 
-mod announce;
 pub(crate) mod load;
 pub(crate) mod review;
 pub(crate) mod save;
 pub(crate) mod secrets;
+mod seller_events;

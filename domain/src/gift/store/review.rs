@@ -11,10 +11,10 @@ use crate::notification::NotificationKind;
 /// marked already.
 pub(crate) fn request_review(cx: &mut Context, id: &str, reason: &str) -> Result<Gift, DomainError> {
     let mut gift = find(cx, id)?;
-    if !gift.attention {
-        let key = keys::attention(cx.namespace(), id);
+    if !gift.needs_review {
+        let key = keys::gift_needing_review(cx.namespace(), id);
         cx.put_raw(&key, &[])?;
-        gift.attention = true;
+        gift.needs_review = true;
         gift.trouble = reason.to_owned();
         notify::send(cx, &gift, NotificationKind::Attention)?;
     }

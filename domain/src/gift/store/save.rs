@@ -6,27 +6,27 @@ use crate::base::context::Context;
 use crate::base::keys;
 use crate::base::refusal::Refusal;
 
-use super::announce;
-use crate::gift::personal_data::scrub;
+use super::seller_events;
+use crate::gift::personal_data::redaction;
 use crate::gift::{Event, Gift, State};
 
 /// Writes the gift with a new version.
 pub(crate) fn save(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     gift.version = cx.generation().number();
-    write(cx, gift)
+    save_keeping_version(cx, gift)
 }
 
 /// Writes the gift, schedules the event for its change, and notifies watchers.
-pub(crate) fn write(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
-    if gift.has_erasure() {
+pub(crate) fn save_keeping_version(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
+    if gift.has_erased_party() {
         if cx.has_level_3() {
             // The fingerprint is an unkeyed hash of the reservation. Hashing every possible phone number would reveal
             // the erased one.
-            gift.fingerprint = 0;
+            gift.reservation_fingerprint = 0;
         }
-        scrub::remove_erased_people(cx, gift)?;
+        redaction::remove_erased_people(cx, gift)?;
     }
-    announce::announce_change(cx, gift)?;
+    seller_events::schedule_change_event(cx, gift)?;
     let key = keys::gift(cx.namespace(), &gift.id);
     cx.put(&key, gift)?;
     cx.notify_watchers(&watch_id(&gift.id));
@@ -34,13 +34,13 @@ pub(crate) fn write(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError
 }
 
 /// Returns the id under which watchers learn of a gift's changes. It cannot collide with a trigger id.
-pub fn watch_id(gift: &str) -> String {
-    format!("gift {gift}")
+pub fn watch_id(gift_id: &str) -> String {
+    format!("gift {gift_id}")
 }
 
 /// Moves the gift to the state `to` and records the event. Rejects an invalid transition.
 pub(crate) fn change_state(cx: &Context, gift: &mut Gift, to: State, description: &str) -> Result<(), Refusal> {
-    if !gift.state().leads_to(to) {
+    if !gift.state().can_transition_to(to) {
         return Err(Refusal::wrong_state(gift.state(), to));
     }
     gift.state = to.into();
@@ -54,11 +54,11 @@ pub(crate) fn add_event(cx: &Context, gift: &mut Gift, description: &str) {
         at: cx.now().as_millis(),
         state: gift.state,
         what: description.to_owned(),
-        log_index: cx.index(),
+        log_index: cx.log_index(),
     });
 }
 
 /// Rejects a command that expects another version of the gift. 0 matches any.
-pub(crate) fn expect_version(gift: &Gift, expected: u64) -> Result<(), Refusal> {
-    if expected == 0 || expected == gift.version { Ok(()) } else { Err(Refusal::version(gift.version)) }
+pub(crate) fn check_expected_version(gift: &Gift, expected: u64) -> Result<(), Refusal> {
+    if expected == 0 || expected == gift.version { Ok(()) } else { Err(Refusal::version_mismatch(gift.version)) }
 }

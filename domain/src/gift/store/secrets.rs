@@ -7,10 +7,10 @@ use crate::base::keys;
 use crate::gift::GiftSecrets;
 
 /// Indexes a link and a code for a gift. Returns false if one of them is invalid or belongs to another gift.
-pub(crate) fn claim(cx: &mut Context, gift_id: &str, secrets: &GiftSecrets) -> Result<bool, DomainError> {
+pub(crate) fn try_add_to_indexes(cx: &mut Context, gift_id: &str, secrets: &GiftSecrets) -> Result<bool, DomainError> {
     let Some((link, code)) = secrets.link_and_code() else { return Ok(false) };
-    let link_key = keys::link(cx.namespace(), &link.hash);
-    let code_key = keys::code(cx.namespace(), &code.hash);
+    let link_key = keys::gift_of_link(cx.namespace(), &link.hash);
+    let code_key = keys::gift_of_code(cx.namespace(), &code.hash);
     if cx.get_raw(&link_key)?.is_some() || cx.get_raw(&code_key)?.is_some() {
         return Ok(false);
     }
@@ -20,8 +20,8 @@ pub(crate) fn claim(cx: &mut Context, gift_id: &str, secrets: &GiftSecrets) -> R
 }
 
 /// Removes a link and a code from the indexes.
-pub(crate) fn release(cx: &mut Context, secrets: &GiftSecrets) -> Result<(), DomainError> {
+pub(crate) fn remove_from_indexes(cx: &mut Context, secrets: &GiftSecrets) -> Result<(), DomainError> {
     let Some((link, code)) = secrets.link_and_code() else { return Ok(()) };
-    cx.delete(&keys::link(cx.namespace(), &link.hash))?;
-    cx.delete(&keys::code(cx.namespace(), &code.hash))
+    cx.delete(&keys::gift_of_link(cx.namespace(), &link.hash))?;
+    cx.delete(&keys::gift_of_code(cx.namespace(), &code.hash))
 }

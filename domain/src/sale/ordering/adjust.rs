@@ -4,36 +4,36 @@ use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 
 use super::cancel;
-use super::notify::OrderChange;
 use super::order_record::{Order, OrderState, VoucherState};
-use super::quote::Quote;
-use super::transition::{self, wrong_state};
+use super::quote::CancelQuote;
+use super::seller_events::OrderChange;
+use super::transition::{self, wrong_state_error};
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::event;
-use crate::base::idempotency::{Request, RequestKind};
+use crate::base::idempotency::{IdempotentRequest, RequestKind};
 use crate::base::refusal::{Detail, Refusal};
 use crate::sale::command::{Answer, ExtendVoucher, RefundOrder};
 
 /// The longest time from now to an extended expiry.
 const EXTENSION_MAX: Delay = Delay::from_days(3_654);
 
-pub(crate) fn refund(cx: &mut Context, command: &RefundOrder) -> Result<CommandOutcome<Answer>, DomainError> {
-    let mut order = transition::find(cx, &command.sale, &command.order)?;
-    if command.request.is_empty() {
+pub(crate) fn refund_amount(cx: &mut Context, command: &RefundOrder) -> Result<CommandOutcome<Answer>, DomainError> {
+    let mut order = transition::find_order(cx, &command.sale, &command.order)?;
+    if command.request_id.is_empty() {
         return Err(Refusal::invalid("request_id", "one: a repeat would refund more").into());
     }
-    let subject = order.subject();
-    let request = Request::new(RequestKind::RefundOrder, &command.request, command);
-    if request.find_original(cx, &subject, &order.requests)?.is_some() {
+    let qualified_id = order.qualified_id();
+    let request = IdempotentRequest::new(RequestKind::RefundOrder, &command.request_id, command);
+    if request.find_original(cx, &qualified_id, &order.recent_requests)?.is_some() {
         return Ok(CommandOutcome::replayed(Answer::with_order(order)));
     }
     // An order that was cancelled before it was paid has no vouchers.
-    if order.price_won == 0 || !order.has_vouchers() || order.vouchers.is_empty() {
-        return Err(wrong_state(order.state_at(cx.now()), "nothing was paid for the order").into());
+    if order.price_won == 0 || !order.may_show_vouchers() || order.vouchers.is_empty() {
+        return Err(wrong_state_error(order.state_at(cx.now()), "nothing was paid for the order").into());
     }
     let won = command.won;
-    let card = card_index(&order, command.voucher)?;
+    let card = gift_card_index(&order, command.voucher)?;
     let balance_won = card.map(|card| order.vouchers[card].balance_won());
     let refundable_won = (order.price_won - order.refund_won).min(balance_won.unwrap_or(u64::MAX));
     if !(1..=refundable_won).contains(&won) {
@@ -41,25 +41,30 @@ pub(crate) fn refund(cx: &mut Context, command: &RefundOrder) -> Result<CommandO
             format!("at least 1, and at most the {refundable_won} won that can still be refunded, got {won}");
         return Err(Refusal::invalid("amount_won", expected).into());
     }
-    if let Some(card) = card.filter(|card| balance_won == Some(won) && order.vouchers[*card].revoked == 0) {
+    if let Some(card) = card.filter(|card| balance_won == Some(won) && order.vouchers[*card].revoked_at == 0) {
         // Revoke a card that has no balance left.
-        cancel::revoke(cx, &mut order, &Quote { units: vec![(card, won)], fee_won: 0 })?;
+        cancel::revoke_and_refund(cx, &mut order, &CancelQuote { unit_refunds: vec![(card, won)], fee_won: 0 })?;
     } else {
         if let Some(card) = card {
             order.vouchers[card].refunded_won += won;
         }
         order.refund_won += won;
-        transition::announce(cx, &mut order, OrderChange::RefundGranted, &format!("an operator refunds {won} won"))?;
+        transition::add_event_and_notify_seller(
+            cx,
+            &mut order,
+            OrderChange::RefundGranted,
+            &format!("an operator refunds {won} won"),
+        )?;
         cancel::start_refund(cx, &mut order, won, "refunded by the seller")?;
     }
-    request.remember(cx, &subject, &mut order.requests)?;
+    request.remember(cx, &qualified_id, &mut order.recent_requests)?;
     transition::save(cx, &mut order)?;
     Ok(CommandOutcome::applied(Answer::with_order(order)))
 }
 
 /// Returns the index of the gift card that a refund is taken from; `None` for an order of tickets or coupons. `number`
 /// counts from 1, and 0 means that the caller named no voucher.
-fn card_index(order: &Order, number: u32) -> Result<Option<usize>, Refusal> {
+fn gift_card_index(order: &Order, number: u32) -> Result<Option<usize>, Refusal> {
     let has_cards = order.vouchers.iter().any(|voucher| voucher.value_won > 0);
     match (has_cards, number) {
         (false, 0) => Ok(None),
@@ -70,13 +75,18 @@ fn card_index(order: &Order, number: u32) -> Result<Option<usize>, Refusal> {
     }
 }
 
-pub(crate) fn extend(cx: &mut Context, command: &ExtendVoucher) -> Result<CommandOutcome<Answer>, DomainError> {
-    let mut order = transition::find(cx, &command.sale, &command.order)?;
+pub(crate) fn extend_vouchers(
+    cx: &mut Context,
+    command: &ExtendVoucher,
+) -> Result<CommandOutcome<Answer>, DomainError> {
+    let mut order = transition::find_order(cx, &command.sale, &command.order)?;
     let now = cx.now();
-    let until = command.until;
+    let until = command.valid_until;
     let state = order.state_at(now);
     if state != OrderState::Completed {
-        return Err(wrong_state(state, format!("the order is {}: it has no voucher to extend", state.name())).into());
+        return Err(
+            wrong_state_error(state, format!("the order is {}: it has no voucher to extend", state.name())).into()
+        );
     }
     if until <= now.as_millis() || until > now.after(EXTENSION_MAX).as_millis() {
         return Err(Refusal::invalid("valid_until", "a time in the next ten years").into());
@@ -116,7 +126,7 @@ fn extendable_units(order: &Order, numbers: &[u32], now: Timestamp) -> Result<Ve
     };
     if units.is_empty() || !units.iter().all(is_extendable) {
         let text = "a voucher that is used up or revoked cannot be extended";
-        return Err(Refusal::named("WRONG_STATE", text, [Detail::text("state", order.state().name())]));
+        return Err(Refusal::with_reason("WRONG_STATE", text, [Detail::text("state", order.state().name())]));
     }
     Ok(units)
 }

@@ -3,8 +3,8 @@
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 
-use super::notify::{self, OrderChange};
 use super::order_record::{Order, OrderState};
+use super::seller_events::{self, OrderChange};
 use super::{holds, transition};
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
@@ -26,12 +26,12 @@ pub(crate) fn request(cx: &mut Context, order: &mut Order, item: &Item, codes: V
         order.vouchers = voucher::issue(cx, order, codes, 0)?;
     }
     let plan = TriggerPlan {
-        subject: &order.subject(),
-        purpose: Purpose::Approve,
+        subject: &order.qualified_id(),
+        purpose: Purpose::ApproveOrder,
         topic: &item.approval_topic,
         due: cx.now(),
-        local: None,
-        payload: notify::payload(order, None)?,
+        local_time: None,
+        payload: seller_events::encode_order_json(order, None)?,
         class: Class::Normal,
         // A user waits, so the pauses stay short. The end of the order aborts the trigger.
         retry: triggers::retry_policy(100, 500, 30_000),
@@ -41,7 +41,7 @@ pub(crate) fn request(cx: &mut Context, order: &mut Order, item: &Item, codes: V
 }
 
 /// Applies the executor's decision. A decision that comes after the end of the hold changes nothing.
-pub(crate) fn decide(cx: &mut Context, command: DecideOrder) -> Result<CommandOutcome<Answer>, DomainError> {
+pub(crate) fn apply_decision(cx: &mut Context, command: DecideOrder) -> Result<CommandOutcome<Answer>, DomainError> {
     let now = cx.now();
     let stored_order = read::order(cx, cx.namespace(), &command.sale, &command.order)?;
     let Some(mut order) =
@@ -51,10 +51,10 @@ pub(crate) fn decide(cx: &mut Context, command: DecideOrder) -> Result<CommandOu
     };
     order.awaits_approval = false;
     if command.approved && order.price_won > 0 {
-        transition::announce(cx, &mut order, OrderChange::Approved, "approved, to be paid")?;
+        transition::add_event_and_notify_seller(cx, &mut order, OrderChange::Approved, "approved, to be paid")?;
     } else {
-        holds::unindex(cx, &order)?;
-        holds::cancel_timer(cx, &order)?;
+        holds::remove_from_deadline_index(cx, &order)?;
+        holds::cancel_expiry_trigger(cx, &order)?;
         if command.approved { complete(cx, &mut order) } else { reject(cx, &mut order, command.reason) }?;
     }
     transition::save(cx, &mut order)?;
@@ -62,9 +62,9 @@ pub(crate) fn decide(cx: &mut Context, command: DecideOrder) -> Result<CommandOu
 }
 
 fn complete(cx: &mut Context, order: &mut Order) -> Result<(), DomainError> {
-    let expires_at = transition::item_of(cx, order)?.best_expiry(order, cx.now());
+    let expires_at = transition::item_of(cx, order)?.latest_voucher_expiry(order, cx.now());
     if expires_at <= cx.now().as_millis() {
-        return holds::abandon(cx, order, OrderState::Failed, "approved too late to use its vouchers");
+        return holds::abandon_order(cx, order, OrderState::Failed, "approved too late to use its vouchers");
     }
     order.vouchers.iter_mut().for_each(|voucher| voucher.expires_at = expires_at);
     transition::change_state(cx, order, OrderState::Completed, "approved")
@@ -73,5 +73,5 @@ fn complete(cx: &mut Context, order: &mut Order) -> Result<(), DomainError> {
 fn reject(cx: &mut Context, order: &mut Order, reason: String) -> Result<(), DomainError> {
     order.rejection = if reason.is_empty() { "no reason given".to_owned() } else { truncate(reason, REASON_CHARS_MAX) };
     transition::update_counts(cx, order, |counts| counts.rejected += 1)?;
-    holds::abandon(cx, order, OrderState::Failed, "rejected")
+    holds::abandon_order(cx, order, OrderState::Failed, "rejected")
 }

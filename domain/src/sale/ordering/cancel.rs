@@ -3,55 +3,55 @@
 
 use scheduler::domain::DomainError;
 
-use super::notify::OrderChange;
 use super::order_record::{Order, OrderState};
-use super::quote::{Quote, quote};
-use super::{holds, owner, transition};
+use super::quote::{CancelQuote, quote_cancellation};
+use super::seller_events::OrderChange;
+use super::{holds, payment_hooks, transition};
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
-use crate::base::idempotency::{Request, RequestKind};
+use crate::base::idempotency::{IdempotentRequest, RequestKind};
 use crate::base::refusal::{Detail, Refusal};
 use crate::ledger::{self, Account};
 use crate::payment::{self, RefundState};
 use crate::sale::command::{Answer, CancelOrder};
 
 pub(crate) fn cancel(cx: &mut Context, command: &CancelOrder) -> Result<CommandOutcome<Answer>, DomainError> {
-    let mut order = transition::find(cx, &command.sale, &command.order)?;
-    let subject = order.subject();
-    let request = Request::new(RequestKind::CancelOrder, &command.request, command);
-    if request.find_original(cx, &subject, &order.requests)?.is_some() {
+    let mut order = transition::find_order(cx, &command.sale, &command.order)?;
+    let qualified_id = order.qualified_id();
+    let request = IdempotentRequest::new(RequestKind::CancelOrder, &command.request_id, command);
+    if request.find_original(cx, &qualified_id, &order.recent_requests)?.is_some() {
         return Ok(CommandOutcome::replayed(Answer::with_order(order)));
     }
-    let quote = quote(&order, command, cx.now(), cx.level())?;
-    if quote.units.is_empty() {
+    let quote = quote_cancellation(&order, command, cx.now(), cx.feature_level())?;
+    if quote.unit_refunds.is_empty() {
         return Ok(CommandOutcome::replayed(Answer::with_order(order)));
     }
     let won = quote.refund_won();
-    if let Some(expected) = command.expected_won.filter(|expected| *expected != won) {
+    if let Some(expected) = command.expected_refund_won.filter(|expected| *expected != won) {
         let text = format!("the refund would be {won} won, not the expected {expected}");
-        return Err(Refusal::named("REFUND_CHANGED", text, [Detail::text("refundWon", won)]).into());
+        return Err(Refusal::with_reason("REFUND_CHANGED", text, [Detail::text("refundWon", won)]).into());
     }
     if order.state() == OrderState::Pending {
-        holds::unindex(cx, &order)?;
-        holds::cancel_timer(cx, &order)?;
-        holds::stop_approval(cx, &order)?;
+        holds::remove_from_deadline_index(cx, &order)?;
+        holds::cancel_expiry_trigger(cx, &order)?;
+        holds::abort_approval_request(cx, &order)?;
         let description =
             if order.price_won == 0 { "cancelled before it was approved" } else { "cancelled before it was paid" };
-        holds::abandon(cx, &mut order, OrderState::Cancelled, description)?;
+        holds::abandon_order(cx, &mut order, OrderState::Cancelled, description)?;
     } else {
-        revoke(cx, &mut order, &quote)?;
+        revoke_and_refund(cx, &mut order, &quote)?;
     }
-    request.remember(cx, &subject, &mut order.requests)?;
+    request.remember(cx, &qualified_id, &mut order.recent_requests)?;
     transition::save(cx, &mut order)?;
     Ok(CommandOutcome::applied(Answer::with_order(order)))
 }
 
 /// Revokes the vouchers of a quote, and refunds its sum.
-pub(crate) fn revoke(cx: &mut Context, order: &mut Order, quote: &Quote) -> Result<(), DomainError> {
+pub(crate) fn revoke_and_refund(cx: &mut Context, order: &mut Order, quote: &CancelQuote) -> Result<(), DomainError> {
     let mut freed_units = Vec::new();
-    for &(unit, won) in &quote.units {
+    for &(unit, won) in &quote.unit_refunds {
         let voucher = &mut order.vouchers[unit];
-        voucher.revoked = cx.now().as_millis();
+        voucher.revoked_at = cx.now().as_millis();
         if cx.has_level_3() {
             voucher.refunded_won += won;
         }
@@ -60,21 +60,21 @@ pub(crate) fn revoke(cx: &mut Context, order: &mut Order, quote: &Quote) -> Resu
             freed_units.push(unit);
         }
     }
-    transition::release(cx, order, freed_units)?;
+    transition::release_units(cx, order, freed_units)?;
     let won = quote.refund_won();
     order.refund_won += won;
-    let back = if order.price_won == 0 { String::new() } else { format!(", {won} won go back") };
+    let refund_suffix = if order.price_won == 0 { String::new() } else { format!(", {won} won go back") };
     if order.cancelled_units() == order.units {
-        transition::change_state(cx, order, OrderState::Cancelled, &format!("cancelled{back}"))?;
+        transition::change_state(cx, order, OrderState::Cancelled, &format!("cancelled{refund_suffix}"))?;
     } else {
-        let description = format!("{} of {} units cancelled{back}", quote.units.len(), order.units);
-        transition::announce(cx, order, OrderChange::PartlyCancelled, &description)?;
+        let description = format!("{} of {} units cancelled{refund_suffix}", quote.unit_refunds.len(), order.units);
+        transition::add_event_and_notify_seller(cx, order, OrderChange::PartlyCancelled, &description)?;
     }
     if won > 0 {
         start_refund(cx, order, won, "the order was cancelled")?;
     } else if order.state() == OrderState::Cancelled
         && order.refund_won > 0
-        && !payment::find(cx, &order.subject())?.is_refunding()
+        && !payment::find(cx, &order.qualified_id())?.owes_refund()
     {
         transition::change_state(cx, order, OrderState::Refunded, "the money of earlier cancellations is back")?;
     }
@@ -83,13 +83,13 @@ pub(crate) fn revoke(cx: &mut Context, order: &mut Order, quote: &Quote) -> Resu
 
 /// Asks the provider to refund a part of the order's payment.
 pub(crate) fn start_refund(cx: &mut Context, order: &mut Order, won: u64, reason: &str) -> Result<(), DomainError> {
-    let mut payment = payment::find(cx, &order.subject())?;
+    let mut payment = payment::find(cx, &order.qualified_id())?;
     // In the ledger, `Delivered` has the money of completed orders, and `InTransit` that of refunds in flight.
-    ledger::post(cx, &payment.id, Account::Delivered, Account::InTransit, won)?;
+    ledger::post_movement(cx, &payment.id, Account::Delivered, Account::InTransit, won)?;
     let had_failed = payment.refund() == RefundState::Failed;
-    payment::refund_part(cx, &mut payment, won, reason)?;
+    payment::request_partial_refund(cx, &mut payment, won, reason)?;
     if had_failed && payment.refund() == RefundState::Requested {
-        owner::end_review(cx, order)?;
+        payment_hooks::end_review(cx, order)?;
         transition::add_event(cx, order, "one full refund replaces the partial refund that failed");
     }
     Ok(())

@@ -6,14 +6,14 @@ use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
-use super::notify::{self, OrderChange};
 use super::order_record::{Order, OrderState};
+use super::seller_events::{self, OrderChange};
 use super::transition::{self, add_event, change_state, save};
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::keys;
 use crate::base::triggers::{self, Purpose};
-use crate::sale::command::{Answer, EndOrder, Kind};
+use crate::sale::command::{Answer, ExpireOrder, Kind};
 use crate::sale::record::Item;
 use crate::sale::seating::seats;
 use crate::sale::timer;
@@ -23,34 +23,37 @@ use crate::sale::waiting_line::line;
 /// Holds the units of a new order, and schedules the end of the hold.
 pub(crate) fn begin(cx: &mut Context, order: &mut Order, item: &Item) -> Result<(), DomainError> {
     add_event(cx, order, if order.awaits_approval { "placed, to be approved" } else { "placed, to be paid" });
-    occupy_and_index(cx, order)?;
-    let end = Kind::EndOrder(EndOrder { sale: order.sale.clone(), order: order.id.clone() });
-    timer::schedule(cx, &order.subject(), Purpose::End, order.expires_at, end)?;
-    notify::send(cx, order, &item.topic, OrderChange::State)
+    occupy_seats_and_index(cx, order)?;
+    let end = Kind::ExpireOrder(ExpireOrder { sale: order.sale.clone(), order: order.id.clone() });
+    timer::schedule(cx, &order.qualified_id(), Purpose::EndOrderHold, order.expires_at, end)?;
+    seller_events::schedule(cx, order, &item.topic, OrderChange::NewState)
 }
 
 /// Occupies the order's seats, and adds it to the index of holds by deadline.
-pub(crate) fn occupy_and_index(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
+pub(crate) fn occupy_seats_and_index(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
     seats::occupy(cx, order)?;
     cx.put_raw(&index_key(cx.namespace(), order), &[])
 }
 
 /// Removes the order from the index of holds.
-pub(crate) fn unindex(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
+pub(crate) fn remove_from_deadline_index(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
     cx.delete(&index_key(cx.namespace(), order))
 }
 
 fn index_key(namespace: &str, order: &Order) -> Vec<u8> {
-    keys::unpaid(namespace, &order.sale, &order.item, Timestamp::from_millis(order.expires_at), &order.id)
+    keys::unpaid_order(namespace, &order.sale, &order.item, Timestamp::from_millis(order.expires_at), &order.id)
 }
 
 /// Cancels the trigger that ends the hold.
-pub(crate) fn cancel_timer(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
-    triggers::cancel_if_possible(cx, &triggers::id(&order.subject(), Purpose::End, order.created_generation))
+pub(crate) fn cancel_expiry_trigger(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
+    triggers::cancel_if_possible(
+        cx,
+        &triggers::id(&order.qualified_id(), Purpose::EndOrderHold, order.created_generation),
+    )
 }
 
 /// Aborts the request for approval of an order that ends without a decision.
-pub(crate) fn stop_approval(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
+pub(crate) fn abort_approval_request(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
     if order.awaits_approval {
         cx.abort_trigger(&order.approval_trigger)?;
     }
@@ -59,30 +62,30 @@ pub(crate) fn stop_approval(cx: &mut Context, order: &Order) -> Result<(), Domai
 
 /// Fails an order whose hold has ended. An order that is paid, or is being paid, is left to the result of its payment.
 /// This is never rejected.
-pub(crate) fn expire(cx: &mut Context, command: &EndOrder) -> Result<CommandOutcome<Answer>, DomainError> {
+pub(crate) fn expire(cx: &mut Context, command: &ExpireOrder) -> Result<CommandOutcome<Answer>, DomainError> {
     let stored_order: Option<Order> = cx.get("order", &keys::order(cx.namespace(), &command.sale, &command.order))?;
     let mut order = stored_order.unwrap_or_default();
     if order.state() != OrderState::Pending || order.state_at(cx.now()) != OrderState::Failed {
         return Ok(CommandOutcome::replayed(Answer::default()));
     }
-    unindex(cx, &order)?;
-    stop_approval(cx, &order)?;
+    remove_from_deadline_index(cx, &order)?;
+    abort_approval_request(cx, &order)?;
     let description = if order.awaits_approval { "not approved in time" } else { "not paid in time" };
-    abandon(cx, &mut order, OrderState::Failed, description)?;
+    abandon_order(cx, &mut order, OrderState::Failed, description)?;
     save(cx, &mut order)?;
     Ok(CommandOutcome::applied(Answer::default()))
 }
 
 /// Ends a pending order that will not complete, and frees its units.
-pub(crate) fn abandon(
+pub(crate) fn abandon_order(
     cx: &mut Context,
     order: &mut Order,
     new_state: OrderState,
     description: &str,
 ) -> Result<(), DomainError> {
-    transition::release(cx, order, 0..order.units as usize)?;
+    transition::release_units(cx, order, 0..order.units as usize)?;
     change_state(cx, order, new_state, description)?;
-    line::undo_extension(cx, order)?;
+    line::undo_time_extension(cx, order)?;
     // The order may have codes from an attempt to pay.
     voucher::delete_all(cx, order)
 }
@@ -95,11 +98,11 @@ pub fn earliest_hold_end(
     item: &str,
     now: Timestamp,
 ) -> Result<Option<Timestamp>, StoreError> {
-    let from = keys::unpaid_from(namespace, sale, item, now);
-    let new_state = keys::unpaid_from(namespace, sale, item, Timestamp::MAX);
+    let from = keys::unpaid_orders_from(namespace, sale, item, now);
+    let to = keys::unpaid_orders_from(namespace, sale, item, Timestamp::MAX);
     let mut hold_end = None;
-    rows.scan(&from, &new_state, &mut |key, _| {
-        hold_end = keys::end_of_unpaid(key, &from);
+    rows.scan(&from, &to, &mut |key, _| {
+        hold_end = keys::hold_end_of_unpaid_order(key, &from);
         ControlFlow::Break(())
     })?;
     Ok(hold_end)

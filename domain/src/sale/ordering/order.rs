@@ -5,21 +5,21 @@
 //! longer counts toward the limit, and a new order can *take over* its seats.
 
 use scheduler::domain::DomainError;
+use scheduler::injected_bugs::{self, Bug};
 use scheduler::lane::Generation;
-use scheduler::planted::{self, Bug};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
 
-use super::notify::{self, OrderChange};
 use super::order_record::{BuyerUnits, Order, OrderLocation, OrderState};
+use super::seller_events::{self, OrderChange};
 use super::{approval, holds};
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
-use crate::base::idempotency::OriginalReceipt;
+use crate::base::idempotency::OriginalLogEntry;
 use crate::base::refusal::{Detail, Refusal};
 use crate::base::{keys, stored};
 use crate::sale::command::{Answer, PlaceOrder};
-use crate::sale::record::{Counts, Item, Sale};
+use crate::sale::record::{Item, ItemCounts, Sale};
 use crate::sale::seating::seats;
 use crate::sale::validate::check_order;
 use crate::sale::vouchers::voucher;
@@ -33,40 +33,40 @@ const ORDERS_SEARCHED_MAX: usize = 20;
 
 /// The result of checking an order.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Evaluation {
+pub enum OrderEvaluation {
     /// The order can be placed.
-    Fits(Box<OrderInputs>),
+    Placeable(Box<OrderInputs>),
     /// The order exists already.
-    Repeated(Box<Order>),
+    Duplicate(Box<Order>),
     /// The order is rejected.
-    Refused(Box<Refusal>),
+    Rejected(Box<Refusal>),
 }
 
 /// The records that placing an order will change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OrderInputs {
     item: Item,
-    counts: Counts,
+    counts: ItemCounts,
     buyer: BuyerUnits,
     /// The user's entry in the waiting line, if the sale has one.
-    place: Option<Place>,
+    line_place: Option<Place>,
     /// For each seat that is still counted as held for an order that has ended, the item of that order.
-    taken_over: Vec<String>,
+    items_of_taken_over_seats: Vec<String>,
     close_when_sold_out: bool,
 }
 
 /// Checks an order at `now` without changing anything. A leader that knows that its rows are current can use this to
 /// answer rejections and duplicates without a log entry.
-pub fn evaluate(
+pub fn evaluate_order(
     rows: &dyn Read,
     namespace: &str,
     now: Timestamp,
     order: &PlaceOrder,
-) -> Result<Evaluation, StoreError> {
-    let reject = |refusal: Refusal| Ok(Evaluation::Refused(Box::new(refusal)));
+) -> Result<OrderEvaluation, StoreError> {
+    let reject = |refusal: Refusal| Ok(OrderEvaluation::Rejected(Box::new(refusal)));
     if let Some(existing) = read::order(rows, namespace, &order.sale, &order.id)? {
         return if is_duplicate(order, &existing) {
-            Ok(Evaluation::Repeated(Box::new(existing)))
+            Ok(OrderEvaluation::Duplicate(Box::new(existing)))
         } else {
             reject(Refusal::already_exists("order"))
         };
@@ -78,49 +78,59 @@ pub fn evaluate(
     let Some(item) = item else { return reject(Refusal::not_found("item")) };
     let is_from_operator = !order.given_by.is_empty();
     let on_sale = if is_from_operator { Ok(()) } else { check_on_sale(&sale, &item, now) };
-    if let Err(refusal) = on_sale.and_then(|()| seats::check(&item, &order.seats)) {
+    if let Err(refusal) = on_sale.and_then(|()| seats::check_names(&item, &order.seats)) {
         return reject(refusal);
     }
     let mut place = None;
     if sale.line.is_some() && !is_from_operator {
-        place = stored::read::<Place>(rows, "place", &keys::place(namespace, &order.sale, &order.user))?;
+        place = stored::read::<Place>(rows, "place", &keys::place_in_line(namespace, &order.sale, &order.user))?;
         let state = place.as_ref().map_or(PlaceState::Unspecified, |place| place.state_at(now));
         if state != PlaceState::Active {
-            return reject(line::not_admitted(state));
+            return reject(line::not_admitted_error(state));
         }
     }
-    let buyer_key = keys::buyer(namespace, &order.sale, &item.pool(), &order.user);
+    let buyer_key = keys::buyer_units(namespace, &order.sale, &item.storage_name(), &order.user);
     let buyer: BuyerUnits = stored::read(rows, "buyer", &buyer_key)?.unwrap_or_default();
     let mut user_units = buyer.units - expired_units(rows, namespace, now, &order.sale, &buyer)?;
     // The limit covers the whole show, whose items may store the user's units under several names.
-    let mut other_pool_buyer = None;
-    for pool in &item.other_pools {
-        if let Some(other) =
-            stored::read::<BuyerUnits>(rows, "buyer", &keys::buyer(namespace, &order.sale, pool, &order.user))?
-        {
+    let mut other_buyer_row = None;
+    for storage_name in &item.other_storage_names {
+        if let Some(other) = stored::read::<BuyerUnits>(
+            rows,
+            "buyer",
+            &keys::buyer_units(namespace, &order.sale, storage_name, &order.user),
+        )? {
             user_units += other.units - expired_units(rows, namespace, now, &order.sale, &other)?;
-            other_pool_buyer = Some(other);
+            other_buyer_row = Some(other);
         }
     }
     if !is_from_operator && user_units + order.units > item.user_limit {
         let limit_scope = if item.show.is_empty() { &item.id } else { &item.show };
         let text = format!("a user can have {} of {limit_scope:?}, and this one has {user_units}", item.user_limit);
-        let order_id = live_order_id(rows, namespace, now, order, &item, other_pool_buyer.as_ref().unwrap_or(&buyer))?;
-        return reject(Refusal::named("LIMIT_REACHED", text, [Detail::text("order", order_id)]));
+        let order_id = live_order_id(rows, namespace, now, order, &item, other_buyer_row.as_ref().unwrap_or(&buyer))?;
+        return reject(Refusal::with_reason("LIMIT_REACHED", text, [Detail::text("order", order_id)]));
     }
-    let counts_key = keys::counts_of_sale(namespace, &order.sale, &order.item);
-    let counts: Counts = stored::read(rows, "counts", &counts_key)?.unwrap_or_default();
-    let taken_over = match seats::evaluate(rows, namespace, now, order, &item)? {
+    let counts_key = keys::item_counts(namespace, &order.sale, &order.item);
+    let counts: ItemCounts = stored::read(rows, "counts", &counts_key)?.unwrap_or_default();
+    let taken_over = match seats::check_free(rows, namespace, now, order, &item)? {
         Ok(taken_over) => taken_over,
         Err(refusal) => return reject(refusal),
     };
     let taken_over_units = taken_over.iter().map(|id| u32::from(*id == item.id)).sum();
-    let free = counts.free(item.stock) + if planted::is(Bug::SellsHeldUnits) { counts.held } else { taken_over_units };
+    let free = counts.free_units(item.stock)
+        + if injected_bugs::is_enabled(Bug::SellsHeldUnits) { counts.held } else { taken_over_units };
     if free < order.units {
         return reject(sold_out_error(order, &item, &counts, free));
     }
     let close_when_sold_out = sale.close_when_sold_out;
-    Ok(Evaluation::Fits(Box::new(OrderInputs { item, counts, buyer, place, taken_over, close_when_sold_out })))
+    Ok(OrderEvaluation::Placeable(Box::new(OrderInputs {
+        item,
+        counts,
+        buyer,
+        line_place: place,
+        items_of_taken_over_seats: taken_over,
+        close_when_sold_out,
+    })))
 }
 
 /// Returns whether a command asks for the same as the existing order with its id.
@@ -131,14 +141,14 @@ fn is_duplicate(order: &PlaceOrder, existing: &Order) -> bool {
         && order.seats.iter().all(|seat| existing.seats.contains(seat))
 }
 
-fn sold_out_error(order: &PlaceOrder, item: &Item, counts: &Counts, free: u32) -> Refusal {
+fn sold_out_error(order: &PlaceOrder, item: &Item, counts: &ItemCounts, free: u32) -> Refusal {
     let held = match counts.held {
         0 => String::new(),
         held => format!("; {held} are held for orders that are not paid yet"),
     };
     let text = format!("{free} units of {:?} are left, {} were asked for{held}", item.id, order.units);
     let details = [Detail::text("free", free), Detail::text("held", counts.held)];
-    Refusal::named("SOLD_OUT", text, details)
+    Refusal::with_reason("SOLD_OUT", text, details)
 }
 
 /// Returns the id of a pending or complete order that counts toward the user's limit; empty if none is found.
@@ -152,10 +162,11 @@ fn live_order_id(
 ) -> Result<String, StoreError> {
     let is_live = |order: &Order| {
         (&order.sale, &order.user) == (&command.sale, &command.user)
-            && (order.pool() == item.pool() || item.other_pools.iter().any(|pool| *pool == order.pool()))
+            && (order.storage_name() == item.storage_name()
+                || item.other_storage_names.iter().any(|pool| *pool == order.storage_name()))
             && matches!(order.state_at(now), OrderState::Pending | OrderState::Completed)
     };
-    let newest = stored::read::<Order>(rows, "order", &keys::order(namespace, &command.sale, &buyer.order))?;
+    let newest = stored::read::<Order>(rows, "order", &keys::order(namespace, &command.sale, &buyer.newest_order_id))?;
     let live = match newest {
         Some(order) if !is_live(&order) => {
             read::orders_of_user(rows, namespace, &command.user, 0, ORDERS_SEARCHED_MAX)?.into_iter().find(is_live)
@@ -168,11 +179,11 @@ fn live_order_id(
 fn check_on_sale(sale: &Sale, item: &Item, now: Timestamp) -> Result<(), Refusal> {
     sale.check_open(now)?;
     if !item.on_sale {
-        return Err(Refusal::named("CLOSED", "the item is off sale", [Detail::text("item", &item.id)]));
+        return Err(Refusal::with_reason("CLOSED", "the item is off sale", [Detail::text("item", &item.id)]));
     }
-    if item.has_begun(now) {
-        let details = [Detail::text("item", &item.id), Detail::at("startsAt", item.starts_at)];
-        return Err(Refusal::named("CLOSED", "the show has begun", details));
+    if item.has_show_begun(now) {
+        let details = [Detail::text("item", &item.id), Detail::timestamp("startsAt", item.starts_at)];
+        return Err(Refusal::with_reason("CLOSED", "the show has begun", details));
     }
     Ok(())
 }
@@ -185,25 +196,31 @@ fn expired_units(
     sale: &str,
     buyer: &BuyerUnits,
 ) -> Result<u32, StoreError> {
-    if !buyer.has_unpaid {
+    if !buyer.was_newest_order_pending {
         return Ok(0);
     }
-    let newest = stored::read::<Order>(rows, "order", &keys::order(namespace, sale, &buyer.order))?;
+    let newest = stored::read::<Order>(rows, "order", &keys::order(namespace, sale, &buyer.newest_order_id))?;
     let expired =
         newest.filter(|order| order.state() == OrderState::Pending && order.state_at(now) == OrderState::Failed);
     Ok(expired.map_or(0, |order| order.units.min(buyer.units)))
 }
 
-pub(crate) fn place(cx: &mut Context, command: PlaceOrder) -> Result<CommandOutcome<Answer>, DomainError> {
+pub(crate) fn place_order(cx: &mut Context, command: PlaceOrder) -> Result<CommandOutcome<Answer>, DomainError> {
     check_order(&command)?;
     let namespace = cx.namespace();
     let now = cx.now();
-    let OrderInputs { item, mut counts, buyer, place, taken_over, close_when_sold_out } =
-        match evaluate(cx, namespace, now, &command)? {
-            Evaluation::Fits(fit) => *fit,
-            Evaluation::Repeated(order) => return Ok(duplicate_answer(*order)),
-            Evaluation::Refused(refusal) => return Err((*refusal).into()),
-        };
+    let OrderInputs {
+        item,
+        mut counts,
+        buyer,
+        line_place: place,
+        items_of_taken_over_seats: taken_over,
+        close_when_sold_out,
+    } = match evaluate_order(cx, namespace, now, &command)? {
+        OrderEvaluation::Placeable(inputs) => *inputs,
+        OrderEvaluation::Duplicate(order) => return Ok(duplicate_answer(*order)),
+        OrderEvaluation::Rejected(refusal) => return Err((*refusal).into()),
+    };
     let PlaceOrder { sale, id, item: item_id, user, units, codes, seats, given_by } = command;
     let has_price = item.price_won > 0 && given_by.is_empty();
     let awaits_approval = !item.approval_topic.is_empty() && given_by.is_empty();
@@ -213,9 +230,9 @@ pub(crate) fn place(cx: &mut Context, command: PlaceOrder) -> Result<CommandOutc
         if *former_item == item_id {
             counts.held -= 1;
         } else {
-            let key = keys::counts_of_sale(namespace, &sale, former_item);
-            let other: Counts = cx.get("counts", &key)?.unwrap_or_default();
-            cx.put(&key, &Counts { held: other.held - 1, ..other })?;
+            let key = keys::item_counts(namespace, &sale, former_item);
+            let other: ItemCounts = cx.get("counts", &key)?.unwrap_or_default();
+            cx.put(&key, &ItemCounts { held: other.held - 1, ..other })?;
         }
     }
     if is_pending {
@@ -225,22 +242,23 @@ pub(crate) fn place(cx: &mut Context, command: PlaceOrder) -> Result<CommandOutc
         counts.sold += units;
     }
     counts.orders += 1;
-    cx.put(&keys::counts_of_sale(namespace, &sale, &item_id), &counts)?;
-    let updated_buyer = BuyerUnits { units: buyer.units + units, order: id.clone(), has_unpaid: is_pending };
-    cx.put(&keys::buyer(namespace, &sale, &item.pool(), &user), &updated_buyer)?;
+    cx.put(&keys::item_counts(namespace, &sale, &item_id), &counts)?;
+    let updated_buyer =
+        BuyerUnits { units: buyer.units + units, newest_order_id: id.clone(), was_newest_order_pending: is_pending };
+    cx.put(&keys::buyer_units(namespace, &sale, &item.storage_name(), &user), &updated_buyer)?;
     let hold_duration = Delay::from_millis(if has_price { item.pay_within } else { item.approve_within });
     let mut order = Order {
         seats,
         given_by,
-        terms: item.terms(),
+        terms: item.refund_terms(),
         show: item.show.clone(),
-        kept_pool: item.kept_pool.clone(),
+        original_storage_name: item.original_storage_name.clone(),
         awaits_approval,
         state: if is_pending { OrderState::Pending } else { OrderState::Completed }.into(),
         price_won: if has_price { item.price_won * u64::from(units) } else { 0 },
         expires_at: if is_pending { now.after(hold_duration).as_millis() } else { 0 },
         placed: now.as_millis(),
-        log_index: cx.index(),
+        log_index: cx.log_index(),
         number: counts.orders,
         created_generation: cx.generation().number(),
         item: item_id,
@@ -264,12 +282,12 @@ pub(crate) fn place(cx: &mut Context, command: PlaceOrder) -> Result<CommandOutc
     } else {
         order.vouchers = voucher::issue(cx, &order, codes, item.voucher_expiry(now))?;
         seats::occupy(cx, &order)?;
-        notify::send(cx, &order, &item.topic, OrderChange::State)?;
+        seller_events::schedule(cx, &order, &item.topic, OrderChange::NewState)?;
         if close_when_sold_out {
             sold_out::close_if_last_order(cx, &order)?;
         }
         if place.is_some() {
-            line::complete(cx, &order.sale, &order.user)?;
+            line::leave_after_completed_order(cx, &order.sale, &order.user)?;
         }
     }
     cx.put(&keys::order(namespace, &order.sale, &order.id), &order)?;
@@ -283,16 +301,16 @@ pub(crate) fn place(cx: &mut Context, command: PlaceOrder) -> Result<CommandOutc
 
 /// Returns the answer to a duplicate: the current order, with the log index and time of the first request.
 fn duplicate_answer(order: Order) -> CommandOutcome<Answer> {
-    OriginalReceipt::new(order.log_index, order.placed).replay(Answer::with_order(order))
+    OriginalLogEntry::new(order.log_index, order.placed).replayed_outcome(Answer::with_order(order))
 }
 
-pub(crate) fn reads(command: &PlaceOrder, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
+pub(crate) fn prefetch_keys(command: &PlaceOrder, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
     let PlaceOrder { sale, id, item, user, codes, seats, .. } = command;
     seats.iter().for_each(|seat| prefetch_key(keys::seat(namespace, sale, item, seat)));
     prefetch_key(keys::order(namespace, sale, id));
     prefetch_key(keys::sale(namespace, sale));
     prefetch_key(keys::item_of_sale(namespace, sale, item));
-    prefetch_key(keys::buyer(namespace, sale, item, user));
-    prefetch_key(keys::counts_of_sale(namespace, sale, item));
+    prefetch_key(keys::buyer_units(namespace, sale, item, user));
+    prefetch_key(keys::item_counts(namespace, sale, item));
     codes.iter().for_each(|code| prefetch_key(keys::voucher(namespace, &code.hash)));
 }

@@ -9,11 +9,11 @@ use scheduler::upgrade::LEVEL_0_4;
 
 use crate::base::secret::Secret;
 use crate::base::subject;
-use crate::sale::record::pool;
-use crate::sale::terms::Terms;
+use crate::sale::record::storage_name;
+use crate::sale::terms::RefundTerms;
 
 /// The number of uses that a voucher holds itself. Older ones are archived.
-pub(crate) const USES_MAX: usize = 32;
+pub(crate) const INLINE_USES_MAX: usize = 32;
 /// The most events that an order keeps. The first is never dropped.
 pub(crate) const EVENTS_MAX: usize = 32;
 
@@ -106,7 +106,7 @@ pub struct Order {
     pub attention: bool,
     /// The requests that changed it, to recognize duplicates.
     #[prost(bytes = "bytes", repeated, tag = "18")]
-    pub requests: Vec<Bytes>,
+    pub recent_requests: Vec<Bytes>,
     /// Its seats, in the order of its vouchers.
     #[prost(string, repeated, tag = "19")]
     pub seats: Vec<String>,
@@ -115,7 +115,7 @@ pub struct Order {
     pub given_by: String,
     /// The item's terms when it was placed; none: a cancellation is refunded in full.
     #[prost(message, optional, tag = "21")]
-    pub terms: Option<Terms>,
+    pub terms: Option<RefundTerms>,
     /// The sum of its refunds, complete or not.
     #[prost(uint64, tag = "22")]
     pub refund_won: u64,
@@ -133,7 +133,7 @@ pub struct Order {
     pub approval_trigger: String,
     /// A copy of its item's `original_storage_name`, which is set if the item had orders before it joined its show.
     #[prost(string, tag = "27")]
-    pub kept_pool: String,
+    pub original_storage_name: String,
 }
 
 /// An entry in an order's history.
@@ -156,40 +156,40 @@ pub struct Event {
 impl Order {
     /// Returns the number of units whose vouchers were revoked.
     pub fn cancelled_units(&self) -> u32 {
-        self.vouchers.iter().map(|voucher| u32::from(voucher.revoked != 0)).sum()
+        self.vouchers.iter().map(|voucher| u32::from(voucher.revoked_at != 0)).sum()
     }
 
     /// Returns the name under which its seats and its user's units are stored, as `Item::storage_name` does.
-    pub(crate) fn pool(&self) -> Cow<'_, str> {
-        pool(&self.item, &self.show, &self.kept_pool)
+    pub(crate) fn storage_name(&self) -> Cow<'_, str> {
+        storage_name(&self.item, &self.show, &self.original_storage_name)
     }
 
     /// Returns the ids of the sale and the order combined. That is the id of its payment, and a part of its trigger
     /// ids.
-    pub fn subject(&self) -> String {
+    pub fn qualified_id(&self) -> String {
         subject::of_order(&self.sale, &self.id)
     }
 
     /// Returns the user who holds one of its vouchers.
-    pub fn holder<'a>(&'a self, voucher: &'a Voucher) -> &'a str {
-        if voucher.holder.is_empty() { &self.user } else { &voucher.holder }
+    pub fn voucher_holder<'a>(&'a self, voucher: &'a Voucher) -> &'a str {
+        if voucher.transferred_to.is_empty() { &self.user } else { &voucher.transferred_to }
     }
 
     /// Returns whether its show waits for a new date. Always false below feature level 4.
-    pub fn is_postponed(&self, level: u32) -> bool {
-        level >= LEVEL_0_4 && self.terms.as_ref().is_some_and(Terms::is_postponed)
+    pub fn is_postponed(&self, feature_level: u32) -> bool {
+        feature_level >= LEVEL_0_4 && self.terms.as_ref().is_some_and(RefundTerms::is_postponed)
     }
 
     /// Returns the state of one of its vouchers at `now`. The tickets of a postponed show do not expire.
-    pub fn voucher_state(&self, voucher: &Voucher, now: Timestamp, level: u32) -> VoucherState {
+    pub fn voucher_state(&self, voucher: &Voucher, now: Timestamp, feature_level: u32) -> VoucherState {
         match voucher.state(now) {
-            VoucherState::Expired if self.is_postponed(level) => VoucherState::Issued,
+            VoucherState::Expired if self.is_postponed(feature_level) => VoucherState::Issued,
             state => state,
         }
     }
 
     /// Returns whether vouchers can be shown for the order, even if they are revoked.
-    pub fn has_vouchers(&self) -> bool {
+    pub fn may_show_vouchers(&self) -> bool {
         matches!(self.state(), OrderState::Completed | OrderState::Cancelled | OrderState::Refunded)
     }
 
@@ -215,7 +215,7 @@ pub struct Voucher {
     pub uses: Vec<VoucherUse>,
     /// The time at which it was revoked; 0: it was not.
     #[prost(uint64, tag = "4")]
-    pub revoked: u64,
+    pub revoked_at: u64,
     /// The initial value of a gift card; 0: it is not a gift card.
     #[prost(uint64, tag = "5")]
     pub value_won: u64,
@@ -227,19 +227,19 @@ pub struct Voucher {
     pub refunded_won: u64,
     /// The number of uses that precede `uses` and have rows of their own.
     #[prost(uint32, tag = "8")]
-    pub archived: u32,
+    pub archived_use_count: u32,
     /// The expiry that an operator has set; 0: none.
     #[prost(uint64, tag = "9")]
     pub extended_until: u64,
     /// The counters of its item include its uses.
     #[prost(bool, tag = "10")]
-    pub is_counted: bool,
+    pub is_in_item_counts: bool,
     /// The user to whom it was passed; empty: the order's user holds it. From feature level 4 on.
     #[prost(string, tag = "11")]
-    pub holder: String,
+    pub transferred_to: String,
     /// The hashes of the newest codes that were replaced after a use. From feature level 4 on.
     #[prost(bytes = "bytes", repeated, tag = "12")]
-    pub former_codes: Vec<Bytes>,
+    pub former_code_hashes: Vec<Bytes>,
 }
 
 /// The state of a voucher.
@@ -263,18 +263,18 @@ impl Voucher {
 
     /// Returns whether it has a use that was not returned.
     pub fn is_used(&self) -> bool {
-        self.spent_won > 0 || self.used().is_some()
+        self.spent_won > 0 || self.last_unreturned_use().is_some()
     }
 
     /// Returns the newest use that was not returned.
-    pub fn used(&self) -> Option<&VoucherUse> {
-        self.uses.iter().rfind(|voucher_use| voucher_use.returned == 0)
+    pub fn last_unreturned_use(&self) -> Option<&VoucherUse> {
+        self.uses.iter().rfind(|voucher_use| voucher_use.returned_at == 0)
     }
 
     /// Returns the state at `now` by its own expiry. [`Order::voucher_state`] also considers the show.
     pub fn state(&self, now: Timestamp) -> VoucherState {
-        match self.used() {
-            _ if self.revoked != 0 => VoucherState::Revoked,
+        match self.last_unreturned_use() {
+            _ if self.revoked_at != 0 => VoucherState::Revoked,
             Some(_) if self.balance_won() == 0 => VoucherState::Used,
             _ if now.as_millis() >= self.expires_at => VoucherState::Expired,
             _ => VoucherState::Issued,
@@ -287,7 +287,7 @@ impl Voucher {
 pub struct VoucherUse {
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "1")]
-    pub request: Bytes,
+    pub request_id: Bytes,
     /// The time of the use, in replicated time.
     #[prost(uint64, tag = "2")]
     pub at: u64,
@@ -299,7 +299,7 @@ pub struct VoucherUse {
     pub shop: String,
     /// The time at which it was undone; 0: it was not.
     #[prost(uint64, tag = "5")]
-    pub returned: u64,
+    pub returned_at: u64,
     /// For a gift card, the amount that was spent.
     #[prost(uint64, tag = "6")]
     pub amount_won: u64,
@@ -315,10 +315,10 @@ pub(crate) struct BuyerUnits {
     pub units: u32,
     /// The id of the newest order.
     #[prost(string, tag = "2")]
-    pub order: String,
+    pub newest_order_id: String,
     /// Whether that order was pending when it was placed.
     #[prost(bool, tag = "3")]
-    pub has_unpaid: bool,
+    pub was_newest_order_pending: bool,
 }
 
 /// The index row from a code to its voucher.

@@ -5,10 +5,10 @@ use scheduler::lane::Generation;
 
 use super::holds;
 use super::order_record::{Order, OrderState};
-use super::transition::{self, add_event, save, wrong_state};
+use super::transition::{self, add_event, save, wrong_state_error};
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
-use crate::base::idempotency::OriginalReceipt;
+use crate::base::idempotency::OriginalLogEntry;
 use crate::base::refusal::{Detail, Refusal};
 use crate::payment::{self, Payment};
 use crate::sale::command::{Answer, PayOrder};
@@ -20,9 +20,9 @@ use crate::sale::vouchers::voucher;
 pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<CommandOutcome<Answer>, DomainError> {
     let PayOrder { sale, order: id, payment, codes } = command;
     let authorization = payment.ok_or_else(|| Refusal::invalid("payment", "present"))?;
-    let mut order = transition::find(cx, &sale, &id)?;
-    let subject = order.subject();
-    if let Some(existing) = payment::get(cx, cx.namespace(), &subject)? {
+    let mut order = transition::find_order(cx, &sale, &id)?;
+    let payment_id = order.qualified_id();
+    if let Some(existing) = payment::get(cx, cx.namespace(), &payment_id)? {
         let is_same_key = existing.payment_key == authorization.payment_key;
         if cx.has_level_3() && is_same_key && existing.amount_won != authorization.amount_won {
             return Err(
@@ -34,23 +34,25 @@ pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<CommandOutcome<
     let now = cx.now();
     match order.state_at(now) {
         OrderState::Pending if order.awaits_approval => {
-            return Err(wrong_state(OrderState::Pending, "the order has not been approved yet").into());
+            return Err(wrong_state_error(OrderState::Pending, "the order has not been approved yet").into());
         }
         OrderState::Pending => {}
         OrderState::Failed if !order.rejection.is_empty() => {
-            return Err(wrong_state(OrderState::Failed, "the order was rejected: it cannot be paid").into());
+            return Err(wrong_state_error(OrderState::Failed, "the order was rejected: it cannot be paid").into());
         }
         OrderState::Failed if order.paying_since == 0 => {
-            let details = [Detail::text("state", "FAILED"), Detail::at("expiredAt", order.expires_at)];
-            return Err(Refusal::named("TOO_LATE", "the order was not paid in time", details).into());
+            let details = [Detail::text("state", "FAILED"), Detail::timestamp("expiredAt", order.expires_at)];
+            return Err(Refusal::with_reason("TOO_LATE", "the order was not paid in time", details).into());
         }
-        state => return Err(wrong_state(state, format!("the order is {}: it cannot be paid", state.name())).into()),
+        state => {
+            return Err(wrong_state_error(state, format!("the order is {}: it cannot be paid", state.name())).into());
+        }
     }
     let providers = transition::item_of(cx, &order)?.providers;
     if !providers.is_empty() && !providers.contains(&authorization.provider) {
         return Err(Refusal::invalid("provider", format!("{} for this item", providers.join(" or "))).into());
     }
-    if authorization.provider == payment::WALLET && authorization.payment_key != order.user {
+    if authorization.provider == payment::WALLET_PROVIDER && authorization.payment_key != order.user {
         return Err(Refusal::invalid("payment_key", "nothing: an order is paid from the wallet of its user").into());
     }
     if authorization.amount_won != order.price_won {
@@ -61,8 +63,8 @@ pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<CommandOutcome<
     if order.vouchers.is_empty() {
         order.vouchers = voucher::issue(cx, &order, codes, 0)?;
     }
-    payment::begin(cx, &subject, authorization, order.price_won)?;
-    holds::unindex(cx, &order)?;
+    payment::begin(cx, &payment_id, authorization, order.price_won)?;
+    holds::remove_from_deadline_index(cx, &order)?;
     order.paying_since = now.as_millis();
     seats::occupy(cx, &order)?;
     transition::update_counts(cx, &order, |counts| counts.paying += 1)?;
@@ -81,9 +83,9 @@ fn answer_second_payment(
         let state = existing.state().name();
         let details = [Detail::text("state", order.state().name()), Detail::text("payment", state)];
         let text = format!("the order has another payment, which is {state}");
-        return Err(Refusal::named("WRONG_STATE", text, details).into());
+        return Err(Refusal::with_reason("WRONG_STATE", text, details).into());
     }
     let original =
-        OriginalReceipt::new(Generation::from_number(existing.created_generation).index(), order.paying_since);
-    Ok(original.replay(Answer::with_order(order)))
+        OriginalLogEntry::new(Generation::from_number(existing.created_generation).log_index(), order.paying_since);
+    Ok(original.replayed_outcome(Answer::with_order(order)))
 }

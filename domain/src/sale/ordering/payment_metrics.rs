@@ -17,24 +17,29 @@ const UNKNOWN_MAX: u64 = 100_000;
 pub struct UnknownPayments {
     pub count: u64,
     /// The start of the oldest one, in replicated time.
-    pub since: Option<u64>,
+    pub oldest_started_at: Option<u64>,
 }
 
 /// Counts the outcome of a pending order's payment, and updates the index of UNKNOWN payments.
-pub(crate) fn count(cx: &mut Context, order: &Order, payment: &Payment, outcome: Outcome) -> Result<(), DomainError> {
+pub(crate) fn record_outcome(
+    cx: &mut Context,
+    order: &Order,
+    payment: &Payment,
+    outcome: Outcome,
+) -> Result<(), DomainError> {
     let name = match outcome {
         Outcome::Captured => "captured",
         Outcome::Declined => "declined",
         Outcome::NotReached => "not_reached",
         Outcome::Unknown | Outcome::Unspecified => "unknown",
     };
-    cx.add(&keys::payment_outcomes(cx.namespace(), &payment.provider, name), 1)?;
-    let unknown_key = keys::order_unknown(cx.namespace(), &order.sale, &order.id);
+    cx.add_to_counter(&keys::payment_outcomes(cx.namespace(), &payment.provider, name), 1)?;
+    let unknown_key = keys::order_with_unknown_payment(cx.namespace(), &order.sale, &order.id);
     if outcome == Outcome::Unknown {
         return cx.put_raw(&unknown_key, &order.paying_since.to_be_bytes());
     }
     // The provider is queried only about a payment that has been UNKNOWN.
-    if payment.queries > 0 {
+    if payment.status_query_count > 0 {
         cx.delete(&unknown_key)?;
     }
     transition::update_counts(cx, order, |counts| {
@@ -44,24 +49,25 @@ pub(crate) fn count(cx: &mut Context, order: &Order, payment: &Payment, outcome:
 }
 
 /// Returns the number of payments in this partition by namespace, provider and outcome.
-pub fn payment_outcomes(rows: &dyn Read) -> Result<Vec<([String; 3], i64)>, StoreError> {
+pub fn payment_outcome_counts(rows: &dyn Read) -> Result<Vec<([String; 3], i64)>, StoreError> {
     let with_labels = |(key, count): (Vec<u8>, i64)| {
         let (provider, outcome) = keys::text_fields(&key);
         ([keys::namespace_of(&key), provider, outcome], count)
     };
-    Ok(stored::counters(rows, keys::PAYMENT_OUTCOMES)?.into_iter().map(with_labels).collect())
+    Ok(stored::scan_counters(rows, keys::PAYMENT_OUTCOMES)?.into_iter().map(with_labels).collect())
 }
 
 /// Summarizes the UNKNOWN payments of one sale, given by namespace and id, or of the whole partition.
 pub fn unknown_payments(rows: &dyn Read, sale: Option<(&str, &str)>) -> Result<UnknownPayments, StoreError> {
     let (from, to) = match sale {
-        Some((namespace, sale)) => keys::first_field_range(keys::ORDER_UNKNOWN, namespace, sale),
-        None => (vec![keys::ORDER_UNKNOWN], vec![keys::ORDER_UNKNOWN + 1]),
+        Some((namespace, sale)) => keys::first_field_range(keys::ORDER_WITH_UNKNOWN_PAYMENT, namespace, sale),
+        None => (vec![keys::ORDER_WITH_UNKNOWN_PAYMENT], vec![keys::ORDER_WITH_UNKNOWN_PAYMENT + 1]),
     };
     let mut summary = UnknownPayments::default();
     rows.scan(&from, &to, &mut |_, value| {
         summary.count += 1;
-        summary.since = summary.since.into_iter().chain(value.try_into().map(u64::from_be_bytes)).min();
+        summary.oldest_started_at =
+            summary.oldest_started_at.into_iter().chain(value.try_into().map(u64::from_be_bytes)).min();
         stored::continue_if(summary.count < UNKNOWN_MAX)
     })?;
     Ok(summary)

@@ -4,45 +4,52 @@ use scheduler::time::Timestamp;
 use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
 
 use super::order_record::{Order, OrderState, VoucherState};
-use super::transition::wrong_state;
+use super::transition::wrong_state_error;
 use crate::base::refusal::{Detail, Refusal};
 use crate::ledger::Day;
 use crate::sale::command::CancelOrder;
-use crate::sale::terms::Terms;
+use crate::sale::terms::RefundTerms;
 
 /// The effect of a cancellation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Quote {
+pub struct CancelQuote {
     /// The units to be cancelled, counted from 0, each with its refund. Empty if nothing is left to do.
-    pub units: Vec<(usize, u64)>,
+    pub unit_refunds: Vec<(usize, u64)>,
     /// The sum that the seller keeps, without what was spent of gift cards or refunded before.
     pub fee_won: u64,
 }
 
-impl Quote {
+impl CancelQuote {
     /// Returns the sum to be refunded.
     pub fn refund_won(&self) -> u64 {
-        self.units.iter().map(|(_, won)| won).sum()
+        self.unit_refunds.iter().map(|(_, won)| won).sum()
     }
 }
 
 /// Returns the effect that a cancellation has at this time and feature level, or its rejection.
-pub fn quote(order: &Order, command: &CancelOrder, now: Timestamp, level: u32) -> Result<Quote, Refusal> {
+pub fn quote_cancellation(
+    order: &Order,
+    command: &CancelOrder,
+    now: Timestamp,
+    feature_level: u32,
+) -> Result<CancelQuote, Refusal> {
     let state = order.state_at(now);
     if matches!(state, OrderState::Cancelled | OrderState::Refunded) {
-        return Ok(Quote::default());
+        return Ok(CancelQuote::default());
     }
     let units = selected_units(order, command)?;
     match state {
         OrderState::Pending if order.paying_since != 0 => {
-            Err(wrong_state(state, "the order is being paid: cancel it when that is over"))
+            Err(wrong_state_error(state, "the order is being paid: cancel it when that is over"))
         }
         OrderState::Pending if units.len() < order.units as usize => {
-            Err(wrong_state(state, "an unpaid order can only be cancelled as a whole"))
+            Err(wrong_state_error(state, "an unpaid order can only be cancelled as a whole"))
         }
-        OrderState::Pending => Ok(Quote { units: units.into_iter().map(|unit| (unit, 0)).collect(), fee_won: 0 }),
-        OrderState::Completed => quote_completed(order, &units, command.in_full, now, level),
-        _ => Err(wrong_state(state, format!("the order is {}: nothing is left to cancel", state.name()))),
+        OrderState::Pending => {
+            Ok(CancelQuote { unit_refunds: units.into_iter().map(|unit| (unit, 0)).collect(), fee_won: 0 })
+        }
+        OrderState::Completed => quote_completed(order, &units, command.in_full, now, feature_level),
+        _ => Err(wrong_state_error(state, format!("the order is {}: nothing is left to cancel", state.name()))),
     }
 }
 
@@ -51,22 +58,23 @@ fn quote_completed(
     units: &[usize],
     in_full: bool,
     now: Timestamp,
-    level: u32,
-) -> Result<Quote, Refusal> {
+    feature_level: u32,
+) -> Result<CancelQuote, Refusal> {
     let unit_price_won = order.price_won / u64::from(order.units);
     // An operator may have refunded a part of the price already.
     let mut refundable_won = order.price_won - order.refund_won;
     let terms = order.terms.clone().unwrap_or_default();
-    let terms = if level >= LEVEL_0_4 { terms.with_latest_start() } else { Terms { latest_start: 0, ..terms } };
-    let mut quote = Quote::default();
+    let terms =
+        if feature_level >= LEVEL_0_4 { terms.with_latest_start() } else { RefundTerms { latest_start: 0, ..terms } };
+    let mut quote = CancelQuote::default();
     for &unit in units {
         let voucher = &order.vouchers[unit];
-        let is_card = voucher.value_won > 0 && level >= LEVEL_0_3;
+        let is_card = voucher.value_won > 0 && feature_level >= LEVEL_0_3;
         // A gift card that an operator gave manually has a balance, but no price.
         let full_won =
             unit_price_won.min(refundable_won).min(if is_card { voucher.balance_won() } else { unit_price_won });
         let won = if in_full { full_won } else { unit_refund(order, &terms, unit, unit_price_won, now)?.min(full_won) };
-        quote.units.push((unit, won));
+        quote.unit_refunds.push((unit, won));
         quote.fee_won += full_won - won;
         refundable_won -= won;
     }
@@ -87,7 +95,7 @@ fn selected_units(order: &Order, command: &CancelOrder) -> Result<Vec<usize>, Re
     }
     let voucher = |unit: usize| order.vouchers.get(unit);
     let mut selected: Vec<usize> = (0..order.units as usize).rev().collect();
-    selected.retain(|unit| voucher(*unit).is_none_or(|voucher| voucher.revoked == 0));
+    selected.retain(|unit| voucher(*unit).is_none_or(|voucher| voucher.revoked_at == 0));
     match (*units as usize, seats.is_empty(), vouchers.is_empty()) {
         (0, true, true) => {}
         (0, false, true) => selected.retain(|unit| seats.contains(&order.seats[*unit])),
@@ -95,7 +103,9 @@ fn selected_units(order: &Order, command: &CancelOrder) -> Result<Vec<usize>, Re
         (count, true, true) if count <= selected.len() => {
             // Prefer vouchers that are unused and still held by the buyer.
             selected.sort_by_key(|unit| {
-                voucher(*unit).is_some_and(|voucher| voucher.used().is_some() || !voucher.holder.is_empty())
+                voucher(*unit).is_some_and(|voucher| {
+                    voucher.last_unreturned_use().is_some() || !voucher.transferred_to.is_empty()
+                })
             });
             selected.truncate(count);
         }
@@ -112,24 +122,31 @@ fn selected_units(order: &Order, command: &CancelOrder) -> Result<Vec<usize>, Re
 }
 
 /// Returns the refund that the terms allow for one unit.
-fn unit_refund(order: &Order, terms: &Terms, unit: usize, unit_price_won: u64, now: Timestamp) -> Result<u64, Refusal> {
+fn unit_refund(
+    order: &Order,
+    terms: &RefundTerms,
+    unit: usize,
+    unit_price_won: u64,
+    now: Timestamp,
+) -> Result<u64, Refusal> {
     let voucher = &order.vouchers[unit];
     let voucher_detail = Detail::text("voucher", unit + 1);
-    if !voucher.holder.is_empty() {
-        return Err(Refusal::named(
+    if !voucher.transferred_to.is_empty() {
+        return Err(Refusal::with_reason(
             "NOT_CANCELLABLE",
             "a voucher of the order was passed to another user",
             [voucher_detail],
         ));
     }
-    let days_since_order = Day::of(now).0.saturating_sub(Day::of(Timestamp::from_millis(order.placed)).0);
-    match (voucher.state(now), &terms.card) {
-        (VoucherState::Used, _) => Err(Refusal::named(
+    let days_since_order =
+        Day::containing(now).0.saturating_sub(Day::containing(Timestamp::from_millis(order.placed)).0);
+    match (voucher.state(now), &terms.gift_card) {
+        (VoucherState::Used, _) => Err(Refusal::with_reason(
             "WRONG_STATE",
             "a voucher of the order was used",
             [Detail::text("state", "USED"), voucher_detail],
         )),
-        (state, Some(card)) => card.refund(
+        (state, Some(card)) => card.refund_won(
             voucher.value_won,
             voucher.spent_won,
             voucher.balance_won(),
@@ -140,11 +157,11 @@ fn unit_refund(order: &Order, terms: &Terms, unit: usize, unit_price_won: u64, n
         // still be cancelled until the latest start that the show has had.
         (VoucherState::Expired, None) if now.as_millis() >= terms.latest_start => {
             let details =
-                [Detail::text("state", "EXPIRED"), Detail::at("expiredAt", voucher.expires_at), voucher_detail];
-            Err(Refusal::named("TOO_LATE", "a voucher of the order has expired", details))
+                [Detail::text("state", "EXPIRED"), Detail::timestamp("expiredAt", voucher.expires_at), voucher_detail];
+            Err(Refusal::with_reason("TOO_LATE", "a voucher of the order has expired", details))
         }
         (VoucherState::Issued | VoucherState::Revoked | VoucherState::Expired, None) => {
-            terms.refund(unit_price_won, days_since_order, now)
+            terms.refund_won(unit_price_won, days_since_order, now)
         }
     }
 }

@@ -10,13 +10,13 @@ use crate::base::{keys, subject};
 use crate::sale::record::Sale;
 
 /// The most orders that one event lists.
-pub const REJECTIONS_MAX: usize = 100;
+pub const REJECTIONS_PER_EVENT_MAX: usize = 100;
 
 const EVENT_NAME: &str = "sale.orders_rejected";
 
 /// A request for an order that was rejected.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Rejection {
+pub struct RejectedOrder {
     #[prost(string, tag = "1")]
     pub order: String,
     #[prost(string, tag = "2")]
@@ -34,7 +34,7 @@ pub struct Rejection {
 }
 
 /// Returns whether rejections with this reason are reported. An item whose seats are sold out answers SEAT_TAKEN.
-pub fn is_announced(reason: &str) -> bool {
+pub fn is_reported_to_seller(reason: &str) -> bool {
     matches!(reason, "SOLD_OUT" | "SEAT_TAKEN" | "LIMIT_REACHED")
 }
 
@@ -60,12 +60,17 @@ struct RejectionJson<'a> {
 }
 
 /// Schedules the event for `total` rejections, of which `listed` are the first, if the sale has a topic for it.
-pub(crate) fn announce(cx: &mut Context, sale: &str, listed: &[Rejection], total: u64) -> Result<(), DomainError> {
+pub(crate) fn schedule_event(
+    cx: &mut Context,
+    sale: &str,
+    listed: &[RejectedOrder],
+    total: u64,
+) -> Result<(), DomainError> {
     let topic = cx.get::<Sale>("sale", &keys::sale(cx.namespace(), sale))?.unwrap_or_default().rejection_topic;
     if total == 0 || topic.is_empty() {
         return Ok(());
     }
-    let orders = listed.iter().take(REJECTIONS_MAX).map(|rejection| RejectionJson {
+    let orders = listed.iter().take(REJECTIONS_PER_EVENT_MAX).map(|rejection| RejectionJson {
         id: &rejection.order,
         item_id: &rejection.item,
         user_id: &rejection.user,
@@ -79,6 +84,6 @@ pub(crate) fn announce(cx: &mut Context, sale: &str, listed: &[Rejection], total
     let subject = subject::of_sale(sale);
     event::schedule(
         cx,
-        SellerEvent { name: EVENT_NAME, subject: &subject, purpose: Purpose::Event, topic: &topic, payload },
+        SellerEvent { name: EVENT_NAME, subject: &subject, purpose: Purpose::GiftEvent, topic: &topic, payload },
     )
 }

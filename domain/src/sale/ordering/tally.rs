@@ -5,12 +5,12 @@
 
 use scheduler::domain::DomainError;
 
-use super::rejections::{self, Rejection};
+use super::rejections::{self, RejectedOrder};
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::keys;
 use crate::sale::command::Answer;
-use crate::sale::record::{Counts, RejectionCount, TallyId};
+use crate::sale::record::{ItemCounts, RejectionCount, TallyId};
 
 /// The most rejection reasons that are counted for an item.
 const REASONS_MAX: usize = 16;
@@ -30,7 +30,7 @@ pub struct Tally {
     pub items: Vec<TallyOfItem>,
     /// The first of the rejections that are reported to the seller, if the sale has a topic for them.
     #[prost(message, repeated, tag = "5")]
-    pub rejections: Vec<Rejection>,
+    pub rejections: Vec<RejectedOrder>,
     /// The number of orders rejected as CLOSED because the sale had sold out. They are reported to the seller from
     /// feature level 5 on.
     #[prost(uint64, tag = "6")]
@@ -50,32 +50,34 @@ pub struct TallyOfItem {
     pub refused: Vec<RejectionCount>,
 }
 
-pub(crate) fn add(cx: &mut Context, command: Tally) -> Result<CommandOutcome<Answer>, DomainError> {
+pub(crate) fn add_to_counts(cx: &mut Context, command: Tally) -> Result<CommandOutcome<Answer>, DomainError> {
     let Tally { sale, term, number, items, rejections: listed_rejections, closed_as_sold_out } = command;
     // The id of the last tally is stored among the items' counters, under an empty item id.
-    let last_tally_key = keys::counts_of_sale(cx.namespace(), &sale, "");
+    let last_tally_key = keys::item_counts(cx.namespace(), &sale, "");
     let last_tally = cx.get::<TallyId>("tallied", &last_tally_key)?.unwrap_or_default();
     let this_tally = TallyId { term, number };
     if this_tally <= last_tally {
         return Ok(CommandOutcome::replayed(Answer::default()));
     }
     cx.put(&last_tally_key, &this_tally)?;
-    let announced =
-        items.iter().flat_map(|item| &item.refused).filter(|rejection| rejections::is_announced(&rejection.reason));
+    let reported = items
+        .iter()
+        .flat_map(|item| &item.refused)
+        .filter(|rejection| rejections::is_reported_to_seller(&rejection.reason));
     let closed_count = if cx.has_level_5() { closed_as_sold_out } else { 0 };
-    rejections::announce(
+    rejections::schedule_event(
         cx,
         &sale,
         &listed_rejections,
-        announced.map(|rejection| rejection.count).sum::<u64>() + closed_count,
+        reported.map(|rejection| rejection.count).sum::<u64>() + closed_count,
     )?;
     for TallyOfItem { item, repeated, refused } in items {
         // Skip an item that was removed.
         if cx.get_raw(&keys::item_of_sale(cx.namespace(), &sale, &item))?.is_none() {
             continue;
         }
-        let key = keys::counts_of_sale(cx.namespace(), &sale, &item);
-        let mut counts: Counts = cx.get("counts", &key)?.unwrap_or_default();
+        let key = keys::item_counts(cx.namespace(), &sale, &item);
+        let mut counts: ItemCounts = cx.get("counts", &key)?.unwrap_or_default();
         counts.repeated += repeated;
         for rejection in refused {
             match counts.refused.binary_search_by(|stored| stored.reason.cmp(&rejection.reason)) {

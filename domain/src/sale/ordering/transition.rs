@@ -2,18 +2,18 @@
 
 use scheduler::domain::DomainError;
 
-use super::notify::{self, OrderChange};
 use super::order_record::{BuyerUnits, EVENTS_MAX, Event, Order, OrderState};
+use super::seller_events::{self, OrderChange};
 use crate::base::context::Context;
 use crate::base::keys;
 use crate::base::refusal::{Detail, Refusal};
-use crate::sale::record::{Counts, Item};
+use crate::sale::record::{Item, ItemCounts};
 use crate::sale::seating::seats;
 use crate::sale::waiting_line::line;
 use crate::sale::{dates, read, sold_out};
 
 /// Returns the order, or rejects with NOT_FOUND.
-pub(crate) fn find(cx: &Context, sale: &str, id: &str) -> Result<Order, DomainError> {
+pub(crate) fn find_order(cx: &Context, sale: &str, id: &str) -> Result<Order, DomainError> {
     let order = read::order(cx, cx.namespace(), sale, id)?;
     Ok(order.ok_or_else(|| Refusal::not_found("order"))?)
 }
@@ -27,22 +27,22 @@ pub(crate) fn item_of(cx: &Context, order: &Order) -> Result<Item, DomainError> 
 /// Writes the order with a new version, and notifies watchers.
 pub(crate) fn save(cx: &mut Context, order: &mut Order) -> Result<(), DomainError> {
     order.version = cx.generation().number();
-    dates::prepare_to_store(cx, order);
+    dates::clear_latest_start_below_level_4(cx, order);
     let row = dates::row_without_provisional_dates(cx, &item_of(cx, order)?, order)?;
     cx.put(&keys::order(cx.namespace(), &order.sale, &order.id), row.as_ref().unwrap_or(order))?;
-    cx.notify_watchers(&watch_id(&order.subject()));
+    cx.notify_watchers(&order_watch_id(&order.qualified_id()));
     Ok(())
 }
 
 /// Returns the id under which watchers learn of an order's changes. It cannot collide with a trigger id.
-pub fn watch_id(subject: &str) -> String {
-    format!("order {subject}")
+pub fn order_watch_id(qualified_id: &str) -> String {
+    format!("order {qualified_id}")
 }
 
 /// Appends an event to the order's history.
 pub(crate) fn add_event(cx: &Context, order: &mut Order, description: &str) {
     let event =
-        Event { at: cx.now().as_millis(), state: order.state, what: description.to_owned(), log_index: cx.index() };
+        Event { at: cx.now().as_millis(), state: order.state, what: description.to_owned(), log_index: cx.log_index() };
     if order.events.len() >= EVENTS_MAX {
         order.events.remove(1);
     }
@@ -58,7 +58,9 @@ pub(crate) fn change_state(
 ) -> Result<(), DomainError> {
     let from = order.state();
     if !from.leads_to(to) {
-        return Err(wrong_state(from, format!("the order is {}, it cannot become {}", from.name(), to.name())).into());
+        return Err(
+            wrong_state_error(from, format!("the order is {}, it cannot become {}", from.name(), to.name())).into()
+        );
     }
     update_counts(cx, order, |counts| {
         counts.pending -= u64::from(from == OrderState::Pending);
@@ -77,13 +79,13 @@ pub(crate) fn change_state(
     if to == OrderState::Completed {
         seats::occupy(cx, order)?;
         sold_out::close_if_last_order(cx, order)?;
-        line::complete(cx, &order.sale, &order.user)?;
+        line::leave_after_completed_order(cx, &order.sale, &order.user)?;
     }
-    announce(cx, order, OrderChange::State, description)
+    add_event_and_notify_seller(cx, order, OrderChange::NewState, description)
 }
 
 /// Records an event and notifies the seller.
-pub(crate) fn announce(
+pub(crate) fn add_event_and_notify_seller(
     cx: &mut Context,
     order: &mut Order,
     change: OrderChange,
@@ -92,24 +94,24 @@ pub(crate) fn announce(
     order.version = cx.generation().number();
     add_event(cx, order, description);
     let topic = item_of(cx, order)?.topic;
-    notify::send(cx, order, &topic, change)
+    seller_events::schedule(cx, order, &topic, change)
 }
 
 /// Changes the counters of the order's item.
 pub(crate) fn update_counts(
     cx: &mut Context,
     order: &Order,
-    change: impl FnOnce(&mut Counts),
+    change: impl FnOnce(&mut ItemCounts),
 ) -> Result<(), DomainError> {
-    let key = keys::counts_of_sale(cx.namespace(), &order.sale, &order.item);
-    let mut counts: Counts = cx.get("counts", &key)?.unwrap_or_default();
+    let key = keys::item_counts(cx.namespace(), &order.sale, &order.item);
+    let mut counts: ItemCounts = cx.get("counts", &key)?.unwrap_or_default();
     change(&mut counts);
     cx.put(&key, &counts)
 }
 
 /// Takes these units, counted from 0, from the user. They are free again, except for seats that another order has taken
 /// since this one expired.
-pub(crate) fn release(
+pub(crate) fn release_units(
     cx: &mut Context,
     order: &Order,
     units: impl IntoIterator<Item = usize>,
@@ -125,7 +127,7 @@ pub(crate) fn release(
         OrderState::Pending => counts.held -= freed,
         _ => counts.sold -= freed,
     })?;
-    let key = keys::buyer(cx.namespace(), &order.sale, &order.pool(), &order.user);
+    let key = keys::buyer_units(cx.namespace(), &order.sale, &order.storage_name(), &order.user);
     let buyer: BuyerUnits = cx.get("buyer", &key)?.unwrap_or_default();
     match buyer.units.saturating_sub(released) {
         0 => cx.delete(&key),
@@ -134,6 +136,6 @@ pub(crate) fn release(
 }
 
 /// Returns the rejection of a command that an order in this state does not allow.
-pub(crate) fn wrong_state(state: OrderState, text: impl Into<String>) -> Refusal {
-    Refusal::named("WRONG_STATE", text, [Detail::text("state", state.name())])
+pub(crate) fn wrong_state_error(state: OrderState, text: impl Into<String>) -> Refusal {
+    Refusal::with_reason("WRONG_STATE", text, [Detail::text("state", state.name())])
 }

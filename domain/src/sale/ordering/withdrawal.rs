@@ -14,19 +14,25 @@ use crate::payment::{self, Outcome, Payment, SettlePayment};
 
 /// Returns the withdrawal to pass to the dispatcher before the internal trigger `trigger_id` is completed. There is one
 /// if the trigger ends the hold of an order whose payment still waits for the result of its first capture call.
-pub fn withdrawal(rows: &dyn Read, namespace: &str, trigger: &str) -> Result<Option<Withdrawal>, StoreError> {
-    let Some(parsed_id) = triggers::parse(trigger).filter(|parsed_id| parsed_id.purpose == Purpose::End) else {
+pub fn find_payment_withdrawal(
+    rows: &dyn Read,
+    namespace: &str,
+    trigger_id: &str,
+) -> Result<Option<Withdrawal>, StoreError> {
+    let Some(parsed_id) = triggers::parse_id(trigger_id).filter(|parsed_id| parsed_id.purpose == Purpose::EndOrderHold)
+    else {
         return Ok(None);
     };
-    let Some(payment) = payment::get(rows, namespace, &parsed_id.subject)?.filter(Payment::is_confirming) else {
+    let Some(payment) = payment::get(rows, namespace, &parsed_id.subject)?.filter(Payment::awaits_first_confirmation)
+    else {
         return Ok(None);
     };
-    let Some(confirm_trigger) = read::get(rows, namespace, &payment.trigger)? else { return Ok(None) };
+    let Some(confirm_trigger) = read::get(rows, namespace, &payment.trigger_id)? else { return Ok(None) };
     let settle = SettlePayment { payment: payment.id, outcome: Outcome::NotReached.into(), ..SettlePayment::default() };
     let business = stored::encode_command(SettlePayment::NUMBER, &settle).into();
     Ok(Some(Withdrawal {
         namespace: namespace.to_owned(),
-        id: payment.trigger,
+        id: payment.trigger_id,
         generation: confirm_trigger.generation,
         business,
     }))

@@ -1,6 +1,6 @@
 //! Seats, and *shows*: performances whose price classes are items that share the seats.
 
-pub(crate) mod pools;
 pub(crate) mod seat_map;
 pub(crate) mod seats;
 pub(crate) mod show;
+pub(crate) mod storage_names;

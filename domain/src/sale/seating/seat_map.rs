@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 
 /// Rows of equal length in one section.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Block {
+pub struct SeatBlock {
     /// Empty: seats have only numbers.
     #[prost(string, tag = "1")]
     pub section: String,
@@ -50,7 +50,7 @@ fn is_number(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-impl Block {
+impl SeatBlock {
     /// Returns whether the section has several words, which needs feature level 3.
     pub(crate) fn has_compound_section(&self) -> bool {
         self.section.contains([' ', '-'])
@@ -70,21 +70,21 @@ impl Block {
     }
 
     /// Returns the number of seats.
-    pub fn count(&self) -> u64 {
+    pub fn seat_count(&self) -> u64 {
         u64::from(self.rows.max(1)) * u64::from(self.seats_per_row)
     }
 
     /// Returns the names of its seats, row by row.
-    pub fn names(&self) -> impl Iterator<Item = String> + '_ {
-        self.row_numbers().flat_map(move |row| (1..=self.seats_per_row).map(move |seat| self.name(row, seat)))
+    pub fn seat_names(&self) -> impl Iterator<Item = String> + '_ {
+        self.row_numbers().flat_map(move |row| (1..=self.seats_per_row).map(move |seat| self.seat_name(row, seat)))
     }
 
     /// Returns the name of the first seat.
     pub(crate) fn first_seat(&self) -> String {
-        self.name(self.first_row, 1)
+        self.seat_name(self.first_row, 1)
     }
 
-    fn name(&self, row: u32, seat: u32) -> String {
+    fn seat_name(&self, row: u32, seat: u32) -> String {
         match (self.section.as_str(), row) {
             ("", _) => seat.to_string(),
             (section, 0) => format!("{section}-{seat}"),
@@ -100,7 +100,7 @@ impl Block {
     }
 
     /// Returns the number of rows that both blocks have.
-    pub(crate) fn shared_rows(&self, other: &Block) -> u32 {
+    pub(crate) fn shared_row_count(&self, other: &SeatBlock) -> u32 {
         let last_row = *self.row_numbers().end().min(other.row_numbers().end());
         if self.section == other.section {
             (last_row + 1).saturating_sub(self.first_row.max(other.first_row))
@@ -110,9 +110,9 @@ impl Block {
     }
 
     /// Returns whether `blocks`, which must share no rows, contain all seats of this block.
-    pub(crate) fn is_within(&self, blocks: &[Block]) -> bool {
+    pub(crate) fn is_within(&self, blocks: &[SeatBlock]) -> bool {
         let wide_enough = blocks.iter().filter(|block| block.seats_per_row >= self.seats_per_row);
-        wide_enough.map(|block| block.shared_rows(self)).sum::<u32>() == self.rows.max(1)
+        wide_enough.map(|block| block.shared_row_count(self)).sum::<u32>() == self.rows.max(1)
     }
 
     fn row_numbers(&self) -> RangeInclusive<u32> {

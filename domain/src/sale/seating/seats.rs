@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use scheduler::domain::DomainError;
-use scheduler::planted::{self, Bug};
+use scheduler::injected_bugs::{self, Bug};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
-use super::seat_map::{Block, SeatName};
+use super::seat_map::{SeatBlock, SeatName};
 use crate::base::context::Context;
 use crate::base::refusal::{Detail, Refusal};
 use crate::base::{keys, stored};
@@ -47,13 +47,13 @@ impl Seat {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SeatOccupancy {
     /// The blocks, which define the names of the seats.
-    pub blocks: Vec<Block>,
+    pub blocks: Vec<SeatBlock>,
     /// One character for each, block by block and row by row: `.` free, `h` held, `s` sold.
     pub seats: String,
 }
 
 /// Rejects seats that the item does not have, and an order without seats for an item that has some.
-pub(crate) fn check(item: &Item, seats: &[String]) -> Result<(), Refusal> {
+pub(crate) fn check_names(item: &Item, seats: &[String]) -> Result<(), Refusal> {
     let exists = |name: &str| {
         SeatName::parse(name).is_some_and(|name| item.seats.iter().any(|block| block.index_of(name).is_some()))
     };
@@ -68,7 +68,7 @@ pub(crate) fn check(item: &Item, seats: &[String]) -> Result<(), Refusal> {
 
 /// Checks that the seats of a new order are free. The inner error names those that are not. On success, it returns an
 /// item id for each seat that is taken over: that of the expired order, which still counts the seat as held.
-pub(crate) fn evaluate(
+pub(crate) fn check_free(
     rows: &dyn Read,
     namespace: &str,
     now: Timestamp,
@@ -78,10 +78,10 @@ pub(crate) fn evaluate(
     let mut taken = Vec::new();
     let mut taken_over = Vec::new();
     for name in &order.seats {
-        match stored::read::<Seat>(rows, "seat", &keys::seat(namespace, &order.sale, &item.pool(), name))? {
+        match stored::read::<Seat>(rows, "seat", &keys::seat(namespace, &order.sale, &item.storage_name(), name))? {
             Some(seat) if seat.is_free(now) => {
                 // The row names no item if that had no show. The storage name is then the item's id.
-                taken_over.push(if seat.item.is_empty() { item.pool().into_owned() } else { seat.item });
+                taken_over.push(if seat.item.is_empty() { item.storage_name().into_owned() } else { seat.item });
             }
             Some(_) => taken.push(name.as_str()),
             None => {}
@@ -91,25 +91,25 @@ pub(crate) fn evaluate(
         return Ok(Ok(taken_over));
     }
     let text = format!("somebody else has {}", taken.join(", "));
-    Ok(Err(Refusal::named("SEAT_TAKEN", text, [Detail::text("seats", taken.join(","))])))
+    Ok(Err(Refusal::with_reason("SEAT_TAKEN", text, [Detail::text("seats", taken.join(","))])))
 }
 
 /// Writes the seat rows of an order from its current state. All its seats must be its own or free.
 pub(crate) fn occupy(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
     let sold = order.state() == OrderState::Completed;
-    let is_being_paid = order.paying_since != 0 && !planted::is(Bug::FreesSeatBeingPaid);
+    let is_being_paid = order.paying_since != 0 && !injected_bugs::is_enabled(Bug::FreesSeatBeingPaid);
     let free_at = if sold || is_being_paid { 0 } else { order.expires_at };
     let item = if order.show.is_empty() { String::new() } else { order.item.clone() };
     let seat = Seat { order: order.id.clone(), free_at, sold, item };
     for name in &order.seats {
-        cx.put(&keys::seat(cx.namespace(), &order.sale, &order.pool(), name), &seat)?;
+        cx.put(&keys::seat(cx.namespace(), &order.sale, &order.storage_name(), name), &seat)?;
     }
     Ok(())
 }
 
 /// Frees a seat if the order still has it, and returns whether it did.
 pub(crate) fn vacate(cx: &mut Context, order: &Order, name: &str) -> Result<bool, DomainError> {
-    let key = keys::seat(cx.namespace(), &order.sale, &order.pool(), name);
+    let key = keys::seat(cx.namespace(), &order.sale, &order.storage_name(), name);
     let has_seat = cx.get::<Seat>("seat", &key)?.is_some_and(|seat| seat.order == order.id);
     if has_seat {
         cx.delete(&key)?;
@@ -127,13 +127,13 @@ pub fn seat_occupancy(
 ) -> Result<Option<SeatOccupancy>, StoreError> {
     let stored_item: Option<Item> = stored::read(rows, "item", &keys::item_of_sale(namespace, sale, item))?;
     let Some(stored_item) = stored_item else { return Ok(None) };
-    let (from, to) = keys::seats(namespace, sale, &stored_item.pool());
+    let (from, to) = keys::seats_range(namespace, sale, &stored_item.storage_name());
     let Item { seats: blocks, show, .. } = stored_item;
     let mut block_offsets = BTreeMap::new();
     let mut count = 0;
     for block in &blocks {
         block_offsets.insert((block.section.as_str(), block.first_row), (block, count));
-        count += block.count() as usize;
+        count += block.seat_count() as usize;
     }
     let index_of = |name: &[u8]| {
         let name = SeatName::parse(std::str::from_utf8(name).ok()?)?;

@@ -3,13 +3,13 @@
 //! The items of a show store their seats and the units of their users under one name ([`Item::storage_name`]). Any two
 //! of them have the same seats or none in common, so their free seats follow from their counters.
 
-use super::seat_map::Block;
+use super::seat_map::SeatBlock;
 use crate::base::refusal::Refusal;
 use crate::sale::command::ItemStock;
 use crate::sale::record::Item;
 
 /// Rejects items that name the same show and do not fit together.
-pub(crate) fn check(items: &[Item], seats_max: u32) -> Result<(), Refusal> {
+pub(crate) fn check_price_classes(items: &[Item], seats_max: u32) -> Result<(), Refusal> {
     let invalid = |index: usize, name: &str, expected: String| {
         Err(Refusal::invalid(format!("sale.items[{index}].{name}"), expected))
     };
@@ -19,7 +19,7 @@ pub(crate) fn check(items: &[Item], seats_max: u32) -> Result<(), Refusal> {
             continue;
         }
         // The distinct blocks of the show, each with the index of its item.
-        let mut blocks: Vec<(&Block, usize)> = Vec::new();
+        let mut blocks: Vec<(&SeatBlock, usize)> = Vec::new();
         for (index, item) in items.iter().enumerate().filter(|(_, item)| item.show == *show) {
             let same_as_first = || format!("the same as for {:?}: both belong to the show {show:?}", first.id);
             if item.starts_at != first.starts_at {
@@ -33,7 +33,7 @@ pub(crate) fn check(items: &[Item], seats_max: u32) -> Result<(), Refusal> {
             }
         }
         blocks.sort_by_key(|&(block, _)| (&block.section, block.first_row));
-        if let Some(pair) = blocks.windows(2).find(|pair| pair[0].0.shared_rows(pair[1].0) > 0) {
+        if let Some(pair) = blocks.windows(2).find(|pair| pair[0].0.shared_row_count(pair[1].0) > 0) {
             let earlier = pair[0].1.min(pair[1].1);
             let later = pair[0].1.max(pair[1].1);
             let other = &items[earlier].id;
@@ -41,7 +41,7 @@ pub(crate) fn check(items: &[Item], seats_max: u32) -> Result<(), Refusal> {
                 format!("the same blocks as {other:?} or no row in common: both belong to the show {show:?}");
             return invalid(later, "seats", expected);
         }
-        let count: u64 = blocks.iter().map(|(block, _)| block.count()).sum();
+        let count: u64 = blocks.iter().map(|(block, _)| block.seat_count()).sum();
         if count > u64::from(seats_max) {
             return invalid(first_index, "seats", format!("at most {seats_max} in the show {show:?}, got {count}"));
         }
@@ -58,16 +58,17 @@ fn offer_same_seats(one: &ItemStock, other: &ItemStock) -> bool {
 }
 
 /// Sets `taken_by_other_classes` of all items of a sale.
-pub(crate) fn count_shared_seats(items: &mut [ItemStock]) {
+pub(crate) fn set_taken_by_other_classes(items: &mut [ItemStock]) {
     for index in 0..items.len() {
         let sharing_items =
             items.iter().enumerate().filter(|(other, item)| *other != index && offer_same_seats(&items[index], item));
-        items[index].taken_elsewhere = sharing_items.filter_map(|(_, item)| Some(item.counts.as_ref()?.taken())).sum();
+        items[index].taken_by_other_classes =
+            sharing_items.filter_map(|(_, item)| Some(item.counts.as_ref()?.sold_or_held_units())).sum();
     }
 }
 
 /// Returns the free units of these items. A seat that several of them offer counts once.
-pub fn free_units(items: &[&ItemStock]) -> u32 {
+pub fn distinct_free_units(items: &[&ItemStock]) -> u32 {
     let is_first = |index: &usize| !items[..*index].iter().any(|other| offer_same_seats(items[*index], other));
-    (0..items.len()).filter(is_first).map(|index| items[index].free()).sum()
+    (0..items.len()).filter(is_first).map(|index| items[index].free_units()).sum()
 }

@@ -9,47 +9,47 @@ use scheduler::lane::Generation;
 use super::voucher;
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
-use crate::base::idempotency::{Request, RequestKind};
+use crate::base::idempotency::{IdempotentRequest, RequestKind};
 use crate::base::keys;
 use crate::base::refusal::{Detail, Refusal};
-use crate::base::user_id::check_user;
+use crate::base::user_id::check_user_id;
 use crate::sale::command::{Answer, ReissueVoucher};
-use crate::sale::ordering::notify::OrderChange;
 use crate::sale::ordering::order_record::{Order, OrderLocation, OrderState, VoucherState};
-use crate::sale::ordering::transition::{self, wrong_state};
+use crate::sale::ordering::seller_events::OrderChange;
+use crate::sale::ordering::transition::{self, wrong_state_error};
 
 pub(crate) fn reissue(cx: &mut Context, mut command: ReissueVoucher) -> Result<CommandOutcome<Answer>, DomainError> {
     if !cx.has_level_4() {
         return Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()));
     }
-    if command.request.len() != 16 {
+    if command.request_id.len() != 16 {
         return Err(Refusal::invalid("request_id", "one: a repeat would replace the code again").into());
     }
     if !command.user.is_empty() {
-        check_user("user_id", &command.user)?;
+        check_user_id("user_id", &command.user)?;
     }
     // Every retry brings another random code, so the code is left out of the digest that identifies duplicates.
     let code = command.code.take().unwrap_or_default();
-    let mut order = transition::find(cx, &command.sale, &command.order)?;
-    let subject = order.subject();
-    let request = Request::new(RequestKind::ReissueVoucher, &command.request, &command);
-    if let Some(original) = request.find_original(cx, &subject, &order.requests)? {
-        return Ok(original.replay(Answer::with_order(order)));
+    let mut order = transition::find_order(cx, &command.sale, &command.order)?;
+    let qualified_id = order.qualified_id();
+    let request = IdempotentRequest::new(RequestKind::ReissueVoucher, &command.request_id, &command);
+    if let Some(original) = request.find_original(cx, &qualified_id, &order.recent_requests)? {
+        return Ok(original.replayed_outcome(Answer::with_order(order)));
     }
     let index = reissuable_index(cx, &order, command.voucher)?;
     voucher::replace_code(cx, &mut order, index, code)?;
-    let description = if command.user.is_empty() || command.user == order.holder(&order.vouchers[index]) {
+    let description = if command.user.is_empty() || command.user == order.voucher_holder(&order.vouchers[index]) {
         "got a new code"
     } else {
         change_holder(cx, &mut order, index, command.user)?
     };
-    transition::announce(
+    transition::add_event_and_notify_seller(
         cx,
         &mut order,
         OrderChange::VoucherReissued,
         &format!("voucher {} {description}", index + 1),
     )?;
-    request.remember(cx, &subject, &mut order.requests)?;
+    request.remember(cx, &qualified_id, &mut order.recent_requests)?;
     transition::save(cx, &mut order)?;
     Ok(CommandOutcome::applied(Answer::with_order(order)))
 }
@@ -58,7 +58,7 @@ pub(crate) fn reissue(cx: &mut Context, mut command: ReissueVoucher) -> Result<C
 fn reissuable_index(cx: &Context, order: &Order, number: u32) -> Result<usize, Refusal> {
     let state = order.state_at(cx.now());
     if state != OrderState::Completed {
-        return Err(wrong_state(state, format!("the order is {}: it has no voucher to reissue", state.name())));
+        return Err(wrong_state_error(state, format!("the order is {}: it has no voucher to reissue", state.name())));
     }
     let index = match number {
         0 if order.units == 1 => 0,
@@ -72,7 +72,7 @@ fn reissuable_index(cx: &Context, order: &Order, number: u32) -> Result<usize, R
         VoucherState::Revoked => "REVOKED",
     };
     let text = "a voucher that is used up or revoked cannot be reissued";
-    Err(Refusal::named("WRONG_STATE", text, [Detail::text("state", state), Detail::text("voucher", index + 1)]))
+    Err(Refusal::with_reason("WRONG_STATE", text, [Detail::text("state", state), Detail::text("voucher", index + 1)]))
 }
 
 /// Changes the holder of a voucher, and returns the words for the order's history.
@@ -85,8 +85,8 @@ fn change_holder(cx: &mut Context, order: &mut Order, index: usize, user: String
         cx.put(&keys::order_of_user(namespace, &user, created_generation), &row)?;
     }
     let former_holder =
-        std::mem::replace(&mut order.vouchers[index].holder, if is_buyer { String::new() } else { user });
-    if !former_holder.is_empty() && order.vouchers.iter().all(|voucher| voucher.holder != former_holder) {
+        std::mem::replace(&mut order.vouchers[index].transferred_to, if is_buyer { String::new() } else { user });
+    if !former_holder.is_empty() && order.vouchers.iter().all(|voucher| voucher.transferred_to != former_holder) {
         cx.delete(&keys::order_of_user(namespace, &former_holder, created_generation))?;
     }
     Ok(if is_buyer { "was passed back to the buyer" } else { "was passed to another user" })

@@ -10,7 +10,7 @@ use scheduler::store::{Read, StoreError};
 
 use crate::base::context::Context;
 use crate::base::{keys, stored};
-use crate::sale::ordering::order_record::{USES_MAX, VoucherUse};
+use crate::sale::ordering::order_record::{INLINE_USES_MAX, VoucherUse};
 use crate::sale::read::FoundVoucher;
 
 /// The meaning of a request id.
@@ -23,17 +23,17 @@ pub(crate) enum KnownRequest {
 
 /// The row of a request id that the voucher itself does not hold.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-struct RequestRow {
+struct RequestIdRow {
     /// The number of its use; 0: there is none.
     #[prost(uint32, tag = "1")]
-    number: u32,
+    use_number: u32,
     /// Without a use: the time of its return.
     #[prost(uint64, tag = "2")]
-    returned: u64,
+    returned_at: u64,
 }
 
 /// Returns at most `max` uses with their numbers, the newest first. They precede the use `before`, unless that is 0.
-pub fn uses(
+pub fn list_voucher_uses(
     rows: &dyn Read,
     namespace: &str,
     found: &FoundVoucher,
@@ -50,7 +50,7 @@ pub fn uses(
 
 /// Returns the number of the newest use; 0 if there is none.
 pub(crate) fn count(found: &FoundVoucher) -> u32 {
-    found.voucher().archived + found.voucher().uses.len() as u32
+    found.voucher().archived_use_count + found.voucher().uses.len() as u32
 }
 
 pub(crate) fn get(
@@ -69,20 +69,21 @@ pub(crate) fn get(
 pub(crate) fn find_request(
     cx: &Context,
     found: &FoundVoucher,
-    request: &Bytes,
+    request_id: &Bytes,
 ) -> Result<Option<KnownRequest>, DomainError> {
-    if request.is_empty() {
+    if request_id.is_empty() {
         return Ok(None);
     }
     let voucher = found.voucher();
-    if let Some((number, voucher_use)) =
-        (voucher.archived + 1..).zip(&voucher.uses).find(|(_, voucher_use)| voucher_use.request == request)
+    if let Some((number, voucher_use)) = (voucher.archived_use_count + 1..)
+        .zip(&voucher.uses)
+        .find(|(_, voucher_use)| voucher_use.request_id == request_id)
     {
         return Ok(Some(KnownRequest::Use(number, voucher_use.clone())));
     }
-    Ok(match cx.get::<RequestRow>("request of a voucher", &request_key(cx.namespace(), found, request))? {
-        Some(RequestRow { number: 0, returned }) => Some(KnownRequest::ReturnedEarly(returned)),
-        Some(RequestRow { number, .. }) => {
+    Ok(match cx.get::<RequestIdRow>("request of a voucher", &request_id_key(cx.namespace(), found, request_id))? {
+        Some(RequestIdRow { use_number: 0, returned_at: returned }) => Some(KnownRequest::ReturnedEarly(returned)),
+        Some(RequestIdRow { use_number: number, .. }) => {
             get(cx, cx.namespace(), found, number)?.map(|voucher_use| KnownRequest::Use(number, voucher_use))
         }
         None => None,
@@ -91,14 +92,17 @@ pub(crate) fn find_request(
 
 /// Adds a use. The caller saves the order.
 pub(crate) fn push(cx: &mut Context, found: &mut FoundVoucher, new_use: VoucherUse) -> Result<(), DomainError> {
-    if found.voucher().uses.len() >= USES_MAX {
+    if found.voucher().uses.len() >= INLINE_USES_MAX {
         let oldest = found.voucher_mut().uses.remove(0);
         if cx.has_level_3() {
-            found.voucher_mut().archived += 1;
-            let number = found.voucher().archived;
+            found.voucher_mut().archived_use_count += 1;
+            let number = found.voucher().archived_use_count;
             cx.put(&use_key(cx.namespace(), found, number), &oldest)?;
-            if !oldest.request.is_empty() {
-                cx.put(&request_key(cx.namespace(), found, &oldest.request), &RequestRow { number, returned: 0 })?;
+            if !oldest.request_id.is_empty() {
+                cx.put(
+                    &request_id_key(cx.namespace(), found, &oldest.request_id),
+                    &RequestIdRow { use_number: number, returned_at: 0 },
+                )?;
             }
         }
     }
@@ -121,19 +125,26 @@ pub(crate) fn replace(
 }
 
 /// Records the return of a use that has not arrived.
-pub(crate) fn record_early_return(cx: &mut Context, found: &FoundVoucher, request: &Bytes) -> Result<(), DomainError> {
-    cx.put(&request_key(cx.namespace(), found, request), &RequestRow { number: 0, returned: cx.now().as_millis() })
+pub(crate) fn record_early_return(
+    cx: &mut Context,
+    found: &FoundVoucher,
+    request_id: &Bytes,
+) -> Result<(), DomainError> {
+    cx.put(
+        &request_id_key(cx.namespace(), found, request_id),
+        &RequestIdRow { use_number: 0, returned_at: cx.now().as_millis() },
+    )
 }
 
 /// Returns the index of a use in the voucher's own list; `None` if it is archived.
 fn inline_index(found: &FoundVoucher, number: u32) -> Option<usize> {
-    number.checked_sub(found.voucher().archived + 1).map(|index| index as usize)
+    number.checked_sub(found.voucher().archived_use_count + 1).map(|index| index as usize)
 }
 
 fn use_key(namespace: &str, found: &FoundVoucher, number: u32) -> Vec<u8> {
-    keys::voucher_use(namespace, &found.order.subject(), found.voucher_index as u32, number)
+    keys::voucher_use(namespace, &found.order.qualified_id(), found.voucher_index as u32, number)
 }
 
-pub(super) fn request_key(namespace: &str, found: &FoundVoucher, request: &[u8]) -> Vec<u8> {
-    keys::voucher_request(namespace, &found.order.subject(), found.voucher_index as u32, request)
+pub(super) fn request_id_key(namespace: &str, found: &FoundVoucher, request_id: &[u8]) -> Vec<u8> {
+    keys::voucher_request(namespace, &found.order.qualified_id(), found.voucher_index as u32, request_id)
 }

@@ -14,10 +14,10 @@ use crate::base::context::Context;
 use crate::base::keys;
 use crate::base::refusal::{Detail, Refusal};
 use crate::base::secret::Secret;
-use crate::redemption::{ShopAllowance, ShopKey, foreign_use_error, use_returned_error};
+use crate::redemption::{ShopCallAllowance, ShopKey, other_shops_use_error, use_returned_error};
 use crate::sale::command::{Answer, ReturnVoucher, UseVoucher};
-use crate::sale::ordering::notify::{self, OrderChange};
 use crate::sale::ordering::order_record::{Order, Voucher, VoucherLocation, VoucherState, VoucherUse};
+use crate::sale::ordering::seller_events::{self, OrderChange};
 use crate::sale::ordering::transition;
 use crate::sale::read;
 
@@ -36,12 +36,12 @@ pub(crate) fn issue(
     if codes.len() != order.units as usize {
         // The item had a price when the server checked the order, so it generated no codes. The server retries after a
         // collision error.
-        return Err(Refusal::collision("code").into());
+        return Err(Refusal::secret_collision("code").into());
     }
     for (unit, code) in (0..).zip(&codes) {
         index_code(cx, order, unit, code)?;
     }
-    let value_won = order.terms.as_ref().map_or(0, |terms| terms.card_won);
+    let value_won = order.terms.as_ref().map_or(0, |terms| terms.gift_card_value_won);
     let voucher = |code| Voucher { code: Some(code), expires_at, value_won, ..Voucher::default() };
     Ok(codes.into_iter().map(voucher).collect())
 }
@@ -50,7 +50,7 @@ pub(crate) fn issue(
 fn index_code(cx: &mut Context, order: &Order, unit: u32, code: &Secret) -> Result<(), DomainError> {
     let key = keys::voucher(cx.namespace(), &code.hash);
     if code.hash.is_empty() || cx.get_raw(&key)?.is_some() {
-        return Err(Refusal::collision("code").into());
+        return Err(Refusal::secret_collision("code").into());
     }
     cx.put(&key, &VoucherLocation { sale: order.sale.clone(), order: order.id.clone(), voucher_index: unit })
 }
@@ -66,11 +66,11 @@ pub(crate) fn replace_code(cx: &mut Context, order: &mut Order, unit: usize, cod
         return Ok(());
     }
     // A shop retries or returns a use with the code that it saw, so the old code must still lead to the voucher.
-    if voucher.former_codes.len() >= FORMER_CODES_MAX {
-        cx.delete(&keys::voucher(cx.namespace(), &replaced_code_name(&voucher.former_codes.remove(0))))?;
+    if voucher.former_code_hashes.len() >= FORMER_CODES_MAX {
+        cx.delete(&keys::voucher(cx.namespace(), &replaced_code_name(&voucher.former_code_hashes.remove(0))))?;
     }
     cx.put(&keys::voucher(cx.namespace(), &replaced_code_name(&old_hash)), &row)?;
-    voucher.former_codes.push(old_hash);
+    voucher.former_code_hashes.push(old_hash);
     Ok(())
 }
 
@@ -82,14 +82,20 @@ fn replaced_code_name(hash: &[u8]) -> Vec<u8> {
 
 impl read::FoundVoucher {
     /// Returns the voucher whose code had this hash, if that was replaced after a use.
-    pub fn of_replaced_code(rows: &dyn Read, namespace: &str, code: &[u8]) -> Result<Option<Self>, StoreError> {
-        read::voucher(rows, namespace, &replaced_code_name(code))
+    pub fn find_by_replaced_code(
+        rows: &dyn Read,
+        namespace: &str,
+        code_hash: &[u8],
+    ) -> Result<Option<Self>, StoreError> {
+        read::voucher_by_code_hash(rows, namespace, &replaced_code_name(code_hash))
     }
 }
 
 /// Removes an order's vouchers, with the index rows of their codes and holders.
 pub(crate) fn delete_all(cx: &mut Context, order: &mut Order) -> Result<(), DomainError> {
-    for Voucher { code, holder, former_codes, .. } in std::mem::take(&mut order.vouchers) {
+    for Voucher { code, transferred_to: holder, former_code_hashes: former_codes, .. } in
+        std::mem::take(&mut order.vouchers)
+    {
         if let Some(code) = code {
             cx.delete(&keys::voucher(cx.namespace(), &code.hash))?;
         }
@@ -108,22 +114,29 @@ pub(crate) fn delete_all(cx: &mut Context, order: &mut Order) -> Result<(), Doma
 }
 
 pub(crate) fn redeem(cx: &mut Context, command: UseVoucher) -> Result<CommandOutcome<Answer>, DomainError> {
-    check_request(&command.request)?;
-    let mut found = find(cx, &command.code, &command.request)?;
-    check_expected(&found, &command)?;
-    let UseVoucher { request, shop, amount_won, key_id, shop_key, .. } = command;
+    check_request_id(&command.request_id)?;
+    let mut found = find(cx, &command.code_hash, &command.request_id)?;
+    check_expected_item(&found, &command)?;
+    let UseVoucher { request_id: request, shop, amount_won, key_id, shop_key, .. } = command;
     let now = cx.now();
     let key_id = if cx.has_level_3() { key_id } else { String::new() };
-    let shop = cx.truncate(shop, SHOP_CHARS_MAX);
-    let new_use =
-        VoucherUse { request, at: now.as_millis(), log_index: cx.index(), shop, returned: 0, amount_won, key_id };
-    match uses::find_request(cx, &found, &new_use.request)? {
+    let shop = cx.truncate_text(shop, SHOP_CHARS_MAX);
+    let new_use = VoucherUse {
+        request_id: request,
+        at: now.as_millis(),
+        log_index: cx.log_index(),
+        shop,
+        returned_at: 0,
+        amount_won,
+        key_id,
+    };
+    match uses::find_request(cx, &found, &new_use.request_id)? {
         Some(KnownRequest::Use(_, original)) => {
-            check_repeat(cx, &original, &new_use, shop_key.as_ref())?;
+            check_duplicate_use(cx, &original, &new_use, shop_key.as_ref())?;
             return Ok(CommandOutcome {
                 log_index: original.log_index,
                 time: original.at,
-                ..CommandOutcome::replayed(found.answer())
+                ..CommandOutcome::replayed(found.into_answer())
             });
         }
         Some(KnownRequest::ReturnedEarly(at)) => return Err(use_returned_error(at).into()),
@@ -132,48 +145,52 @@ pub(crate) fn redeem(cx: &mut Context, command: UseVoucher) -> Result<CommandOut
     let voucher = found.voucher();
     check_usable(cx, &found.order, voucher)?;
     check_amount(voucher, amount_won)?;
-    shop_allowance(cx, &found, shop_key.as_ref())?.count_use(cx, "support can give the voucher a new code")?;
+    load_shop_allowance(cx, &found, shop_key.as_ref())?.count_use(cx, "support can give the voucher a new code")?;
     let before = counted_usage(voucher);
     found.voucher_mut().spent_won += amount_won;
     uses::push(cx, &mut found, new_use)?;
     save(cx, &mut found, before, OrderChange::VoucherUsed)?;
-    Ok(CommandOutcome::applied(found.answer()))
+    Ok(CommandOutcome::applied(found.into_answer()))
 }
 
 /// Rejects a voucher that is used up, revoked or expired.
 fn check_usable(cx: &Context, order: &Order, voucher: &Voucher) -> Result<(), Refusal> {
-    match order.voucher_state(voucher, cx.now(), cx.level()) {
+    match order.voucher_state(voucher, cx.now(), cx.feature_level()) {
         VoucherState::Issued => Ok(()),
         VoucherState::Used => {
-            let used_at = Detail::at("usedAt", voucher.used().map_or(0, |used| used.at));
+            let used_at = Detail::timestamp("usedAt", voucher.last_unreturned_use().map_or(0, |used| used.at));
             let details = [Detail::text("state", "USED"), used_at];
-            Err(Refusal::named("WRONG_STATE", "the voucher was used before", details))
+            Err(Refusal::with_reason("WRONG_STATE", "the voucher was used before", details))
         }
-        VoucherState::Revoked => Err(revoked_error(voucher.revoked)),
+        VoucherState::Revoked => Err(revoked_error(voucher.revoked_at)),
         VoucherState::Expired => {
-            let details = [Detail::text("state", "EXPIRED"), Detail::at("expiredAt", voucher.expires_at)];
-            Err(Refusal::named("TOO_LATE", "the voucher has expired", details))
+            let details = [Detail::text("state", "EXPIRED"), Detail::timestamp("expiredAt", voucher.expires_at)];
+            Err(Refusal::with_reason("TOO_LATE", "the voucher has expired", details))
         }
     }
 }
 
 /// Rejects a voucher that is not for the sale, item or show that the caller, such as an entrance gate, expects.
-fn check_expected(found: &read::FoundVoucher, command: &UseVoucher) -> Result<(), Refusal> {
+fn check_expected_item(found: &read::FoundVoucher, command: &UseVoucher) -> Result<(), Refusal> {
     let order = &found.order;
     // ListShows lists an item without a show under the item's id.
     let show = if order.show.is_empty() { &order.item } else { &order.show };
-    let pairs = [(&command.sale, &order.sale), (&command.item, &order.item), (&command.show, show)];
+    let pairs = [
+        (&command.expected_sale_id, &order.sale),
+        (&command.expected_item_id, &order.item),
+        (&command.expected_show, show),
+    ];
     if pairs.iter().all(|(expected, actual)| expected.is_empty() || expected == actual) {
         return Ok(());
     }
     let show_text = if order.show.is_empty() { String::new() } else { format!(" and the show {show:?}") };
     let text = format!("the voucher is for the item {:?}{show_text} of the sale {:?}", order.item, order.sale);
     let details = [("saleId", &order.sale), ("itemId", &order.item), ("show", show)];
-    Err(Refusal::named("WRONG_ITEM", text, details.map(|(name, value)| Detail::text(name, value))))
+    Err(Refusal::with_reason("WRONG_ITEM", text, details.map(|(name, value)| Detail::text(name, value))))
 }
 
 /// Rejects a use with the request id of `original`, unless it repeats `original` and that is still in effect.
-fn check_repeat(
+fn check_duplicate_use(
     cx: &Context,
     original: &VoucherUse,
     repeat: &VoucherUse,
@@ -189,74 +206,76 @@ fn check_repeat(
     if original.shop != repeat.shop || !is_callers_use(original, shop_key) {
         return Err(Refusal::invalid("request_id", "another one: this one was used at another shop"));
     }
-    if original.returned == 0 { Ok(()) } else { Err(use_returned_error(original.returned)) }
+    if original.returned_at == 0 { Ok(()) } else { Err(use_returned_error(original.returned_at)) }
 }
 
 /// Returns whether a caller may treat a use as its own. Only shop keys are limited.
 fn is_callers_use(voucher_use: &VoucherUse, shop_key: Option<&ShopKey>) -> bool {
-    shop_key.is_none_or(|key| voucher_use.key_id.is_empty() || key.owns(&voucher_use.key_id, &voucher_use.shop))
+    shop_key.is_none_or(|key| {
+        voucher_use.key_id.is_empty() || key.is_same_key_or_shop(&voucher_use.key_id, &voucher_use.shop)
+    })
 }
 
 /// Loads the counts that limit how often one shop can use and return this code.
-fn shop_allowance(
+fn load_shop_allowance(
     cx: &Context,
     found: &read::FoundVoucher,
     caller: Option<&ShopKey>,
-) -> Result<ShopAllowance, DomainError> {
+) -> Result<ShopCallAllowance, DomainError> {
     let code = found.voucher().code.as_ref().map(|code| &code.hash[..]).unwrap_or_default();
-    ShopAllowance::load(cx, code, caller, |name| uses::request_key(cx.namespace(), found, name))
+    ShopCallAllowance::load(cx, code, caller, |name| uses::request_id_key(cx.namespace(), found, name))
 }
 
 pub(crate) fn return_use(cx: &mut Context, command: &ReturnVoucher) -> Result<CommandOutcome<Answer>, DomainError> {
-    check_request(&command.request)?;
-    let mut found = find(cx, &command.code, &command.request)?;
-    let target = if command.request.is_empty() {
-        if found.voucher().value_won > 0 && command.number == 0 {
+    check_request_id(&command.use_request_id)?;
+    let mut found = find(cx, &command.code_hash, &command.use_request_id)?;
+    let target = if command.use_request_id.is_empty() {
+        if found.voucher().value_won > 0 && command.use_number == 0 {
             // A retry of this request could undo another use that was made meanwhile.
             return Err(Refusal::invalid("use_id", "the id of the use: a gift card has several").into());
         }
-        let number = if command.number == 0 { uses::count(&found) } else { command.number };
+        let number = if command.use_number == 0 { uses::count(&found) } else { command.use_number };
         uses::get(cx, cx.namespace(), &found, number)?.map(|voucher_use| KnownRequest::Use(number, voucher_use))
     } else {
-        uses::find_request(cx, &found, &command.request)?
+        uses::find_request(cx, &found, &command.use_request_id)?
     };
-    let allowance = shop_allowance(cx, &found, command.shop_key.as_ref())?;
-    let unknown_use = |found: read::FoundVoucher| Answer { is_use_unknown: true, ..found.answer() };
+    let allowance = load_shop_allowance(cx, &found, command.shop_key.as_ref())?;
+    let unknown_use = |found: read::FoundVoucher| Answer { is_use_unknown: true, ..found.into_answer() };
     let (number, target) = match target {
         Some(KnownRequest::Use(number, target)) => (number, target),
         Some(KnownRequest::ReturnedEarly(_)) => return Ok(CommandOutcome::replayed(unknown_use(found))),
-        None if allowance.is_spent() && !command.request.is_empty() => {
+        None if allowance.is_exhausted() && !command.use_request_id.is_empty() => {
             // This shop can no longer use the code, so a late use is rejected without storing the return.
             return Ok(CommandOutcome::replayed(unknown_use(found)));
         }
         // The return may have overtaken its use, which must then be rejected. A rejected command stores nothing, so
         // this one succeeds, and the server turns `is_use_unknown` into an error.
-        None if cx.has_level_3() && !command.request.is_empty() => {
+        None if cx.has_level_3() && !command.use_request_id.is_empty() => {
             allowance.count_return(cx)?;
-            uses::record_early_return(cx, &found, &command.request)?;
+            uses::record_early_return(cx, &found, &command.use_request_id)?;
             return Ok(CommandOutcome::applied(unknown_use(found)));
         }
         None => {
             let details = [Detail::text("state", "ISSUED")];
-            return Err(Refusal::named("WRONG_STATE", "the voucher has no such use", details).into());
+            return Err(Refusal::with_reason("WRONG_STATE", "the voucher has no such use", details).into());
         }
     };
     if !is_callers_use(&target, command.shop_key.as_ref()) {
-        return Err(foreign_use_error().into());
+        return Err(other_shops_use_error().into());
     }
-    if target.returned != 0 {
-        return Ok(CommandOutcome::replayed(found.answer()));
+    if target.returned_at != 0 {
+        return Ok(CommandOutcome::replayed(found.into_answer()));
     }
-    if found.voucher().revoked != 0 {
-        return Err(revoked_error(found.voucher().revoked).into());
+    if found.voucher().revoked_at != 0 {
+        return Err(revoked_error(found.voucher().revoked_at).into());
     }
     allowance.count_return(cx)?;
     let before = counted_usage(found.voucher());
     found.voucher_mut().spent_won -= target.amount_won;
     let returned = cx.now().as_millis();
-    uses::replace(cx, &mut found, number, VoucherUse { returned, ..target })?;
+    uses::replace(cx, &mut found, number, VoucherUse { returned_at: returned, ..target })?;
     save(cx, &mut found, before, OrderChange::VoucherReturned)?;
-    Ok(CommandOutcome::applied(found.answer()))
+    Ok(CommandOutcome::applied(found.into_answer()))
 }
 
 /// A voucher's contribution to its item's counters with the same names.
@@ -267,7 +286,7 @@ struct CountedUsage {
 }
 
 fn counted_usage(voucher: &Voucher) -> CountedUsage {
-    if voucher.is_counted {
+    if voucher.is_in_item_counts {
         CountedUsage { used: voucher.is_used().into(), spent_won: voucher.spent_won }
     } else {
         CountedUsage::default()
@@ -285,7 +304,7 @@ fn save(
     if !cx.has_level_3() {
         return transition::save(cx, &mut found.order);
     }
-    found.voucher_mut().is_counted = true;
+    found.voucher_mut().is_in_item_counts = true;
     let after = counted_usage(found.voucher());
     transition::update_counts(cx, &found.order, |counts| {
         counts.used = counts.used + after.used - before.used;
@@ -293,12 +312,12 @@ fn save(
     })?;
     transition::save(cx, &mut found.order)?;
     let topic = transition::item_of(cx, &found.order)?.topic;
-    notify::send(cx, &found.order, &topic, change)
+    seller_events::schedule(cx, &found.order, &topic, change)
 }
 
 fn revoked_error(at: u64) -> Refusal {
-    let details = [Detail::text("state", "REVOKED"), Detail::at("revokedAt", at)];
-    Refusal::named("WRONG_STATE", "the order of the voucher was cancelled", details)
+    let details = [Detail::text("state", "REVOKED"), Detail::timestamp("revokedAt", at)];
+    Refusal::with_reason("WRONG_STATE", "the order of the voucher was cancelled", details)
 }
 
 fn check_amount(voucher: &Voucher, won: u64) -> Result<(), Refusal> {
@@ -308,24 +327,24 @@ fn check_amount(voucher: &Voucher, won: u64) -> Result<(), Refusal> {
         (1.., 0) => Err(Refusal::invalid("amount_won", format!("what is spent of this gift card: 1 to {balance}"))),
         _ if won > balance => {
             let text = format!("the gift card has {balance} won, {won} were asked for");
-            Err(Refusal::named("INSUFFICIENT_BALANCE", text, [Detail::text("balanceWon", balance)]))
+            Err(Refusal::with_reason("INSUFFICIENT_BALANCE", text, [Detail::text("balanceWon", balance)]))
         }
         _ => Ok(()),
     }
 }
 
-fn check_request(request: &Bytes) -> Result<(), Refusal> {
+fn check_request_id(request: &Bytes) -> Result<(), Refusal> {
     if matches!(request.len(), 0 | 16) { Ok(()) } else { Err(Refusal::invalid("request_id", "16 bytes")) }
 }
 
 /// Returns the voucher of a code. A replaced code counts only with the request id of a recorded use, so it can repeat
 /// or return that use, and cannot make a new one.
-fn find(cx: &Context, code: &[u8], request: &Bytes) -> Result<read::FoundVoucher, DomainError> {
-    if let Some(found) = read::voucher(cx, cx.namespace(), code)? {
+fn find(cx: &Context, code_hash: &[u8], request_id: &Bytes) -> Result<read::FoundVoucher, DomainError> {
+    if let Some(found) = read::voucher_by_code_hash(cx, cx.namespace(), code_hash)? {
         return Ok(found);
     }
-    match read::FoundVoucher::of_replaced_code(cx, cx.namespace(), code)? {
-        Some(found) if matches!(uses::find_request(cx, &found, request)?, Some(KnownRequest::Use(..))) => Ok(found),
+    match read::FoundVoucher::find_by_replaced_code(cx, cx.namespace(), code_hash)? {
+        Some(found) if matches!(uses::find_request(cx, &found, request_id)?, Some(KnownRequest::Use(..))) => Ok(found),
         _ => Err(Refusal::not_found("voucher").into()),
     }
 }

@@ -34,7 +34,7 @@ impl LeaverBitmap {
         let (byte, mask) = bit_of(number);
         let Some(bits) = self.bits.get_mut(byte).filter(|bits| **bits & mask != 0) else { return false };
         *bits &= !mask;
-        while self.bits.pop_if(|last_number| *last_number == 0).is_some() {}
+        while self.bits.pop_if(|last_byte| *last_byte == 0).is_some() {}
         true
     }
 }
@@ -51,7 +51,7 @@ fn load_block(
     is_priority: bool,
     number: u64,
 ) -> Result<(Vec<u8>, LeaverBitmap), DomainError> {
-    let key = keys::leavers(cx.namespace(), sale, is_priority, number / NUMBERS_PER_BLOCK);
+    let key = keys::line_leavers(cx.namespace(), sale, is_priority, number / NUMBERS_PER_BLOCK);
     let block = cx.get("leavers", &key)?.unwrap_or_default();
     Ok((key, block))
 }
@@ -82,7 +82,7 @@ pub(crate) fn remove(cx: &mut Context, sale: &str, queue: &mut Queue, place: &Pl
 /// Makes up to `room` offers to the users who still wait in a queue, and returns how many.
 ///
 /// It may stop early, after [`BLOCKS_PER_COMMAND`] blocks. The next call continues there.
-pub(crate) fn admit(
+pub(crate) fn admit_skipping_leavers(
     cx: &mut Context,
     sale: &str,
     is_priority: bool,
@@ -94,12 +94,12 @@ pub(crate) fn admit(
         if queue.leavers == 0 || offers == room {
             return Ok(offers + queue.admit(room - offers));
         }
-        let first_number = queue.admitted + 1;
+        let first_number = queue.admitted_up_to + 1;
         let leavers_before = queue.leavers;
         let (key, mut block) = load_block(cx, sale, is_priority, first_number)?;
-        let last_number = queue.issued.min((first_number / NUMBERS_PER_BLOCK + 1) * NUMBERS_PER_BLOCK - 1);
-        while queue.admitted < last_number && offers < room {
-            if block.remove(queue.admitted + 1) {
+        let last_number = queue.last_number.min((first_number / NUMBERS_PER_BLOCK + 1) * NUMBERS_PER_BLOCK - 1);
+        while queue.admitted_up_to < last_number && offers < room {
+            if block.remove(queue.admitted_up_to + 1) {
                 queue.skip_leaver();
             } else {
                 offers += queue.admit(1);
@@ -114,7 +114,8 @@ pub(crate) fn admit(
 
 /// Deletes some blocks of a line whose counters were cleared, and returns whether there were any.
 pub(crate) fn delete_some_blocks(cx: &mut Context, sale: &str) -> Result<bool, DomainError> {
-    let block_keys = cx.first_keys(keys::first_field_range(keys::LEAVERS, cx.namespace(), sale), BLOCKS_PER_COMMAND)?;
+    let block_keys =
+        cx.first_keys(keys::first_field_range(keys::LINE_LEAVERS, cx.namespace(), sale), BLOCKS_PER_COMMAND)?;
     block_keys.iter().try_for_each(|key| cx.delete(key))?;
     Ok(!block_keys.is_empty())
 }

@@ -4,19 +4,19 @@
 //! A user's entry in the line is a *place*. The [parent module](super) shows its states.
 
 use scheduler::domain::DomainError;
-use scheduler::planted::{self, Bug};
+use scheduler::injected_bugs::{self, Bug};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
 use super::departures;
-use super::line_record::{Line, LineTerms, Place, PlaceState};
+use super::line_record::{LineCounters, LineSettings, Place, PlaceState};
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::refusal::{Detail, Refusal};
 use crate::base::triggers::{self, Purpose};
-use crate::base::user_id::check_user;
+use crate::base::user_id::check_user_id;
 use crate::base::{keys, stored, subject};
-use crate::sale::command::{Answer, EndOffers, Kind, Move, MoveInLine};
+use crate::sale::command::{Answer, ExpireOffers, Kind, LineAction, MoveInLine};
 use crate::sale::ordering::order_record::Order;
 use crate::sale::record::{Sale, State};
 use crate::sale::timer;
@@ -29,7 +29,7 @@ const OFFER_EXPIRY_INTERVAL_MS: u64 = 20_000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LineStatus {
     pub sale: Sale,
-    pub line: Line,
+    pub line: LineCounters,
     /// The user's newest place.
     pub place: Option<Place>,
 }
@@ -37,12 +37,12 @@ pub struct LineStatus {
 /// Returns the state of a line for a user, or `None` if the sale does not exist. It costs three point reads.
 pub fn line_status(rows: &dyn Read, namespace: &str, sale: &str, user: &str) -> Result<Option<LineStatus>, StoreError> {
     let Some(stored_sale) = stored::read(rows, "sale", &keys::sale(namespace, sale))? else { return Ok(None) };
-    let place = stored::read(rows, "place", &keys::place(namespace, sale, user))?;
-    Ok(Some(LineStatus { sale: stored_sale, line: counters(rows, namespace, sale)?, place }))
+    let place = stored::read(rows, "place", &keys::place_in_line(namespace, sale, user))?;
+    Ok(Some(LineStatus { sale: stored_sale, line: read_counters(rows, namespace, sale)?, place }))
 }
 
-pub(crate) fn counters(rows: &dyn Read, namespace: &str, sale: &str) -> Result<Line, StoreError> {
-    Ok(stored::read(rows, "line", &keys::line(namespace, sale))?.unwrap_or_default())
+pub(crate) fn read_counters(rows: &dyn Read, namespace: &str, sale: &str) -> Result<LineCounters, StoreError> {
+    Ok(stored::read(rows, "line", &keys::line_counters(namespace, sale))?.unwrap_or_default())
 }
 
 impl LineStatus {
@@ -56,17 +56,17 @@ impl LineStatus {
         let state = place.map_or(PlaceState::Unspecified, |place| place.state_at(now));
         match (command.what(), place) {
             (_, Some(_)) if self.is_due_to_rejoin(now) => Ok(true),
-            (Move::Join, _) if state.is_over() => self.check_join(now).map(|()| true),
-            (Move::Join, _) => Ok(false),
-            (Move::Enter, _) if state == PlaceState::Active => Ok(false),
-            (Move::Enter, Some(place)) if state == PlaceState::Waiting => {
+            (LineAction::Join, _) if state.is_over() => self.check_join(now).map(|()| true),
+            (LineAction::Join, _) => Ok(false),
+            (LineAction::Enter, _) if state == PlaceState::Active => Ok(false),
+            (LineAction::Enter, Some(place)) if state == PlaceState::Waiting => {
                 if self.sale.state(now) == State::Closed {
-                    return Err(self.sale.closed());
+                    return Err(self.sale.closed_error());
                 }
                 let position = self.line.position(place);
                 if position > 0 {
                     let details = [Detail::text("state", state.name()), Detail::text("position", position)];
-                    return Err(Refusal::named(
+                    return Err(Refusal::with_reason(
                         "NOT_ADMITTED",
                         format!("the user still waits, at position {position}"),
                         details,
@@ -74,11 +74,11 @@ impl LineStatus {
                 }
                 self.sale.check_open(now).map(|()| true)
             }
-            (Move::Enter, _) => Err(not_admitted(state)),
-            (Move::Leave, Some(_)) => Ok(!state.is_over()),
-            (Move::Leave, None) => Err(Refusal::not_found("place")),
-            (Move::End, _) => Ok(place.is_some_and(|place| place.state() == PlaceState::Active)),
-            (Move::Unspecified, _) => Ok(true),
+            (LineAction::Enter, _) => Err(not_admitted_error(state)),
+            (LineAction::Leave, Some(_)) => Ok(!state.is_over()),
+            (LineAction::Leave, None) => Err(Refusal::not_found("place")),
+            (LineAction::Expire, _) => Ok(place.is_some_and(|place| place.state() == PlaceState::Active)),
+            (LineAction::Unspecified, _) => Ok(true),
         }
     }
 
@@ -91,7 +91,7 @@ impl LineStatus {
 
     /// Returns the status after the place has rejoined the line, if that is due and its trigger has not run yet. Such a
     /// place must never be shown as EXPIRED, because clients then stop polling.
-    pub fn rejoined(&self, now: Timestamp) -> Option<LineStatus> {
+    pub fn after_due_rejoin(&self, now: Timestamp) -> Option<LineStatus> {
         let mut next = self.is_due_to_rejoin(now).then(|| self.clone())?;
         next.line.rejoin(next.place.as_mut()?, now);
         Some(next)
@@ -99,17 +99,21 @@ impl LineStatus {
 
     fn check_join(&self, now: Timestamp) -> Result<(), Refusal> {
         let Some(terms) = &self.sale.line else {
-            return Err(Refusal::named("WRONG_STATE", "the sale has no waiting line: users can order without one", []));
+            return Err(Refusal::with_reason(
+                "WRONG_STATE",
+                "the sale has no waiting line: users can order without one",
+                [],
+            ));
         };
         match self.sale.state(now) {
-            State::Closed => Err(self.sale.closed()),
+            State::Closed => Err(self.sale.closed_error()),
             State::Scheduled if now.as_millis() < terms.opens_at => {
-                let opens = Detail::at("opensAt", terms.opens_at.min(self.sale.opens_at));
-                Err(Refusal::named("NOT_OPEN", "the line is not open yet", [opens]))
+                let opens = Detail::timestamp("opensAt", terms.opens_at.min(self.sale.opens_at));
+                Err(Refusal::with_reason("NOT_OPEN", "the line is not open yet", [opens]))
             }
-            _ if self.line.waiting() >= u64::from(terms.waiting_max) => {
-                let waiting = self.line.waiting();
-                Err(Refusal::named(
+            _ if self.line.waiting_count() >= u64::from(terms.waiting_max) => {
+                let waiting = self.line.waiting_count();
+                Err(Refusal::with_reason(
                     "LINE_FULL",
                     format!("the line is full: {waiting} users wait"),
                     [Detail::text("waiting", waiting)],
@@ -120,82 +124,94 @@ impl LineStatus {
     }
 
     /// Estimates the wait at this position, including the time until the sale opens.
-    pub fn wait_ms(&self, position: u64, now: Timestamp) -> u64 {
+    pub fn estimated_wait_ms(&self, position: u64, now: Timestamp) -> u64 {
         let terms = line_terms(&self.sale);
         let is_normal = self.place.as_ref().is_some_and(|place| !place.priority);
-        let Line { priority, normal, .. } = &self.line;
-        let priority_users_ahead = if is_normal { priority.waiting() } else { 0 };
+        let LineCounters { priority, normal, .. } = &self.line;
+        let priority_users_ahead = if is_normal { priority.waiting_count() } else { 0 };
         let own_queue = if is_normal { normal } else { priority };
         // A position also counts users who left.
-        let users = priority_users_ahead + position.min(own_queue.waiting());
-        let room = self.line.room(terms.active_max);
+        let users = priority_users_ahead + position.min(own_queue.waiting_count());
+        let room = self.line.free_capacity(terms.active_max);
         let until_open = self.sale.opens_at.saturating_sub(now.as_millis());
-        if position == 0 { 0 } else { until_open + self.line.wait_ms(&terms, users.saturating_sub(room), now) }
+        if position == 0 {
+            0
+        } else {
+            until_open + self.line.estimated_wait_ms(&terms, users.saturating_sub(room), now)
+        }
     }
 
-    fn answer(self) -> Answer {
+    fn into_answer(self) -> Answer {
         Answer { sale: Some(self.sale), line: Some(self.line), place: self.place, ..Answer::default() }
     }
 }
 
-fn line_terms(sale: &Sale) -> LineTerms {
-    sale.line.clone().unwrap_or(LineTerms::REMOVED)
+fn line_terms(sale: &Sale) -> LineSettings {
+    sale.line.clone().unwrap_or(LineSettings::ADMIT_ALL)
 }
 
 fn may_rejoin(sale: &Sale, place: &Place) -> bool {
-    place.ends_at < sale.ends_at() && sale.line.as_ref().is_some_and(|terms| place.rejoins < terms.rejoin_max)
+    place.ends_at < sale.effective_closes_at()
+        && sale.line.as_ref().is_some_and(|terms| place.rejoins < terms.rejoin_max)
 }
 
 /// Returns the rejection for a user whose place is not ACTIVE.
-pub fn not_admitted(state: PlaceState) -> Refusal {
+pub fn not_admitted_error(state: PlaceState) -> Refusal {
     let text = match state {
         PlaceState::Unspecified => {
-            return Refusal::named("NOT_ADMITTED", "the user has no place in the line: join it first", []);
+            return Refusal::with_reason("NOT_ADMITTED", "the user has no place in the line: join it first", []);
         }
         PlaceState::Waiting | PlaceState::Active => "the user is in the line and has not entered yet",
         PlaceState::Completed => "the user's place ended with an order: join the line again",
         PlaceState::Expired => "the user's place has expired: join the line again",
     };
-    Refusal::named("NOT_ADMITTED", text, [Detail::text("state", state.name())])
+    Refusal::with_reason("NOT_ADMITTED", text, [Detail::text("state", state.name())])
 }
 
 pub(crate) fn apply(cx: &mut Context, command: &MoveInLine) -> Result<CommandOutcome<Answer>, DomainError> {
-    check_user("user_id", &command.user)?;
+    check_user_id("user_id", &command.user)?;
     let status =
         line_status(cx, cx.namespace(), &command.sale, &command.user)?.ok_or_else(|| Refusal::not_found("sale"))?;
     if !status.is_changed_by(command, cx.now())? {
-        return Ok(CommandOutcome::replayed(status.answer()));
+        return Ok(CommandOutcome::replayed(status.into_answer()));
     }
     let is_due_to_rejoin = status.is_due_to_rejoin(cx.now());
     let LineStatus { sale, mut line, place } = status;
     let mut place = place.unwrap_or_default();
     match command.what() {
-        Move::Join | Move::Enter | Move::End if is_due_to_rejoin => time_out(cx, &sale, &mut line, &mut place)?,
-        Move::Join => {
+        LineAction::Join | LineAction::Enter | LineAction::Expire if is_due_to_rejoin => {
+            rejoin_or_expire(cx, &sale, &mut line, &mut place)?
+        }
+        LineAction::Join => {
             // The trigger that ends the previous place may not have run yet.
             end_place(cx, &sale.id, &mut line, &mut place, PlaceState::Expired)?;
             place = join(cx, command, &mut line, &place)?;
-            if planted::is(Bug::PriorityPushesBack) && place.priority && line.normal.new_offers > 0 {
-                line.normal.admitted -= 1;
+            if injected_bugs::is_enabled(Bug::PriorityPushesBack) && place.priority && line.normal.new_offers > 0 {
+                line.normal.admitted_up_to -= 1;
                 line.normal.new_offers -= 1;
             }
         }
-        Move::Enter => enter(cx, &sale, &mut line, &mut place)?,
+        LineAction::Enter => enter(cx, &sale, &mut line, &mut place)?,
         // An order has extended the user's time since this trigger was scheduled.
-        Move::End if cx.now().as_millis() < place.ends_at => schedule_place_end(cx, &sale, &mut place)?,
-        Move::Leave | Move::End => end_place(cx, &sale.id, &mut line, &mut place, PlaceState::Expired)?,
-        Move::Unspecified => {
+        LineAction::Expire if cx.now().as_millis() < place.ends_at => schedule_place_end(cx, &sale, &mut place)?,
+        LineAction::Leave | LineAction::Expire => end_place(cx, &sale.id, &mut line, &mut place, PlaceState::Expired)?,
+        LineAction::Unspecified => {
             return Err(DomainError::Halt("a move in a line that this build does not know".to_owned()));
         }
     }
     save_place(cx, &sale.id, &place)?;
-    admit(cx, &sale, &mut line)?;
-    Ok(CommandOutcome::applied(LineStatus { sale, line, place: Some(place) }.answer()))
+    admit_and_save(cx, &sale, &mut line)?;
+    Ok(CommandOutcome::applied(LineStatus { sale, line, place: Some(place) }.into_answer()))
 }
 
 /// Makes a new place. A user whose former number has not been passed yet gets it back: other users' positions still
 /// count it, so they lose nothing, and leaving and joining uses up no numbers.
-fn join(cx: &mut Context, command: &MoveInLine, line: &mut Line, former_place: &Place) -> Result<Place, DomainError> {
+fn join(
+    cx: &mut Context,
+    command: &MoveInLine,
+    line: &mut LineCounters,
+    former_place: &Place,
+) -> Result<Place, DomainError> {
     let mut place = Place {
         user: command.user.clone(),
         state: PlaceState::Waiting.into(),
@@ -204,7 +220,7 @@ fn join(cx: &mut Context, command: &MoveInLine, line: &mut Line, former_place: &
         ..Place::default()
     };
     let queue = line.queue_of(former_place);
-    if cx.has_level_3() && former_place.priority == place.priority && former_place.number > queue.admitted {
+    if cx.has_level_3() && former_place.priority == place.priority && former_place.number > queue.admitted_up_to {
         departures::remove(cx, &command.sale, queue, former_place)?;
         place.number = former_place.number;
     } else {
@@ -213,7 +229,7 @@ fn join(cx: &mut Context, command: &MoveInLine, line: &mut Line, former_place: &
     Ok(place)
 }
 
-fn enter(cx: &mut Context, sale: &Sale, line: &mut Line, place: &mut Place) -> Result<(), DomainError> {
+fn enter(cx: &mut Context, sale: &Sale, line: &mut LineCounters, place: &mut Place) -> Result<(), DomainError> {
     let terms = line_terms(sale);
     if !line.queue_of(place).take_offer(place.number) {
         // The user's offer has expired. The user moves to the priority queue, to get one of the next offers.
@@ -235,12 +251,17 @@ fn schedule_place_end(cx: &mut Context, sale: &Sale, place: &mut Place) -> Resul
     let end = MoveInLine {
         sale: sale.id.clone(),
         user: place.user.clone(),
-        what: Move::End.into(),
+        what: LineAction::Expire.into(),
         created_generation: place.created_generation,
         priority: false,
     };
-    place.timer =
-        timer::schedule(cx, &subject::of_sale(&sale.id), Purpose::EndPlace, place.ends_at, Kind::MoveInLine(end))?;
+    place.expiry_trigger_id = timer::schedule(
+        cx,
+        &subject::of_sale(&sale.id),
+        Purpose::EndPlaceInLine,
+        place.ends_at,
+        Kind::MoveInLine(end),
+    )?;
     Ok(())
 }
 
@@ -248,11 +269,16 @@ fn schedule_place_end(cx: &mut Context, sale: &Sale, place: &mut Place) -> Resul
 ///
 /// No place rejoins forever. An absent user does not take the next offer, and `rejoin_max` stops a page that takes
 /// offers automatically.
-fn time_out(cx: &mut Context, sale: &Sale, line: &mut Line, place: &mut Place) -> Result<(), DomainError> {
+fn rejoin_or_expire(
+    cx: &mut Context,
+    sale: &Sale,
+    line: &mut LineCounters,
+    place: &mut Place,
+) -> Result<(), DomainError> {
     if !may_rejoin(sale, place) {
         return end_place(cx, &sale.id, line, place, PlaceState::Expired);
     }
-    triggers::cancel_if_possible(cx, &place.timer)?;
+    triggers::cancel_if_possible(cx, &place.expiry_trigger_id)?;
     line.rejoin(place, cx.now());
     Ok(())
 }
@@ -261,7 +287,7 @@ fn time_out(cx: &mut Context, sale: &Sale, line: &mut Line, place: &mut Place) -
 fn end_place(
     cx: &mut Context,
     sale: &str,
-    line: &mut Line,
+    line: &mut LineCounters,
     place: &mut Place,
     new_state: PlaceState,
 ) -> Result<(), DomainError> {
@@ -269,7 +295,7 @@ fn end_place(
         return Ok(());
     }
     if place.state() == PlaceState::Active {
-        line.count_end(cx.now());
+        line.record_active_user_left(cx.now());
     } else if cx.has_level_3() && line.position(place) > 0 {
         departures::add(cx, sale, line.queue_of(place), place)?;
     } else {
@@ -278,12 +304,12 @@ fn end_place(
         line.queue_of(place).take_offer(place.number);
     }
     place.state = new_state.into();
-    triggers::cancel_and_clear(cx, &mut place.timer)
+    triggers::cancel_and_clear(cx, &mut place.expiry_trigger_id)
 }
 
 fn save_place(cx: &mut Context, sale: &str, place: &Place) -> Result<(), DomainError> {
     cx.notify_watchers(&place_watch_id(sale, &place.user));
-    cx.put(&keys::place(cx.namespace(), sale, &place.user), place)
+    cx.put(&keys::place_in_line(cx.namespace(), sale, &place.user), place)
 }
 
 /// Returns the id under which watchers learn of a place's changes. It cannot collide with a trigger id.
@@ -292,26 +318,26 @@ pub fn place_watch_id(sale: &str, user: &str) -> String {
 }
 
 /// Makes offers if the sale is open, schedules their expiry, and writes the counters.
-fn admit(cx: &mut Context, sale: &Sale, line: &mut Line) -> Result<(), DomainError> {
+fn admit_and_save(cx: &mut Context, sale: &Sale, line: &mut LineCounters) -> Result<(), DomainError> {
     let mut is_unfinished = false;
     if sale.state(cx.now()) == State::Open {
         is_unfinished = make_offers(cx, sale, line)?;
     }
-    if (line.offers() > 0 || is_unfinished) && line.offer_expiry_at == 0 {
+    if (line.open_offer_count() > 0 || is_unfinished) && line.offer_expiry_at == 0 {
         line.offer_expiry_at = cx.now().as_millis() + OFFER_EXPIRY_INTERVAL_MS;
-        let step = Kind::EndOffers(EndOffers { sale: sale.id.clone() });
-        timer::schedule(cx, &subject::of_sale(&sale.id), Purpose::Offer, line.offer_expiry_at, step)?;
+        let sweep = Kind::ExpireOffers(ExpireOffers { sale: sale.id.clone() });
+        timer::schedule(cx, &subject::of_sale(&sale.id), Purpose::ExpireOffers, line.offer_expiry_at, sweep)?;
     }
-    cx.put(&keys::line(cx.namespace(), &sale.id), line)
+    cx.put(&keys::line_counters(cx.namespace(), &sale.id), line)
 }
 
 /// Makes as many offers as there is room for, first to the priority queue. Returns true if it stopped early at the
 /// limit of work for one command; the next change of the line, or the next sweep, then continues.
-fn make_offers(cx: &mut Context, sale: &Sale, line: &mut Line) -> Result<bool, DomainError> {
-    let mut room = line.room(line_terms(sale).active_max);
+fn make_offers(cx: &mut Context, sale: &Sale, line: &mut LineCounters) -> Result<bool, DomainError> {
+    let mut room = line.free_capacity(line_terms(sale).active_max);
     for (priority, queue) in [(true, &mut line.priority), (false, &mut line.normal)] {
-        room -= departures::admit(cx, &sale.id, priority, queue, room)?;
-        if queue.waiting() > 0 {
+        room -= departures::admit_skipping_leavers(cx, &sale.id, priority, queue, room)?;
+        if queue.waiting_count() > 0 {
             return Ok(room > 0);
         }
     }
@@ -320,33 +346,33 @@ fn make_offers(cx: &mut Context, sale: &Sale, line: &mut Line) -> Result<bool, D
 
 /// Admits users after the sale has opened or its settings have changed.
 pub(crate) fn admit_waiting(cx: &mut Context, sale: &Sale) -> Result<(), DomainError> {
-    let mut line = counters(cx, cx.namespace(), &sale.id)?;
-    if line.waiting() > 0 { admit(cx, sale, &mut line) } else { Ok(()) }
+    let mut line = read_counters(cx, cx.namespace(), &sale.id)?;
+    if line.waiting_count() > 0 { admit_and_save(cx, sale, &mut line) } else { Ok(()) }
 }
 
 /// Expires old offers, if a sweep is due.
-pub(crate) fn end_offers(cx: &mut Context, sale: &Sale) -> Result<(), DomainError> {
-    let mut line = counters(cx, cx.namespace(), &sale.id)?;
+pub(crate) fn expire_offers(cx: &mut Context, sale: &Sale) -> Result<(), DomainError> {
+    let mut line = read_counters(cx, cx.namespace(), &sale.id)?;
     if !(1..=cx.now().as_millis()).contains(&line.offer_expiry_at) {
         return Ok(());
     }
     line.expire_old_offers();
-    if !planted::is(Bug::OffersNeverEnd) {
+    if !injected_bugs::is_enabled(Bug::OffersNeverEnd) {
         line.offer_expiry_at = 0;
     }
-    admit(cx, sale, &mut line)
+    admit_and_save(cx, sale, &mut line)
 }
 
 /// Returns the end of a new order's *hold*, its time to be paid or approved. The first order of a place extends the
 /// place to the end of its hold. The holds of later orders end with the place at the latest.
 pub(crate) fn extend_place_for_order(cx: &mut Context, order: &Order, mut place: Place) -> Result<u64, DomainError> {
-    if !place.has_ordered {
+    if !place.is_extended_by_order {
         let added_ms = order.expires_at.saturating_sub(place.ends_at);
-        place.has_ordered = true;
+        place.is_extended_by_order = true;
         place.ends_at += added_ms;
         if cx.has_level_3() {
-            place.first_order = order.id.clone();
-            place.added_ms = added_ms;
+            place.extending_order_id = order.id.clone();
+            place.extension_ms = added_ms;
         }
         save_place(cx, &order.sale, &place)?;
     }
@@ -357,29 +383,29 @@ pub(crate) fn extend_place_for_order(cx: &mut Context, order: &Order, mut place:
 ///
 /// The user's next order may extend the place again. It must be placed within the place's own time, so a place never
 /// lasts longer than that time plus one hold.
-pub(crate) fn undo_extension(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
+pub(crate) fn undo_time_extension(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
     let Some(LineStatus { sale, mut line, place: Some(mut place) }) =
         line_status(cx, cx.namespace(), &order.sale, &order.user)?
     else {
         return Ok(());
     };
-    if place.state() != PlaceState::Active || place.first_order != order.id {
+    if place.state() != PlaceState::Active || place.extending_order_id != order.id {
         return Ok(());
     }
-    place.ends_at -= place.added_ms;
-    place.has_ordered = false;
-    place.first_order = String::new();
-    place.added_ms = 0;
+    place.ends_at -= place.extension_ms;
+    place.is_extended_by_order = false;
+    place.extending_order_id = String::new();
+    place.extension_ms = 0;
     // If the original end is still ahead, the place's trigger is already due at that time.
     if cx.now().as_millis() >= place.ends_at {
-        time_out(cx, &sale, &mut line, &mut place)?;
-        admit(cx, &sale, &mut line)?;
+        rejoin_or_expire(cx, &sale, &mut line, &mut place)?;
+        admit_and_save(cx, &sale, &mut line)?;
     }
     save_place(cx, &sale.id, &place)
 }
 
 /// Ends the place of a user whose order is complete, and admits the next user.
-pub(crate) fn complete(cx: &mut Context, sale: &str, user: &str) -> Result<(), DomainError> {
+pub(crate) fn leave_after_completed_order(cx: &mut Context, sale: &str, user: &str) -> Result<(), DomainError> {
     let Some(LineStatus { sale, mut line, place: Some(mut place) }) = line_status(cx, cx.namespace(), sale, user)?
     else {
         return Ok(());
@@ -393,5 +419,5 @@ pub(crate) fn complete(cx: &mut Context, sale: &str, user: &str) -> Result<(), D
     };
     end_place(cx, &sale.id, &mut line, &mut place, new_state)?;
     save_place(cx, &sale.id, &place)?;
-    admit(cx, &sale, &mut line)
+    admit_and_save(cx, &sale, &mut line)
 }

@@ -13,20 +13,20 @@
 //! A sweep raises `expired_up_to` to `old_offers_up_to`, and that to `admitted_up_to`.
 
 use scheduler::command::LocalTime;
-use scheduler::planted::{self, Bug};
+use scheduler::injected_bugs::{self, Bug};
 use scheduler::time::Timestamp;
 
 const MINUTE_MS: u64 = 60_000;
 
 /// The settings of a line.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct LineTerms {
+pub struct LineSettings {
     /// The time from which users can join; 0: at once.
     #[prost(uint64, tag = "1")]
     pub opens_at: u64,
     /// `opens_at` as the caller gave it, if that was a local time.
     #[prost(message, optional, tag = "2")]
-    pub opens_local: Option<LocalTime>,
+    pub opens_at_local: Option<LocalTime>,
     /// The most users who are inside or have an offer to enter.
     #[prost(uint32, tag = "3")]
     pub active_max: u32,
@@ -44,11 +44,11 @@ pub struct LineTerms {
     pub restrict_reads: bool,
 }
 
-impl LineTerms {
+impl LineSettings {
     /// The default settings.
-    pub const USUAL: LineTerms = LineTerms {
+    pub const DEFAULT: LineSettings = LineSettings {
         opens_at: 0,
-        opens_local: None,
+        opens_at_local: None,
         active_max: 6_000,
         active_for: 300_000,
         waiting_max: 110_000,
@@ -56,12 +56,13 @@ impl LineTerms {
         restrict_reads: false,
     };
     /// The settings for users who still wait when a sale's line is removed: they are all admitted.
-    pub(crate) const REMOVED: LineTerms = LineTerms { active_max: u32::MAX, waiting_max: 0, ..LineTerms::USUAL };
+    pub(crate) const ADMIT_ALL: LineSettings =
+        LineSettings { active_max: u32::MAX, waiting_max: 0, ..LineSettings::DEFAULT };
 }
 
 /// The counters of a line.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Line {
+pub struct LineCounters {
     /// The queue that is admitted first.
     #[prost(message, required, tag = "1")]
     pub priority: Queue,
@@ -79,13 +80,13 @@ pub struct Line {
     pub offer_expiry_at: u64,
     /// The last minute in which a place ended, counted from 1970.
     #[prost(uint64, tag = "6")]
-    pub minute: u64,
+    pub last_end_minute: u64,
     /// The number of ACTIVE places that ended in that minute.
     #[prost(uint64, tag = "7")]
-    pub ended: u64,
+    pub ends_in_minute: u64,
     /// The same for the minute before.
     #[prost(uint64, tag = "8")]
-    pub ended_before: u64,
+    pub ends_in_previous_minute: u64,
 }
 
 /// A queue of users, who are numbered from 1.
@@ -93,16 +94,16 @@ pub struct Line {
 pub struct Queue {
     /// The newest number.
     #[prost(uint64, tag = "1")]
-    pub issued: u64,
+    pub last_number: u64,
     /// Numbers up to this one have had an offer, or were skipped.
     #[prost(uint64, tag = "2")]
-    pub admitted: u64,
+    pub admitted_up_to: u64,
     /// `admitted_up_to` as of the last sweep.
     #[prost(uint64, tag = "3")]
-    pub marked: u64,
+    pub old_offers_up_to: u64,
     /// `admitted_up_to` as of the sweep before. These offers have expired.
     #[prost(uint64, tag = "4")]
-    pub lapsed: u64,
+    pub expired_up_to: u64,
     /// Unused offers from before the last sweep.
     #[prost(uint64, tag = "5")]
     pub old_offers: u64,
@@ -116,29 +117,29 @@ pub struct Queue {
 
 impl Queue {
     /// Returns the number of users whose turn has not come.
-    pub fn waiting(&self) -> u64 {
-        self.issued - self.admitted - self.leavers
+    pub fn waiting_count(&self) -> u64 {
+        self.last_number - self.admitted_up_to - self.leavers
     }
 
     /// Passes the next number without an offer.
     pub(crate) fn skip_leaver(&mut self) {
-        self.admitted += 1;
+        self.admitted_up_to += 1;
         self.leavers -= 1;
     }
 
     /// Makes up to `room` offers, and returns how many.
     pub(crate) fn admit(&mut self, room: u64) -> u64 {
-        let count = room.min(self.issued - self.admitted);
-        self.admitted += count;
+        let count = room.min(self.last_number - self.admitted_up_to);
+        self.admitted_up_to += count;
         self.new_offers += count;
         count
     }
 
     /// Uses up the offer to a number, and returns whether there was one.
     pub(crate) fn take_offer(&mut self, number: u64) -> bool {
-        let has_offer = self.lapsed < number && number <= self.admitted;
+        let has_offer = self.expired_up_to < number && number <= self.admitted_up_to;
         if has_offer {
-            if number <= self.marked {
+            if number <= self.old_offers_up_to {
                 self.old_offers -= 1;
             } else {
                 self.new_offers -= 1;
@@ -148,14 +149,14 @@ impl Queue {
     }
 }
 
-impl Line {
+impl LineCounters {
     /// Returns the number of users whose turn has not come.
-    pub fn waiting(&self) -> u64 {
-        self.priority.waiting() + self.normal.waiting()
+    pub fn waiting_count(&self) -> u64 {
+        self.priority.waiting_count() + self.normal.waiting_count()
     }
 
     /// Returns the number of offers that can still be used.
-    pub fn offers(&self) -> u64 {
+    pub fn open_offer_count(&self) -> u64 {
         [&self.priority, &self.normal].iter().map(|queue| queue.old_offers + queue.new_offers).sum()
     }
 
@@ -164,12 +165,12 @@ impl Line {
     /// It counts users who left until admission passes them, so it does not grow when one of them returns.
     pub fn position(&self, place: &Place) -> u64 {
         let queue = if place.priority { &self.priority } else { &self.normal };
-        if place.state() == PlaceState::Waiting { place.number.saturating_sub(queue.admitted) } else { 0 }
+        if place.state() == PlaceState::Waiting { place.number.saturating_sub(queue.admitted_up_to) } else { 0 }
     }
 
     /// Estimates the time to admit `users` users. It uses the rate of the last minute, but no less than the slowest
     /// rate that the settings allow.
-    pub fn wait_ms(&self, terms: &LineTerms, users: u64, now: Timestamp) -> u64 {
+    pub fn estimated_wait_ms(&self, terms: &LineSettings, users: u64, now: Timestamp) -> u64 {
         let (this_minute, last_minute) = self.recent_end_counts(now);
         let per_minute = this_minute + last_minute * (MINUTE_MS - now.as_millis() % MINUTE_MS) / MINUTE_MS;
         let slowest_ms = users * terms.active_for / u64::from(terms.active_max.max(1));
@@ -183,14 +184,14 @@ impl Line {
     /// Gives a place the next number of its queue.
     pub(crate) fn enqueue(&mut self, place: &mut Place) {
         let queue = self.queue_of(place);
-        queue.issued += 1;
-        place.number = queue.issued;
+        queue.last_number += 1;
+        place.number = queue.last_number;
     }
 
     /// Sends an ACTIVE place to the end of the line. It keeps `created_generation`, so the user's token for the place
     /// stays valid.
     pub(crate) fn rejoin(&mut self, place: &mut Place, now: Timestamp) {
-        self.count_end(now);
+        self.record_active_user_left(now);
         let user = std::mem::take(&mut place.user);
         let state = PlaceState::Waiting.into();
         *place = Place {
@@ -204,16 +205,16 @@ impl Line {
     }
 
     /// Returns the number of offers that can be made.
-    pub(crate) fn room(&self, active_max: u32) -> u64 {
-        let offers = if planted::is(Bug::ForgetsOffers) { 0 } else { self.offers() };
+    pub(crate) fn free_capacity(&self, active_max: u32) -> u64 {
+        let offers = if injected_bugs::is_enabled(Bug::ForgetsOffers) { 0 } else { self.open_offer_count() };
         u64::from(active_max).saturating_sub(self.active + offers)
     }
 
     /// Expires the offers from before the last sweep.
     pub(crate) fn expire_old_offers(&mut self) {
         for queue in [&mut self.priority, &mut self.normal] {
-            queue.lapsed = queue.marked;
-            queue.marked = queue.admitted;
+            queue.expired_up_to = queue.old_offers_up_to;
+            queue.old_offers_up_to = queue.admitted_up_to;
             queue.old_offers = std::mem::take(&mut queue.new_offers);
         }
     }
@@ -221,25 +222,31 @@ impl Line {
     /// Removes all waiting users and all offers.
     pub(crate) fn clear(&mut self) {
         for queue in [&mut self.priority, &mut self.normal] {
-            let issued = queue.issued;
-            *queue = Queue { issued, admitted: issued, marked: issued, lapsed: issued, ..Queue::default() };
+            let issued = queue.last_number;
+            *queue = Queue {
+                last_number: issued,
+                admitted_up_to: issued,
+                old_offers_up_to: issued,
+                expired_up_to: issued,
+                ..Queue::default()
+            };
         }
     }
 
     /// Counts the end of an ACTIVE place.
-    pub(crate) fn count_end(&mut self, now: Timestamp) {
+    pub(crate) fn record_active_user_left(&mut self, now: Timestamp) {
         let (this_minute, last_minute) = self.recent_end_counts(now);
-        self.minute = now.as_millis() / MINUTE_MS;
-        self.ended = this_minute + 1;
-        self.ended_before = last_minute;
+        self.last_end_minute = now.as_millis() / MINUTE_MS;
+        self.ends_in_minute = this_minute + 1;
+        self.ends_in_previous_minute = last_minute;
         self.active -= 1;
     }
 
     /// Returns the numbers of places that ended in this minute and in the one before.
     fn recent_end_counts(&self, now: Timestamp) -> (u64, u64) {
-        match (now.as_millis() / MINUTE_MS).saturating_sub(self.minute) {
-            0 => (self.ended, self.ended_before),
-            1 => (0, self.ended),
+        match (now.as_millis() / MINUTE_MS).saturating_sub(self.last_end_minute) {
+            0 => (self.ends_in_minute, self.ends_in_previous_minute),
+            1 => (0, self.ends_in_minute),
             _ => (0, 0),
         }
     }
@@ -307,16 +314,16 @@ pub struct Place {
     /// Whether an order has extended the place, which only the first does. From feature level 3 on, a failed or
     /// cancelled order does not count.
     #[prost(bool, tag = "7")]
-    pub has_ordered: bool,
+    pub is_extended_by_order: bool,
     /// The id of the trigger that ends the place.
     #[prost(string, tag = "8")]
-    pub timer: String,
+    pub expiry_trigger_id: String,
     /// The id of the order that extended the place. Recorded from feature level 3 on.
     #[prost(string, tag = "9")]
-    pub first_order: String,
+    pub extending_order_id: String,
     /// The milliseconds that this order added to `ends_at`.
     #[prost(uint64, tag = "10")]
-    pub added_ms: u64,
+    pub extension_ms: u64,
     /// The number of times that it went to the end of the line.
     #[prost(uint32, tag = "11")]
     pub rejoins: u32,

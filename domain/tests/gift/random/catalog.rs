@@ -2,7 +2,9 @@
 //! has a name here. The test then fails until the command succeeds in a run.
 
 use domain::gift::prepared::{self, Preparation};
-use domain::gift::{Backfill, Cleanup, Privacy, PrivacyKind, Returns, Support, SupportKind, ZoneMoves};
+use domain::gift::{
+    GiftReturns, IndexBackfill, Level4Cleanup, Privacy, PrivacyAction, Support, SupportAction, TimeZoneMoves,
+};
 use domain::recovery::{self, Recovery};
 use domain::users::{self, Users};
 use domain::{Business, BusinessCommand, Kind, audit, calendar, debounce, sale, series, wallet};
@@ -42,27 +44,27 @@ names! {
         Kind::Redeem(_) => "Redeem",
         Kind::Remind(_) => "Remind",
         Kind::Expire(_) => "Expire",
-        Kind::Told(_) => "Told",
+        Kind::ReportNotification(_) => "Told",
         Kind::PutShop(_) => "PutShop",
         Kind::AddTerminal(_) => "AddTerminal",
         Kind::RevokeTerminal(_) => "RevokeTerminal",
-        Kind::Count(_) => "Count",
-        Kind::Forget(_) => "Forget",
-        Kind::Unlock(_) => "Unlock",
+        Kind::CountTerminalAttempt(_) => "Count",
+        Kind::ForgetTerminalAttempt(_) => "Forget",
+        Kind::UnlockTerminal(_) => "Unlock",
         Kind::ResolvePayment(_) => "ResolvePayment",
         Kind::ResolveRefund(_) => "ResolveRefund",
         Kind::RetryRefund(_) => "RetryRefund",
-        ; Kind::Own(own) => of_business(own).expect("a business of gifts")
+        ; Kind::Business(own) => of_business(own).expect("a business of gifts")
     }
-    fn of_support(SupportKind) {
-        SupportKind::Resend(()) => "Resend",
-        SupportKind::Refund(()) => "Refund",
-        SupportKind::Correct(_) => "Correct",
+    fn of_support(SupportAction) {
+        SupportAction::Resend(()) => "Resend",
+        SupportAction::Refund(()) => "Refund",
+        SupportAction::CorrectPhone(_) => "Correct",
     }
-    fn of_privacy(PrivacyKind) {
-        PrivacyKind::SetRetention(_) => "SetRetention",
-        PrivacyKind::Delete(_) => "Delete",
-        PrivacyKind::Erase(_) => "Erase",
+    fn of_privacy(PrivacyAction) {
+        PrivacyAction::SetRetention(_) => "SetRetention",
+        PrivacyAction::Delete(_) => "Delete",
+        PrivacyAction::Erase(_) => "Erase",
     }
     fn of_users(users::Kind) {
         users::Kind::SignUp(_) => "SignUp",
@@ -115,14 +117,20 @@ fn of_business(own: &BusinessCommand) -> Option<&'static str> {
             _ => Step::Settle,
         },
         Recovery::NUMBER => {
-            let recovery::Command { backup_at: _, gift, restored_at: _, former: _, is_key_lost: _, lost_use: _ } =
-                command::<Recovery>(own);
+            let recovery::Command {
+                backup_at: _,
+                gift_id: gift,
+                restored_at: _,
+                pre_restore_secrets: _,
+                is_gift_key_lost: _,
+                lost_redemption: _,
+            } = command::<Recovery>(own);
             if gift.is_empty() { Step::Backup } else { Step::MarkRestored }
         }
-        ZoneMoves::NUMBER => Step::Move,
-        Backfill::NUMBER => Step::Backfill,
-        Cleanup::NUMBER => Step::Cleanup,
-        Returns::NUMBER => Step::Return,
+        TimeZoneMoves::NUMBER => Step::Move,
+        IndexBackfill::NUMBER => Step::Backfill,
+        Level4Cleanup::NUMBER => Step::Cleanup,
+        GiftReturns::NUMBER => Step::Return,
         _ => return None,
     };
     Some(of_step(&step))
@@ -136,14 +144,14 @@ pub fn check_businesses() {
         wallet::Wallets::NUMBER,
         audit::Audit::NUMBER,
         debounce::Debounces::NUMBER,
-        series::Recurring::NUMBER,
+        series::SeriesBusiness::NUMBER,
         calendar::Calendars::NUMBER,
         domain::shifts::Shifts::NUMBER,
     ];
     for number in (1..100).filter(|number| !unrelated.contains(number)) {
         let own = BusinessCommand { business: number, ..BusinessCommand::default() };
         if of_business(&own).is_none() {
-            let halt = World::default().try_entry(vec![business(Kind::Own(own))]).err();
+            let halt = World::default().try_entry(vec![business(Kind::Business(own))]).err();
             let is_unknown = format!("{halt:?}").contains(&format!("business {number}, which this build does not"));
             assert!(is_unknown, "the model lacks business {number}");
         }

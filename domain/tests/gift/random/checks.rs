@@ -26,7 +26,7 @@ impl Run {
         for gift in &gifts {
             self.reached.insert(gift.state().name());
             let case = self.cases.get_mut(&gift.id).expect("a gift of the model");
-            if gift.state().is_held() && case.expires_at == 0 {
+            if gift.state().is_held_by_recipient() && case.expires_at == 0 {
                 assert!(gift.expires_at >= gift.send_at + 30 * DAY, "{gift:?}");
                 case.expires_at = gift.expires_at;
             }
@@ -57,7 +57,7 @@ impl Run {
         for gift in gifts {
             let case = &self.cases[&gift.id];
             let is_settled = !PreparedGift::exists(&self.world.store, SHOP, &gift.id).expect("read");
-            let is_held = gift.state().is_held() && is_settled;
+            let is_held = gift.state().is_held_by_recipient() && is_settled;
             let is_void = gift.has_ended() || matches!(gift.state(), State::Expired | State::Cancelled | State::Failed);
             let needs_sender = !(case.is_sender_erased && (is_held || gift.has_ended()));
             let needs_recipient = !(case.is_recipient_erased && is_void || case.is_sender_erased && gift.has_ended());
@@ -115,8 +115,8 @@ impl Run {
 fn links_work(world: &World, gift: &Gift, case: &Case) {
     let works = |draw: &GiftSecrets| {
         let (link, code) = (draw.link.as_ref().expect("a link"), draw.code.as_ref().expect("a code"));
-        let opened = gift::by_link(&world.store, SHOP, &link.hash).expect("read");
-        let redeemed = gift::by_code(&world.store, SHOP, &code.hash).expect("read");
+        let opened = gift::get_by_link_hash(&world.store, SHOP, &link.hash).expect("read");
+        let redeemed = gift::get_by_code_hash(&world.store, SHOP, &code.hash).expect("read");
         let is_holder = opened.and_then(|found| found.secrets?.link).is_some_and(|current| current == *link);
         (is_holder, redeemed.is_some_and(|found| found.id == gift.id))
     };
@@ -125,15 +125,20 @@ fn links_work(world: &World, gift: &Gift, case: &Case) {
     }
     // A restored cluster knows of the link only from its next turn on. Before feature level 4, it refunded a gift
     // that got no turn.
-    let may_be_refunded = |level| level < LEVEL_0_4 && !gift.state().is_held() && case.expires_at == 0;
+    let may_be_refunded = |level| level < LEVEL_0_4 && !gift.state().is_held_by_recipient() && case.expires_at == 0;
     let is_forgotten =
         case.forgotten_at_level.is_some_and(|level| gift.state() == State::Reserved || may_be_refunded(level));
     if case.holder.has_link() && !case.is_over(world.now) && !is_forgotten {
-        let is_alive = gift.state().is_held() || matches!(gift.state(), State::Sending | State::SendUnknown);
+        let is_alive =
+            gift.state().is_held_by_recipient() || matches!(gift.state(), State::Sending | State::SendUnknown);
         assert!(is_alive && works(&case.holder.secrets) == (true, true), "a delivered link is dead: {gift:?}");
     }
     assert!(!(case.holder.is_proven && gift.is_link_undelivered), "{} has arrived, and counts as undelivered", gift.id);
-    assert!(!gift.state().is_held() || gift.expires_at == case.expires_at, "{}: its expiry has moved", gift.id);
+    assert!(
+        !gift.state().is_held_by_recipient() || gift.expires_at == case.expires_at,
+        "{}: its expiry has moved",
+        gift.id
+    );
 }
 
 fn nothing_is_sent_twice(id: &str, case: &Case) {

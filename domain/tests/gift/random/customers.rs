@@ -1,7 +1,7 @@
 //! The actions of senders, recipients and shops.
 
 use bytes::Bytes;
-use domain::gift::{Accept, Cancel, Edit, Gift, Party, Redeem, Reserve, Return, Returns, State, Transfer};
+use domain::gift::{Accept, Cancel, Edit, Gift, GiftReturns, Party, Redeem, Reserve, State, Transfer, UndoRedemption};
 use domain::product::PutProduct;
 use domain::shop::{AddTerminal, CountAttempt, ForgetAttempt, PutShop, RevokeTerminal, UnlockTerminal};
 use domain::{BusinessCommand, Kind};
@@ -47,7 +47,7 @@ impl Run {
             recipient: Some(recipient.clone()),
             message: text.clone(),
             send_at: self.world.now + 11 * MINUTE + self.below(3 * HOUR),
-            local: Some(local),
+            send_at_local: Some(local),
             ..self.world.reserve(&id)
         };
         if self.ask_with_retry(&id, Kind::Reserve(command)) {
@@ -58,17 +58,17 @@ impl Run {
     }
 
     pub fn edit(&mut self) {
-        let Some(gift) = self.pick_gift(|gift| gift.state() == State::Reserved || gift.attention) else { return };
-        let (to, draw, is_held) = (self.recipient(), self.world.draw(), gift.state().is_held());
+        let Some(gift) = self.pick_gift(|gift| gift.state() == State::Reserved || gift.needs_review) else { return };
+        let (to, draw, is_held) = (self.recipient(), self.world.draw(), gift.state().is_held_by_recipient());
         let text = (!is_held && self.one_in(2)).then(|| self.people.text());
         let command = Edit {
-            gift: gift.id.clone(),
-            request: self.request(),
+            gift_id: gift.id.clone(),
+            request_id: self.request(),
             expected_version: gift.version - u64::from(self.one_in(10)),
             recipient: Some(to.clone()),
             message: text.clone(),
             send_at: if !is_held && self.one_in(3) { self.world.now + 2 * HOUR } else { 0 },
-            sender: if self.one_in(2) { gift.sender().id.clone() } else { String::new() },
+            expected_sender_id: if self.one_in(2) { gift.sender().id.clone() } else { String::new() },
             secrets: Some(draw.clone()),
             ..Edit::default()
         };
@@ -91,7 +91,8 @@ impl Run {
         let is_early = |gift: &Gift| matches!(gift.state(), State::PendingPayment | State::Reserved);
         let Some(gift) = self.pick_gift(is_early) else { return };
         let (request, sender) = (self.request(), gift.sender().id.clone());
-        let command = Cancel { gift: gift.id.clone(), request, sender, ..Cancel::default() };
+        let command =
+            Cancel { gift_id: gift.id.clone(), request_id: request, expected_sender_id: sender, ..Cancel::default() };
         let is_cancelled = self.ask_with_retry(&gift.id, Kind::Cancel(command));
         assert!(!is_cancelled || self.case(&gift.id).first.is_none(), "a gift that was sent is cancelled");
     }
@@ -102,7 +103,7 @@ impl Run {
         let case = &self.cases[&gift.id];
         let is_proven_by_use =
             gift.state() == State::SendUnknown && self.world.level > LEVEL_0_4 && self.world.now < gift.expires_at;
-        let is_usable = (gift.state().is_held() || is_proven_by_use) && !case.is_over(self.world.now);
+        let is_usable = (gift.state().is_held_by_recipient() || is_proven_by_use) && !case.is_over(self.world.now);
         let link = case.holder.secrets.link.clone().filter(|_| case.holder.has_link())?.hash;
         Some((gift, link, is_usable))
     }
@@ -113,7 +114,8 @@ impl Run {
         else {
             return;
         };
-        let is_accepted = self.ask_with_retry(&gift.id, Kind::Accept(Accept { link, request: self.request() }));
+        let is_accepted =
+            self.ask_with_retry(&gift.id, Kind::Accept(Accept { link_hash: link, request_id: self.request() }));
         if gift.state() != State::Accepted {
             assert_eq!(is_accepted, is_usable);
             let has_level = self.world.level >= LEVEL_0_4;
@@ -125,9 +127,10 @@ impl Run {
     }
 
     pub fn transfer(&mut self) {
-        let Some((gift, link, is_usable)) = self.opened(|gift| gift.state().is_held()) else { return };
+        let Some((gift, link, is_usable)) = self.opened(|gift| gift.state().is_held_by_recipient()) else { return };
         let (to, draw) = (self.recipient(), self.world.draw());
-        let command = Transfer { link, request: self.request(), to: Some(to.clone()), secrets: Some(draw.clone()) };
+        let command =
+            Transfer { link_hash: link, request_id: self.request(), to: Some(to.clone()), secrets: Some(draw.clone()) };
         let is_transferred = self.ask_with_retry(&gift.id, Kind::Transfer(command));
         assert_eq!(is_transferred, is_usable && !gift.transferred && !to.gift_channels().is_empty());
         if is_transferred {
@@ -140,7 +143,8 @@ impl Run {
         let Some((gift, _, is_usable)) = self.opened(|gift| gift.state() == State::Accepted) else { return };
         let case = &self.cases[&gift.id];
         let (code, expected) = (case.holder.secrets.code.clone().expect("a code").hash, is_usable && case.is_accepted);
-        let command = Redeem { code, request: self.request(), shop: "jongno".into(), ..Redeem::default() };
+        let command =
+            Redeem { code_hash: code, request_id: self.request(), shop: "jongno".into(), ..Redeem::default() };
         assert_eq!(self.ask_with_retry(&gift.id, Kind::Redeem(command.clone())), expected);
         self.case(&gift.id).is_used |= expected;
         self.case(&gift.id).redemptions.extend(expected.then_some(command));
@@ -152,9 +156,10 @@ impl Run {
         let redemptions = self.case(&gift.id).redemptions.clone();
         let Some(chosen) = self.pick(&redemptions).filter(|_| self.world.level >= LEVEL_0_5) else { return };
         let is_in_effect = self.case(&gift.id).is_used && redemptions.last() == Some(&chosen);
-        let request = if is_in_effect && self.one_in(3) { Bytes::new() } else { chosen.request.clone() };
-        let command = Return { code: chosen.code.clone(), request, shop_key: None };
-        self.ask_with_retry(&gift.id, Kind::Own(BusinessCommand::of::<Returns>(&command)));
+        let request = if is_in_effect && self.one_in(3) { Bytes::new() } else { chosen.request_id.clone() };
+        let command =
+            UndoRedemption { code_hash: chosen.code_hash.clone(), redemption_request_id: request, shop_key: None };
+        self.ask_with_retry(&gift.id, Kind::Business(BusinessCommand::wrap::<GiftReturns>(&command)));
         assert_eq!(self.world.state(&gift.id), if is_in_effect { State::Accepted } else { gift.state() });
         assert!(self.ask(&gift.id, Kind::Redeem(chosen)).is_err(), "a returned redemption counts as a success");
         if is_in_effect {
@@ -177,15 +182,26 @@ impl Run {
         self.ask("", Kind::PutShop(named)).expect("a shop");
         let command = match self.below(10) {
             0 => Kind::PutProduct(PutProduct { product: Some(coffee()), ..PutProduct::default() }),
-            1..=3 => Kind::AddTerminal(AddTerminal { shop, terminal, secret, request }),
+            1..=3 => Kind::AddTerminal(AddTerminal { shop, terminal, secret_hash: secret, request_id: request }),
             4 => Kind::RevokeTerminal(RevokeTerminal { shop, terminal }),
             _ => {
                 let code = request.clone();
-                let count = CountAttempt { shop: shop.clone(), terminal: terminal.clone(), secret, code, request };
-                let verdict = self.ask("", Kind::Count(count)).ok().and_then(|reply| reply.verdict);
+                let count = CountAttempt {
+                    shop: shop.clone(),
+                    terminal: terminal.clone(),
+                    secret_hash: secret,
+                    code_hash: code,
+                    request_id: request,
+                };
+                let verdict =
+                    self.ask("", Kind::CountTerminalAttempt(count)).ok().and_then(|reply| reply.terminal_verdict);
                 match verdict.filter(|_| self.one_in(2)) {
-                    Some(verdict) => Kind::Forget(ForgetAttempt { shop, terminal, number: verdict.number }),
-                    None => Kind::Unlock(UnlockTerminal { shop, terminal }),
+                    Some(verdict) => Kind::ForgetTerminalAttempt(ForgetAttempt {
+                        shop,
+                        terminal,
+                        attempt_number: verdict.attempt_number,
+                    }),
+                    None => Kind::UnlockTerminal(UnlockTerminal { shop, terminal }),
                 }
             }
         };

@@ -2,7 +2,7 @@
 
 use domain::gift::prepared::{self, Preparation};
 use domain::gift::{
-    BeginSend, ResolveSend, SendAttempt, SendCheckResult, SendLater, SendUnknown, SendWork, Sent, Turn,
+    BeginSend, ReportSent, ResolveSend, SendAttempt, SendCheckResult, SendLater, SendTurn, SendUnknown, SendWork,
 };
 use domain::notification::{Channel, NotificationKind, NotificationReport};
 use domain::payment::{Outcome, RefundOutcome, RefundWork};
@@ -26,29 +26,33 @@ impl Run {
     pub fn work(&mut self) {
         let fired = self.world.all_fired();
         let Some(work) = self.pick(&fired) else { return self.wait() };
-        let id = triggers::parse(&work.id).expect("a trigger of a gift").subject;
+        let id = triggers::parse_id(&work.id).expect("a trigger of a gift").subject;
         if self.case(&id).is_deleted {
             return self.complete(&work, None);
         }
-        let is_link = work.purpose() == Purpose::Notify && work.notice().news().has_link();
+        let is_link = work.purpose() == Purpose::Notify && work.notice().news().contains_gift_link();
         if self.goes_wrong(if is_link { 3 } else { 10 }) {
             return self.give_up(&work, &id);
         }
         match work.purpose() {
-            Purpose::Pay | Purpose::Query => self.pay(&work, &id),
+            Purpose::ConfirmPayment | Purpose::QueryPayment => self.pay(&work, &id),
             Purpose::Refund => self.pay_back(&work, &id),
             Purpose::Send => self.send(&work, &id),
-            Purpose::Find => self.find(&work, &id),
+            Purpose::CheckSend => self.find(&work, &id),
             Purpose::Notify => self.notify(&work, &id),
             Purpose::Remind | Purpose::Expire => {
                 self.complete(&work, Command::decode(work.payload.clone()).expect("a command").kind);
             }
-            Purpose::Event => {
+            Purpose::GiftEvent => {
                 let before = self.rows();
                 self.complete(&work, None);
                 assert_eq!(self.rows(), before, "the outcome of an event changes no gift");
             }
-            Purpose::End | Purpose::Housekeeping | Purpose::Offer | Purpose::EndPlace | Purpose::Approve => {
+            Purpose::EndOrderHold
+            | Purpose::Housekeeping
+            | Purpose::ExpireOffers
+            | Purpose::EndPlaceInLine
+            | Purpose::ApproveOrder => {
                 unreachable!("a trigger of a sale")
             }
         }
@@ -59,16 +63,18 @@ impl Run {
         let error = match work.purpose() {
             Purpose::Notify => error_about(&work.notice().to.unwrap_or_default()),
             // An executor learns the address with its turn.
-            Purpose::Send if self.world.gift(id).sending.is_some() => error_about(self.world.gift(id).recipient()),
+            Purpose::Send if self.world.gift(id).send_progress.is_some() => {
+                error_about(self.world.gift(id).recipient())
+            }
             _ => "no response".to_owned(),
         };
         let (report, is_final) = (work.report(), !self.one_in(3));
         self.note(format!("{} fails, for good: {is_final}", work.id));
         if !is_final {
-            self.world.entry(vec![Asked::Retry(Retry { report, error, ..Retry::default() })]);
+            self.world.entry(vec![Asked::Retry(Retry { delivery: report, error, ..Retry::default() })]);
             return;
         }
-        self.world.entry(vec![Asked::Fail(Fail { report, error })]);
+        self.world.entry(vec![Asked::Fail(Fail { delivery: report, error })]);
         self.dead.push(work.clone());
         let is_link = work.purpose() == Purpose::Notify && work.notice().news() == NotificationKind::Arrived;
         if is_link && self.case(id).holder.is_proven {
@@ -77,7 +83,7 @@ impl Run {
     }
 
     fn pay(&mut self, work: &Work, id: &str) {
-        let is_first = self.case(id).captured_won.is_none() && work.purpose() == Purpose::Pay;
+        let is_first = self.case(id).captured_won.is_none() && work.purpose() == Purpose::ConfirmPayment;
         if is_first && work.attempt == 1 && self.goes_wrong(15) {
             self.complete(work, Some(settle(id, Outcome::NotReached, 0)));
             self.case(id).is_deleted = !self.world.is_there(id);
@@ -120,12 +126,12 @@ impl Run {
         message
     }
 
-    fn turn(&mut self, id: &str, round: u32, rejected: Vec<SendAttempt>, turn: u32) -> Turn {
+    fn turn(&mut self, id: &str, round: u32, rejected: Vec<SendAttempt>, turn: u32) -> SendTurn {
         if round == 1 && turn == 0 && prepared::PreparedGift::exists(&self.world.store, SHOP, id).expect("read") {
             let begin = vec![crate::prepared::begin_command(&self.world, id, self.world.gift(id).version)];
             let answer = self.own::<Preparation>(id, &prepared::Command { begin, ..Default::default() });
             if let Some(granted) = answer.granted.first() {
-                return granted.turn();
+                return granted.to_send_turn();
             }
         }
         let draw = Some(self.case(id).holder.secrets.clone());
@@ -137,7 +143,7 @@ impl Run {
         let (gift, round) = (id.to_owned(), work.round());
         let mut turn = self.turn(id, round, Vec::new(), 0);
         let sent = |Message { id: provider_id, channel, .. }| {
-            Kind::Sent(Sent { gift: id.into(), round, channel: channel.into(), provider_id })
+            Kind::Sent(ReportSent { gift: id.into(), round, channel: channel.into(), provider_id })
         };
         let result = loop {
             let stored = self.world.gift(id);
@@ -205,7 +211,7 @@ impl Run {
 
     /// Repeats a delivery report, or contradicts one that confirmed a delivery.
     pub fn repeat_report(&mut self) {
-        let Some(gift) = self.pick_gift(|gift| gift.state().is_held()) else { return };
+        let Some(gift) = self.pick_gift(|gift| gift.state().is_held_by_recipient()) else { return };
         let holder = &self.cases[&gift.id].holder;
         let is_reported = |message: &&Message| message.report == Some(SendCheckResult::NotSent) || holder.is_proven;
         let reported: Vec<Message> = holder.messages.iter().filter(is_reported).cloned().collect();
@@ -217,7 +223,7 @@ impl Run {
 
     /// Records a provider's report in the model, and returns its command. `is_check` is true for a delivery check.
     fn report(&mut self, id: &str, found: SendCheckResult, provider_id: String, is_check: bool) -> Kind {
-        let can_prove = is_check && self.world.level >= LEVEL_0_4 && self.world.state(id).is_held();
+        let can_prove = is_check && self.world.level >= LEVEL_0_4 && self.world.state(id).is_held_by_recipient();
         let holder = &mut self.case(id).holder;
         let message = holder.messages.iter_mut().find(|message| message.id == provider_id);
         // The first report of a failure stands.
@@ -228,9 +234,9 @@ impl Run {
         }
         Kind::ResolveSend(ResolveSend {
             gift: id.into(),
-            found: found.into(),
+            check_result: found.into(),
             provider_id,
-            by: "provider".into(),
+            reported_by: "provider".into(),
             ..Default::default()
         })
     }
@@ -238,21 +244,26 @@ impl Run {
     fn notify(&mut self, work: &Work, id: &str) {
         let (notice, gift) = (work.notice(), self.world.gift(id));
         let news = notice.news();
-        if news.has_link() && !(gift.state().is_held() && gift.holder == notice.holder) {
+        if news.contains_gift_link() && !(gift.state().is_held_by_recipient() && gift.holder_number == notice.holder) {
             return self.complete(work, Some(told(work, 0, false)));
         }
         let channel = self.pick(&notice.channels().collect::<Vec<_>>()).expect("a channel");
         let mut provider_id = String::new();
-        if news.has_link() {
+        if news.contains_gift_link() {
             let case = self.case(id);
             let reader = if news == NotificationKind::PassOn { &case.sender } else { &case.recipient };
             assert_eq!(notice.to.as_ref().map(|to| &to.phone), Some(&reader.phone), "{id}: its link goes astray");
             provider_id = self.submit(id, channel, news == NotificationKind::ExpiresSoon).id;
         }
         *self.case(id).notified.entry((news, notice.holder)).or_default() += 1;
-        let number = triggers::parse(&work.id).expect("a trigger of a gift").number;
-        let told =
-            NotificationReport { gift: id.into(), number, channel: channel.into(), provider_id, is_obsolete: false };
-        self.complete(work, Some(Kind::Told(told)));
+        let number = triggers::parse_id(&work.id).expect("a trigger of a gift").number;
+        let told = NotificationReport {
+            gift: id.into(),
+            trigger_number: number,
+            channel: channel.into(),
+            provider_id,
+            is_obsolete: false,
+        };
+        self.complete(work, Some(Kind::ReportNotification(told)));
     }
 }

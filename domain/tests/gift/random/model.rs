@@ -127,7 +127,7 @@ impl People {
             email: address(2, format!("me@mail{number}.test")),
             push_token: address(4, format!("push-{number}-token")),
             kakao: address(8, format!("kakao-{number}-id")),
-            zone: "Asia/Seoul".into(),
+            time_zone: "Asia/Seoul".into(),
             language: "ko".into(),
         };
         self.markers.extend(markers(&person));
@@ -145,7 +145,7 @@ impl People {
 
 /// Returns the markers of a person, with the masked forms of the name and the number.
 pub fn markers(person: &Party) -> Vec<String> {
-    let Party { name, phone, kakao, email, push_token, id: _, zone: _, language: _ } = person;
+    let Party { name, phone, kakao, email, push_token, id: _, time_zone: _, language: _ } = person;
     let mut found = vec![name.clone(), kakao.clone(), push_token.clone()];
     found.extend(name.chars().next().map(|initial| format!("{initial}***")));
     found.extend(email.split_once('@').map(|(_, host)| host.to_owned()));

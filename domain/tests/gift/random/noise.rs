@@ -4,11 +4,11 @@
 use bytes::Bytes;
 use domain::gift::prepared::{self, Prepare};
 use domain::gift::{
-    Accept, BeginSend, Cancel, Correction, Edit, Expire, GiftSecrets, Party, Redeem, Remind, Reserve, ResolveSend,
-    Secret, SendAttempt, SendLater, SendUnknown, Sent, SupportCommand, SupportKind, Transfer,
+    Accept, BeginSend, Cancel, Edit, Expire, GiftSecrets, Party, PhoneCorrection, Redeem, Remind, ReportSent, Reserve,
+    ResolveSend, Secret, SendAttempt, SendLater, SendUnknown, SupportAction, SupportCommand, Transfer,
 };
 use domain::notification::NotificationReport;
-use domain::payment::{Resolve, ResolveRefund, RetryRefund, SettlePayment, SettleRefund};
+use domain::payment::{ResolvePayment, ResolveRefund, RetryRefund, SettlePayment, SettleRefund};
 use domain::recovery::{self, Recovery};
 use domain::{BusinessCommand, Kind};
 use scheduler::reply::{Refusal as Refused, Reply as Answer};
@@ -39,7 +39,7 @@ impl Run {
         let short = self.pick(&[0, 1, 1, 2, u32::MAX]).expect("a number");
         let choice = self.below(7) as i32 - 1;
         let bytes = Bytes::from(vec![7; self.pick(&[0, 0, 3, 16, 70]).expect("a length")]);
-        let secret = Some(Secret { hash: bytes.clone(), sealed: bytes.clone() });
+        let secret = Some(Secret { hash: bytes.clone(), ciphertext: bytes.clone() });
         let (fresh, taken) = (world.draw(), found.secrets.unwrap_or_default());
         let draw =
             self.pick(&[fresh.clone(), fresh, taken.clone(), GiftSecrets { link: secret.clone(), code: secret }]);
@@ -47,7 +47,12 @@ impl Run {
         let party = Some(Party { id: text.clone(), name: long.clone(), phone: text.clone(), ..Party::default() });
         let (gift, request, flag) = (found.id, bytes, self.one_in(2));
         let support = |gift, request, kind| {
-            crate::support::kind(&SupportCommand { gift, request, kind: Some(kind), ..SupportCommand::default() })
+            crate::support::kind(&SupportCommand {
+                gift_id: gift,
+                request_id: request,
+                kind: Some(kind),
+                ..SupportCommand::default()
+            })
         };
         match self.below(25) {
             0 => Kind::Reserve(Reserve { recipient: party, send_at: number, ..world.reserve(&text) }),
@@ -62,8 +67,8 @@ impl Run {
             3 => {
                 let message = flag.then_some(long);
                 Kind::Edit(Edit {
-                    gift,
-                    request,
+                    gift_id: gift,
+                    request_id: request,
                     recipient: party,
                     message,
                     send_at: number,
@@ -72,11 +77,11 @@ impl Run {
                 })
             }
             4 => Kind::Cancel(Cancel {
-                gift,
-                request,
+                gift_id: gift,
+                request_id: request,
                 expected_version: number,
                 by_seller: text.is_empty(),
-                sender: text,
+                expected_sender_id: text,
             }),
             5 | 6 => {
                 let rejected = SendAttempt {
@@ -88,11 +93,17 @@ impl Run {
                 };
                 let (rejected, without_provider) = (vec![rejected; 3], vec![choice]);
                 let remind_at = vec![world.now; self.below(10) as usize];
-                let begin =
-                    BeginSend { gift, round: short, rejected, secrets: draw, without_provider, ..Default::default() };
+                let begin = BeginSend {
+                    gift_id: gift,
+                    round: short,
+                    rejected,
+                    secrets: draw,
+                    without_provider,
+                    ..Default::default()
+                };
                 Kind::BeginSend(BeginSend { expires_at: number, remind_at, turn: short, nonce: number, ..begin })
             }
-            7 => Kind::Sent(Sent { gift, round: short, channel: choice, provider_id: long }),
+            7 => Kind::Sent(ReportSent { gift, round: short, channel: choice, provider_id: long }),
             8 => {
                 let (outage, after_ms) = (flag, number);
                 Kind::SendLater(SendLater { gift, round: short, error: long, outage, after_ms, turn: short })
@@ -100,43 +111,62 @@ impl Run {
             9 => Kind::SendUnknown(SendUnknown { gift, round: short, error: long, turn: short }),
             10 => Kind::ResolveSend(ResolveSend {
                 gift,
-                found: choice,
+                check_result: choice,
                 provider_id: long,
-                by: text,
+                reported_by: text,
                 ..Default::default()
             }),
-            11 => Kind::Accept(Accept { link, request }),
-            12 => Kind::Transfer(Transfer { link, request, to: party, secrets: draw }),
-            13 => Kind::Redeem(Redeem { code, request, shop: long, terminal: text, shop_key: None }),
-            14 => Kind::Remind(Remind { gift, number: short }),
-            15 => Kind::Expire(Expire { gift }),
+            11 => Kind::Accept(Accept { link_hash: link, request_id: request }),
+            12 => Kind::Transfer(Transfer { link_hash: link, request_id: request, to: party, secrets: draw }),
+            13 => Kind::Redeem(Redeem {
+                code_hash: code,
+                request_id: request,
+                shop: long,
+                terminal: text,
+                shop_key: None,
+            }),
+            14 => Kind::Remind(Remind { gift_id: gift, reminder_index: short }),
+            15 => Kind::Expire(Expire { gift_id: gift }),
             16 => {
-                let number = self.pick(&world.notifications(&gift)).map_or(number, |one| one.number);
+                let number = self.pick(&world.notifications(&gift)).map_or(number, |one| one.trigger_number);
                 let provider_id = if flag { String::new() } else { long };
-                Kind::Told(NotificationReport { gift, number, channel: choice, provider_id, is_obsolete: flag })
-            }
-            17 => Kind::ResolvePayment(Resolve { request, by: long, ..resolve(&gift, flag, number) }),
-            18 => Kind::ResolveRefund(ResolveRefund { payment: gift, note: long, by: text, request }),
-            19 => Kind::RetryRefund(RetryRefund { payment: gift, by: long, request }),
-            20 => support(gift, request, SupportKind::Resend(())),
-            21 => support(gift, request, SupportKind::Refund(())),
-            22 => {
-                support(gift, request, SupportKind::Correct(Correction { phone: text, secrets: draw, checksum: short }))
-            }
-            23 => {
-                // A lost use makes up for several transitions, but has one event. The check of events would expect more.
-                let lost_use = (!is_alone && short.is_multiple_of(3)).then(recovery::LostUse::default);
-                let command = recovery::Command {
+                Kind::ReportNotification(NotificationReport {
                     gift,
+                    trigger_number: number,
+                    channel: choice,
+                    provider_id,
+                    is_obsolete: flag,
+                })
+            }
+            17 => Kind::ResolvePayment(ResolvePayment {
+                request_id: request,
+                operator: long,
+                ..resolve(&gift, flag, number)
+            }),
+            18 => Kind::ResolveRefund(ResolveRefund { payment: gift, note: long, operator: text, request_id: request }),
+            19 => Kind::RetryRefund(RetryRefund { payment: gift, operator: long, request_id: request }),
+            20 => support(gift, request, SupportAction::Resend(())),
+            21 => support(gift, request, SupportAction::Refund(())),
+            22 => support(
+                gift,
+                request,
+                SupportAction::CorrectPhone(PhoneCorrection { phone: text, secrets: draw, checksum: short }),
+            ),
+            23 => {
+                // A lost use makes up for several transitions, but has one event. The check of events would expect
+                // more.
+                let lost_use = (!is_alone && short.is_multiple_of(3)).then(recovery::LostRedemption::default);
+                let command = recovery::Command {
+                    gift_id: gift,
                     restored_at: world.now,
-                    is_key_lost: flag,
-                    lost_use,
+                    is_gift_key_lost: flag,
+                    lost_redemption: lost_use,
                     ..Default::default()
                 };
-                Kind::Own(BusinessCommand::of::<Recovery>(&command))
+                Kind::Business(BusinessCommand::wrap::<Recovery>(&command))
             }
             _ => {
-                let prepare = vec![Prepare { gift: gift.clone(), secrets: draw }];
+                let prepare = vec![Prepare { gift_id: gift.clone(), secrets: draw }];
                 crate::prepared::kind(prepared::Command { prepare, begin: Vec::new(), settle: vec![gift] })
             }
         }

@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use domain::gift::{self, Backfill, Cleanup, Delete, OldGift, Party, Person, Privacy, PrivacyCommand, PrivacyKind};
+use domain::gift::{
+    self, DeleteGifts, GiftToDelete, IndexBackfill, Level4Cleanup, Party, PersonToErase, Privacy, PrivacyAction,
+    PrivacyCommand,
+};
 use domain::users::{self, Block, LogIn, Password, Session, SignUp, Users};
 use scheduler::time::Timestamp;
 use scheduler::upgrade::FEATURE_LEVEL;
@@ -14,15 +17,15 @@ use crate::world::*;
 const KEEP_DAYS: u32 = 7;
 
 impl Run {
-    fn privacy(&mut self, about: &str, kind: PrivacyKind) {
+    fn privacy(&mut self, about: &str, kind: PrivacyAction) {
         assert!(self.own::<Privacy>(about, &PrivacyCommand { kind: Some(kind) }), "incomplete");
     }
 
     /// Puts the highest feature level into force, and brings the older rows up to date.
     pub fn upgrade(&mut self) {
         self.world.level = FEATURE_LEVEL;
-        while !self.own::<Backfill>("", &()) {}
-        while !self.own::<Cleanup>("", &()) {}
+        while !self.own::<IndexBackfill>("", &()) {}
+        while !self.own::<Level4Cleanup>("", &()) {}
     }
 
     /// Erases the sender or the recipient of a gift, by one of the ways to name them.
@@ -32,10 +35,10 @@ impl Run {
         let case = &self.cases[&gift.id];
         let Party { id, phone, email, kakao, .. } = if is_sender { &case.sender } else { &case.recipient }.clone();
         let (person, name, field): (_, _, fn(&Party) -> &String) = match self.below(4) {
-            0 if !email.is_empty() => (Person::Email(email.clone()), email, |party| &party.email),
-            1 if !kakao.is_empty() => (Person::Kakao(kakao.clone(), None), kakao, |party| &party.kakao),
-            2 if !id.is_empty() => (Person::Id(id.clone()), id, |party| &party.id),
-            _ if !phone.is_empty() => (Person::Phone(phone.clone()), phone, |party| &party.phone),
+            0 if !email.is_empty() => (PersonToErase::Email(email.clone()), email, |party| &party.email),
+            1 if !kakao.is_empty() => (PersonToErase::Kakao(kakao.clone(), None), kakao, |party| &party.kakao),
+            2 if !id.is_empty() => (PersonToErase::Id(id.clone()), id, |party| &party.id),
+            _ if !phone.is_empty() => (PersonToErase::Phone(phone.clone()), phone, |party| &party.phone),
             _ => return,
         };
         self.search_and_erase(&name, &person);
@@ -45,13 +48,13 @@ impl Run {
         }
     }
 
-    fn search_and_erase(&mut self, name: &str, person: &Person) {
+    fn search_and_erase(&mut self, name: &str, person: &PersonToErase) {
         let mut position = Some(String::new());
         while let Some(after) = position {
-            let (gifts, next) = person.gifts(&self.world.store, SHOP, &after).expect("read");
+            let (gifts, next) = person.find_gifts(&self.world.store, SHOP, &after).expect("read");
             for recipient in [true, false] {
-                let erase = person.erasure(&self.world.store, SHOP, &gifts, recipient).expect("read");
-                self.privacy(&format!("{name}: {erase:?}"), PrivacyKind::Erase(erase));
+                let erase = person.erase_command(&self.world.store, SHOP, &gifts, recipient).expect("read");
+                self.privacy(&format!("{name}: {erase:?}"), PrivacyAction::Erase(erase));
             }
             position = next;
         }
@@ -60,20 +63,20 @@ impl Run {
     /// Signs a sender up, or changes or erases their account.
     pub fn manage_user(&mut self) {
         let accounts: Vec<String> = self.people.accounts.keys().cloned().collect();
-        let session = Session { hash: self.request(), ..Session::default() };
+        let session = Session { token_hash: self.request(), ..Session::default() };
         let Some(user) = self.pick(&accounts) else {
             let Some(gift) = self.pick_gift(|_| true) else { return };
             let (user, [login, reason]) = (gift.sender().id.clone(), [(); 2].map(|()| self.people.text()));
-            let sign_up = SignUp { login: Bytes::from(login.clone()), password: None, session };
+            let sign_up = SignUp { login_hash: Bytes::from(login.clone()), password: None, session };
             self.user(&user, users::Kind::SignUp(sign_up));
             self.people.accounts.insert(user, [login, reason]);
             return;
         };
         let is_blocked = users::get(&self.world.store, SHOP, &user).expect("read").expect("a user").blocked;
         let kind = match self.below(6) {
-            0 if !is_blocked => users::Kind::LogIn(LogIn { session, verified: None }),
-            1 => users::Kind::LogOut(session.hash),
-            2 => users::Kind::SetPassword(Password { hash: session.hash, ..Password::default() }),
+            0 if !is_blocked => users::Kind::LogIn(LogIn { session, verified_password: None }),
+            1 => users::Kind::LogOut(session.token_hash),
+            2 => users::Kind::SetPassword(Password { hash: session.token_hash, ..Password::default() }),
             0 | 3 => users::Kind::Block(Block { blocked: !is_blocked, reason: self.people.accounts[&user][1].clone() }),
             _ => return self.erase_user(&user),
         };
@@ -89,12 +92,12 @@ impl Run {
         self.user(user, users::Kind::Erase(()));
         self.people.accounts.remove(user);
         let now = Timestamp::from_millis(self.world.now);
-        while let Some(pass) = users::due_erasure(&self.world.store, now).expect("read") {
-            let mut next = self.user(&pass.user, users::Kind::EraseGifts(0)).next;
+        while let Some(pass) = users::oldest_due_erasure(&self.world.store, now).expect("read") {
+            let mut next = self.user(&pass.user, users::Kind::EraseGifts(0)).erase_gifts_cursor;
             while next != 0 {
-                next = self.user(&pass.user, users::Kind::EraseGifts(next)).next;
+                next = self.user(&pass.user, users::Kind::EraseGifts(next)).erase_gifts_cursor;
             }
-            self.search_and_erase(&pass.user, &Person::RecipientId(pass.user.clone()));
+            self.search_and_erase(&pass.user, &PersonToErase::RecipientId(pass.user.clone()));
             self.user(&pass.user, users::Kind::EndPass(pass.due));
             for case in self.cases.values_mut() {
                 case.is_sender_erased |= case.sender.id == pass.user;
@@ -105,12 +108,13 @@ impl Run {
 
     /// Offers every gift to the retention, which must delete only those that ended long ago.
     pub fn delete_old(&mut self) {
-        self.privacy("", PrivacyKind::SetRetention(KEEP_DAYS));
+        self.privacy("", PrivacyAction::SetRetention(KEEP_DAYS));
         for gift in self.gifts() {
             let ids = BTreeSet::from([gift.id.clone()]);
-            let (mut links, _) = gift::first_links(&self.world.store, SHOP, &ids, &[], usize::MAX).expect("read");
-            let old = links.pop().unwrap_or(OldGift { id: gift.id.clone(), first_link: Bytes::new() });
-            self.privacy(&gift.id, PrivacyKind::Delete(Delete { keep_days: KEEP_DAYS, gifts: vec![old] }));
+            let (mut links, _) =
+                gift::scan_pre_transfer_links(&self.world.store, SHOP, &ids, &[], usize::MAX).expect("read");
+            let old = links.pop().unwrap_or(GiftToDelete { id: gift.id.clone(), pre_transfer_link_hash: Bytes::new() });
+            self.privacy(&gift.id, PrivacyAction::Delete(DeleteGifts { keep_days: KEEP_DAYS, gifts: vec![old] }));
             if !self.world.is_there(&gift.id) {
                 let changed_at = gift.events.last().expect("an event").at;
                 assert!(gift.has_ended() && changed_at + 7 * DAY <= self.world.now, "deleted too early: {gift:?}");

@@ -98,8 +98,9 @@ impl Run {
             Err(refusal) => {
                 self.note(format!("  rejected: {refusal}"));
                 assert_eq!(self.rows(), before, "rejected, and something is left");
-                let has_detail = !refusal.field.is_empty() || !refusal.details.is_empty() || !refusal.name.is_empty();
-                assert!(has_detail || refusal.state != 0 || refusal.version != 0, "{refusal:?}");
+                let has_detail =
+                    !refusal.field.is_empty() || !refusal.details.is_empty() || !refusal.reason_name.is_empty();
+                assert!(has_detail || refusal.state != 0 || refusal.current_version != 0, "{refusal:?}");
             }
         }
         result
@@ -118,9 +119,9 @@ impl Run {
 
     /// Applies a command of a business that must succeed.
     pub fn own<B: Business>(&mut self, about: &str, command: &B::Command) -> B::Answer {
-        self.ask(about, Kind::Own(BusinessCommand::of::<B>(command)))
+        self.ask(about, Kind::Business(BusinessCommand::wrap::<B>(command)))
             .expect("applied")
-            .own::<B>()
+            .decode_business_answer::<B>()
             .expect("an answer")
             .answer
     }

@@ -2,10 +2,11 @@
 
 use domain::gift::prepared::{self, Preparation, Prepare};
 use domain::gift::{
-    Correction, Gift, Party, ResolveSend, SendCheckResult, State, SupportCommand, SupportKind, ZoneMove, ZoneMoves,
+    Gift, Party, PhoneCorrection, ResolveSend, SendCheckResult, State, SupportAction, SupportCommand, TimeZoneMove,
+    TimeZoneMoves,
 };
 use domain::notification::NotificationKind;
-use domain::payment::{RefundState, Resolve, ResolveRefund, RetryRefund};
+use domain::payment::{RefundState, ResolvePayment, ResolveRefund, RetryRefund};
 use domain::recovery::{self, Recovery};
 use domain::triggers::{self, Purpose};
 use domain::{BusinessCommand, Kind};
@@ -17,15 +18,16 @@ use super::run::Run;
 use crate::world::*;
 
 impl Run {
-    fn support(&mut self, gift: &Gift, kind: SupportKind) -> bool {
+    fn support(&mut self, gift: &Gift, kind: SupportAction) -> bool {
         let (request, kind) = (self.request(), Some(kind));
-        let command = SupportCommand { gift: gift.id.clone(), request, kind, ..SupportCommand::default() };
+        let command =
+            SupportCommand { gift_id: gift.id.clone(), request_id: request, kind, ..SupportCommand::default() };
         self.ask_with_retry(&gift.id, crate::support::kind(&command))
     }
 
     pub fn resend(&mut self) {
-        let Some(gift) = self.pick_gift(|gift| gift.state().is_held()) else { return };
-        self.case(&gift.id).holder.repeats += usize::from(self.support(&gift, SupportKind::Resend(())));
+        let Some(gift) = self.pick_gift(|gift| gift.state().is_held_by_recipient()) else { return };
+        self.case(&gift.id).holder.repeats += usize::from(self.support(&gift, SupportAction::Resend(())));
     }
 
     pub fn correct(&mut self) {
@@ -33,18 +35,18 @@ impl Run {
             self.pick_gift(|gift| matches!(gift.state(), State::Reserved | State::Sent) || gift.is_link_undelivered);
         let Some(gift) = gift.filter(|_| self.world.level >= LEVEL_0_4) else { return };
         let (phone, draw) = (self.people.add(1).phone, self.world.draw());
-        let correction = Correction { phone: phone.clone(), secrets: Some(draw.clone()), checksum: 0 };
-        if !self.support(&gift, SupportKind::Correct(correction)) {
+        let correction = PhoneCorrection { phone: phone.clone(), secrets: Some(draw.clone()), checksum: 0 };
+        if !self.support(&gift, SupportAction::CorrectPhone(correction)) {
             return;
         }
-        if gift.state().is_held() {
+        if gift.state().is_held_by_recipient() {
             self.check_withdrawal(&gift);
         }
         let case = self.case(&gift.id);
         assert!(!case.holder.has_accepted, "the gift was taken from a holder who accepted it");
         let Party { id, name, .. } = case.recipient.clone();
         let to = Party { id, name, phone, ..Party::default() };
-        if gift.state().is_held() {
+        if gift.state().is_held_by_recipient() {
             case.hand_over(to, draw, LEVEL_0_4);
         } else if gift.restored_at != 0 {
             // The gift is sent anew, with another link than the lost cluster may have sent.
@@ -57,8 +59,8 @@ impl Run {
     }
 
     pub fn refund(&mut self) {
-        let Some(gift) = self.pick_gift(|gift| gift.state().is_held()) else { return };
-        if self.support(&gift, SupportKind::Refund(())) {
+        let Some(gift) = self.pick_gift(|gift| gift.state().is_held_by_recipient()) else { return };
+        if self.support(&gift, SupportAction::Refund(())) {
             self.check_withdrawal(&gift);
             self.case(&gift.id).is_withdrawn = true;
         }
@@ -68,7 +70,7 @@ impl Run {
     fn check_withdrawal(&mut self, gift: &Gift) {
         let mut news = self.world.news();
         news.retain(|one| {
-            one.news() == NotificationKind::Withdrawn && one.gift == gift.id && one.holder == gift.holder
+            one.news() == NotificationKind::Withdrawn && one.gift == gift.id && one.holder == gift.holder_number
         });
         let case = &self.cases[&gift.id];
         let to = &case.recipient;
@@ -88,8 +90,8 @@ impl Run {
             let is_wanted = triggers::check_drop(&work.id).is_err() || self.one_in(3);
             // A send trigger may be requeued only for a gift that a restore left in doubt.
             let is_in_doubt = |gift: &Gift| {
-                gift.send_trigger == work.id
-                    && gift.attention
+                gift.send_trigger_id == work.id
+                    && gift.needs_review
                     && matches!(gift.state(), State::Reserved | State::Sending)
             };
             if is_wanted && triggers::check_requeue(&work.id).is_ok() || self.gifts().iter().any(is_in_doubt) {
@@ -98,7 +100,7 @@ impl Run {
                 self.world.entry(vec![Asked::Requeue(requeue)]);
             }
         }
-        for Gift { id, state, .. } in self.gifts().into_iter().filter(|gift| gift.attention) {
+        for Gift { id, state, .. } in self.gifts().into_iter().filter(|gift| gift.needs_review) {
             let request = self.request();
             if state == State::SendUnknown as i32 {
                 let found =
@@ -106,24 +108,29 @@ impl Run {
                         .into();
                 let command = ResolveSend {
                     gift: id.clone(),
-                    found,
+                    check_result: found,
                     provider_id: String::new(),
-                    by: "lee".into(),
+                    reported_by: "lee".into(),
                     ..Default::default()
                 };
                 self.ask(&id, Kind::ResolveSend(command)).expect("resolved");
             } else if state == State::PendingPayment as i32 {
                 let won = *self.case(&id).captured_won.get_or_insert(0);
-                let command = Resolve { request, ..resolve(&id, won > 0, won) };
+                let command = ResolvePayment { request_id: request, ..resolve(&id, won > 0, won) };
                 assert!(self.ask_with_retry(&id, Kind::ResolvePayment(command)));
                 self.case(&id).is_capture_reported = true;
             } else if self.world.payment(&id).refund() != RefundState::Failed {
                 continue;
             } else if self.case(&id).refunded_won > 0 || self.one_in(2) {
-                assert!(self.ask_with_retry(&id, Kind::RetryRefund(RetryRefund { request, ..retry_refund(&id) })));
+                assert!(
+                    self.ask_with_retry(
+                        &id,
+                        Kind::RetryRefund(RetryRefund { request_id: request, ..retry_refund(&id) })
+                    )
+                );
             } else {
                 let note = format!("transferred to {}", self.world.gift(&id).sender().name);
-                let command = ResolveRefund { request, note, ..resolve_refund(&id) };
+                let command = ResolveRefund { request_id: request, note, ..resolve_refund(&id) };
                 assert!(self.ask_with_retry(&id, Kind::ResolveRefund(command)));
                 let case = self.case(&id);
                 (case.refunded_won, case.is_refund_reported) = (case.captured_won.expect("captured"), true);
@@ -133,13 +140,13 @@ impl Run {
 
     pub fn prepare(&mut self) {
         let Some(Gift { id, .. }) = self.pick_gift(|gift| gift.state() == State::Reserved) else { return };
-        let prepare = vec![Prepare { gift: id.clone(), secrets: Some(self.case(&id).holder.secrets.clone()) }];
+        let prepare = vec![Prepare { gift_id: id.clone(), secrets: Some(self.case(&id).holder.secrets.clone()) }];
         self.own::<Preparation>(&id, &prepared::Command { prepare, ..Default::default() });
     }
 
     pub fn settle(&mut self) {
-        let waiting = prepared::unsettled(&self.world.store, 0, 100).expect("read");
-        let settle: Vec<String> = waiting.into_iter().map(|(_, one)| one.gift).collect();
+        let waiting = prepared::list_unsettled(&self.world.store, 0, 100).expect("read");
+        let settle: Vec<String> = waiting.into_iter().map(|(_, one)| one.gift_id).collect();
         if !settle.is_empty() {
             self.own::<Preparation>("", &prepared::Command { settle, ..Default::default() });
         }
@@ -147,9 +154,13 @@ impl Run {
 
     pub fn move_zone(&mut self) {
         let Some(gift) = self.pick_gift(|gift| gift.state() == State::Reserved) else { return };
-        let command =
-            ZoneMove { gift: gift.id.clone(), from: gift.send_at, to: gift.send_at + HOUR, local: gift.local };
-        self.own::<ZoneMoves>(&gift.id, &command);
+        let command = TimeZoneMove {
+            gift_id: gift.id.clone(),
+            old_send_at: gift.send_at,
+            new_send_at: gift.send_at + HOUR,
+            send_at_local: gift.send_at_local,
+        };
+        self.own::<TimeZoneMoves>(&gift.id, &command);
     }
 
     /// Makes a backup, sends the gifts that become due, and then loses the cluster and restores the backup.
@@ -160,7 +171,7 @@ impl Run {
         let waiting = self.gifts().into_iter().filter(|gift| gift.state() == State::Reserved);
         self.world.pass_to(waiting.map(|gift| gift.send_at).min().unwrap_or(0).max(self.world.now));
         for work in self.world.fired().iter().filter(|work| work.purpose() == Purpose::Send) {
-            let id = triggers::parse(&work.id).expect("a trigger of a gift").subject;
+            let id = triggers::parse_id(&work.id).expect("a trigger of a gift").subject;
             if self.case(&id).is_deleted {
                 continue;
             }
@@ -174,9 +185,11 @@ impl Run {
         restored.pass_to(self.world.now);
         self.world = restored;
         let restored_at = self.world.now;
-        for (_, gift) in recovery::unsent_gifts(&self.world.store, Timestamp::from_millis(restored_at)).expect("read") {
-            let command = recovery::Command { gift: gift.clone(), restored_at, ..Default::default() };
-            self.ask(&gift, Kind::Own(BusinessCommand::of::<Recovery>(&command))).expect("marked");
+        for (_, gift) in
+            recovery::due_unsent_gifts(&self.world.store, Timestamp::from_millis(restored_at)).expect("read")
+        {
+            let command = recovery::Command { gift_id: gift.clone(), restored_at, ..Default::default() };
+            self.ask(&gift, Kind::Business(BusinessCommand::wrap::<Recovery>(&command))).expect("marked");
         }
     }
 }

@@ -16,8 +16,12 @@ pub fn digest(reply: &Reply) -> String {
 
 fn describe(reply: &Reply) -> (&'static str, String) {
     match reply {
-        Reply::Scheduled { receipt, replayed, local } => ("scheduled", scheduled(receipt, *replayed, local.as_ref())),
-        Reply::Existed { receipt, replayed, local } => ("existed", scheduled(receipt, *replayed, local.as_ref())),
+        Reply::Scheduled { receipt, replayed, local_time: local } => {
+            ("scheduled", scheduled(receipt, *replayed, local.as_ref()))
+        }
+        Reply::Existed { receipt, replayed, local_time: local } => {
+            ("existed", scheduled(receipt, *replayed, local.as_ref()))
+        }
         Reply::Transacted { replies, replayed } => {
             ("transacted", format!("{} {replayed}", replies.iter().map(digest).collect::<Vec<_>>().join(" ")))
         }
@@ -43,7 +47,7 @@ fn scheduled(found: &Receipt, replayed: bool, local: Option<&LocalTime>) -> Stri
 }
 
 fn receipt(receipt: &Receipt) -> String {
-    let Receipt { log_index, generation, due, fired, outcome, decided, executor, attempt, token } = receipt;
+    let Receipt { log_index, generation, due, fired, outcome, decided_at: decided, executor, attempt, token } = receipt;
     let outcome = match outcome {
         Outcome::Scheduled => "scheduled",
         Outcome::Fired => "fired",

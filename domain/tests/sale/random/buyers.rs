@@ -1,8 +1,8 @@
 //! The steps of buyers: the line, and placing, paying and cancelling orders.
 
-use domain::payment::{PaymentAuthorization, WALLET};
+use domain::payment::{PaymentAuthorization, WALLET_PROVIDER};
 use domain::sale::{
-    self, CancelOrder, Kind, Move, MoveInLine, OrderState, PayOrder, PlaceOrder, PlaceState, Quote, State,
+    self, CancelOrder, CancelQuote, Kind, LineAction, MoveInLine, OrderState, PayOrder, PlaceOrder, PlaceState, State,
 };
 use domain::secret::Secret;
 use domain::subject;
@@ -12,13 +12,14 @@ use super::model::{Bought, USERS};
 use super::run::{Run, SALE};
 use crate::world::*;
 
-fn make_move(run: &mut Run, user: &str, what: Move) {
+fn make_move(run: &mut Run, user: &str, what: LineAction) {
     let (sale, user, priority) = (SALE.into(), user.into(), run.rng.chance(20));
     run.send(of_sales(Kind::MoveInLine(MoveInLine { sale, user, what: what.into(), created_generation: 0, priority })));
 }
 
 pub fn move_in_line(run: &mut Run) {
-    let (user, what) = (run.rng.of(&USERS), run.rng.of(&[Move::Join, Move::Join, Move::Enter, Move::Leave]));
+    let (user, what) =
+        (run.rng.of(&USERS), run.rng.of(&[LineAction::Join, LineAction::Join, LineAction::Enter, LineAction::Leave]));
     make_move(run, user, what);
 }
 
@@ -30,8 +31,8 @@ pub fn place(run: &mut Run) {
     let (user, units, is_given) = (run.rng.of(&USERS), run.rng.of(&[1, 2, 2, 3]), run.rng.chance(8));
     let item = run.rng.pick(run.model.items.iter()).expect("an item").clone();
     if run.sale().line.is_some() && run.rng.chance(80) {
-        make_move(run, user, Move::Join);
-        make_move(run, user, Move::Enter);
+        make_move(run, user, LineAction::Join);
+        make_move(run, user, LineAction::Enter);
     }
     let standing = sale::line_status(&run.world.store, SHOP, SALE, user).expect("read").expect("there");
     let first = run.rng.below(item.stock.max(1).into()) as u32;
@@ -80,7 +81,7 @@ fn units_of(run: &Run, new: &Bought) -> u32 {
 pub fn pay(run: &mut Run) {
     let Some(bought) = run.pick_order(|bought| bought.state == OrderState::Pending) else { return };
     let (provider, payment_key) =
-        if run.rng.chance(25) { (WALLET, bought.user) } else { ("toss", format!("key-{}", run.rng.below(2))) };
+        if run.rng.chance(25) { (WALLET_PROVIDER, bought.user) } else { ("toss", format!("key-{}", run.rng.below(2))) };
     let order_id = subject::of_order(SALE, &bought.id);
     let payment =
         Some(PaymentAuthorization { provider: provider.into(), payment_key, order_id, amount_won: bought.price_won });
@@ -100,31 +101,36 @@ pub fn cancel(run: &mut Run) {
     let Some(bought) = run.pick_order(Bought::is_live) else { return };
     let (unit, in_full) = (run.rng.below(bought.units.into()) as usize, run.rng.chance(25));
     let (sale, order, request) = (SALE.into(), bought.id.clone(), run.request());
-    let mut command = CancelOrder { sale, order, in_full, request, ..CancelOrder::default() };
+    let mut command = CancelOrder { sale, order, in_full, request_id: request, ..CancelOrder::default() };
     match run.rng.below(6) {
         0 | 1 => command.vouchers = vec![unit as u32 + 1],
         2 => command.seats = bought.seats.get(unit).cloned().into_iter().collect(),
         3 | 4 => command.units = 1,
         _ => {}
     }
-    let quote = sale::quote(&run.world.order(&bought.id), &command, run.now(), run.world.level).unwrap_or_default();
+    let quote = sale::quote_cancellation(&run.world.order(&bought.id), &command, run.now(), run.world.level)
+        .unwrap_or_default();
     if let Some(held) = bought.held.get(unit).filter(|_| !command.vouchers.is_empty()) {
         let is_own = held.holder == bought.user && held.is_usable(run.now());
         let is_promised = !held.is_revoked && (in_full || (is_own && bought.promised_won(run.now()).is_some()));
-        assert!(!is_promised || quote.units.len() == 1, "voucher {} of {bought:?} cannot be cancelled", unit + 1);
+        assert!(
+            !is_promised || quote.unit_refunds.len() == 1,
+            "voucher {} of {bought:?} cannot be cancelled",
+            unit + 1
+        );
     }
-    command.expected_won = Some(quote.refund_won());
-    assert_eq!(run.send_once(of_sales(Kind::CancelOrder(command))), !quote.units.is_empty(), "{quote:?}");
-    if bought.is_live() && !quote.units.is_empty() {
+    command.expected_refund_won = Some(quote.refund_won());
+    assert_eq!(run.send_once(of_sales(Kind::CancelOrder(command))), !quote.unit_refunds.is_empty(), "{quote:?}");
+    if bought.is_live() && !quote.unit_refunds.is_empty() {
         revoke(run, &bought.id, &quote, in_full);
     }
 }
 
 /// Checks the refunds of a cancellation, and revokes its vouchers in the model.
-fn revoke(run: &mut Run, id: &str, quote: &Quote, in_full: bool) {
+fn revoke(run: &mut Run, id: &str, quote: &CancelQuote, in_full: bool) {
     let now = run.now();
     let bought = run.bought(id);
-    for &(unit, won) in &quote.units {
+    for &(unit, won) in &quote.unit_refunds {
         let held = &bought.held[unit];
         let most = (bought.price_won / u64::from(bought.units)).min(bought.price_won - bought.owed_won);
         let most = if held.value_won > 0 { most.min(held.balance_won()) } else { most };

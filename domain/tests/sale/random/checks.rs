@@ -42,7 +42,7 @@ fn follow_state(run: &mut Run, order: &Order) {
         (OrderState::Unspecified, OrderState::Pending) => &["order.pending"],
         (OrderState::Unspecified | OrderState::Pending, OrderState::Completed) => {
             assert!(!bought.awaits_approval && (bought.price_won == 0 || is_paid), "{order:?} is complete too early");
-            let value_won = if bought.item.card.is_some() { bought.item.price_won } else { 0 };
+            let value_won = if bought.item.gift_card.is_some() { bought.item.price_won } else { 0 };
             let (holder, valid_until) = (bought.user.clone(), run.world.now + 1);
             let new = Held { holder, valid_until, value_won, ..Held::default() };
             bought.held = bought.codes.drain(..).map(|code| Held { code, ..new.clone() }).collect();
@@ -65,19 +65,20 @@ fn vouchers(run: &mut Run, order: &Order) {
     let (now, store) = (run.now(), &run.world.store);
     let bought = run.model.orders.get_mut(&order.id).expect("an order");
     for code in &bought.codes {
-        assert_eq!(sale::voucher(store, SHOP, code), Ok(None), "a code that was not issued works");
+        assert_eq!(sale::voucher_by_code_hash(store, SHOP, code), Ok(None), "a code that was not issued works");
     }
     for (place, held) in bought.held.iter_mut().enumerate() {
-        let found = sale::voucher(store, SHOP, &held.code).expect("read").expect("an issued code leads nowhere");
+        let found =
+            sale::voucher_by_code_hash(store, SHOP, &held.code).expect("read").expect("an issued code leads nowhere");
         let voucher = found.voucher();
         assert_eq!(
-            (&found.order.id, found.voucher_index, order.holder(voucher)),
+            (&found.order.id, found.voucher_index, order.voucher_holder(voucher)),
             (&order.id, place, held.holder.as_str())
         );
         assert!(voucher.expires_at >= held.valid_until || held.is_revoked, "{held:?} expires earlier: {order:?}");
         held.valid_until = voucher.expires_at;
         assert_eq!(
-            (voucher.state(now) == VoucherState::Issued, voucher.revoked != 0, voucher.is_used()),
+            (voucher.state(now) == VoucherState::Issued, voucher.revoked_at != 0, voucher.is_used()),
             (held.is_usable(now), held.is_revoked, !held.uses.is_empty()),
             "{held:?}: {order:?}"
         );
@@ -90,8 +91,8 @@ fn events(run: &mut Run, orders: &[Order]) {
     let (mut found, mut newest) = (Vec::new(), BTreeMap::new());
     run.due.clear();
     for work in run.world.all_due() {
-        let named = triggers::parse(&work.id).expect("a trigger of a sale");
-        if !matches!(named.purpose, Purpose::Notify | Purpose::Event) {
+        let named = triggers::parse_id(&work.id).expect("a trigger of a sale");
+        if !matches!(named.purpose, Purpose::Notify | Purpose::GiftEvent) {
             run.due.push(work);
             continue;
         }
@@ -135,27 +136,27 @@ fn money(run: &Run) {
         let charge = charge.cloned().unwrap_or_default();
         assert!([0, charge.captured_won].contains(&payment.captured_won), "{payment:?}, {charge:?}");
         assert!(payment.refunded_won() <= charge.returned_won(), "{payment:?}, {charge:?}");
-        assert_eq!(payment.refunded_won() + payment.refunding_won(), bought.debt_won(payment.captured_won), "{id}");
+        assert_eq!(payment.refunded_won() + payment.owed_refund_won(), bought.debt_won(payment.captured_won), "{id}");
         let debt_won = bought.debt_won(charge.captured_won);
         let is_within = match run.provider.lost.get(id) {
             Some(lost_won) => charge.refunded_won <= debt_won.max(*lost_won),
             None => charge.returned_won() <= debt_won,
         };
         assert!(is_within, "{id} was refunded twice: {payment:?}, {charge:?}");
-        in_transit += payment.refunding_won();
+        in_transit += payment.owed_refund_won();
         if !payment.is_from_wallet() {
             (captured, refunded) = (captured + payment.captured_won, refunded + payment.refunded_won());
         }
     }
     let report = ledger::report(&run.world.store, SHOP, run.now()).expect("read");
     assert_eq!(
-        [report.captured, report.held, report.in_transit, report.delivered, report.refunded, report.difference()],
+        [report.captured, report.held, report.in_transit, report.delivered, report.refunded, report.imbalance()],
         [captured, 0, in_transit, delivered, refunded, 0].map(u64::cast_signed)
     );
     for (user, balance_won) in &model.balances {
         assert_eq!(wallet::get(&run.world.store, SHOP, user).expect("read").balance_won, *balance_won, "{user}");
     }
-    let total: i64 = wallet::totals(&run.world.store).expect("read").iter().map(|(_, won)| won).sum();
+    let total: i64 = wallet::total_balances(&run.world.store).expect("read").iter().map(|(_, won)| won).sum();
     assert_eq!(total, model.balances.values().sum::<u64>().cast_signed());
 }
 
@@ -171,7 +172,7 @@ fn counters(run: &Run, stocked: &ItemStock, orders: &[Order]) {
     if item.seats.is_empty() || counts.pending == 0 {
         assert_eq!(counts.held, of(OrderState::Pending).map(|order| order.units).sum::<u32>());
     }
-    assert!(counts.taken() + stocked.taken_elsewhere <= item.stock, "{stocked:?}");
+    assert!(counts.sold_or_held_units() + stocked.taken_by_other_classes <= item.stock, "{stocked:?}");
     let paying = of(OrderState::Pending).filter(|order| order.paying_since != 0).count();
     let cancelled = of(OrderState::Cancelled).count() + of(OrderState::Refunded).count();
     let found = [of(OrderState::Pending).count(), paying, of(OrderState::Failed).count(), cancelled];
@@ -204,7 +205,7 @@ fn seats(run: &Run, stocked: &ItemStock, orders: &[Order]) {
 fn lists(run: &Run) {
     let store = &run.world.store;
     for code in &run.model.replaced {
-        assert_eq!(sale::voucher(store, SHOP, code), Ok(None), "a replaced code works");
+        assert_eq!(sale::voucher_by_code_hash(store, SHOP, code), Ok(None), "a replaced code works");
     }
     let (mut active, mut counted) = (0, 0);
     for user in USERS {
@@ -236,8 +237,21 @@ pub fn retention(run: &mut Run) {
     let later = run.world.now + 2_500 * DAY;
     pass(&mut run.world, later);
     assert_eq!(run.world.money(), before);
-    let of_orders = [keys::ORDER, keys::ORDER_OF_USER, keys::ORDER_ATTENTION, keys::ORDER_UNKNOWN, keys::UNPAID];
-    let others = [keys::PAYMENT, keys::REQUEST, keys::VOUCHER, keys::VOUCHER_REQUEST, keys::BUYER, keys::PLACE];
+    let of_orders = [
+        keys::ORDER,
+        keys::ORDER_OF_USER,
+        keys::ORDER_NEEDING_REVIEW,
+        keys::ORDER_WITH_UNKNOWN_PAYMENT,
+        keys::UNPAID_ORDER,
+    ];
+    let others = [
+        keys::PAYMENT,
+        keys::IDEMPOTENCY_RECORD,
+        keys::VOUCHER,
+        keys::VOUCHER_REQUEST,
+        keys::BUYER_UNITS,
+        keys::PLACE_IN_LINE,
+    ];
     for table in of_orders.into_iter().chain(others) {
         assert_eq!(rows(&run.world, table), 0, "rows are left in table {table:#x}");
     }

@@ -2,7 +2,7 @@
 //! fails until a step makes it take effect.
 
 use domain::payment::{Outcome, RefundOutcome};
-use domain::sale::{Move, Sales};
+use domain::sale::{LineAction, Sales};
 use domain::users::Users;
 use domain::wallet::Wallets;
 use domain::{Business, BusinessCommand, Kind as Asked, sale, users, wallet};
@@ -24,10 +24,10 @@ macro_rules! variants {
 }
 
 variants!(SALES, of_sale, sale::Kind, drawn: [
-    Put, Open, Close, PlaceOrder, Tally, UseVoucher, ReturnVoucher, PayOrder, CancelOrder, EndOrder, MoveInLine,
-    EndOffers, Housekeeping, DecideOrder, RefundOrder, ExtendVoucher, ReissueVoucher
+    Put, Open, Close, PlaceOrder, Tally, UseVoucher, ReturnVoucher, PayOrder, CancelOrder, ExpireOrder, MoveInLine,
+    ExpireOffers, Housekeeping, DecideOrder, RefundOrder, ExtendVoucher, ReissueVoucher
 ], others: []);
-variants!(MOVES, of_move, Move, drawn: [Join, Enter, Leave, End], others: [Unspecified]);
+variants!(MOVES, of_move, LineAction, drawn: [Join, Enter, Leave, Expire], others: [Unspecified]);
 variants!(WALLETS, of_wallet, wallet::Kind, drawn: [Charge, Debit, Refund, Correction, Payout], others: [Unspecified]);
 variants!(USERS, of_user, users::Kind, drawn: [
     SignUp, LogIn, LogOut, SetPassword, Block, Erase, EraseGifts, EndPass
@@ -36,10 +36,10 @@ variants!(OUTCOMES, of_outcome, Outcome, drawn: [Captured, Declined, NotReached,
 variants!(REFUNDS, of_refund, RefundOutcome, drawn: [Done, Refused], others: [Unspecified]);
 // The others belong to the model of gifts.
 variants!(PAYMENTS, of_payment, Asked, drawn: [
-    SettlePayment, SettleRefund, ResolvePayment, ResolveRefund, RetryRefund, Own
+    SettlePayment, SettleRefund, ResolvePayment, ResolveRefund, RetryRefund, Business
 ], others: [
     PutProduct, Reserve, Edit, Cancel, BeginSend, Sent, SendLater, SendUnknown, ResolveSend, Accept, Transfer, Redeem,
-    Remind, Expire, Told, PutShop, AddTerminal, RevokeTerminal, Count, Forget, Unlock
+    Remind, Expire, ReportNotification, PutShop, AddTerminal, RevokeTerminal, CountTerminalAttempt, ForgetTerminalAttempt, UnlockTerminal
 ]);
 
 pub const LOST_WORK: &str = "a restore that loses a capture or a refund";
@@ -75,10 +75,10 @@ pub fn describe(command: &Asked) -> String {
 
 /// Returns the command in an envelope, if it is one of the business `B`.
 pub fn opened<B: Business>(command: &Asked) -> Option<B::Command> {
-    let Asked::Own(own) = command else { return None };
+    let Asked::Business(own) = command else { return None };
     (own.business == B::NUMBER).then(|| B::Command::decode(own.command.clone()).expect("a command"))
 }
 
 pub fn of_sales(kind: sale::Kind) -> Asked {
-    Asked::Own(BusinessCommand::of::<Sales>(&sale::Command { kind: Some(kind) }))
+    Asked::Business(BusinessCommand::wrap::<Sales>(&sale::Command { kind: Some(kind) }))
 }

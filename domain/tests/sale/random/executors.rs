@@ -40,16 +40,18 @@ pub fn work(run: &mut Run) {
 
 pub fn execute(run: &mut Run, work: &Work, fault: Fault) {
     run.print(|| format!("{} runs with the fault {fault:?}", work.id));
-    let named = triggers::parse(&work.id).expect("a trigger of a sale");
+    let named = triggers::parse_id(&work.id).expect("a trigger of a sale");
     let (_, order) = subject::parse_order(&named.subject).expect("of a sale");
     let is_first = run.provider.delivered.insert(work.id.clone());
     let result = match named.purpose {
         _ if fault == (Fault::DeadLetter { has_acted: false }) => None,
-        _ if work.topic == triggers::INTERNAL => domain::Command::decode(work.payload.clone()).expect("one").kind,
-        _ if work.topic == triggers::REMOTE => Some(move_in_wallet(run, order, work)),
-        Purpose::Pay | Purpose::Query => Some(confirm(run, order, work, (named.purpose, is_first), fault)),
+        _ if work.topic == triggers::INTERNAL_TOPIC => domain::Command::decode(work.payload.clone()).expect("one").kind,
+        _ if work.topic == triggers::REMOTE_STEP_TOPIC => Some(move_in_wallet(run, order, work)),
+        Purpose::ConfirmPayment | Purpose::QueryPayment => {
+            Some(confirm(run, order, work, (named.purpose, is_first), fault))
+        }
         Purpose::Refund => Some(refund(run, order, work, fault)),
-        Purpose::Approve => {
+        Purpose::ApproveOrder => {
             let (sale, approved) = (SALE.into(), fault != Fault::Rejected);
             Some(of_sales(Kind::DecideOrder(DecideOrder { sale, order: order.into(), approved, reason: "no".into() })))
         }
@@ -64,7 +66,7 @@ pub fn execute(run: &mut Run, work: &Work, fault: Fault) {
             }
         }
         _ => {
-            if named.purpose == Purpose::Approve && fault != Fault::Rejected {
+            if named.purpose == Purpose::ApproveOrder && fault != Fault::Rejected {
                 approve(run, order);
             }
             report(run, work, result.expect("a result"));
@@ -94,11 +96,15 @@ fn confirm(run: &mut Run, order: &str, work: &Work, (purpose, is_first): (Purpos
     let PayWork { payment, payment_key: key, amount_won, .. } = PayWork::decode(work.payload.clone()).expect("work");
     let mut settle = SettlePayment { payment, outcome: Outcome::Unknown.into(), ..SettlePayment::default() };
     if fault == Fault::Unreachable {
-        settle.set_outcome(if is_first && purpose == Purpose::Pay { Outcome::NotReached } else { Outcome::Unknown });
+        settle.set_outcome(if is_first && purpose == Purpose::ConfirmPayment {
+            Outcome::NotReached
+        } else {
+            Outcome::Unknown
+        });
         return Asked::SettlePayment(settle);
     }
     // A query finds that a payment which was never confirmed has ended.
-    let is_declined = purpose == Purpose::Query || fault == Fault::Rejected;
+    let is_declined = purpose == Purpose::QueryPayment || fault == Fault::Rejected;
     let captured_won = if is_declined { 0 } else { amount_won - u64::from(run.rng.chance(4)) };
     let new = Charge { key: key.clone(), captured_won, is_whole_only: run.rng.chance(45), ..Charge::default() };
     let charge = run.provider.charges.entry(order.into()).or_insert(new);
@@ -130,12 +136,12 @@ fn refund(run: &mut Run, order: &str, work: &Work, fault: Fault) -> Asked {
 
 /// Sends a debit or a refund to its wallet. In the model, each order has one debit, and each refund counts once.
 fn move_in_wallet(run: &mut Run, order: &str, work: &Work) -> Asked {
-    let step = Step::of(&work.id, &work.payload).expect("a step");
-    let movement = commands::opened::<Wallets>(&step.command()).expect("of a wallet");
+    let step = Step::from_trigger(&work.id, &work.payload).expect("a step");
+    let movement = commands::opened::<Wallets>(&step.target_command()).expect("of a wallet");
     let model = &mut run.model;
     let balance_won = model.balances.entry(model.orders[order].user.clone()).or_default();
     if movement.kind() == wallet::Kind::Refund {
-        if model.credits.insert((order.into(), movement.part)) {
+        if model.credits.insert((order.into(), movement.refund_number)) {
             *balance_won += movement.won;
             model.debits.get_mut(order).expect("a debit").refunded_won += movement.won;
         }
@@ -145,6 +151,7 @@ fn move_in_wallet(run: &mut Run, order: &str, work: &Work) -> Asked {
         *balance_won -= captured_won;
         model.debits.insert(order.into(), Charge { captured_won, ..Charge::default() });
     }
-    run.reached.extend(commands::names(&step.command()));
-    step.result(run.world.command(step.command()).expect("a wallet answers every step")).expect("a result")
+    run.reached.extend(commands::names(&step.target_command()));
+    step.completion_command(run.world.command(step.target_command()).expect("a wallet answers every step"))
+        .expect("a result")
 }

@@ -86,12 +86,13 @@ impl Bought {
 
     /// Returns the refund for an unused ticket or coupon by the terms and date of its purchase, if they give one.
     pub fn promised_won(&self, now: Timestamp) -> Option<u64> {
-        let Item { starts_at, refund_steps, cancel, .. } = &self.item;
-        if self.item.card.is_some() || (1..=now.as_millis()).contains(starts_at) {
+        let Item { starts_at, refund_steps, cancel_terms: cancel, .. } = &self.item;
+        if self.item.gift_card.is_some() || (1..=now.as_millis()).contains(starts_at) {
             return None;
         }
-        let (day, price_won) = (|ms| Day::of(Timestamp::from_millis(ms)).0, self.price_won / u64::from(self.units));
-        let today = Day::of(now).0;
+        let (day, price_won) =
+            (|ms| Day::containing(Timestamp::from_millis(ms)).0, self.price_won / u64::from(self.units));
+        let today = Day::containing(now).0;
         let step = refund_steps.iter().find(|step| today + step.days_before <= day(*starts_at));
         let percent = if refund_steps.is_empty() { 100 } else { step?.percent };
         let terms = cancel.clone().unwrap_or_default();

@@ -1,6 +1,6 @@
 //! The steps of operators, and the end of a sequence, at which all debts must be paid.
 
-use domain::payment::{Payment, RefundState, Resolve, ResolveRefund, RetryRefund};
+use domain::payment::{Payment, RefundState, ResolvePayment, ResolveRefund, RetryRefund};
 use domain::sale::{Kind, OrderState, RefundOrder};
 use domain::{Kind as Asked, ledger};
 
@@ -19,7 +19,7 @@ pub fn refund(run: &mut Run) {
     let most = card.map_or(left_won, |card| card.balance_won().min(left_won));
     let won = run.rng.of(&[1, most / 2, most, most, most + 1]);
     let (id, voucher) = (bought.id.clone(), card.map_or(0, |_| unit as u32 + 1));
-    let command = RefundOrder { sale: SALE.into(), order: id.clone(), won, voucher, request: run.request() };
+    let command = RefundOrder { sale: SALE.into(), order: id.clone(), won, voucher, request_id: run.request() };
     let expected = (1..=most).contains(&won);
     assert_eq!(run.send_once(of_sales(Kind::RefundOrder(command))), expected, "{won} won of {bought:?}");
     if !expected {
@@ -45,10 +45,10 @@ fn payments(run: &Run) -> Vec<(String, Payment)> {
 
 /// Acts on a payment that is open or being refunded, whether or not it needs review yet.
 pub fn review(run: &mut Run) {
-    let open = payments(run).into_iter().filter(|(_, payment)| payment.is_open() || payment.is_refunding());
+    let open = payments(run).into_iter().filter(|(_, payment)| payment.awaits_result() || payment.owes_refund());
     let Some((id, payment)) = run.rng.pick(open) else { return };
     let is_failed = payment.refund() == RefundState::Failed;
-    if payment.is_open() {
+    if payment.awaits_result() {
         let overlooks = run.rng.chance(30);
         resolve(run, &id, &payment, overlooks);
     } else if run.rng.chance(75) {
@@ -64,21 +64,32 @@ fn resolve(run: &mut Run, id: &str, payment: &Payment, overlooks: bool) {
     let captured_won = charge.map_or(0, |charge| charge.captured_won);
     let (payment_key, by, request) = (payment.payment_key.clone(), "lee".into(), run.request());
     let (payment, captured) = (payment.id.clone(), captured_won > 0);
-    run.send_once(Asked::ResolvePayment(Resolve { payment, captured, payment_key, captured_won, by, request }));
+    run.send_once(Asked::ResolvePayment(ResolvePayment {
+        payment,
+        was_captured: captured,
+        payment_key,
+        captured_won,
+        operator: by,
+        request_id: request,
+    }));
 }
 
 fn retry(run: &mut Run, payment: &Payment) -> bool {
-    let command = RetryRefund { payment: payment.id.clone(), by: "lee".into(), request: run.request() };
+    let command = RetryRefund { payment: payment.id.clone(), operator: "lee".into(), request_id: run.request() };
     run.send_once(Asked::RetryRefund(command))
 }
 
 /// Resolves a failed refund, and pays what the ledger then counts as refunded and the payer has not got.
 fn refund_by_hand(run: &mut Run, id: &str, payment: &Payment) -> bool {
     let (note, by, request) = ("bank transfer".into(), "lee".into(), run.request());
-    let has_effect =
-        run.send_once(Asked::ResolveRefund(ResolveRefund { payment: payment.id.clone(), note, by, request }));
+    let has_effect = run.send_once(Asked::ResolveRefund(ResolveRefund {
+        payment: payment.id.clone(),
+        note,
+        operator: by,
+        request_id: request,
+    }));
     if has_effect {
-        let refunded_won = payment.refunded_won() + payment.refunding_won() - payment.next_part_won;
+        let refunded_won = payment.refunded_won() + payment.owed_refund_won() - payment.queued_refund_won;
         let charge = run.provider.charges.get_mut(id).expect("a charge");
         charge.by_hand_won += refunded_won.saturating_sub(charge.returned_won());
     }
@@ -112,7 +123,7 @@ fn check_debts(run: &Run, is_retried: bool) {
 /// Lets executors finish, and operators settle what is left.
 pub fn finish(run: &mut Run) {
     run_all(run);
-    for (id, payment) in payments(run).iter().filter(|(_, payment)| payment.is_open()) {
+    for (id, payment) in payments(run).iter().filter(|(_, payment)| payment.awaits_result()) {
         resolve(run, id, payment, false);
         checks::all(run);
     }

@@ -7,8 +7,8 @@ use domain::{BusinessCommand, Domains, Kind as Asked};
 use scheduler::command::TopicSettings;
 use scheduler::machine::Machine;
 use scheduler::memory::MemoryStore;
-use scheduler::split::{Children, Owner};
-use scheduler::store::{Change, StoreError};
+use scheduler::split::{ChildPartitions, RowOwner};
+use scheduler::store::{StoreError, WriteRef};
 
 use super::commands::LOST_WORK;
 use super::model::Model;
@@ -26,20 +26,20 @@ pub struct Backup {
 #[derive(Default)]
 struct Heir(MemoryStore);
 
-impl Children for Heir {
+impl ChildPartitions for Heir {
     fn count(&self) -> usize {
         1
     }
 
-    fn child_of(&self, _: Owner<'_>) -> Option<usize> {
+    fn child_of(&self, _: RowOwner<'_>) -> Option<usize> {
         Some(0)
     }
 
-    fn share(&self, _: usize, settings: &TopicSettings) -> TopicSettings {
+    fn settings_for_child(&self, _: usize, settings: &TopicSettings) -> TopicSettings {
         settings.clone()
     }
 
-    fn write(&mut self, _: usize, change: Change<'_>) -> Result<(), StoreError> {
+    fn write(&mut self, _: usize, change: WriteRef<'_>) -> Result<(), StoreError> {
         self.0.write(vec![change.into()]);
         Ok(())
     }
@@ -50,7 +50,7 @@ pub fn back_up_or_restore(run: &mut Run) {
         Some(backup) if run.rng.chance(40) => restore(run, backup),
         _ => {
             let command = recovery::Command { backup_at: run.world.now, ..recovery::Command::default() };
-            assert!(run.send(Asked::Own(BusinessCommand::of::<Recovery>(&command))));
+            assert!(run.send(Asked::Business(BusinessCommand::wrap::<Recovery>(&command))));
             let (store, model, charges) = (run.world.store.clone(), run.model.clone(), run.provider.charges.clone());
             run.backup = Some(Backup { store, model, charges });
         }

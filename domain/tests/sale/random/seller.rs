@@ -1,8 +1,8 @@
 //! The seller's steps, and the counts that a leader proposes.
 
 use domain::sale::{
-    self, CancelOrder, CancelTerms, CardTerms, CloseSale, Item, Kind, LineTerms, OpenSale, Order, PutSale, RefundStep,
-    Rejection, RejectionCount, Sale, State, Tally, TallyOfItem,
+    self, CancelOrder, CancelTerms, CloseSale, GiftCardTerms, Item, Kind, LineSettings, OpenSale, Order, PutSale,
+    RefundStep, RejectedOrder, RejectionCount, Sale, State, Tally, TallyOfItem,
 };
 
 use super::commands::of_sales;
@@ -16,9 +16,9 @@ fn steps() -> Vec<RefundStep> {
     [(5, 100), (2, 70), (0, 30)].map(|(days_before, percent)| RefundStep { days_before, percent }).into()
 }
 
-fn line(run: &mut Run) -> Option<LineTerms> {
+fn line(run: &mut Run) -> Option<LineSettings> {
     let (active_max, rejoin_max) = (run.rng.of(&[1, 3]), run.rng.of(&[0, 1]));
-    Some(LineTerms { active_max, rejoin_max, active_for: 60_000, waiting_max: 10, ..LineTerms::default() })
+    Some(LineSettings { active_max, rejoin_max, active_for: 60_000, waiting_max: 10, ..LineSettings::default() })
 }
 
 /// Opens a sale of gift cards, coupons and two kinds of ticket.
@@ -30,9 +30,9 @@ pub fn begin(run: &mut Run) {
         let show = if shares_seats { "night".into() } else { String::new() };
         Item { seats, show, price_won, ..item(id) }
     };
-    let card = Some(CardTerms { full_within_days: 2, spent_percent: 60, expired_percent: 90 });
+    let card = Some(GiftCardTerms { full_within_days: 2, spent_percent: 60, expired_percent: 90 });
     let mut items = vec![
-        Item { card, price_won: 10_000, ..item("card") },
+        Item { gift_card: card, price_won: 10_000, ..item("card") },
         item("coupon"),
         ticket("regular", if shares_seats { "A" } else { "B" }, 5_000),
         ticket("vip", "A", 9_000),
@@ -75,7 +75,7 @@ fn put(run: &mut Run, sale: Sale, items: Vec<Item>) {
         return;
     }
     for ((old, new), stocked) in run.model.items.iter().zip(&items).zip(stocked) {
-        if old.is_ticket() && dates(old) != dates(new) && stocked.counts.expect("counted").taken() > 0 {
+        if old.is_ticket() && dates(old) != dates(new) && stocked.counts.expect("counted").sold_or_held_units() > 0 {
             run.announced.push((String::new(), "item.dates_changed"));
         }
     }
@@ -132,7 +132,7 @@ fn quotes(run: &Run) -> Vec<(String, Option<u64>)> {
     for order in run.orders() {
         for number in 1..=order.units {
             let cancel = CancelOrder { vouchers: vec![number], ..CancelOrder::default() };
-            let quote = sale::quote(&order, &cancel, run.now(), run.world.level);
+            let quote = sale::quote_cancellation(&order, &cancel, run.now(), run.world.level);
             quotes.push((order.id.clone(), quote.ok().map(|quote| quote.refund_won())));
         }
     }
@@ -157,7 +157,7 @@ fn change(run: &mut Run, sale: &mut Sale, items: &mut [Item]) {
         6..=8 => items[2..].iter_mut().for_each(|item| item.starts_at = now + number * DAY - DAY * 3 / 4),
         9 => {
             let (free_days, not_cancellable) = ((number < 5).then_some(0), number.is_multiple_of(4));
-            items[any.max(1)].cancel = Some(CancelTerms { free_days, fee_won: 100 * number, not_cancellable });
+            items[any.max(1)].cancel_terms = Some(CancelTerms { free_days, fee_won: 100 * number, not_cancellable });
         }
         10 => items[any.max(2)].refund_steps = if number < 5 { steps() } else { Vec::new() },
         11 if number < 5 => items[2..].iter_mut().for_each(|item| item.show = "night".into()),
@@ -176,7 +176,7 @@ fn change(run: &mut Run, sale: &mut Sale, items: &mut [Item]) {
 pub fn open_or_close(run: &mut Run) {
     let kind = match run.sale().state(run.now()) {
         State::Open if run.rng.chance(20) => Kind::Close(CloseSale { sale: SALE.into() }),
-        _ => Kind::Open(OpenSale { sale: SALE.into(), closes_at: run.world.now + 5 * DAY, closes_local: None }),
+        _ => Kind::Open(OpenSale { sale: SALE.into(), closes_at: run.world.now + 5 * DAY, closes_at_local: None }),
     };
     run.send(of_sales(kind));
 }
@@ -185,7 +185,7 @@ pub fn tally(run: &mut Run) {
     let refused = vec![RejectionCount { reason: "SOLD_OUT".into(), count: 3 }];
     let items = vec![TallyOfItem { item: "coupon".into(), repeated: 1, refused }];
     let (item, reason) = ("coupon".into(), "SOLD_OUT".into());
-    let rejections = vec![Rejection { item, reason, units: 1, at: run.world.now, ..Rejection::default() }];
+    let rejections = vec![RejectedOrder { item, reason, units: 1, at: run.world.now, ..RejectedOrder::default() }];
     let tally = Tally { sale: SALE.into(), term: 1, number: run.serial(), items, rejections, closed_as_sold_out: 0 };
     assert!(run.send_once(of_sales(Kind::Tally(tally))));
     run.announced.push((String::new(), "sale.orders_rejected"));

@@ -30,10 +30,11 @@ pub fn move_money(run: &mut Run) {
 
 fn change_balance(run: &mut Run, user: &str, kind: wallet::Kind, won: u64) {
     let (id, before) = (format!("case-{}", run.serial()), run.model.balances.get(user).copied().unwrap_or_default());
-    let command = wallet::Command { kind: kind.into(), user: user.into(), reference: id.clone(), id, part: 0, won };
+    let command =
+        wallet::Command { kind: kind.into(), user: user.into(), reference: id.clone(), id, refund_number: 0, won };
     let after = if kind == wallet::Kind::Charge { Some(before + won) } else { before.checked_sub(won) };
     assert_eq!(
-        run.send_once(Asked::Own(BusinessCommand::of::<Wallets>(&command))),
+        run.send_once(Asked::Business(BusinessCommand::wrap::<Wallets>(&command))),
         after.is_some(),
         "{before} won in the wallet"
     );
@@ -47,23 +48,23 @@ fn change_balance(run: &mut Run, user: &str, kind: wallet::Kind, won: u64) {
 }
 
 fn send(run: &mut Run, user: &str, kind: Kind) -> bool {
-    run.send(Asked::Own(BusinessCommand::of::<Users>(&users::Command { user: user.into(), kind: Some(kind) })))
+    run.send(Asked::Business(BusinessCommand::wrap::<Users>(&users::Command { user: user.into(), kind: Some(kind) })))
 }
 
 pub fn change_account(run: &mut Run) {
-    if let Some(erasure) = users::due_erasure(&run.world.store, run.now()).expect("read") {
+    if let Some(erasure) = users::oldest_due_erasure(&run.world.store, run.now()).expect("read") {
         assert!(send(run, &erasure.user, Kind::EraseGifts(0)) && send(run, &erasure.user, Kind::EndPass(erasure.due)));
     }
     let user = run.rng.of(&USERS);
     let private = Bytes::from(marker(user));
-    let session = Session { hash: private.clone(), ..Session::default() };
+    let session = Session { token_hash: private.clone(), ..Session::default() };
     let password = Password { hash: private.clone(), ..Password::default() };
     if !run.erased.contains(user) && run.model.accounts.insert(user) {
-        assert!(send(run, user, Kind::SignUp(SignUp { login: private, password: Some(password), session })));
+        assert!(send(run, user, Kind::SignUp(SignUp { login_hash: private, password: Some(password), session })));
         return;
     }
     let kind = match run.rng.below(6) {
-        0 => Kind::LogIn(LogIn { session, verified: None }),
+        0 => Kind::LogIn(LogIn { session, verified_password: None }),
         1 => Kind::LogOut(private),
         2 => Kind::SetPassword(password),
         3 => Kind::Block(Block { blocked: run.rng.chance(70), reason: marker(user) }),

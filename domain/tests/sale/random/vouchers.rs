@@ -33,8 +33,8 @@ pub fn spend(run: &mut Run) {
     let is_postponed = run.model.orders[&id].had_start && run.model.items[2].starts_at == 0;
     let expected = is_new && is_covered && if is_postponed { held.is_open() } else { held.is_usable(run.now()) };
     let command = UseVoucher {
-        code: held.code.clone(),
-        request: Bytes::from(vec![request; 16]),
+        code_hash: held.code.clone(),
+        request_id: Bytes::from(vec![request; 16]),
         amount_won,
         key_id: key.into(),
         shop_key: shop_key(key),
@@ -58,7 +58,8 @@ pub fn undo(run: &mut Run) {
         None => !held.returned.contains(&request),
     };
     let (code, shop_key) = (held.code.clone(), shop_key(key));
-    let command = ReturnVoucher { code, request: Bytes::from(vec![request; 16]), shop_key, number: 0 };
+    let command =
+        ReturnVoucher { code_hash: code, use_request_id: Bytes::from(vec![request; 16]), shop_key, use_number: 0 };
     assert_eq!(run.send_once(of_sales(Kind::ReturnVoucher(command))), expected, "{id}: {held:?}");
     if expected {
         let held = &mut run.bought(&id).held[unit];
@@ -78,7 +79,7 @@ pub fn reissue(run: &mut Run) {
         voucher: unit as u32 + 1,
         user: user.into(),
         code: Some(code.clone()),
-        request: run.request(),
+        request_id: run.request(),
     };
     assert_eq!(run.send_once(of_sales(Kind::ReissueVoucher(command))), held.is_open(), "{id}: {held:?}");
     if held.is_open() {
@@ -93,7 +94,8 @@ pub fn extend(run: &mut Run) {
     let Some((id, unit, held)) = pick(run, Bought::is_live) else { return };
     let until = run.world.now + 1 + run.rng.below(12 * DAY);
     let expected = held.is_open() && until > held.valid_until;
-    let command = ExtendVoucher { sale: SALE.into(), order: id.clone(), vouchers: vec![unit as u32 + 1], until };
+    let command =
+        ExtendVoucher { sale: SALE.into(), order: id.clone(), vouchers: vec![unit as u32 + 1], valid_until: until };
     assert_eq!(run.send(of_sales(Kind::ExtendVoucher(command))), expected, "{id}: {held:?}");
     if expected {
         run.bought(&id).held[unit].valid_until = until;

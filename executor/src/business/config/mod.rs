@@ -195,7 +195,7 @@ impl Config {
     /// key and its position.
     pub fn read(path: &Path) -> Result<Self, Error> {
         let text =
-            input::file::read(path).map_err(|error| Error::new(path.display().to_string(), error.to_string()))?;
+            input::file::read_text(path).map_err(|error| Error::new(path.display().to_string(), error.to_string()))?;
         let mut config = Config::parse(&text)?;
         config.directory = path.parent().unwrap_or(Path::new("")).to_owned();
         Ok(config)
@@ -203,7 +203,7 @@ impl Config {
 
     /// Parses a text, like [`Config::read`]. Relative paths in it start at the working directory.
     pub fn parse(text: &str) -> Result<Self, Error> {
-        input::file::parse_pasted(text, |text| toml::from_str(text))
+        input::file::parse_tolerating_unicode_spaces(text, |text| toml::from_str(text))
             .map_err(|error: toml::de::Error| Error::new("settings", error.to_string().trim().to_owned()))
     }
 
@@ -263,7 +263,7 @@ impl Config {
             messengers = match &section.kakao_pf_id {
                 Some(pf_id) => messengers.with(account.kakao(pf_id).map_err(solapi_error)?, rate),
                 // This executor sends no KakaoTalk messages, but must find those that other executors have sent.
-                None => messengers.with_lookup_only(account.kakao_lookup()),
+                None => messengers.with_lookup_only(account.search_only_kakao()),
             };
             messengers = messengers.with(account.sms(), rate);
         }

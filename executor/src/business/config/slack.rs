@@ -32,10 +32,11 @@ impl SlackSection {
     pub(super) fn add_to(&self, messengers: Messengers, directory: &Path) -> Result<Messengers, Error> {
         self.check_names()?;
         let rate = check_rate("slack", self.rate_per_s)?.unwrap_or(slack::MESSAGES_PER_S);
-        let messengers = messengers.with(self.webhook("webhook_file", &self.webhook_file, directory)?, Some(rate));
+        let messengers =
+            messengers.with(self.create_adapter("webhook_file", &self.webhook_file, directory)?, Some(rate));
         let mut webhooks = BTreeMap::new();
         for (name, file) in &self.channels {
-            webhooks.insert(name.clone(), self.webhook(&format!("channels.{name}"), file, directory)?);
+            webhooks.insert(name.clone(), self.create_adapter(&format!("channels.{name}"), file, directory)?);
         }
         Ok(if webhooks.is_empty() { messengers } else { messengers.with_named_channels(&webhooks, &self.routes, rate) })
     }
@@ -67,8 +68,8 @@ impl SlackSection {
         Ok(())
     }
 
-    fn webhook(&self, key: &str, file: &Path, directory: &Path) -> Result<Slack, Error> {
-        let key = format!("slack.{key}");
+    fn create_adapter(&self, setting_name: &str, file: &Path, directory: &Path) -> Result<Slack, Error> {
+        let key = format!("slack.{setting_name}");
         // The error about a missing file would write the secret to the log.
         if file.to_string_lossy().contains("://") {
             return Err(Error::new(key, "expected the name of a file that contains the webhook's URL, not the URL"));

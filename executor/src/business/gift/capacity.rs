@@ -27,13 +27,13 @@ use crate::business::messengers::Messengers;
 use crate::providers::message::SendOutcome;
 
 /// The channels of the provider for phone numbers.
-pub(crate) const PHONE: &[Channel] = &[Channel::Kakao, Channel::Sms];
+pub(crate) const PHONE_CHANNELS: &[Channel] = &[Channel::Kakao, Channel::Sms];
 /// The channels of the provider for e-mail addresses.
-pub(crate) const MAIL: &[Channel] = &[Channel::Email];
+pub(crate) const MAIL_CHANNELS: &[Channel] = &[Channel::Email];
 
 /// The length of a provider's queue for each of its permits.
-const QUEUE_PER_SLOT: usize = 16;
-const QUEUE_MAX: usize = 256;
+const QUEUE_LENGTH_PER_PERMIT: usize = 16;
+const QUEUE_LENGTH_MAX: usize = 256;
 /// A wait for a permit that lasts this long is a sign of congestion.
 const CONGESTED_AFTER: Duration = Duration::from_secs(1);
 /// The longest wait in the queue of a congested provider.
@@ -54,28 +54,28 @@ pub(super) struct ProviderCapacity(Vec<ProviderGate>);
 /// The permits and the queue of one provider.
 struct ProviderGate {
     channels: &'static [Channel],
-    slot_count: usize,
-    slots: Semaphore,
+    permit_count: usize,
+    permits: Semaphore,
     state: Mutex<GateState>,
 }
 
 #[derive(Default)]
 struct GateState {
     /// The number of handlers that wait for a permit.
-    waiting: usize,
+    queued_handlers: usize,
     /// The number of permit holders that wait for the provider, and not for the cluster.
-    calling: usize,
+    calls_in_flight: usize,
     /// The time since which `calls_in_flight` has been at least half of all permits.
     occupied_since: Option<Instant>,
     is_congested: bool,
     /// The time of the next probe, while the provider is failing.
-    next_probe: Option<Instant>,
+    next_probe_at: Option<Instant>,
     /// The time since which the provider has been congested or failing.
-    troubled_since: Option<Instant>,
+    degraded_since: Option<Instant>,
 }
 
 /// The permits that one handler holds.
-pub(super) struct HeldSlots<'a> {
+pub(super) struct HeldPermits<'a> {
     capacity: &'a ProviderCapacity,
     held: Vec<(&'a ProviderGate, SemaphorePermit<'a>)>,
 }
@@ -94,31 +94,31 @@ impl ProviderCapacity {
     pub(super) fn new(messengers: &Messengers, concurrency: Option<usize>) -> Self {
         let gate = |channels: &'static [Channel]| {
             let provider_default = messengers.concurrency(channels)?;
-            let slot_count = concurrency.unwrap_or(provider_default);
+            let permit_count = concurrency.unwrap_or(provider_default);
             // If the executor crashes, every e-mail that has a turn is in doubt, even one that still waits for a
             // connection. So the mail relay never gets more permits than its default.
             Some(ProviderGate::new(
                 channels,
-                if channels == MAIL { slot_count.min(provider_default) } else { slot_count },
+                if channels == MAIL_CHANNELS { permit_count.min(provider_default) } else { permit_count },
             ))
         };
-        ProviderCapacity([PHONE, MAIL].into_iter().filter_map(gate).collect())
+        ProviderCapacity([PHONE_CHANNELS, MAIL_CHANNELS].into_iter().filter_map(gate).collect())
     }
 
     /// Returns the number of handlers that uses all permits and fills all queues.
     pub(super) fn pool_size(&self) -> usize {
-        self.0.iter().map(|gate| gate.slot_count + gate.queue_capacity()).sum::<usize>().max(1)
+        self.0.iter().map(|gate| gate.permit_count + gate.queue_capacity()).sum::<usize>().max(1)
     }
 
     /// Waits for a permit of the first provider, unless it is degraded. Most gifts need that one, and would otherwise
     /// have to request their turn twice.
-    pub(super) async fn reserve(&self) -> HeldSlots<'_> {
+    pub(super) async fn acquire_for_first_provider(&self) -> HeldPermits<'_> {
         let mut held = Vec::new();
         if let Some(gate) = self.0.first() {
             // `false`: it is not known yet whether the gift needs this provider.
-            held.extend(gate.enter(false).await.map(|slot| (gate, slot)));
+            held.extend(gate.acquire_permit(false).await.map(|permit| (gate, permit)));
         }
-        HeldSlots { capacity: self, held }
+        HeldPermits { capacity: self, held }
     }
 
     fn gate_of(&self, channel: Channel) -> Option<&ProviderGate> {
@@ -126,16 +126,16 @@ impl ProviderCapacity {
     }
 }
 
-impl<'a> HeldSlots<'a> {
+impl<'a> HeldPermits<'a> {
     /// Takes a permit of every provider that has a free one. Returns the channels of the others.
-    pub(super) fn take_free(&mut self) -> Vec<Channel> {
+    pub(super) fn acquire_free_and_list_busy(&mut self) -> Vec<Channel> {
         let mut busy = Vec::new();
         for gate in &self.capacity.0 {
             if self.held.iter().any(|(held, _)| held.channels == gate.channels) {
                 continue;
             }
-            match gate.slots.try_acquire().ok().and_then(|slot| gate.admit(slot, Duration::ZERO, false)) {
-                Some(slot) => self.held.push((gate, slot)),
+            match gate.permits.try_acquire().ok().and_then(|permit| gate.admit(permit, Duration::ZERO, false)) {
+                Some(permit) => self.held.push((gate, permit)),
                 None => busy.extend(gate.channels),
             }
         }
@@ -144,18 +144,20 @@ impl<'a> HeldSlots<'a> {
 
     /// Keeps or waits for a permit for this channel, and frees the others. The error is the delay by which to postpone
     /// the gift.
-    pub(super) async fn keep_only(&mut self, channel: Channel) -> Result<(), Duration> {
+    pub(super) async fn acquire_only_for(&mut self, channel: Channel) -> Result<(), Duration> {
         let Some(gate) = self.capacity.gate_of(channel) else { return Ok(()) };
         self.held.retain(|(held, _)| held.channels == gate.channels);
         if self.held.is_empty() {
-            self.held.push((gate, gate.enter(true).await.ok_or_else(|| gate.postponement())?));
+            self.held.push((gate, gate.acquire_permit(true).await.ok_or_else(|| gate.postponement())?));
         }
         Ok(())
     }
 
     /// Counts a call to this channel's provider as in flight, until the result is dropped.
     pub(super) fn start_call(&self, channel: Channel) -> ProviderCall<'a> {
-        ProviderCall(self.capacity.gate_of(channel).map(|gate| gate.increment_while_held(|state| &mut state.calling)))
+        ProviderCall(
+            self.capacity.gate_of(channel).map(|gate| gate.increment_while_held(|state| &mut state.calls_in_flight)),
+        )
     }
 }
 
@@ -173,12 +175,12 @@ impl ProviderCall<'_> {
                 return self.record_success();
             }
         };
-        self.update_state(|state| state.next_probe = state.next_probe.max(Some(Instant::now() + pause)));
+        self.update_state(|state| state.next_probe_at = state.next_probe_at.max(Some(Instant::now() + pause)));
     }
 
     /// Records that the provider has processed a message.
     pub(super) fn record_success(&self) {
-        self.update_state(|state| state.next_probe = None);
+        self.update_state(|state| state.next_probe_at = None);
     }
 
     fn update_state(&self, change: impl FnOnce(&mut GateState)) {
@@ -189,30 +191,30 @@ impl ProviderCall<'_> {
 }
 
 impl ProviderGate {
-    fn new(channels: &'static [Channel], slot_count: usize) -> Self {
+    fn new(channels: &'static [Channel], permit_count: usize) -> Self {
         // Avoid a panic of the semaphore. The executor's builder rejects such a large concurrency later.
-        let slot_count = slot_count.min(Semaphore::MAX_PERMITS);
-        ProviderGate { channels, slot_count, slots: Semaphore::new(slot_count), state: Mutex::default() }
+        let permit_count = permit_count.min(Semaphore::MAX_PERMITS);
+        ProviderGate { channels, permit_count, permits: Semaphore::new(permit_count), state: Mutex::default() }
     }
 
     fn queue_capacity(&self) -> usize {
-        self.slot_count.saturating_mul(QUEUE_PER_SLOT).min(QUEUE_MAX)
+        self.permit_count.saturating_mul(QUEUE_LENGTH_PER_PERMIT).min(QUEUE_LENGTH_MAX)
     }
 
     /// Waits for a permit, or returns `None` if the provider is degraded and the gift must not wait.
     ///
     /// `gift_needs_provider` is false while the gift's channel is unknown. Such a gift neither queues for a degraded
     /// provider nor probes it.
-    async fn enter(&self, is_needed: bool) -> Option<SemaphorePermit<'_>> {
-        if let Ok(slot) = self.slots.try_acquire() {
-            return self.admit(slot, Duration::ZERO, is_needed);
+    async fn acquire_permit(&self, gift_needs_provider: bool) -> Option<SemaphorePermit<'_>> {
+        if let Ok(permit) = self.permits.try_acquire() {
+            return self.admit(permit, Duration::ZERO, gift_needs_provider);
         }
         let began = Instant::now();
-        let _waiting = self.increment_while_held(|state| &mut state.waiting);
-        let mut slot = pin!(self.slots.acquire());
-        while self.may_wait(began.elapsed(), is_needed) {
-            if let Ok(slot) = tokio::time::timeout(CONGESTED_AFTER, &mut slot).await {
-                return self.admit(slot.ok()?, began.elapsed(), is_needed);
+        let _waiting = self.increment_while_held(|state| &mut state.queued_handlers);
+        let mut pending_permit = pin!(self.permits.acquire());
+        while self.may_wait(began.elapsed(), gift_needs_provider) {
+            if let Ok(permit) = tokio::time::timeout(CONGESTED_AFTER, &mut pending_permit).await {
+                return self.admit(permit.ok()?, began.elapsed(), gift_needs_provider);
             }
             // The permits may be taken because the cluster is slow, and postponing gifts would then add to its load. So
             // the provider counts as congested only if the holders of its permits are waiting for it.
@@ -222,23 +224,23 @@ impl ProviderGate {
         None
     }
 
-    fn may_wait(&self, waited: Duration, is_needed: bool) -> bool {
+    fn may_wait(&self, waited: Duration, gift_needs_provider: bool) -> bool {
         let state = self.state.lock();
-        let fits_in_queue = is_needed && state.waiting <= self.queue_capacity() && waited < WAIT_MAX;
-        state.next_probe.is_none() && (!state.is_congested || fits_in_queue)
+        let fits_in_queue = gift_needs_provider && state.queued_handlers <= self.queue_capacity() && waited < WAIT_MAX;
+        state.next_probe_at.is_none() && (!state.is_congested || fits_in_queue)
     }
 
     /// Returns the permit if the handler may use it. While the provider is failing, only a probe that is due may.
-    fn admit<'a>(&self, slot: SemaphorePermit<'a>, waited: Duration, may_probe: bool) -> Option<SemaphorePermit<'a>> {
+    fn admit<'a>(&self, permit: SemaphorePermit<'a>, waited: Duration, may_probe: bool) -> Option<SemaphorePermit<'a>> {
         let now = Instant::now();
         self.update_state(|state| {
             state.is_congested &= waited >= CONGESTED_AFTER;
-            match &mut state.next_probe {
+            match &mut state.next_probe_at {
                 Some(probe_at) if may_probe && *probe_at <= now => *probe_at = now + PROBE_INTERVAL,
                 Some(_) => return None,
                 None => {}
             }
-            Some(slot)
+            Some(permit)
         })
     }
 
@@ -246,11 +248,11 @@ impl ProviderGate {
     fn postponement(&self) -> Duration {
         let state = self.state.lock();
         let now = Instant::now();
-        let trouble_duration = state.troubled_since.map_or(Duration::ZERO, |since| now - since);
+        let degraded_for = state.degraded_since.map_or(Duration::ZERO, |since| now - since);
         let jitter_percent = 50 + (RandomState::new().hash_one(()) % 100) as u32;
         let until_next_probe =
-            state.next_probe.map_or(Duration::ZERO, |probe_at| probe_at.saturating_duration_since(now));
-        until_next_probe + (trouble_duration / 4).clamp(POSTPONE_MIN, POSTPONE_MAX) * jitter_percent / 100
+            state.next_probe_at.map_or(Duration::ZERO, |probe_at| probe_at.saturating_duration_since(now));
+        until_next_probe + (degraded_for / 4).clamp(POSTPONE_MIN, POSTPONE_MAX) * jitter_percent / 100
     }
 
     fn increment_while_held(&self, counter: fn(&mut GateState) -> &mut usize) -> CounterGuard<'_> {
@@ -261,14 +263,14 @@ impl ProviderGate {
     /// Applies a change to the state, and updates the timestamps that depend on it.
     fn update_state<T>(&self, change: impl FnOnce(&mut GateState) -> T) -> T {
         let mut state = self.state.lock();
-        if state.next_probe.take_if(|probe_at| probe_at.elapsed() > FAILURE_RETENTION).is_some() {
-            state.troubled_since = None;
+        if state.next_probe_at.take_if(|probe_at| probe_at.elapsed() > FAILURE_RETENTION).is_some() {
+            state.degraded_since = None;
         }
         let result = change(&mut state);
-        let is_occupied = state.calling * 2 >= self.slot_count;
+        let is_occupied = state.calls_in_flight * 2 >= self.permit_count;
         state.occupied_since = is_occupied.then(|| state.occupied_since.unwrap_or_else(Instant::now));
-        let is_troubled = state.is_congested || state.next_probe.is_some();
-        state.troubled_since = is_troubled.then(|| state.troubled_since.unwrap_or_else(Instant::now));
+        let is_degraded = state.is_congested || state.next_probe_at.is_some();
+        state.degraded_since = is_degraded.then(|| state.degraded_since.unwrap_or_else(Instant::now));
         result
     }
 }
@@ -287,16 +289,16 @@ mod tests {
     use super::*;
 
     fn capacity() -> ProviderCapacity {
-        ProviderCapacity(vec![ProviderGate::new(PHONE, 2_048), ProviderGate::new(MAIL, 16)])
+        ProviderCapacity(vec![ProviderGate::new(PHONE_CHANNELS, 2_048), ProviderGate::new(MAIL_CHANNELS, 16)])
     }
 
     /// Handles a gift like `gift.send`, with a cluster and a provider that take this long. Returns whether it was sent.
     async fn handle(capacity: &ProviderCapacity, channel: Channel, cluster: Duration, provider: Duration) -> bool {
-        let mut slots = capacity.reserve().await;
+        let mut slots = capacity.acquire_for_first_provider().await;
         loop {
-            let is_busy = slots.take_free().contains(&channel);
+            let is_busy = slots.acquire_free_and_list_busy().contains(&channel);
             sleep(cluster).await;
-            if slots.keep_only(channel).await.is_err() {
+            if slots.acquire_only_for(channel).await.is_err() {
                 return false;
             }
             if !is_busy {
@@ -335,12 +337,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_failing_provider_gets_one_gift_a_second_after_its_delay() {
         let capacity = capacity();
-        let enters = async || capacity.reserve().await.keep_only(Channel::Sms).await;
-        let slots = capacity.reserve().await;
+        let enters = async || capacity.acquire_for_first_provider().await.acquire_only_for(Channel::Sms).await;
+        let slots = capacity.acquire_for_first_provider().await;
         let (call, delay) = (slots.start_call(Channel::Sms), Duration::from_secs(20));
         call.record_outcome(&SendOutcome::Unknown { error: String::new() });
         assert_eq!([enters().await.is_ok(), enters().await.is_ok()], [true, false]);
-        assert_eq!(capacity.reserve().await.take_free(), PHONE);
+        assert_eq!(capacity.acquire_for_first_provider().await.acquire_free_and_list_busy(), PHONE_CHANNELS);
 
         call.record_outcome(&SendOutcome::throttled(Some(delay), ""));
         sleep(delay / 2).await;

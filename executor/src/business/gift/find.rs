@@ -23,7 +23,7 @@ const ATTEMPTS_MAX: u32 = 19;
 /// The attempts in which an executor with the right provider may get the gift. They take about a minute.
 const ATTEMPTS_WITHOUT_PROVIDER: u32 = 5;
 /// The attempts in which a delivery may stay pending before the gift goes to manual review. They take about a day.
-const RESULT_ATTEMPTS_MAX: u32 = 28;
+const PENDING_DELIVERY_ATTEMPTS_MAX: u32 = 28;
 
 /// The handler of `gift.find`. It searches the provider for a message that may have been sent, and reports
 /// [`SendFound`].
@@ -65,7 +65,7 @@ impl FindGift {
             FindOutcome::CannotTell { ref reason } => Some(reason.clone()),
             _ => None,
         };
-        if let Some(error) = retry_reason.filter(|_| delivery.attempt() < RESULT_ATTEMPTS_MAX) {
+        if let Some(error) = retry_reason.filter(|_| delivery.attempt() < PENDING_DELIVERY_ATTEMPTS_MAX) {
             return report::retry_or_throttle(delivery, None, error);
         }
         let kind = match response {
@@ -97,7 +97,7 @@ impl FindGift {
         // and start of the attempt to send the gift. Holder 0 means the gift's current recipient.
         let request = GetLinkRequest { namespace, gift_id, holder: 0 };
         let last_attempt =
-            self.client.get_link(request).await.map_err(|error| report::cluster_call_failed(&delivery, &error))?;
+            self.client.get_link(request).await.map_err(|error| report::outcome_of_cluster_error(&delivery, &error))?;
         let report_finding = |kind: Kind, provider_id| {
             SendFound { gift: work.gift.clone(), kind: kind.into(), provider_id, account: false }.to_outcome()
         };
@@ -120,7 +120,7 @@ impl FindGift {
         // The cluster may have granted a turn (a permission to send) long after the first one, so the delay counts from
         // now.
         match provider
-            .query_with_listing_delay(
+            .find_message_with_listing_delay(
                 &last_attempt.idempotency_key,
                 &to,
                 first_turn_at,

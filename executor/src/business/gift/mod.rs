@@ -9,6 +9,6 @@
 
 pub(super) mod capacity;
 pub(super) mod find;
-mod lost;
+mod lost_sends;
 pub(super) mod send;
 mod turns;

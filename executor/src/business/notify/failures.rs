@@ -15,58 +15,59 @@ use crate::providers::throttling::{mark_throttled, without_throttled_mark};
 pub(super) struct ChannelFailures {
     errors: Vec<(Channel, String)>,
     /// The channels that have rejected the message permanently.
-    rejected: Vec<Channel>,
+    permanently_rejected: Vec<Channel>,
     /// The longest delay that a channel needs, because a retry begins with the first channel again.
     retry_after: Option<Duration>,
     is_throttled: bool,
     /// No earlier delivery has sent a message on any channel.
-    has_no_earlier_effect: bool,
+    nothing_sent_earlier: bool,
     /// This delivery may have sent a message.
-    may_have_effect: bool,
+    may_have_sent: bool,
 }
 
 impl ChannelFailures {
-    pub(super) fn new(has_no_earlier_effect: bool) -> Self {
-        ChannelFailures { has_no_earlier_effect, ..ChannelFailures::default() }
+    pub(super) fn new(nothing_sent_earlier: bool) -> Self {
+        ChannelFailures { nothing_sent_earlier, ..ChannelFailures::default() }
     }
 
     /// Records that every channel was searched, and none has a message.
-    pub(super) fn found_no_earlier_effect(&mut self) {
-        self.has_no_earlier_effect = true;
+    pub(super) fn record_nothing_sent_earlier(&mut self) {
+        self.nothing_sent_earlier = true;
     }
 
     /// Records a permanent rejection.
     pub(super) fn record_rejection(&mut self, channel: Channel, error: &str) {
         self.errors.push((channel, error.to_owned()));
-        self.rejected.push(channel);
+        self.permanently_rejected.push(channel);
     }
 
     /// Records a message that the provider accepted and could not deliver.
     pub(super) fn record_not_delivered(&mut self, channel: Channel) {
         self.record_rejection(channel, "NOT_DELIVERED");
-        self.may_have_effect = true;
+        self.may_have_sent = true;
     }
 
     pub(super) fn is_rejected(&self, channel: Channel) -> bool {
-        self.rejected.contains(&channel)
+        self.permanently_rejected.contains(&channel)
     }
 
     /// Records a temporary failure that certainly sent nothing.
-    pub(super) fn record_temporary(&mut self, channel: Channel, retry_after: Option<Duration>, error: &str) {
+    pub(super) fn record_temporary_failure(&mut self, channel: Channel, retry_after: Option<Duration>, error: &str) {
         self.errors.push((channel, error.to_owned()));
-        self.retry_after = self.retry_after.max(retry_after).max((channel == Channel::Push).then_some(fcm::RETRY_WAIT));
+        self.retry_after =
+            self.retry_after.max(retry_after).max((channel == Channel::Push).then_some(fcm::RETRY_WAIT_MIN));
     }
 
     /// Records that a rate limit ended this delivery.
     pub(super) fn record_throttle(&mut self, channel: Channel, retry_after: Option<Duration>, error: &str) {
-        self.record_temporary(channel, retry_after, without_throttled_mark(error));
+        self.record_temporary_failure(channel, retry_after, without_throttled_mark(error));
         self.is_throttled = true;
     }
 
     /// Records a failure after which the channel may have the message.
-    pub(super) fn record_unknown(&mut self, channel: Channel, retry_after: Option<Duration>, error: &str) {
-        self.record_temporary(channel, retry_after, error);
-        self.may_have_effect = true;
+    pub(super) fn record_unknown_outcome(&mut self, channel: Channel, retry_after: Option<Duration>, error: &str) {
+        self.record_temporary_failure(channel, retry_after, error);
+        self.may_have_sent = true;
     }
 
     pub(super) fn into_outcome(mut self, delivery: &Delivery) -> Outcome {
@@ -75,10 +76,10 @@ impl ChannelFailures {
         let errors: Vec<_> =
             self.errors.iter().map(|(channel, error)| format!("{}: {error}", channel.as_str_name())).collect();
         let error_list = errors.join(", ");
-        if self.rejected.len() == errors.len() {
+        if self.permanently_rejected.len() == errors.len() {
             return Outcome::fail(format!("all channels rejected it: {error_list}"));
         }
-        if self.has_no_earlier_effect && !self.may_have_effect {
+        if self.nothing_sent_earlier && !self.may_have_sent {
             // The next delivery then need not search for an earlier message.
             delivery.mark_no_effect();
         }

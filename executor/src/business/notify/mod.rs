@@ -4,7 +4,7 @@
 //! of a gift. A provider *lists* a message when a search can find it, at most the *listing delay* after the call.
 
 mod failures;
-mod terms;
+mod term_starts;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ use super::recipient;
 use super::report::{self, Report};
 use super::texts::{self, Subject, Templates, TextValues};
 use failures::ChannelFailures;
-use terms::TermStarts;
+use term_starts::TermStarts;
 
 /// The number of notifications of one topic that may fall back to one channel at a time. The rest of the topic's pool
 /// stays free, even if that channel's provider hangs.
@@ -103,7 +103,7 @@ impl Notify {
 
     async fn notify(self, delivery: Delivery) -> Result<Outcome, Outcome> {
         let interrupt_guard = InterruptGuard::new();
-        interrupt_guard.run(&delivery, self.deliver(&delivery, &interrupt_guard)).await
+        interrupt_guard.run_until_interrupted(&delivery, self.deliver(&delivery, &interrupt_guard)).await
     }
 
     async fn deliver(&self, delivery: &Delivery, interrupt_guard: &InterruptGuard) -> Result<Outcome, Outcome> {
@@ -114,7 +114,7 @@ impl Notify {
             }
         })?;
         // The notice that a gift was withdrawn uses the subject `ExpiresSoon`, but has no link.
-        if subject.has_link() && link.is_empty() && !notice.withdrawn {
+        if subject.needs_gift_url() && link.is_empty() && !notice.withdrawn {
             // The gift has ended or has been transferred, so the notification is obsolete (`moot`).
             return Ok(Told { gift: notice.gift, moot: true, ..Told::default() }.to_outcome());
         }
@@ -145,14 +145,14 @@ impl Notify {
 
     /// Returns the subject of a notification, and its link if it has one.
     async fn subject_and_link(&self, delivery: &Delivery, notice: &Notice) -> Result<(Subject, String), Outcome> {
-        let Some(subject) = Subject::from_news(notice.news()) else {
+        let Some(subject) = Subject::from_notification_kind(notice.news()) else {
             // An executor of a newer version may know this kind of notification.
             return Err(Outcome::retry(format!(
                 "news: expected a kind of notification that this executor knows, not {}",
                 notice.news
             )));
         };
-        if !subject.has_link() || notice.withdrawn {
+        if !subject.needs_gift_url() || notice.withdrawn {
             return Ok((subject, String::new()));
         }
         let namespace = delivery.namespace().to_owned();
@@ -160,7 +160,11 @@ impl Notify {
         let request = GetLinkRequest { namespace, gift_id, holder: notice.holder };
         Ok((
             subject,
-            self.client.get_link(request).await.map_err(|error| report::cluster_call_failed(delivery, &error))?.link,
+            self.client
+                .get_link(request)
+                .await
+                .map_err(|error| report::outcome_of_cluster_error(delivery, &error))?
+                .link,
         ))
     }
 
@@ -178,26 +182,27 @@ impl Notify {
             _ => self.messengers.for_sending(channel),
         };
         let provider = provider.ok_or("NOT_CONFIGURED")?;
-        let reader = notice.to.clone().unwrap_or_default();
-        let to = recipient::address(&reader, channel).ok_or("NO_ADDRESS")?;
-        let language = if channel == Channel::Operator { self.operator_language } else { recipient::language(&reader) };
+        let addressee = notice.to.clone().unwrap_or_default();
+        let to = recipient::address(&addressee, channel).ok_or("NO_ADDRESS")?;
+        let language =
+            if channel == Channel::Operator { self.operator_language } else { recipient::language(&addressee) };
         let values = TextValues::from_notice(notice, language);
         let template = match channel {
             Channel::Kakao => Some(self.templates.fill(subject, language, &values).ok_or("NO_TEMPLATE")?),
             _ => None,
         };
         let text = if notice.withdrawn {
-            texts::withdrawal(&values, language, channel)
+            texts::render_withdrawal(&values, language, channel)
         } else {
             texts::render(subject, &values, language, channel)
         };
-        let text = text.with_seller(delivery.seller_name(), channel);
+        let text = text.with_seller_name(delivery.seller_name(), channel);
         let has_link = !link.is_empty();
         let message = Message {
             to,
             title: text.title,
             body: text.body,
-            link: has_link.then(|| Link { label: text.label.to_owned(), url: link.to_owned() }),
+            link: has_link.then(|| Link { label: text.link_label.to_owned(), url: link.to_owned() }),
             template,
             // The key is the same for every attempt at this notification.
             idempotency_key: format!("{}/{}", delivery.idempotency_key(), channel.as_str_name()),
@@ -217,12 +222,13 @@ impl Notify {
         let mut must_search = !delivery.has_no_earlier_effect();
         // A provider that deduplicates by key is not searched for earlier messages. The key prevents a duplicate only
         // on that channel, so a temporary failure must not lead to the next channel.
-        let relies_on_keys = candidates.iter().any(|candidate| candidate.provider.still_deduplicates(delivery.fired()));
+        let relies_on_deduplication =
+            candidates.iter().any(|candidate| candidate.provider.still_deduplicates(delivery.fired()));
         for (index, candidate) in candidates.iter().enumerate() {
             interrupt_guard.allow_stop(None);
             let _permit = match self.fallback_limits.get(&candidate.channel).filter(|_| index > 0) {
                 Some(bulkhead) => {
-                    let Some(permit) = bulkhead.enter().await else {
+                    let Some(permit) = bulkhead.acquire_unless_hung().await else {
                         failures.record_throttle(
                             candidate.channel,
                             None,
@@ -243,7 +249,7 @@ impl Notify {
             if failures.is_rejected(candidate.channel) {
                 continue;
             }
-            match self.send(delivery, interrupt_guard, candidate, relies_on_keys, failures).await {
+            match self.send(delivery, interrupt_guard, candidate, relies_on_deduplication, failures).await {
                 ChannelResult::TryNext => {}
                 result => return result,
             }
@@ -271,7 +277,7 @@ impl Notify {
         }
         let results = join_all(searches).await;
         if results.len() == candidates.len() && results.iter().all(|found| *found == FindOutcome::NotFound) {
-            failures.found_no_earlier_effect();
+            failures.record_nothing_sent_earlier();
         }
         let mut result = ChannelResult::TryNext;
         for (candidate, found) in searched.into_iter().zip(results) {
@@ -281,7 +287,7 @@ impl Notify {
                 FindOutcome::CannotTell { reason } if candidate.provider.supports_lookup() => {
                     match is_throttled(&reason) {
                         true => failures.record_throttle(candidate.channel, None, &reason),
-                        false => failures.record_unknown(candidate.channel, None, &reason),
+                        false => failures.record_unknown_outcome(candidate.channel, None, &reason),
                     }
                     result = ChannelResult::Stop;
                 }
@@ -298,18 +304,18 @@ impl Notify {
         delivery: &Delivery,
         interrupt_guard: &InterruptGuard,
         candidate: &ChannelMessage<'_>,
-        relies_on_keys: bool,
+        relies_on_deduplication: bool,
         failures: &mut ChannelFailures,
     ) -> ChannelResult {
         let channel = candidate.channel;
         let provider = candidate.provider;
-        let outcome = provider.send(&candidate.message, &|| interrupt_guard.begin_call()).await;
+        let outcome = provider.send(&candidate.message, &|| interrupt_guard.mark_call_in_flight()).await;
         let is_throttled = outcome.is_throttled();
         match outcome {
             SendOutcome::Accepted { provider_id } => return ChannelResult::Sent(channel, provider_id),
-            SendOutcome::Rejected { code, message } if provider.is_about_account(&code) => {
+            SendOutcome::Rejected { code, message } if provider.is_account_error(&code) => {
                 let after = Some(provider.account_retry_after(&code)).filter(|after| !after.is_zero());
-                failures.record_temporary(channel, after, &format!("{code} {message}"));
+                failures.record_temporary_failure(channel, after, &format!("{code} {message}"));
             }
             SendOutcome::Rejected { code, message } => failures.record_rejection(channel, &format!("{code} {message}")),
             SendOutcome::Unregistered => failures.record_rejection(channel, "UNREGISTERED"),
@@ -318,26 +324,26 @@ impl Notify {
                 return ChannelResult::Stop;
             }
             SendOutcome::Later { after, error } => {
-                failures.record_temporary(channel, after, &error);
-                if candidate.is_at_most_once() && relies_on_keys {
+                failures.record_temporary_failure(channel, after, &error);
+                if candidate.is_at_most_once() && relies_on_deduplication {
                     return ChannelResult::Stop;
                 }
             }
             SendOutcome::Unknown { error } if !candidate.is_at_most_once() => {
-                failures.record_unknown(channel, None, &error)
+                failures.record_unknown_outcome(channel, None, &error)
             }
             SendOutcome::Unknown { error } if provider.still_deduplicates(delivery.fired()) => {
-                failures.record_unknown(channel, None, &error);
+                failures.record_unknown_outcome(channel, None, &error);
                 return ChannelResult::Stop;
             }
             SendOutcome::Unknown { error } => {
-                return self.after_no_response(delivery, candidate, &error, failures).await;
+                return self.search_after_no_response(delivery, candidate, &error, failures).await;
             }
         }
         ChannelResult::TryNext
     }
 
-    async fn after_no_response(
+    async fn search_after_no_response(
         &self,
         delivery: &Delivery,
         candidate: &ChannelMessage<'_>,
@@ -345,7 +351,7 @@ impl Notify {
         failures: &mut ChannelFailures,
     ) -> ChannelResult {
         let ChannelMessage { channel, provider, message } = candidate;
-        match provider.query(&message.idempotency_key, &message.to, delivery.due()).await {
+        match provider.find_message(&message.idempotency_key, &message.to, delivery.due()).await {
             FindOutcome::Found { delivered: Some(false), .. } => {
                 failures.record_not_delivered(*channel);
                 ChannelResult::TryNext
@@ -359,7 +365,7 @@ impl Notify {
             }
             // The message may not be listed yet. The next delivery searches again before it sends.
             FindOutcome::NotFound | FindOutcome::CannotTell { .. } => {
-                failures.record_unknown(*channel, Some(self.listing_delay), error);
+                failures.record_unknown_outcome(*channel, Some(self.listing_delay), error);
                 ChannelResult::Stop
             }
         }

@@ -10,7 +10,7 @@ use crate::outcome::Outcome;
 use crate::providers::payment::{CaptureResponse, Captured, Confirm, ConfirmOutcome, PaymentProvider};
 use crate::providers::throttling::is_throttled;
 
-use super::payments::{self, CAPTURE_WINDOW, PaymentJob, Payments};
+use super::payments::{self, CAPTURE_WINDOW, PaymentJobKind, Payments};
 use crate::business::report::{self, Report};
 
 /// The trigger's longest backoff, less its jitter.
@@ -41,21 +41,21 @@ impl ConfirmPayment {
 
     async fn confirm(self, delivery: Delivery) -> Result<Outcome, Outcome> {
         let work: PayWork = report::decode_payload(&delivery)?;
-        let provider = self.payments.admit(&work.provider, PaymentJob::Confirm, &delivery).await?;
+        let provider = self.payments.acquire_provider(&work.provider, PaymentJobKind::Confirm, &delivery).await?;
         let request = Confirm {
             payment_key: work.payment_key,
             order_id: work.order_id,
             amount_won: work.amount_won,
             // A new key for each delivery is safe, because the provider captures a payment at most once.
-            idempotency_key: payments::per_delivery_key(&work.idempotency_key, &delivery),
+            idempotency_key: payments::per_delivery_idempotency_key(&work.idempotency_key, &delivery),
         };
-        metrics::confirms(provider.name(), "begun").increment(1);
+        metrics::confirms_counter(provider.name(), "begun").increment(1);
         let response = provider.capture(request).await;
         if matches!(
             response.outcome,
             ConfirmOutcome::Done(_) | ConfirmOutcome::Mismatch(_) | ConfirmOutcome::Declined { .. }
         ) {
-            metrics::confirms(provider.name(), "decided").increment(1);
+            metrics::confirms_counter(provider.name(), "decided").increment(1);
         }
         Ok(outcome_of_response(&*provider, work.payment, &delivery, response))
     }
@@ -96,7 +96,7 @@ fn outcome_of_response(
 
 /// Like [`report::retry_or_throttle`], but with the short delays and the deadline of a confirmation.
 fn retry_confirmation(delivery: &Delivery, after: Option<Duration>, error: String) -> Outcome {
-    let delay = after.unwrap_or_default().max(report::backoff_estimate(delivery).min(BACKOFF_MAX));
+    let delay = after.unwrap_or_default().max(report::shortest_retry_delay(delivery).min(BACKOFF_MAX));
     match after {
         _ if is_throttled(&error) && !payments::is_past_capture_window(delivery) => {
             delivery.throttled(Some(delay), error)

@@ -12,8 +12,8 @@ use crate::business::report::truncate_error;
 use crate::delivery::Delivery;
 use crate::metrics;
 use crate::outcome::Outcome;
-use crate::providers::pace::RateLimiter;
 use crate::providers::payment::PaymentProvider;
+use crate::providers::rate_limiter::RateLimiter;
 
 /// The number of concurrent jobs for each provider and [`PaymentJobKind`].
 const JOBS_MAX: usize = 64;
@@ -35,16 +35,16 @@ struct LimitedProvider {
 
 /// The kinds of work that have their own capacity.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum PaymentJob {
+pub(super) enum PaymentJobKind {
     Confirm,
     Query,
     Refund,
 }
 
 /// A provider that one job may call. The job counts towards the provider's concurrency until this is dropped.
-pub(super) struct AdmittedProvider {
+pub(super) struct AcquiredProvider {
     entry: Arc<LimitedProvider>,
-    job: PaymentJob,
+    job: PaymentJobKind,
     _permit: Option<OwnedSemaphorePermit>,
 }
 
@@ -60,7 +60,7 @@ impl Payments {
     /// If the set has several providers, each runs at most 64 confirmations, 64 queries and 64 refunds at a time, so
     /// that a hung one does not block the others.
     pub fn with(mut self, provider: impl PaymentProvider, rate_per_s: Option<u32>) -> Self {
-        metrics::register(["begun", "decided"].map(|result| metrics::confirms(provider.name(), result)));
+        metrics::export_as_zero(["begun", "decided"].map(|result| metrics::confirms_counter(provider.name(), result)));
         let entry = LimitedProvider {
             provider: Box::new(provider),
             rate_limiter: RateLimiter::new(rate_per_s),
@@ -85,12 +85,12 @@ impl Payments {
     ///
     /// An unknown name fails permanently, so that an operator sees it in the dead letters. Another executor might know
     /// the name, but there may be no such executor.
-    pub(super) async fn admit(
+    pub(super) async fn acquire_provider(
         &self,
         name: &str,
-        job: PaymentJob,
+        job: PaymentJobKind,
         delivery: &Delivery,
-    ) -> Result<AdmittedProvider, Outcome> {
+    ) -> Result<AcquiredProvider, Outcome> {
         let Some(entry) = self.0.get(name) else {
             let known_names: Vec<_> = self.0.keys().copied().collect();
             return Err(Outcome::fail(format!("provider: one of {known_names:?} expected, not {name:?}")));
@@ -99,24 +99,24 @@ impl Payments {
         // A single provider may use the whole pool.
         let permit = match self.0.len() {
             1 => None,
-            _ => Some(entry.bulkheads[job as usize].enter().await.ok_or_else(throttled)?),
+            _ => Some(entry.bulkheads[job as usize].acquire_unless_hung().await.ok_or_else(throttled)?),
         };
-        let admitted = AdmittedProvider { entry: entry.clone(), job, _permit: permit };
-        admitted.wait_for_rate_limit().await;
-        Ok(admitted)
+        let acquired = AcquiredProvider { entry: entry.clone(), job, _permit: permit };
+        acquired.wait_for_rate_limit().await;
+        Ok(acquired)
     }
 }
 
-impl AdmittedProvider {
+impl AcquiredProvider {
     /// Waits until `rate_per_s` allows one more call.
     pub(super) async fn wait_for_rate_limit(&self) {
         let _queued =
-            if self.job == PaymentJob::Confirm { None } else { Some(self.entry.low_priority_queue.lock().await) };
+            if self.job == PaymentJobKind::Confirm { None } else { Some(self.entry.low_priority_queue.lock().await) };
         self.entry.rate_limiter.acquire().await;
     }
 }
 
-impl Deref for AdmittedProvider {
+impl Deref for AcquiredProvider {
     type Target = dyn PaymentProvider;
 
     fn deref(&self) -> &Self::Target {
@@ -126,7 +126,7 @@ impl Deref for AdmittedProvider {
 
 /// Returns an idempotency key for this delivery alone, so that the provider does not replay an earlier error. Use it
 /// only for requests that cannot take effect twice.
-pub(super) fn per_delivery_key(prefix: &str, delivery: &Delivery) -> String {
+pub(super) fn per_delivery_idempotency_key(prefix: &str, delivery: &Delivery) -> String {
     // A requeue restarts the attempt numbers, and a throttle or an interruption repeats one.
     let token = delivery.fencing_token();
     format!("{prefix}/{}/{}/{}.{}", delivery.generation(), delivery.attempt(), token.term, token.counter)
@@ -175,12 +175,15 @@ mod tests {
     async fn hung_calls_block_only_their_own_provider_and_job() {
         let payments = Payments::new().with(Hung("a"), None).with(Hung("b"), None);
         let delivery = Delivery::from_proto(proto::v1::Delivery::default());
-        let hung =
-            join_all((0..payments.pool_size()).map(|_| payments.admit("a", PaymentJob::Refund, &delivery))).await;
+        let hung = join_all(
+            (0..payments.pool_size()).map(|_| payments.acquire_provider("a", PaymentJobKind::Refund, &delivery)),
+        )
+        .await;
         assert_eq!(hung.iter().flatten().count(), payments.pool_size() / 2);
         assert!(delivery.is_snoozed(), "the other half uses no attempt");
-        for (name, job) in [("a", PaymentJob::Confirm), ("a", PaymentJob::Query), ("b", PaymentJob::Refund)] {
-            assert!(payments.admit(name, job, &delivery).await.is_ok());
+        for (name, job) in [("a", PaymentJobKind::Confirm), ("a", PaymentJobKind::Query), ("b", PaymentJobKind::Refund)]
+        {
+            assert!(payments.acquire_provider(name, job, &delivery).await.is_ok());
         }
     }
 
@@ -188,8 +191,9 @@ mod tests {
     async fn a_confirmation_overtakes_refunds_that_wait_for_the_rate_limit() {
         let payments = Payments::new().with(Hung("a"), Some(1));
         let (delivery, begun) = (Delivery::from_proto(proto::v1::Delivery::default()), Instant::now());
-        let refunds = join_all((0..20).map(|_| payments.admit("a", PaymentJob::Refund, &delivery)));
-        let confirmation = async { payments.admit("a", PaymentJob::Confirm, &delivery).await.map(|_| begun.elapsed()) };
+        let refunds = join_all((0..20).map(|_| payments.acquire_provider("a", PaymentJobKind::Refund, &delivery)));
+        let confirmation =
+            async { payments.acquire_provider("a", PaymentJobKind::Confirm, &delivery).await.map(|_| begun.elapsed()) };
         let (_, waited) = tokio::join!(biased; refunds, confirmation);
         assert_eq!((waited, begun.elapsed()), (Ok(Duration::from_secs(2)), Duration::from_secs(20)));
     }

@@ -10,7 +10,7 @@ use crate::providers::payment::{Balance, Cancel, Captured, PaymentProvider, Quer
 use crate::providers::throttling::{is_throttled, mark_throttled};
 
 use super::confirm::captured_report;
-use super::payments::{self, PaymentJob, Payments};
+use super::payments::{self, PaymentJobKind, Payments};
 use crate::business::report::{self, Report};
 
 /// The attempt from which the provider's "not found" is taken as final.
@@ -54,7 +54,7 @@ impl QueryPayment {
 
     async fn query(self, delivery: Delivery) -> Result<Outcome, Outcome> {
         let work: PayWork = report::decode_payload(&delivery)?;
-        let provider = self.payments.admit(&work.provider, PaymentJob::Query, &delivery).await?;
+        let provider = self.payments.acquire_provider(&work.provider, PaymentJobKind::Query, &delivery).await?;
         let queried = provider.query_balance(work.payment_key.clone()).await;
         if !matches!(&queried.outcome, QueryOutcome::Open { status } if provider.waits_for_deposit(status)) {
             return Ok(outcome_of_response(&*provider, &work, &delivery, queried));
@@ -77,7 +77,10 @@ fn close_virtual_account_request(work: &PayWork, delivery: &Delivery) -> Cancel 
         reason: "가상계좌로는 결제할 수 없습니다".to_owned(),
         amount_won: work.amount_won,
         balance_won: Some(work.amount_won),
-        idempotency_key: payments::per_delivery_key(&format!("{}/{}", delivery.namespace(), delivery.id()), delivery),
+        idempotency_key: payments::per_delivery_idempotency_key(
+            &format!("{}/{}", delivery.namespace(), delivery.id()),
+            delivery,
+        ),
     }
 }
 

@@ -6,7 +6,7 @@ use crate::delivery::Delivery;
 use crate::outcome::Outcome;
 use crate::providers::payment::{Balance, Cancel, CancelOutcome, QueryOutcome};
 
-use super::payments::{self, PaymentJob, Payments};
+use super::payments::{self, PaymentJobKind, Payments};
 use crate::business::report::{self, Report};
 
 /// The length limit of a refund's reason at providers.
@@ -36,7 +36,7 @@ impl RefundPayment {
     /// `Ok` and `Err` are reported alike. `Err` lets the helpers end the handler early with `?`.
     async fn refund(self, delivery: Delivery) -> Result<Outcome, Outcome> {
         let work: RefundWork = report::decode_payload(&delivery)?;
-        let provider = self.payments.admit(&work.provider, PaymentJob::Refund, &delivery).await?;
+        let provider = self.payments.acquire_provider(&work.provider, PaymentJobKind::Refund, &delivery).await?;
         let queried = provider.query_balance(work.payment_key.clone()).await;
         let balance_won = amount_to_refund(&work, &delivery, &queried)?;
         let request = Cancel {
@@ -44,7 +44,7 @@ impl RefundPayment {
             reason: format_reason(&work.reason),
             amount_won: balance_won,
             balance_won: Some(balance_won),
-            idempotency_key: payments::per_delivery_key(&work.idempotency_key, &delivery),
+            idempotency_key: payments::per_delivery_idempotency_key(&work.idempotency_key, &delivery),
         };
         let response = provider.refund(request, queried.tax_free_won).await;
         match response.outcome {

@@ -4,7 +4,7 @@
 
 use proto::payment::v1::RefundWork;
 
-use super::payments::{self, AdmittedProvider, PaymentJob, Payments};
+use super::payments::{self, AcquiredProvider, PaymentJobKind, Payments};
 use super::refund::{done_report, format_reason, provider_amounts, refused_report};
 use crate::business::report;
 use crate::delivery::Delivery;
@@ -38,7 +38,7 @@ impl RefundPart {
 
     async fn refund(self, delivery: Delivery) -> Result<Outcome, Outcome> {
         let work: RefundWork = report::decode_payload(&delivery)?;
-        let provider = self.payments.admit(&work.provider, PaymentJob::Refund, &delivery).await?;
+        let provider = self.payments.acquire_provider(&work.provider, PaymentJobKind::Refund, &delivery).await?;
         let queried = provider.query_balance(work.payment_key.clone()).await;
         // The empty text: no call has failed yet.
         require_still_owed(&work, &delivery, &queried, "")?;
@@ -64,7 +64,7 @@ impl RefundPart {
     /// Sends the refund with the first key that has no stored temporary rejection.
     async fn send_refund(
         work: &RefundWork,
-        provider: &AdmittedProvider,
+        provider: &AcquiredProvider,
         tax_free_balance_won: u64,
         attempt: u32,
     ) -> RefundResponse {
@@ -79,8 +79,8 @@ impl RefundPart {
                 idempotency_key: format!("{}/{key_number}", work.idempotency_key),
             };
             let response = provider.refund(request, tax_free_won).await;
-            let is_rejected = response.is_stored && matches!(response.outcome, CancelOutcome::Later { .. });
-            if !is_rejected || key_number >= attempt {
+            let has_stored_rejection = response.is_stored && matches!(response.outcome, CancelOutcome::Later { .. });
+            if !has_stored_rejection || key_number >= attempt {
                 return response;
             }
             key_number += 1;

@@ -1,10 +1,10 @@
 //! The English texts of the gift message and of notifications. A [`Subject`] is the kind of a message.
 
-use super::facts::TextValues;
+use super::values::TextValues;
 use super::{MessageText, Subject, non_empty_or};
 
 /// Returns the full text, for e-mail, push and the operators' channel.
-pub(super) fn long(subject: Subject, values: &TextValues) -> MessageText {
+pub(super) fn full_text(subject: Subject, values: &TextValues) -> MessageText {
     let TextValues { product, brand, price, .. } = values;
     let sender = non_empty_or(&values.sender, "someone");
     let recipient = non_empty_or(&values.recipient, "the recipient");
@@ -14,7 +14,7 @@ pub(super) fn long(subject: Subject, values: &TextValues) -> MessageText {
         "" => String::new(),
         expires_at => format!("\nUse it until: {expires_at}"),
     };
-    let (title, body, label) = match subject {
+    let (title, body, link_label) = match subject {
         Subject::Gift => {
             let message =
                 if values.message.is_empty() { String::new() } else { format!("\n\n“{}”", values.message) };
@@ -62,11 +62,11 @@ pub(super) fn long(subject: Subject, values: &TextValues) -> MessageText {
             ("Your gift expires soon".to_owned(), body, "See the gift")
         }
         Subject::Attention if values.is_about_order() => {
-            ("An order needs attention".to_owned(), format!("Order {}: {}", values.gift, values.reason), "")
+            ("An order needs attention".to_owned(), format!("Order {}: {}", values.gift_id, values.reason), "")
         }
         Subject::Attention => {
             let reason = non_empty_or(&values.reason, "no reason known");
-            ("A gift needs attention".to_owned(), format!("Gift {}: {reason}", values.gift), "")
+            ("A gift needs attention".to_owned(), format!("Gift {}: {reason}", values.gift_id), "")
         }
         Subject::Declined => {
             let body = format!(
@@ -76,8 +76,11 @@ pub(super) fn long(subject: Subject, values: &TextValues) -> MessageText {
             ("Your gift is not reserved".to_owned(), body, "")
         }
         Subject::TerminalLocked => {
-            let until =
-                if values.until.is_empty() { String::new() } else { format!(" Locked until {}.", values.until) };
+            let until = if values.locked_until.is_empty() {
+                String::new()
+            } else {
+                format!(" Locked until {}.", values.locked_until)
+            };
             let body = format!(
                 "Shop {}, terminal {}: wrong ten times within an hour.{until}",
                 non_empty_or(&values.shop, "unknown"),
@@ -86,11 +89,11 @@ pub(super) fn long(subject: Subject, values: &TextValues) -> MessageText {
             ("A shop's terminal is locked".to_owned(), body, "")
         }
     };
-    MessageText { title, body, label }
+    MessageText { title, body, link_label }
 }
 
 /// Returns the text for a text message, which has at most 90 bytes.
-pub(super) fn short(subject: Subject, values: &TextValues) -> MessageText {
+pub(super) fn sms_text(subject: Subject, values: &TextValues) -> MessageText {
     let TextValues { product, price, .. } = values;
     let sender = non_empty_or(&values.sender, "Someone");
     let recipient = non_empty_or(&values.recipient, "the recipient");
@@ -98,7 +101,7 @@ pub(super) fn short(subject: Subject, values: &TextValues) -> MessageText {
         "" => String::new(),
         expires_at => format!(" Use until {expires_at}"),
     };
-    let (title, text, label) = match subject {
+    let (title, text, link_label) = match subject {
         Subject::Gift => ("A gift for you", format!("{sender} sent you {product}.{until}"), "Open the gift"),
         Subject::Reserved => {
             let send_at = match values.send_at_short.as_str() {
@@ -124,22 +127,22 @@ pub(super) fn short(subject: Subject, values: &TextValues) -> MessageText {
         Subject::ExpiresSoon => {
             ("Your gift expires soon", format!("{product} is not used yet.{until}"), "See the gift")
         }
-        Subject::Attention => ("A gift needs attention", format!("Gift {} needs attention", values.gift), ""),
+        Subject::Attention => ("A gift needs attention", format!("Gift {} needs attention", values.gift_id), ""),
         Subject::Declined => {
             ("Your gift is not reserved", format!("Payment declined: gift for {recipient} not reserved."), "")
         }
         Subject::TerminalLocked => ("A shop's terminal is locked", "A shop's terminal is locked.".to_owned(), ""),
     };
-    MessageText { title: title.to_owned(), body: text, label }
+    MessageText { title: title.to_owned(), body: text, link_label }
 }
 
 /// Returns the text for a recipient whose gift was withdrawn, so that its URL no longer works.
-pub(super) fn withdrawal(TextValues { sender, product, .. }: &TextValues, is_short: bool) -> MessageText {
+pub(super) fn withdrawal_text(TextValues { sender, product, .. }: &TextValues, is_short: bool) -> MessageText {
     let sender = non_empty_or(sender, "someone");
     let body = if is_short {
         format!("{product} from {sender} was withdrawn and cannot be used.")
     } else {
         format!("The gift from {sender} was withdrawn. Its link and code no longer work.\n\nGift: {product}")
     };
-    MessageText { title: "A gift was withdrawn".to_owned(), body, label: "" }
+    MessageText { title: "A gift was withdrawn".to_owned(), body, link_label: "" }
 }

@@ -1,11 +1,11 @@
 //! The Korean texts of the gift message and of notifications. `en.rs` has them in English. A [`Subject`] is the kind of
 //! a message.
 
-use super::facts::TextValues;
+use super::values::TextValues;
 use super::{MessageText, Subject, non_empty_or};
 
 /// Returns the full text, for e-mail, push and the operators' channel.
-pub(super) fn long(subject: Subject, values: &TextValues) -> MessageText {
+pub(super) fn full_text(subject: Subject, values: &TextValues) -> MessageText {
     let TextValues { product, brand, price, .. } = values;
     let (sender, recipient) = sender_and_recipient(values);
     let greeting = if values.recipient.is_empty() { String::new() } else { format!("{recipient}, ") };
@@ -14,7 +14,7 @@ pub(super) fn long(subject: Subject, values: &TextValues) -> MessageText {
         "" => String::new(),
         expires_at => format!("\n사용 기한: {expires_at}까지"),
     };
-    let (title, body, label) = match subject {
+    let (title, body, link_label) = match subject {
         Subject::Gift => {
             let message =
                 if values.message.is_empty() { String::new() } else { format!("\n\n“{}”", values.message) };
@@ -60,10 +60,10 @@ pub(super) fn long(subject: Subject, values: &TextValues) -> MessageText {
             ("선물의 사용 기한이 다가와요".to_owned(), body, "선물 보기")
         }
         Subject::Attention if values.is_about_order() => {
-            ("확인이 필요한 주문이 있습니다".to_owned(), format!("주문 {}: {}", values.gift, values.reason), "")
+            ("확인이 필요한 주문이 있습니다".to_owned(), format!("주문 {}: {}", values.gift_id, values.reason), "")
         }
         Subject::Attention => {
-            let body = format!("선물 {}: {}", values.gift, non_empty_or(&values.reason, "까닭을 알 수 없음"));
+            let body = format!("선물 {}: {}", values.gift_id, non_empty_or(&values.reason, "까닭을 알 수 없음"));
             ("확인이 필요한 선물이 있습니다".to_owned(), body, "")
         }
         Subject::Declined => {
@@ -75,24 +75,27 @@ pub(super) fn long(subject: Subject, values: &TextValues) -> MessageText {
         Subject::TerminalLocked => {
             let shop = non_empty_or(&values.shop, "알 수 없음");
             let terminal = non_empty_or(&values.terminal, "알 수 없음");
-            let until =
-                if values.until.is_empty() { String::new() } else { format!(" {}까지 잠깁니다.", values.until) };
+            let until = if values.locked_until.is_empty() {
+                String::new()
+            } else {
+                format!(" {}까지 잠깁니다.", values.locked_until)
+            };
             let body = format!("매장 {shop}, 단말기 {terminal}: 한 시간에 열 번 틀렸습니다.{until}");
             ("매장 단말기가 잠겼습니다".to_owned(), body, "")
         }
     };
-    MessageText { title, body, label }
+    MessageText { title, body, link_label }
 }
 
 /// Returns the text for a text message, which has at most 90 bytes of EUC-KR. A syllable takes two.
-pub(super) fn short(subject: Subject, values: &TextValues) -> MessageText {
+pub(super) fn sms_text(subject: Subject, values: &TextValues) -> MessageText {
     let TextValues { product, price, .. } = values;
     let (sender, recipient) = sender_and_recipient(values);
     let until = match values.expires_at_short.as_str() {
         "" => String::new(),
         expires_at => format!(" {expires_at}까지"),
     };
-    let (title, text, label) = match subject {
+    let (title, text, link_label) = match subject {
         Subject::Gift => ("선물이 도착했어요", format!("{sender}의 선물 {product}.{until}"), "선물 받기"),
         Subject::Reserved => {
             let send_at = match values.send_at_short.as_str() {
@@ -118,17 +121,17 @@ pub(super) fn short(subject: Subject, values: &TextValues) -> MessageText {
         Subject::ExpiresSoon => {
             ("선물의 사용 기한이 다가와요", format!("쓰지 않은 선물 {product}.{until}"), "선물 보기")
         }
-        Subject::Attention => ("확인이 필요한 선물이 있습니다", format!("선물 {} 확인 필요", values.gift), ""),
+        Subject::Attention => ("확인이 필요한 선물이 있습니다", format!("선물 {} 확인 필요", values.gift_id), ""),
         Subject::Declined => {
             ("선물을 예약하지 못했어요", format!("결제가 승인되지 않아 {recipient} 선물이 예약되지 않았어요."), "")
         }
         Subject::TerminalLocked => ("매장 단말기가 잠겼습니다", "매장 단말기가 잠겼습니다.".to_owned(), ""),
     };
-    MessageText { title: title.to_owned(), body: text, label }
+    MessageText { title: title.to_owned(), body: text, link_label }
 }
 
 /// Returns the text for a recipient whose gift was withdrawn, so that its URL no longer works.
-pub(super) fn withdrawal(values: &TextValues, is_short: bool) -> MessageText {
+pub(super) fn withdrawal_text(values: &TextValues, is_short: bool) -> MessageText {
     let sender = sender_and_recipient(values).0;
     let product = &values.product;
     let body = if is_short {
@@ -136,7 +139,7 @@ pub(super) fn withdrawal(values: &TextValues, is_short: bool) -> MessageText {
     } else {
         format!("{sender}의 선물이 취소되었어요. 받으신 링크와 코드는 더 쓸 수 없어요.\n\n상품: {product}")
     };
-    MessageText { title: "선물이 취소되었어요".to_owned(), body, label: "" }
+    MessageText { title: "선물이 취소되었어요".to_owned(), body, link_label: "" }
 }
 
 /// Returns the sender and the recipient with their honorific. The words for people without a name take none.

@@ -5,13 +5,13 @@
 //! user input: they are reduced to one line and shortened, and never affect any decision.
 
 mod en;
-mod facts;
 mod ko;
 mod templates;
+mod values;
 
 pub use templates::{TEMPLATE_FIELDS, TemplateConfig, Templates};
 
-pub(super) use facts::TextValues;
+pub(super) use values::TextValues;
 
 use proto::gift::v1::Channel;
 use proto::notification::v1::News;
@@ -85,7 +85,7 @@ impl Subject {
     }
 
     /// Returns the subject of a notification, or `None` if this build does not know its kind.
-    pub(super) fn from_news(news: News) -> Option<Self> {
+    pub(super) fn from_notification_kind(news: News) -> Option<Self> {
         Some(match news {
             // A withdrawal arrives as `ExpiresSoon` with the flag `Notice::withdrawn`.
             News::Unspecified | News::Withdrawn => return None,
@@ -104,7 +104,7 @@ impl Subject {
     }
 
     /// Returns whether the message needs the link to the gift.
-    pub(super) fn has_link(self) -> bool {
+    pub(super) fn needs_gift_url(self) -> bool {
         matches!(self, Subject::Gift | Subject::PassOn | Subject::Arrived | Subject::ExpiresSoon)
     }
 }
@@ -117,13 +117,13 @@ pub(super) struct MessageText {
     /// At most 2,000 characters; for SMS and KakaoTalk at most 90 bytes of EUC-KR.
     pub body: String,
     /// The label of the link's button, at most 14 characters. It is empty if there is no link.
-    pub label: &'static str,
+    pub link_label: &'static str,
 }
 
 impl MessageText {
     /// Puts the seller's name where a customer reads it first. In a text message, the name is cut to the room that is
     /// left, because a longer message costs more and cannot be sent abroad.
-    pub(super) fn with_seller(self, name: &str, channel: Channel) -> MessageText {
+    pub(super) fn with_seller_name(self, name: &str, channel: Channel) -> MessageText {
         let prefixed = |name: &str, text: String| if name.is_empty() { text } else { format!("[{name}] {text}") };
         match channel {
             Channel::Operator => self,
@@ -143,25 +143,27 @@ impl MessageText {
 /// this text only for its fallback to SMS.
 pub(super) fn render(subject: Subject, values: &TextValues, language: Language, channel: Channel) -> MessageText {
     let mut text = match (language, channel) {
-        (Language::Korean, Channel::Sms | Channel::Kakao) => ko::short(subject, &values.shortened_for_sms(language)),
-        (Language::Korean, _) => ko::long(subject, values),
-        (Language::English, Channel::Sms | Channel::Kakao) => en::short(subject, &values.shortened_for_sms(language)),
-        (Language::English, _) => en::long(subject, values),
+        (Language::Korean, Channel::Sms | Channel::Kakao) => ko::sms_text(subject, &values.shortened_for_sms(language)),
+        (Language::Korean, _) => ko::full_text(subject, values),
+        (Language::English, Channel::Sms | Channel::Kakao) => {
+            en::sms_text(subject, &values.shortened_for_sms(language))
+        }
+        (Language::English, _) => en::full_text(subject, values),
     };
-    if !subject.has_link() {
-        text.label = "";
+    if !subject.needs_gift_url() {
+        text.link_label = "";
     }
     text
 }
 
 /// Returns the text for a recipient whose link no longer works. It has no [`Subject`], because that released enum
 /// cannot grow.
-pub(super) fn withdrawal(values: &TextValues, language: Language, channel: Channel) -> MessageText {
+pub(super) fn render_withdrawal(values: &TextValues, language: Language, channel: Channel) -> MessageText {
     let is_short = matches!(channel, Channel::Sms | Channel::Kakao);
     let values = if is_short { values.shortened_for_sms(language) } else { values.clone() };
     match language {
-        Language::Korean => ko::withdrawal(&values, is_short),
-        Language::English => en::withdrawal(&values, is_short),
+        Language::Korean => ko::withdrawal_text(&values, is_short),
+        Language::English => en::withdrawal_text(&values, is_short),
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::providers::message::{Language, Template};
 
-use super::facts::TextValues;
+use super::values::TextValues;
 use super::{Subject, non_empty_or};
 
 /// The fields that the placeholders of a template can be mapped to.
@@ -59,7 +59,8 @@ impl Templates {
         let template = self.0.get(&(subject, language))?;
         let variables = template.variables.iter().map(|(placeholder, field)| {
             // Kakao rejects a message with an empty value.
-            let value = non_empty_or(values.field(field).unwrap_or_default(), default_value(field, subject, language));
+            let value =
+                non_empty_or(values.template_field(field).unwrap_or_default(), default_value(field, subject, language));
             (placeholder.clone(), input::text::truncate(value, VARIABLE_CHARS_MAX).to_owned())
         });
         Some(Template { id: template.id.clone(), variables: variables.collect() })

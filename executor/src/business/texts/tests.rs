@@ -72,8 +72,8 @@ fn nothing_is_left_to_fill_in() {
         }
         assert!((1..=200).contains(&words.title.chars().count()) && !words.title.contains('\n'));
         assert!((1..=2_000).contains(&words.body.chars().count()), "{subject:?}");
-        assert_eq!(words.label.is_empty(), !subject.has_link(), "{subject:?}");
-        assert!(words.label.chars().count() <= 14, "{}", words.label);
+        assert_eq!(words.link_label.is_empty(), !subject.needs_gift_url(), "{subject:?}");
+        assert!(words.link_label.chars().count() <= 14, "{}", words.link_label);
     });
 }
 
@@ -107,7 +107,7 @@ fn text_messages_are_short() {
             }
             let values = TextValues::from_notice(&notice(filler), language);
             let words = render(subject, &values, language, channel);
-            let words = words.with_seller(&"달빛 상점".repeat(12), channel);
+            let words = words.with_seller_name(&"달빛 상점".repeat(12), channel);
             assert!(words.body.starts_with("[달빛"), "{}", words.body);
             let bytes = euc_kr_bytes(&words.body);
             assert!(bytes <= 90, "{bytes} bytes, {subject:?} {language:?}: {}", words.body);
@@ -120,8 +120,8 @@ fn customers_read_the_name_of_the_seller_and_no_other() {
     each(|subject, language, channel| {
         let plain = render(subject, &TextValues::from_notice(&notice("김"), language), language, channel);
         assert!(!format!("{plain:?}").contains('['), "{plain:?}");
-        assert_eq!(plain.clone().with_seller("", channel), plain);
-        let named = plain.clone().with_seller("Café", channel);
+        assert_eq!(plain.clone().with_seller_name("", channel), plain);
+        let named = plain.clone().with_seller_name("Café", channel);
         match channel {
             Channel::Operator => assert_eq!(named, plain),
             Channel::Sms | Channel::Kakao => assert_eq!(named.body, format!("[Cafe] {}", plain.body)),
@@ -146,9 +146,12 @@ fn operators_read_whether_a_gift_or_an_order_needs_review() {
 #[test]
 fn a_withdrawal_names_the_gift_and_fits_a_text_message() {
     for language in LANGUAGES {
-        let long = withdrawal(&TextValues::from_notice(&notice("김보신"), language), language, Channel::Email);
-        assert!(long.body.contains("김보신") && !long.body.contains("SOLAPI") && long.label.is_empty(), "{long:?}");
-        let short = withdrawal(&TextValues::from_notice(&notice("가"), language), language, Channel::Sms);
+        let long = render_withdrawal(&TextValues::from_notice(&notice("김보신"), language), language, Channel::Email);
+        assert!(
+            long.body.contains("김보신") && !long.body.contains("SOLAPI") && long.link_label.is_empty(),
+            "{long:?}"
+        );
+        let short = render_withdrawal(&TextValues::from_notice(&notice("가"), language), language, Channel::Sms);
         assert!(euc_kr_bytes(&short.body) <= 90, "{short:?}");
     }
 }
@@ -196,7 +199,7 @@ fn the_gift_carries_the_senders_words() {
         expires_at: Some(prost_types::Timestamp { seconds: 1_805_122_800, nanos: 0 }),
         ..BeginSendResponse::default()
     };
-    let values = TextValues::from_turn("gift-1", &turn, Language::Korean);
+    let values = TextValues::from_send_permission("gift-1", &turn, Language::Korean);
     let text = render(Subject::Gift, &values, Language::Korean, Channel::Email);
     assert_eq!(text.title, "박선물님이 보낸 선물이 도착했어요");
     assert_eq!(
@@ -261,6 +264,6 @@ fn templates_are_filled_by_placeholder_name() {
     let error = Templates::new().with(Subject::Gift, Language::Korean, wrong).expect_err("no such field");
     assert!(error.starts_with("variables.코드: one of sender, ") && error.ends_with("not \"code\""), "{error}");
     for field in TEMPLATE_FIELDS {
-        assert!(TextValues::default().field(field).is_some(), "{field}");
+        assert!(TextValues::default().template_field(field).is_some(), "{field}");
     }
 }

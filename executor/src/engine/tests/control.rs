@@ -55,7 +55,7 @@ fn renewal_ends_at_the_limit_that_the_error_names() {
         (Some(25 * S), seconds(40), 24_500, "within 25 s; to allow more, raise --extend-leases"),
     ] {
         let mut script = Script::connected(Settings { extend_up_to, ..one_handler() });
-        script.engine = script.engine.with_renewal_to_max_run_time().with_incidents();
+        script.engine = script.engine.with_renewal_to_max_run_time().with_incident_recording();
         let token = script.deliver_with(1, "x", 1, |delivery| delivery.max_run_time = max_run_time);
         assert_eq!(script.time_until_abort("x", 1, token), expected_ms * MS, "{expected_error}");
         let incidents = script.engine.take_incidents();
@@ -115,7 +115,7 @@ fn an_older_leader_gets_a_retry_for_a_snooze_and_no_release() {
     script.advance(MS);
     assert_eq!(script.logged()[1..], ["send 1 outcomes 1:y release token 2", "send 1 outcomes 2:x snooze token 1"]);
     script.event(Event::Closed { stream: 1, leader: Some("b".into()) });
-    let adopted = script.engine.hello(0).held;
+    let adopted = script.engine.build_hello(0).held;
     script.message(2, work_response::Message::Welcome(Welcome { adopted, ..Welcome::default() }));
     assert_eq!(
         script.logged(),
@@ -151,7 +151,7 @@ fn a_job_that_runs_alone_waits_for_the_others_and_their_results() {
 #[test]
 fn only_the_exempt_topics_ignore_run_alone() {
     let mut script = Script::connected_to_current(Settings::default());
-    script.engine = script.engine.with_never_alone(["gifts".to_owned()].into());
+    script.engine = script.engine.with_run_alone_exempt_topics(["gifts".to_owned()].into());
     for (id, generation, topic) in [("x", 1, "gifts"), ("y", 2, "gifts"), ("z", 3, "t")] {
         script.deliver_with(1, id, generation, |delivery| (delivery.topic, delivery.run_alone) = (topic.into(), true));
     }
@@ -175,11 +175,11 @@ fn a_rejected_report_changes_the_instance() {
     let mut script = Script::connected_to_current(Settings { seed: 7, ..Settings::default() });
     script.deliver(1, "x", 1, 1);
     script.finish(script.last_work, Outcome::Success);
-    assert_eq!(script.engine.hello(0).instance, 7);
+    assert_eq!(script.engine.build_hello(0).instance, 7);
     let error = Some(proto::RpcStatus { code: 3, message: "bad".into(), details: vec![] });
     let result = OutcomeResult { sequence: 1, verdict: OutcomeVerdict::Error.into(), receipt: None, error };
     script.message(1, work_response::Message::Results(OutcomeResults { results: vec![result] }));
-    assert_ne!(script.engine.hello(0).instance, 7);
+    assert_ne!(script.engine.build_hello(0).instance, 7);
 }
 
 /// A deposed leader adopts nothing. The real leader must still count the attempt of the handler that was stopped.
@@ -188,8 +188,8 @@ fn work_that_was_not_adopted_changes_the_instance() {
     let mut script = Script::connected_to_current(Settings { seed: 7, ..Settings::default() });
     script.deliver(1, "x", 1, 1);
     script.event(Event::Closed { stream: 1, leader: Some("b".into()) });
-    assert_eq!(script.engine.hello(0).instance, 7);
+    assert_eq!(script.engine.build_hello(0).instance, 7);
     script.message(2, work_response::Message::Welcome(Welcome::default()));
-    let hello = script.engine.hello(0);
+    let hello = script.engine.build_hello(0);
     assert!(hello.held.is_empty() && hello.instance != 7, "{hello:?}");
 }

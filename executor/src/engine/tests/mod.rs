@@ -414,7 +414,7 @@ fn partitions_share_the_in_flight_limit() {
     script.advance(Duration::ZERO);
     let leaders = (0..4).map(|partition| (partition, "a".to_owned(), 1)).collect();
     script.event(Event::Leaders(leaders));
-    assert_eq!(script.engine.share(), 3);
+    assert_eq!(script.engine.base_credit_per_stream(), 3);
     assert_eq!(script.logged().len(), 4);
 }
 
@@ -452,7 +452,7 @@ fn a_hello_names_no_more_leases_than_a_server_takes() {
     let delivery = |generation| Delivery { id: "x".into(), generation, ..Delivery::default() };
     let deliveries = (0..=HELLO_LEASES_MAX as u64).map(delivery).collect();
     script.message(1, work_response::Message::Deliveries(Deliveries { deliveries }));
-    let hello = script.engine.hello(0);
+    let hello = script.engine.build_hello(0);
     assert_eq!((hello.held.len(), hello.instance), (HELLO_LEASES_MAX, 0));
 }
 

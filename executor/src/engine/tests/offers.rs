@@ -58,7 +58,7 @@ fn the_end_of_a_stream_releases_its_offers() {
     script.offer("claiming", 1, false);
     script.offer("suspect", 2, true);
     script.event(Event::Closed { stream: 1, leader: Some("b".into()) });
-    let adopted = script.engine.hello(0).held;
+    let adopted = script.engine.build_hello(0).held;
     // An unlisted claim could use an attempt under the same leader, and a listed offer under a new one.
     assert_eq!(adopted.iter().map(|lease| lease.id.as_str()).collect::<Vec<_>>(), ["claiming"]);
     let welcome = Welcome { adopted, accepts_release: true, ..Welcome::default() };

@@ -35,7 +35,7 @@ impl Script {
     /// Replaces stream 1 by stream 2, which adopts all work.
     fn fail_over(&mut self) {
         self.event(Event::Closed { stream: 1, leader: Some("b".into()) });
-        let adopted = self.engine.hello(0).held;
+        let adopted = self.engine.build_hello(0).held;
         self.message(2, work_response::Message::Welcome(Welcome { adopted, ..Welcome::default() }));
     }
 }

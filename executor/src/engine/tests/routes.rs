@@ -71,7 +71,7 @@ fn a_higher_epoch_wins_over_a_higher_term() {
 #[test]
 fn a_restore_retracts_the_plain_successes_of_built_in_handlers() {
     let mut script = Script::connected_to_current(Settings::default());
-    script.engine = script.engine.with_never_alone(["gifts".to_owned()].into());
+    script.engine = script.engine.with_run_alone_exempt_topics(["gifts".to_owned()].into());
     for (id, generation, topic) in [("x", 1, "gifts"), ("y", 2, "t")] {
         script.deliver_with(1, id, generation, |delivery| delivery.topic = topic.into());
         script.finish(script.last_work, Outcome::Success);

@@ -5,7 +5,7 @@ use super::*;
 /// Returns an engine that waits for the end of aborted handlers, and runs the job `x` as work 1.
 fn running_x(concurrency: usize) -> Script {
     let mut script = Script::connected_to_current(Settings { concurrency, ..Settings::default() });
-    script.engine = script.engine.with_confirmed_aborts().with_incidents();
+    script.engine = script.engine.with_confirmed_aborts().with_incident_recording();
     script.deliver(1, "x", 1, 1);
     script.logged();
     script

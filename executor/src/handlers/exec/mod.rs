@@ -31,9 +31,9 @@ const KILL_GRACE: Duration = Duration::from_secs(5);
 /// The time between SIGTERM and SIGKILL at the end of the lease, when the next attempt is about to start.
 const KILL_GRACE_AT_LEASE_END: Duration = Duration::from_secs(1);
 /// The longest time between the signals that a supervisor sends to a command and to its executor.
-const SIGNAL_SPREAD: Duration = Duration::from_millis(250);
+const SUPERVISOR_SIGNAL_GAP_MAX: Duration = Duration::from_millis(250);
 /// The delay for `retry-after: 0`. Rate limiters that round down ask for 0, which would be a busy loop.
-const SNOOZE_FOR_ZERO: Duration = Duration::from_secs(1);
+const SNOOZE_FOR_ZERO_RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The size of `BOSINGAK_DEPENDENCIES`. All outputs of a delivery fit, and Linux allows 128 KiB in one variable.
 const DEPENDENCIES_BYTES_MAX: usize = 120 << 10;
 
@@ -119,37 +119,39 @@ async fn supervise(mut child: Child, delivery: &Delivery, mut outcome_sender: on
     let stdout = child.stdout.take();
     let stderr = child.stderr.take().expect("standard error is piped");
     let mut group = ProcessGroup::new(child);
-    let (ended, has_ended) = oneshot::channel();
-    let too_large = Notify::new();
+    let (ended_sender, has_ended) = oneshot::channel();
+    let output_too_large = Notify::new();
     let run = async {
         let status = tokio::select! {
             // A command that has just ended by itself keeps its background programs.
             biased;
             status = group.wait() => Some(status),
             () = outcome_sender.closed() => None,
-            () = too_large.notified() => None,
+            () = output_too_large.notified() => None,
         };
         if status.is_none() {
             group.terminate(if delivery.time_left().is_zero() { KILL_GRACE_AT_LEASE_END } else { KILL_GRACE }).await;
         }
-        let _ = ended.send(());
+        let _ = ended_sender.send(());
         status
     };
     let has_ended = has_ended.shared();
     let (status, output, stderr_tail) = tokio::join!(
         run,
-        pipes::collect_stdout(stdout, has_ended.clone(), &too_large),
+        pipes::collect_stdout(stdout, has_ended.clone(), &output_too_large),
         pipes::relay_stderr(stderr, has_ended)
     );
     let _ = outcome_sender.send(match status {
         _ if output.as_ref().is_some_and(|bytes| bytes.len() > OUTPUT_BYTES_MAX) => {
             Outcome::fail(DataError::OutputTooLarge)
         }
-        Some(Ok(status)) if status.success() => output.map_or(Outcome::Success, |output| delivery.succeed_with(output)),
+        Some(Ok(status)) if status.success() => {
+            output.map_or(Outcome::Success, |output| delivery.succeed_with_output(output))
+        }
         Some(Ok(status)) if was_stopped_by_signal(status) => {
             // A supervisor signals all processes of a service, and the command may get its signal first.
-            tokio::time::sleep(SIGNAL_SPREAD).await;
-            let interrupted = delivery.interrupted("ended by a signal during the shutdown of its executor");
+            tokio::time::sleep(SUPERVISOR_SIGNAL_GAP_MAX).await;
+            let interrupted = delivery.outcome_if_interrupted("ended by a signal during the shutdown of its executor");
             interrupted.unwrap_or_else(|| failure_outcome(delivery, status, &stderr_tail))
         }
         Some(Ok(status)) => failure_outcome(delivery, status, &stderr_tail),
@@ -167,7 +169,7 @@ fn was_stopped_by_signal(status: ExitStatus) -> bool {
 
 /// Returns the outcome of a command that has failed.
 fn failure_outcome(delivery: &Delivery, status: ExitStatus, stderr: &[u8]) -> Outcome {
-    let ended = match (status.code(), status.signal()) {
+    let exit_description = match (status.code(), status.signal()) {
         (Some(code), _) => format!("exit code {code}"),
         (None, Some(signal)) => format!("killed by signal {signal}"),
         (None, None) => "ended abnormally".to_owned(),
@@ -176,8 +178,8 @@ fn failure_outcome(delivery: &Delivery, status: ExitStatus, stderr: &[u8]) -> Ou
     // The end is the most useful part. 900 characters stay below the limit of an error text.
     let tail_start = text.char_indices().rev().nth(899).map_or(0, |(at, _)| at);
     let last_output = text[tail_start..].trim();
-    let error = if last_output.is_empty() { ended } else { format!("{ended}: {last_output}") };
-    match (status.code(), retry_after(last_output)) {
+    let error = if last_output.is_empty() { exit_description } else { format!("{exit_description}: {last_output}") };
+    match (status.code(), parse_retry_after(last_output)) {
         (Some(EX_DATAERR), _) => Outcome::fail(error),
         (Some(EX_TEMPFAIL), Some(after)) => delivery.snooze(after, error),
         _ => Outcome::retry(error),
@@ -185,10 +187,14 @@ fn failure_outcome(delivery: &Delivery, status: ExitStatus, stderr: &[u8]) -> Ou
 }
 
 /// Parses a last line of the form `retry-after: SECONDS`.
-fn retry_after(stderr: &str) -> Option<Duration> {
+fn parse_retry_after(stderr: &str) -> Option<Duration> {
     let (name, seconds) = stderr.lines().next_back()?.split_once(':')?;
     let after = parse_seconds(seconds.trim().trim_end_matches('s'))?;
-    name.trim().eq_ignore_ascii_case("retry-after").then_some(if after.is_zero() { SNOOZE_FOR_ZERO } else { after })
+    name.trim().eq_ignore_ascii_case("retry-after").then_some(if after.is_zero() {
+        SNOOZE_FOR_ZERO_RETRY_AFTER
+    } else {
+        after
+    })
 }
 
 /// Returns the same variables for every job, so that a command never inherits one from the executor.
@@ -210,8 +216,11 @@ fn environment(delivery: &Delivery) -> Vec<(&'static str, String)> {
         ("BOSINGAK_LEASE_MS", delivery.time_left().as_millis().to_string()),
         ("BOSINGAK_LABELS", serde_json::json!(delivery.labels()).to_string()),
         ("BOSINGAK_TRACEPARENT", delivery.traceparent().unwrap_or_default().to_owned()),
-        ("BOSINGAK_DEPENDENCIES", links::dependencies(delivery, DEPENDENCIES_BYTES_MAX).unwrap_or_else(|| "[]".into())),
-        ("BOSINGAK_CHILD_COUNTS", links::child_counts(delivery).unwrap_or_default()),
+        (
+            "BOSINGAK_DEPENDENCIES",
+            links::dependencies_json(delivery, DEPENDENCIES_BYTES_MAX).unwrap_or_else(|| "[]".into()),
+        ),
+        ("BOSINGAK_CHILD_COUNTS", links::child_counts_json(delivery).unwrap_or_default()),
     ]
 }
 

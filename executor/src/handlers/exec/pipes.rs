@@ -21,7 +21,7 @@ const READ_AFTER_EXIT: Duration = Duration::from_millis(200);
 /// Copies standard error to that of the executor, and returns its end.
 pub(super) async fn relay_stderr(pipe: ChildStderr, command_ended: impl Future) -> Vec<u8> {
     let keep_tail = |captured: &mut Vec<u8>| drop(captured.drain(..captured.len().saturating_sub(TAIL_BYTES)));
-    copy(pipe, tokio::io::stderr(), command_ended, keep_tail).await
+    copy_and_capture(pipe, tokio::io::stderr(), command_ended, keep_tail).await
 }
 
 /// Returns standard output. If it is too large, this notifies `too_large`, and keeps one byte more than the limit.
@@ -36,11 +36,11 @@ pub(super) async fn collect_stdout(
             too_large.notify_one();
         }
     };
-    Some(copy(pipe?, tokio::io::sink(), command_ended, shorten).await)
+    Some(copy_and_capture(pipe?, tokio::io::sink(), command_ended, shorten).await)
 }
 
 /// Copies a pipe until it closes, or until shortly after `command_ended`. Returns the part that `shorten` has left.
-async fn copy(
+async fn copy_and_capture(
     mut pipe: impl AsyncRead + TryInto<Stdio, Error = io::Error> + Unpin,
     mut output: impl AsyncWrite + Unpin,
     command_ended: impl Future,

@@ -31,9 +31,9 @@ impl ProcessGroup {
     /// Waits for the command. Processes that it leaves behind keep running.
     pub async fn wait(&mut self) -> io::Result<ExitStatus> {
         let status = self.leader.wait().await;
-        if let Some(id) = self.id.take().filter(|id| reap(*id)) {
+        if let Some(id) = self.id.take().filter(|id| reap_and_check_for_children(*id)) {
             tokio::spawn(async move {
-                while reap(id) {
+                while reap_and_check_for_children(id) {
                     tokio::time::sleep(REAP_INTERVAL).await;
                 }
             });
@@ -59,7 +59,7 @@ impl ProcessGroup {
     async fn wait_until_all_exited(&mut self, id: Pid) {
         let _ = self.leader.wait().await;
         // A shell exits at once, while the program that it started may still be cleaning up.
-        while reap(id) || test_kill_process_group(id).is_ok() {
+        while reap_and_check_for_children(id) || test_kill_process_group(id).is_ok() {
             tokio::time::sleep(EXIT_POLL_INTERVAL).await;
         }
     }
@@ -67,7 +67,7 @@ impl ProcessGroup {
 
 /// Reaps the ended processes of a group whose leader is gone, and returns whether this process has further children in
 /// it. It has some only if it inherits orphans, as the first process of a container does.
-fn reap(group: Pid) -> bool {
+fn reap_and_check_for_children(group: Pid) -> bool {
     loop {
         match waitpgid(group, WaitOptions::NOHANG) {
             Ok(Some(_)) => {}

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::*;
 use crate::delivery::JobHandle;
-use crate::handlers::describe;
+use crate::handlers::describe_report;
 
 fn delivery(payload: &str) -> Delivery {
     let facts = proto::v1::Delivery {
@@ -81,7 +81,7 @@ async fn standard_output_becomes_the_output() {
     ] {
         let delivery = delivery("");
         let outcome = Exec::shell(line).keep_output().handle(delivery.clone()).await;
-        assert!(describe(&delivery, outcome) == expected, "{line}");
+        assert!(describe_report(&delivery, outcome) == expected, "{line}");
     }
 }
 
@@ -186,7 +186,7 @@ async fn exit_code_75_with_a_delay_snoozes() {
     ] {
         let delivery = delivery("");
         let outcome = Exec::shell(format!("printf '{stderr}\\n' >&2; exit {code}")).handle(delivery.clone()).await;
-        let report = describe(&delivery, outcome);
+        let report = describe_report(&delivery, outcome);
         assert!(report.starts_with(expected), "{stderr}: {report}");
     }
 }

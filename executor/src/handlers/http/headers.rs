@@ -49,8 +49,8 @@ pub(super) fn for_delivery(delivery: &Delivery, custom_headers: &HeaderMap) -> R
     // The name is not `traceparent`, because receivers would then continue a trace that may be months old.
     let trace = delivery.traceparent().map(|trace| ("bosingak-traceparent", trace.to_owned()));
     let dependencies =
-        links::dependencies(delivery, DEPENDENCIES_BYTES_MAX).map(|list| ("bosingak-dependencies", list));
-    let counts = links::child_counts(delivery).map(|counts| ("bosingak-child-counts", counts));
+        links::dependencies_json(delivery, DEPENDENCIES_BYTES_MAX).map(|list| ("bosingak-dependencies", list));
+    let counts = links::child_counts_json(delivery).map(|counts| ("bosingak-child-counts", counts));
     let created = delivery.created().map(|created| ("bosingak-created", rfc3339(created)));
     for (name, value) in
         metadata_headers(delivery).into_iter().chain(created).chain(trace).chain(dependencies).chain(counts)

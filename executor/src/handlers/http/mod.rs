@@ -1,8 +1,8 @@
 //! The handler that posts each trigger to a URL.
 
-mod headers;
 #[cfg(test)]
-mod receivers;
+mod fake_receivers;
+mod headers;
 mod response;
 mod signature;
 mod statuses;
@@ -16,12 +16,12 @@ use tokio::time::Instant;
 
 use crate::delivery::Delivery;
 use crate::handler::Handler;
-use crate::outbound::{self, Roots};
+use crate::outbound::{self, RootCertificates};
 use crate::outcome::{OUTPUT_BYTES_MAX, Outcome};
 pub use headers::HeaderError;
 use response::Redirect;
 use signature::Signer;
-pub(crate) use signature::signing_keys;
+pub(crate) use signature::parse_signing_keys;
 pub use statuses::StatusError;
 pub(crate) use statuses::Statuses;
 
@@ -83,9 +83,10 @@ impl Http {
         let url: Url = url.parse().map_err(|error| UrlError(format!("{url:?} is not a valid URL: {error}")))?;
         let client = |idle_max: usize| {
             let builder = match url.scheme() {
-                "https" => outbound::client(Roots::System, &url),
+                "https" => outbound::client_builder(RootCertificates::System, &url),
                 // The URL may redirect to https://. On a system without root certificates, plain HTTP still works.
-                "http" => outbound::client(Roots::System, &url).or_else(|_| outbound::client(Roots::Empty, &url)),
+                "http" => outbound::client_builder(RootCertificates::System, &url)
+                    .or_else(|_| outbound::client_builder(RootCertificates::Empty, &url)),
                 other => Err(format!("http:// or https:// expected, got {other}:")),
             };
             builder?.pool_max_idle_per_host(idle_max).build().map_err(|error| outbound::innermost_cause(&error))
@@ -96,7 +97,7 @@ impl Http {
             url,
             custom_headers: HeaderMap::new(),
             signer: Signer::default(),
-            retried_statuses: Statuses::transient(),
+            retried_statuses: Statuses::retried_by_default(),
             keeps_output: false,
         })
     }
@@ -155,17 +156,17 @@ impl Http {
                 Ok(response) => response,
                 Err(error) => return no_response_outcome(&delivery, &error),
             };
-            match response::redirect(&url, response.status(), response.headers()) {
+            match response::decide_redirect(&url, response.status(), response.headers()) {
                 Redirect::None if self.keeps_output && response.status().is_success() => {
                     return match response::read_body_prefix(response, OUTPUT_BYTES_MAX + 1).await {
-                        (body, None) => delivery.succeed_with(body),
+                        (body, None) => delivery.succeed_with_output(body),
                         (_, Some(error)) => no_response_outcome(&delivery, &error),
                     };
                 }
                 Redirect::None => return response::outcome(&delivery, response, &self.retried_statuses).await,
                 Redirect::Follow(next) => url = next,
                 Redirect::Refuse(reason) => {
-                    return response::retry(&delivery, response::requested_delay(response.headers()), reason);
+                    return response::retry_outcome(&delivery, response::requested_delay(response.headers()), reason);
                 }
             }
         }

@@ -7,7 +7,7 @@ use reqwest::{Response, StatusCode, Url};
 
 use super::Statuses;
 use crate::delivery::Delivery;
-use crate::outbound::retry_after;
+use crate::outbound::parse_retry_after;
 use crate::outcome::Outcome;
 
 /// The number of bytes of a response body that are read for the error text.
@@ -29,7 +29,7 @@ pub(super) enum Redirect {
 /// for success.
 ///
 /// Only a redirect to the same resource is followed. Any other page, such as a login form, may respond with 200 too.
-pub(super) fn redirect(from: &Url, status: StatusCode, headers: &HeaderMap) -> Redirect {
+pub(super) fn decide_redirect(from: &Url, status: StatusCode, headers: &HeaderMap) -> Redirect {
     if !status.is_redirection() {
         return Redirect::None;
     }
@@ -81,7 +81,7 @@ pub(super) async fn outcome(delivery: &Delivery, response: Response, retried_sta
     if status == StatusCode::TOO_MANY_REQUESTS || in_progress {
         delivery.throttled(after, error)
     } else if retried_statuses.contains(status) {
-        retry(delivery, after, error)
+        retry_outcome(delivery, after, error)
     } else {
         Outcome::Fail { error }
     }
@@ -89,11 +89,11 @@ pub(super) async fn outcome(delivery: &Delivery, response: Response, retried_sta
 
 /// Returns the delay that a response asks for.
 pub(super) fn requested_delay(headers: &HeaderMap) -> Option<Duration> {
-    retry_after(headers, SystemTime::now())
+    parse_retry_after(headers, SystemTime::now())
 }
 
 /// Returns a retry that waits for the backoff, or for the receiver's delay if that is longer.
-pub(super) fn retry(delivery: &Delivery, after: Option<Duration>, error: String) -> Outcome {
+pub(super) fn retry_outcome(delivery: &Delivery, after: Option<Duration>, error: String) -> Outcome {
     match after {
         Some(after) => delivery.retry_at_least(after, error),
         None => Outcome::retry(error),
@@ -138,7 +138,7 @@ mod tests {
         ] {
             let headers = HeaderMap::from_iter([(LOCATION, location.parse().expect("a value"))]);
             let status = StatusCode::from_u16(status).expect("a status");
-            let summary = match redirect(&from.parse().expect("a URL"), status, &headers) {
+            let summary = match decide_redirect(&from.parse().expect("a URL"), status, &headers) {
                 Redirect::None => "none".to_owned(),
                 Redirect::Follow(to) => to.to_string(),
                 Redirect::Refuse(why) => why,
@@ -148,7 +148,7 @@ mod tests {
         }
         let secure = "https://shop.example/orders".parse().expect("a URL");
         let headers = HeaderMap::from_iter([(LOCATION, "http://shop.example/orders".parse().expect("a value"))]);
-        let summary = redirect(&secure, StatusCode::PERMANENT_REDIRECT, &headers);
+        let summary = decide_redirect(&secure, StatusCode::PERMANENT_REDIRECT, &headers);
         assert!(matches!(summary, Redirect::Refuse(_)), "in the clear: {summary:?}");
     }
 }

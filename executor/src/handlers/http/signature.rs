@@ -63,7 +63,7 @@ impl Signer {
 
 /// Splits the text of a key file into keys. A line that starts with `whsec_` is one key. Other adjacent lines form one
 /// key together, because a plain key may contain line breaks.
-pub(crate) fn signing_keys(text: &str) -> Result<Vec<String>, String> {
+pub(crate) fn parse_signing_keys(text: &str) -> Result<Vec<String>, String> {
     let lines: Vec<&str> = text.lines().collect();
     let is_plain = |line: &str| !line.trim_start().starts_with(BASE64_KEY_PREFIX);
     let keys = lines.chunk_by(|a, b| is_plain(a) && is_plain(b)).map(|lines| lines.join("\n").trim().to_owned());
@@ -131,8 +131,8 @@ mod tests {
             ("plain\nwhsec_QQ==", &["plain", "whsec_QQ=="]),
             ("whsec_QQ== \n\nwhsec_Qg==", &["whsec_QQ==", "whsec_Qg=="]),
         ] {
-            assert_eq!(signing_keys(text).expect(text), expected);
+            assert_eq!(parse_signing_keys(text).expect(text), expected);
         }
-        signing_keys("plain\nwhsec_QQ==\nwhsec_Qg==").expect_err("three keys");
+        parse_signing_keys("plain\nwhsec_QQ==\nwhsec_Qg==").expect_err("three keys");
     }
 }

@@ -20,7 +20,7 @@ pub(crate) struct Statuses(BTreeSet<u16>);
 
 impl Statuses {
     /// Returns the statuses that are retried by default, because the receiver is at fault and not the job.
-    pub fn transient() -> Self {
+    pub fn retried_by_default() -> Self {
         let busy = (500..=599).chain([408, 425]);
         let not_set_up = [401, 403, 404, 405, 407, 413, 415, 421, 422];
         Statuses(busy.chain(not_set_up).collect())

@@ -11,9 +11,9 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 
-use super::receivers::{Framework, Receiver};
+use super::fake_receivers::{Framework, Receiver};
 use super::*;
-use crate::handlers::describe;
+use crate::handlers::describe_report;
 
 const LEASE: Duration = Duration::from_secs(20);
 
@@ -32,7 +32,7 @@ fn delivery(payload: &str) -> Delivery {
 /// Posts a payload, and describes the report.
 async fn post(http: &Http, payload: &str) -> String {
     let delivery = delivery(payload);
-    describe(&delivery, http.handle(delivery.clone()).await)
+    describe_report(&delivery, http.handle(delivery.clone()).await)
 }
 
 /// Fails if JSON is sent with another content type, if a redirect is not followed, or if an error that the receiver can
@@ -55,7 +55,7 @@ async fn frameworks_get_the_work_or_get_it_again() {
         let outcome = post(&http, payload).await;
         assert!(outcome.starts_with(expected), "{framework:?} {path} {payload}: {outcome}");
         let work = if outcome == "done" { vec![Some(json!({ "order": 42 }))] } else { vec![] };
-        assert_eq!(receiver.work(), work, "{framework:?} {path} {payload}");
+        assert_eq!(receiver.received_bodies(), work, "{framework:?} {path} {payload}");
     }
 }
 
@@ -194,7 +194,7 @@ async fn timeouts_and_connection_errors_are_retried() {
     let soon = Duration::from_millis(200).try_into().ok();
     for (max_run_time, limit) in [(None, "within the lease"), (soon, "the topic's maximum run time")] {
         let delivery = Delivery::from_proto(proto::v1::Delivery { lease: soon, max_run_time, ..Default::default() });
-        let report = describe(&delivery, http.handle(delivery.clone()).await);
+        let report = describe_report(&delivery, http.handle(delivery.clone()).await);
         assert!(report.starts_with("again: no response"), "{report}");
         assert!(report.contains(limit) && report.contains("--extend-leases"), "{report}");
     }

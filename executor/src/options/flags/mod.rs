@@ -11,7 +11,7 @@ use client::Client;
 use crate::builder::{Builder, Error};
 use crate::business::config::Config;
 use crate::handler::Handler;
-use crate::handlers::{Exec, Http, signing_keys};
+use crate::handlers::{Exec, Http, parse_signing_keys};
 use crate::providers::Secret;
 use crate::runtime::Executor;
 pub use worker::WorkerOptions;
@@ -143,7 +143,7 @@ impl WorkerOptions {
         if let Some(file) = &self.run.sign_key_file {
             let key = Secret::from_file("sign_key_file", file);
             let key = key.map_err(|error| Error { field: "sign_key_file", message: error.message })?;
-            let keys = signing_keys(key.expose()).map_err(|message| Error { field: "sign_key_file", message })?;
+            let keys = parse_signing_keys(key.expose()).map_err(|message| Error { field: "sign_key_file", message })?;
             http = keys.iter().fold(http, |http, key| http.also_signed_with(key.as_bytes()));
         }
         let http = if self.keep_output { http.keep_output() } else { http };
@@ -182,7 +182,7 @@ fn with_headers(mut http: Http, arguments: &[String]) -> Result<Http, String> {
             http = add_header(http, argument)?;
             continue;
         };
-        let text = input::file::read(file).map_err(|error| format!("{file}: {error}"))?;
+        let text = input::file::read_text(file).map_err(|error| format!("{file}: {error}"))?;
         for (number, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
             http = add_header(http, line).map_err(|error| format!("{file}, line {}: {error}", number + 1))?;
         }

@@ -32,7 +32,7 @@ use super::address::Address;
 use super::endpoint::{Endpoint, EndpointConfig, HttpResponse, NoResponse};
 use super::message::{
     Channel, FindOutcome, Idempotency, InvalidMessage, Message, MessageProvider, SendOutcome, first_non_blank,
-    sanitize, tag,
+    sanitize_provider_text, tag,
 };
 use token::{ServiceAccount, TokenCache, TokenError};
 
@@ -41,7 +41,7 @@ const PAYLOAD_BYTES_MAX: usize = 4_096;
 /// How long to wait after 429 without Retry-After, as the provider's documentation asks.
 const QUOTA_WAIT: Duration = Duration::from_secs(60);
 /// The shortest wait before any failed request is retried.
-pub(crate) const RETRY_WAIT: Duration = Duration::from_secs(10);
+pub(crate) const RETRY_WAIT_MIN: Duration = Duration::from_secs(10);
 
 /// The settings of a Firebase project.
 #[derive(Clone, Debug)]
@@ -89,7 +89,7 @@ impl Fcm {
             Ok(body) => body.to_string(),
             Err(invalid) => return invalid.into(),
         };
-        let token = match self.0.tokens.get().await {
+        let token = match self.0.tokens.get_or_fetch().await {
             Ok(token) => token,
             Err(TokenError::Refused { code, message }) => return SendOutcome::Rejected { code, message },
             Err(TokenError::Later { after, error }) => return SendOutcome::Later { after, error },
@@ -102,7 +102,7 @@ impl Fcm {
                 let outcome = interpret_response(&response, &message.to);
                 if response.status == 401 {
                     // The token was revoked before it expired. The next attempt fetches a new one.
-                    self.0.tokens.forget(&token).await;
+                    self.0.tokens.invalidate(&token).await;
                 }
                 outcome
             }
@@ -155,7 +155,7 @@ impl MessageProvider for Fcm {
 fn request_body(message: &Message) -> Result<Value, InvalidMessage> {
     message.validate()?;
     let token = message.to.as_device().ok_or_else(|| {
-        InvalidMessage::new("to", format!("a registration token is expected, not {}", message.to.kind()))
+        InvalidMessage::new("to", format!("a registration token is expected, not {}", message.to.describe_kind()))
     })?;
     let tag = tag(&message.idempotency_key);
     let notification = json!({ "title": message.title, "body": message.body });
@@ -221,7 +221,7 @@ fn interpret_response(response: &HttpResponse, to: &Address) -> SendOutcome {
     }
     // If the body cannot be parsed, the HTTP status decides alone.
     let error_detail = serde_json::from_slice::<ErrorBody>(&response.body).unwrap_or_default().error;
-    let text = sanitize(
+    let text = sanitize_provider_text(
         &first_non_blank(&[error_detail.message.as_deref(), Some(&String::from_utf8_lossy(&response.body))], "no text"),
         to,
     );

@@ -49,7 +49,7 @@ struct File {
 impl ServiceAccount {
     pub(super) fn from_file(path: &Path) -> Result<Self, Error> {
         let invalid = |problem: String| Error::new("service_account_file", format!("{}: {problem}", path.display()));
-        let text = input::file::read(path).map_err(|error| invalid(format!("cannot be read: {error}")))?;
+        let text = input::file::read_text(path).map_err(|error| invalid(format!("cannot be read: {error}")))?;
         // The errors below do not reveal the key: serde reports only a position and a kind, and key errors are
         // discarded.
         let file: File = serde_json::from_str(&text)
@@ -71,7 +71,7 @@ impl ServiceAccount {
     }
 
     /// Returns the signed JWT that is exchanged for a token.
-    fn assertion(&self, now: SystemTime) -> Result<String, String> {
+    fn sign_assertion(&self, now: SystemTime) -> Result<String, String> {
         let issued_at = now.duration_since(UNIX_EPOCH).map_err(|_| "the clock is before 1970".to_owned())?.as_secs();
         let header = json!({ "alg": "RS256", "typ": "JWT", "kid": self.key_id });
         let claims = json!({
@@ -82,12 +82,12 @@ impl ServiceAccount {
             "exp": issued_at + ASSERTION_LIFETIME.as_secs(),
         });
         let encode = |value: serde_json::Value| URL_SAFE_NO_PAD.encode(value.to_string());
-        let signed = format!("{}.{}", encode(header), encode(claims));
+        let signing_input = format!("{}.{}", encode(header), encode(claims));
         let mut signature = vec![0; self.key.public().modulus_len()];
         self.key
-            .sign(&RSA_PKCS1_SHA256, &SystemRandom::new(), signed.as_bytes(), &mut signature)
+            .sign(&RSA_PKCS1_SHA256, &SystemRandom::new(), signing_input.as_bytes(), &mut signature)
             .map_err(|_| "the assertion could not be signed".to_owned())?;
-        Ok(format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature)))
+        Ok(format!("{signing_input}.{}", URL_SAFE_NO_PAD.encode(signature)))
     }
 }
 
@@ -148,7 +148,7 @@ impl TokenCache {
     }
 
     /// Returns a token that is not about to expire, and fetches a new one if necessary.
-    pub(super) async fn get(&self) -> Result<Token, TokenError> {
+    pub(super) async fn get_or_fetch(&self) -> Result<Token, TokenError> {
         let requested_at = Instant::now();
         let mut cache = self.cache.lock().await;
         if let Some((token, replace_at)) = &cache.current
@@ -169,13 +169,13 @@ impl TokenCache {
     }
 
     /// Discards a token that was rejected, unless it has already been replaced.
-    pub(super) async fn forget(&self, rejected_token: &Token) {
+    pub(super) async fn invalidate(&self, rejected_token: &Token) {
         self.cache.lock().await.current.take_if(|(token, _)| token == rejected_token);
     }
 
     async fn fetch(&self) -> Result<(Token, Duration), TokenError> {
         let later = |error| TokenError::Later { after: None, error };
-        let assertion = self.account.assertion(SystemTime::now()).map_err(later)?;
+        let assertion = self.account.sign_assertion(SystemTime::now()).map_err(later)?;
         // Only the colons in these two values need form encoding.
         let body = format!("grant_type={}&assertion={assertion}", GRANT_TYPE.replace(':', "%3A"));
         let request = self.endpoint.post(&[]).header("content-type", "application/x-www-form-urlencoded");

@@ -3,20 +3,20 @@
 use lettre::message::header::{ContentType, Header, HeaderName, HeaderValue};
 use lettre::message::{Mailbox, MultiPart, SinglePart};
 
-use super::recipient;
+use super::recipient_address;
 use crate::providers::message::{InvalidMessage, Message, tag};
 
 /// A formatted e-mail.
-pub(super) struct Content {
+pub(super) struct FormattedEmail {
     pub(super) to: lettre::Address,
     pub(super) message_id: String,
     pub(super) bytes: Vec<u8>,
 }
 
-impl Content {
+impl FormattedEmail {
     pub(super) fn new(sender: &Mailbox, message: &Message) -> Result<Self, InvalidMessage> {
         message.validate()?;
-        let to = recipient(message)?;
+        let to = recipient_address(message)?;
         // The id is the same for every attempt, so that a mailbox can recognize a duplicate.
         let message_id = format!("<{}@{}>", tag(&message.idempotency_key), sender.email.domain());
         let plain = SinglePart::builder().header(ContentType::TEXT_PLAIN).body(plain_text_body(message));
@@ -26,11 +26,11 @@ impl Content {
             .to(Mailbox::new(None, to.clone()))
             .subject(message.title.clone())
             .message_id(Some(message_id.clone()))
-            .header(Language(message.language.tag().to_owned()))
+            .header(ContentLanguage(message.language.tag().to_owned()))
             .header(AutoSubmitted)
             .multipart(MultiPart::alternative().singlepart(plain).singlepart(html))
             .map_err(|error| InvalidMessage::new("to", format!("the e-mail could not be built: {error}")))?;
-        Ok(Content { to, message_id, bytes: email.formatted() })
+        Ok(FormattedEmail { to, message_id, bytes: email.formatted() })
     }
 }
 
@@ -63,15 +63,15 @@ fn escape(text: &str) -> String {
 
 /// `Content-Language`, RFC 3282.
 #[derive(Clone)]
-struct Language(String);
+struct ContentLanguage(String);
 
-impl Header for Language {
+impl Header for ContentLanguage {
     fn name() -> HeaderName {
         HeaderName::new_from_ascii_str("Content-Language")
     }
 
     fn parse(text: &str) -> Result<Self, Box<dyn std::error::Error + Send + Sync>> {
-        Ok(Language(text.to_owned()))
+        Ok(ContentLanguage(text.to_owned()))
     }
 
     fn display(&self) -> HeaderValue {
@@ -118,7 +118,7 @@ mod tests {
     #[test]
     fn every_attempt_has_the_same_id() {
         let sender: Mailbox = "보신각 <gifts@shop.example>".parse().expect("a sender");
-        let content = Content::new(&sender, &message()).expect("valid");
+        let content = FormattedEmail::new(&sender, &message()).expect("valid");
         assert_eq!(content.message_id, format!("<{}@shop.example>", tag("gift-1")));
         let text = String::from_utf8(content.bytes).expect("ASCII");
         assert!(text.is_ascii(), "everything is encoded, so no relay has to offer 8BITMIME");
@@ -131,7 +131,7 @@ mod tests {
             assert!(text.contains(&line), "{line} in {text}");
         }
         let phone = Message { to: Address::phone("010-1234-5678").expect("a number"), ..message() };
-        assert_eq!(Content::new(&sender, &phone).map(|_| ()).expect_err("a number").field, "to");
+        assert_eq!(FormattedEmail::new(&sender, &phone).map(|_| ()).expect_err("a number").field, "to");
     }
 
     #[test]

@@ -40,7 +40,7 @@ use tokio::time::timeout;
 use super::address::Address;
 use super::message::{Channel, FindOutcome, Idempotency, InvalidMessage, Message, MessageProvider, SendOutcome};
 use super::{Error, Secret};
-use content::Content;
+use content::FormattedEmail;
 use session::{ACCOUNT_REJECTED, SessionError, SessionStage, failure_outcome};
 
 /// The timeout that RFC 5321 gives each command (4.5.3.2.2, 4.5.3.2.3). Here it covers all commands together.
@@ -118,7 +118,7 @@ struct Relay {
     timeout: Duration,
     content_timeout: Duration,
     connections_max: usize,
-    permits: Semaphore,
+    connection_permits: Semaphore,
     /// The connections that can be reused. There are never more than `connections_max`.
     idle_connections: Mutex<Vec<AsyncSmtpConnection>>,
 }
@@ -174,18 +174,18 @@ impl Smtp {
             timeout,
             content_timeout,
             connections_max,
-            permits: Semaphore::new(connections_max),
+            connection_permits: Semaphore::new(connections_max),
             idle_connections: Mutex::default(),
         })))
     }
 
     async fn send_once(&self, message: &Message, on_handover: &(dyn Fn() + Sync)) -> SendOutcome {
         let relay = &self.0;
-        let content = match Content::new(&relay.sender, message) {
+        let content = match FormattedEmail::new(&relay.sender, message) {
             Ok(content) => content,
             Err(invalid) => return invalid.into(),
         };
-        let permit = timeout(relay.timeout.min(CONNECT_WAIT_MAX), relay.permits.acquire()).await;
+        let permit = timeout(relay.timeout.min(CONNECT_WAIT_MAX), relay.connection_permits.acquire()).await;
         let Ok(Ok(_permit)) = permit else {
             return SendOutcome::throttled(None, "no connection was free in time");
         };
@@ -244,7 +244,7 @@ impl MessageProvider for Smtp {
 impl Relay {
     /// Sends one message, and calls `on_handover` just before the content, after which the relay may have accepted it.
     /// The connection is kept for reuse only after a success.
-    async fn run_session(&self, content: &Content, on_handover: &(dyn Fn() + Sync)) -> Result<(), SessionError> {
+    async fn run_session(&self, content: &FormattedEmail, on_handover: &(dyn Fn() + Sync)) -> Result<(), SessionError> {
         let mut stage = SessionStage::Connect;
         let prepared = timeout(self.timeout, self.send_envelope(content, &mut stage)).await;
         let mut connection = match prepared {
@@ -264,7 +264,7 @@ impl Relay {
     /// Gets a connection and sends MAIL, RCPT and DATA. `stage` records the progress, for errors.
     async fn send_envelope(
         &self,
-        content: &Content,
+        content: &FormattedEmail,
         stage: &mut SessionStage,
     ) -> Result<AsyncSmtpConnection, lettre::transport::smtp::Error> {
         let mut connection = match self.take_idle_connection().await {
@@ -318,8 +318,9 @@ fn is_loopback(host: &str) -> bool {
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
-fn recipient(message: &Message) -> Result<lettre::Address, InvalidMessage> {
-    let expected = || InvalidMessage::new("to", format!("an e-mail address is expected, not {}", message.to.kind()));
+fn recipient_address(message: &Message) -> Result<lettre::Address, InvalidMessage> {
+    let expected =
+        || InvalidMessage::new("to", format!("an e-mail address is expected, not {}", message.to.describe_kind()));
     message.to.as_email().and_then(|address| address.parse().ok()).ok_or_else(expected)
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use lettre::transport::smtp::Error;
 
 use crate::providers::address::Address;
-use crate::providers::message::{SendOutcome, sanitize};
+use crate::providers::message::{SendOutcome, sanitize_provider_text};
 
 /// The delay before a retry at a mailbox that uses greylisting. Most block an unknown sender for this long.
 const GREYLIST_RETRY_AFTER: Duration = Duration::from_secs(300);
@@ -75,7 +75,7 @@ impl SessionError {
 
 pub(super) fn failure_outcome(failure: SessionError, to: &Address) -> SendOutcome {
     let SessionError { stage, code, text } = failure;
-    let text = sanitize(&text, to);
+    let text = sanitize_provider_text(&text, to);
     match code {
         Some(code @ 500..=599) if !is_about_message(stage, code, &text) => SendOutcome::Rejected {
             code: ACCOUNT_REJECTED.to_owned(),

@@ -55,7 +55,7 @@ impl Solapi {
     /// Sends a message with others that are ready. Returns `None` if it expired in the queue.
     pub(super) async fn send_batched(&self, message: PreparedMessage) -> Option<SendOutcome> {
         let account = self.clone();
-        let outcome = self.0.queue.submit(message, move |batch| account.clone().send_batch(batch)).await;
+        let outcome = self.0.send_queue.submit(message, move |batch| account.clone().send_batch(batch)).await;
         outcome.unwrap_or_else(|| Some(SendOutcome::Unknown { error: "the call was cut off".to_owned() }))
     }
 
@@ -64,18 +64,18 @@ impl Solapi {
     async fn send_batch(self, batch: Batch) {
         let mut parts = vec![batch];
         let mut retries = ThrottleRetries::default();
-        let mut is_first = true;
+        let mut has_waited_for_limiter = true;
         while let Some(part) = parts.pop() {
-            let mut part = without_expired(part);
-            if !std::mem::take(&mut is_first) && !part.is_empty() {
+            let mut part = discard_expired(part);
+            if !std::mem::take(&mut has_waited_for_limiter) && !part.is_empty() {
                 self.0.send_limiter.acquire().await;
-                part = without_expired(part);
+                part = discard_expired(part);
             }
             if part.is_empty() {
                 continue;
             }
             let messages: Vec<&PreparedMessage> = part.iter().map(|queued| &queued.item).collect();
-            let outcomes = match self.post(&messages).await {
+            let outcomes = match self.post_send_many(&messages).await {
                 Ok(response) if retries.should_retry(&response, &self.0.send_limiter) => {
                     parts.push(part);
                     continue;
@@ -96,12 +96,12 @@ impl Solapi {
         }
     }
 
-    async fn post(&self, messages: &[&PreparedMessage]) -> Result<HttpResponse, SendOutcome> {
+    async fn post_send_many(&self, messages: &[&PreparedMessage]) -> Result<HttpResponse, SendOutcome> {
         let messages = messages.iter().map(|message| &message.body).collect();
         // One recipient may get two gifts in the same batch.
         let body = SendManyRequest { messages, allow_duplicates: true, show_message_list: true };
         let later = |error| SendOutcome::Later { after: None, error };
-        let authorization = self.authorization().map_err(later)?;
+        let authorization = self.new_authorization_header().map_err(later)?;
         let body = serde_json::to_vec(&body).map_err(|error| later(error.to_string()))?;
         let endpoint = &self.0.endpoint;
         let request = endpoint.post(&["messages", "v4", "send-many", "detail"]).header("authorization", authorization);
@@ -114,7 +114,7 @@ impl Solapi {
 }
 
 /// Removes the messages that must not be sent any more: their deadline has passed, or their handler is gone.
-fn without_expired(batch: Batch) -> Batch {
+fn discard_expired(batch: Batch) -> Batch {
     let (expired, rest): (Batch, Batch) =
         batch.into_iter().partition(|queued| queued.item.has_expired() || queued.reply.is_closed());
     for queued in expired {

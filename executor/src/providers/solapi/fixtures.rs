@@ -30,14 +30,14 @@ pub(super) fn message() -> Message {
 }
 
 /// Returns the JSON that SOLAPI receives.
-pub(super) fn sent(body: MessageBody) -> Value {
+pub(super) fn request_json(body: MessageBody) -> Value {
     serde_json::to_value(body).expect("JSON")
 }
 
-pub(super) fn answer(status: u16, retry_after: Option<Duration>, body: &str) -> HttpResponse {
+pub(super) fn http_response(status: u16, retry_after: Option<Duration>, body: &str) -> HttpResponse {
     HttpResponse { status, retry_after, body: body.as_bytes().to_vec() }
 }
 
-pub(super) fn to() -> Address {
+pub(super) fn recipient() -> Address {
     Address::phone("010-1234-5678").expect("a number")
 }

@@ -45,21 +45,28 @@ const PERIOD_SLACK: Duration = Duration::from_secs(60);
 pub(super) struct TagSearch {
     pub(super) tags: Vec<Tag>,
     /// The period in which they may have been created.
-    pub(super) from: SystemTime,
-    pub(super) until: SystemTime,
+    pub(super) created_from: SystemTime,
+    pub(super) created_until: SystemTime,
     /// The time by which SOLAPI has listed the messages if they exist. Only a pass that began then or later proves that
     /// they do not.
-    pub(super) as_of: Instant,
+    pub(super) listed_by: Instant,
     pub(super) listing_delay: Duration,
     pub(super) includes_kakao: bool,
 }
 
 impl TagSearch {
-    pub(super) fn new(tags: Vec<Tag>, not_before: SystemTime, as_of: Instant) -> Self {
+    pub(super) fn new(tags: Vec<Tag>, not_before: SystemTime, listed_by: Instant) -> Self {
         // The clock of the executor that first sent the message may be ahead of ours.
         let until = saturating_later(not_before.max(SystemTime::now()), PERIOD_END_AHEAD);
         let from = saturating_earlier(not_before, CLOCK_MARGIN);
-        TagSearch { tags, from, until, as_of, listing_delay: Duration::ZERO, includes_kakao: true }
+        TagSearch {
+            tags,
+            created_from: from,
+            created_until: until,
+            listed_by,
+            listing_delay: Duration::ZERO,
+            includes_kakao: true,
+        }
     }
 }
 
@@ -67,8 +74,8 @@ impl TagSearch {
 /// `as_of`.
 #[derive(Clone, Copy, Debug)]
 struct Coverage {
-    from: SystemTime,
-    until: SystemTime,
+    created_from: SystemTime,
+    created_until: SystemTime,
     as_of: Instant,
     /// A lower bound of SOLAPI's clock at `as_of`, once a message has been seen.
     provider_time: Option<SystemTime>,
@@ -77,11 +84,11 @@ struct Coverage {
 /// A reading of all pages of a period.
 #[derive(Clone, Debug)]
 pub(super) struct ListPass {
-    pub(super) from: SystemTime,
-    pub(super) until: SystemTime,
+    pub(super) created_from: SystemTime,
+    pub(super) created_until: SystemTime,
     /// The key of the next page, or `None` for the first.
-    pub(super) start_key: Option<String>,
-    pub(super) pages: usize,
+    pub(super) next_page_key: Option<String>,
+    pub(super) pages_read: usize,
     /// The coverage of the index once the pass is complete.
     coverage_when_done: Coverage,
 }
@@ -97,7 +104,7 @@ pub(super) struct TagIndex {
     /// The longest time from the creation of a message until it is listed.
     listing_delay: Duration,
     coverage: Option<Coverage>,
-    pass: Option<ListPass>,
+    current_pass: Option<ListPass>,
 }
 
 impl TagIndex {
@@ -108,7 +115,7 @@ impl TagIndex {
             tag_filter: None,
             listing_delay,
             coverage: None,
-            pass: None,
+            current_pass: None,
         }
     }
 
@@ -122,19 +129,20 @@ impl TagIndex {
     }
 
     fn covers(&self, search: &TagSearch) -> bool {
-        self.coverage.is_some_and(|coverage| coverage.from <= search.from && coverage.as_of >= search.as_of)
-            && self.can_serve(search)
+        self.coverage
+            .is_some_and(|coverage| coverage.created_from <= search.created_from && coverage.as_of >= search.listed_by)
+            && self.can_grow_to_cover(search)
     }
 
     /// Returns whether further passes can make this index cover the search.
-    fn can_serve(&self, search: &TagSearch) -> bool {
+    fn can_grow_to_cover(&self, search: &TagSearch) -> bool {
         search.listing_delay <= self.listing_delay
-            && self.coverage.is_some_and(|coverage| search.until <= coverage.until)
+            && self.coverage.is_some_and(|coverage| search.created_until <= coverage.created_until)
             && self.tag_filter.as_ref().is_none_or(|tag_filter| search.tags.iter().all(|tag| tag_filter.contains(tag)))
     }
 
-    pub(super) fn pass(&self) -> Option<&ListPass> {
-        self.pass.as_ref()
+    pub(super) fn current_pass(&self) -> Option<&ListPass> {
+        self.current_pass.as_ref()
     }
 
     /// Begins a pass for these searches, which reaches back to `from`. If it only adds an older period, a search may
@@ -146,18 +154,22 @@ impl TagIndex {
         now: Instant,
         wall_time: SystemTime,
     ) {
-        let is_usable = searches.iter().all(|search| self.can_serve(search));
+        let is_usable = searches.iter().all(|search| self.can_grow_to_cover(search));
         let existing = self.coverage.map(|old| (old, self.complete_until(&old, now, wall_time)));
         let (from, until, coverage_when_done) = match existing {
             // Extend the index into the past.
-            Some((old, _)) if is_usable && from < old.from => {
+            Some((old, _)) if is_usable && from < old.created_from => {
                 let from = saturating_earlier(from, PERIOD_SLACK);
-                (from, saturating_later(old.from, Duration::from_secs(1)), Coverage { from, ..old })
+                (
+                    from,
+                    saturating_later(old.created_from, Duration::from_secs(1)),
+                    Coverage { created_from: from, ..old },
+                )
             }
             // Read what the previous pass can have missed.
             Some((old, complete_until)) if is_usable && from <= complete_until => {
                 let provider_time = old.provider_time.map(|time| saturating_later(time, now - old.as_of));
-                (complete_until, old.until, Coverage { as_of: now, provider_time, ..old })
+                (complete_until, old.created_until, Coverage { as_of: now, provider_time, ..old })
             }
             // Start again with an empty index.
             _ => {
@@ -165,22 +177,28 @@ impl TagIndex {
                 *self = TagIndex::new(delays.fold(self.listing_delay, Duration::max));
                 // Ending the period later than these searches need lets the index serve later searches too.
                 let until = saturating_later(
-                    searches.iter().map(|search| search.until).fold(wall_time, Ord::max),
+                    searches.iter().map(|search| search.created_until).fold(wall_time, Ord::max),
                     PERIOD_END_AHEAD,
                 );
                 let from = saturating_earlier(from, PERIOD_SLACK);
-                (from, until, Coverage { from, until, as_of: now, provider_time: None })
+                (from, until, Coverage { created_from: from, created_until: until, as_of: now, provider_time: None })
             }
         };
-        self.pass = Some(ListPass { from, until, start_key: None, pages: 0, coverage_when_done });
+        self.current_pass = Some(ListPass {
+            created_from: from,
+            created_until: until,
+            next_page_key: None,
+            pages_read: 0,
+            coverage_when_done,
+        });
     }
 
     /// Returns a time of creation, by SOLAPI's clock, before which the index lacks no message of its period.
     fn complete_until(&self, coverage: &Coverage, now: Instant, wall_time: SystemTime) -> SystemTime {
-        let Some(provider_time) = coverage.provider_time else { return coverage.from };
+        let Some(provider_time) = coverage.provider_time else { return coverage.created_from };
         // A single wrong date in the future must not hide messages.
         let began = provider_time.min(saturating_earlier(wall_time, now - coverage.as_of));
-        saturating_earlier(began, self.listing_delay).max(coverage.from)
+        saturating_earlier(began, self.listing_delay).max(coverage.created_from)
     }
 
     /// Adds the next page of the pass, which arrived at `now` or earlier. If the index is full, it keeps only the tags
@@ -191,9 +209,9 @@ impl TagIndex {
         now: Instant,
         searches: impl Iterator<Item = &'a TagSearch>,
     ) -> Result<(), String> {
-        let Some(mut pass) = self.pass.take() else { return Ok(()) };
+        let Some(mut pass) = self.current_pass.take() else { return Ok(()) };
         if self.capacity_left == 0 && self.tag_filter.is_none() {
-            self.keep_only(searches);
+            self.keep_only_tags_of(searches);
         }
         for (tag, found) in page.tagged_messages() {
             self.insert(tag, found);
@@ -203,19 +221,22 @@ impl TagIndex {
         pass.coverage_when_done.provider_time = pass.coverage_when_done.provider_time.max(provider_time);
         match &page.next_key {
             None => self.coverage = Some(pass.coverage_when_done),
-            key if *key == pass.start_key => return Err("the message list repeats a page".to_owned()),
-            key => self.pass = Some(ListPass { start_key: key.clone(), pages: pass.pages + 1, ..pass }),
+            key if *key == pass.next_page_key => return Err("the message list repeats a page".to_owned()),
+            key => {
+                self.current_pass =
+                    Some(ListPass { next_page_key: key.clone(), pages_read: pass.pages_read + 1, ..pass })
+            }
         }
         Ok(())
     }
 
     /// Gives up the current pass.
     pub(super) fn abort_pass(&mut self) {
-        self.pass = None;
+        self.current_pass = None;
     }
 
     /// Drops and ignores all tags that none of these searches wants.
-    pub(super) fn keep_only<'a>(&mut self, searches: impl Iterator<Item = &'a TagSearch>) {
+    pub(super) fn keep_only_tags_of<'a>(&mut self, searches: impl Iterator<Item = &'a TagSearch>) {
         let tag_filter: HashSet<Tag> = searches.flat_map(|search| search.tags.iter().copied()).collect();
         self.messages.retain(|tag, _| tag_filter.contains(tag));
         self.messages.shrink_to_fit();
@@ -281,10 +302,11 @@ mod tests {
         }
 
         fn page(&self, pass: &ListPass) -> Page {
-            let first = pass.start_key.as_ref().map_or(0, |key| key.parse().expect("a key"));
+            let first = pass.next_page_key.as_ref().map_or(0, |key| key.parse().expect("a key"));
             let listed = self.messages.iter().enumerate().skip(first).filter_map(|(tag, (created_s, late_s))| {
                 let created = self.at(*created_s).1 - Duration::from_secs(self.behind_s);
-                let fits = created_s + late_s <= self.now_s && (pass.from..pass.until).contains(&created);
+                let fits =
+                    created_s + late_s <= self.now_s && (pass.created_from..pass.created_until).contains(&created);
                 let fields = json!({ "bosingakTag": format!("{tag:x}") });
                 fits.then(|| (tag.to_string(), json!({ "dateCreated": rfc3339(created), "customFields": fields })))
             });
@@ -301,10 +323,10 @@ mod tests {
                     return (!found.is_empty(), pages);
                 }
                 let (now, wall) = self.at(self.now_s);
-                if index.pass().is_none() {
-                    index.begin_pass(&[wanted], wanted.from, now, wall);
+                if index.current_pass().is_none() {
+                    index.begin_pass(&[wanted], wanted.created_from, now, wall);
                 }
-                let page = self.page(index.pass().expect("a pass"));
+                let page = self.page(index.current_pass().expect("a pass"));
                 self.now_s += 1;
                 index.add_page(&page, self.at(self.now_s).0, [wanted].into_iter()).expect("the list advances");
             }
@@ -334,7 +356,7 @@ mod tests {
         let mut list = List::new(0, vec![(0, 0); 30]);
         let mut index = index();
         let (last, other) = (list.wanted(29, 0), list.wanted(1, 0));
-        index.begin_pass(&[&last], last.from, list.start.0, list.start.1);
+        index.begin_pass(&[&last], last.created_from, list.start.0, list.start.1);
         index.capacity_left = 5;
         assert_eq!(list.search(&mut index, &last), (true, 10));
         assert_eq!(index.messages.len(), 1);
@@ -345,8 +367,8 @@ mod tests {
     fn a_list_that_repeats_a_page_is_an_error() {
         let (list, mut index) = (List::new(0, vec![(0, 0); 30]), index());
         let wanted = list.wanted(29, 0);
-        index.begin_pass(&[&wanted], wanted.from, list.start.0, list.start.1);
-        let page = list.page(index.pass().expect("a pass"));
+        index.begin_pass(&[&wanted], wanted.created_from, list.start.0, list.start.1);
+        let page = list.page(index.current_pass().expect("a pass"));
         assert_eq!([(); 2].map(|()| index.add_page(&page, list.start.0, std::iter::empty()).is_ok()), [true, false]);
     }
 

@@ -36,7 +36,7 @@ impl Kakao {
     pub(super) fn prepare(&self, message: &Message) -> Result<MessageBody, InvalidMessage> {
         message.validate()?;
         let to = message.to.as_korean_phone().ok_or_else(|| {
-            InvalidMessage::new("to", format!("a Korean phone number is expected, not {}", message.to.kind()))
+            InvalidMessage::new("to", format!("a Korean phone number is expected, not {}", message.to.describe_kind()))
         })?;
         let missing = || InvalidMessage::new("template", "an approved template is expected for KakaoTalk");
         let template = message.template.as_ref().ok_or_else(missing)?;
@@ -88,14 +88,14 @@ fn link_buttons(link: &Link) -> Result<[Button; 1], InvalidMessage> {
 mod tests {
     use serde_json::{Value, json};
 
-    use super::super::fixtures::{account, message, sent};
+    use super::super::fixtures::{account, message, request_json};
     use super::*;
     use crate::providers::address::Address;
 
     #[test]
     fn a_notification_is_a_template_and_the_text_that_replaces_it() {
         let kakao = account().kakao("KA01PF").expect("a channel");
-        let body = sent(kakao.prepare(&message()).expect("valid"));
+        let body = request_json(kakao.prepare(&message()).expect("valid"));
         assert_eq!(body["to"], "01012345678");
         assert_eq!(body["from"], "021234567");
         assert_eq!(body["type"], "ATA");

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::providers::Error;
 use crate::providers::endpoint::HttpResponse;
-use crate::providers::pace::RateLimiter;
+use crate::providers::rate_limiter::RateLimiter;
 
 /// The time over which SOLAPI counts calls.
 const WINDOW: Duration = Duration::from_secs(5);
@@ -44,7 +44,7 @@ impl Limits {
     /// Returns the rate limiters of sends and of reads.
     pub(super) fn rate_limiters(self) -> Result<(RateLimiter, RateLimiter), Error> {
         let rate_limiter = |field, calls: u32, min: u32| match (min..=CALLS_MAX).contains(&calls) {
-            true => Ok(RateLimiter::every(PACED_WINDOW / calls)),
+            true => Ok(RateLimiter::one_call_per(PACED_WINDOW / calls)),
             false => Err(Error::new(field, format!("expected {min} to {CALLS_MAX}, not {calls}"))),
         };
         let send_limiter = rate_limiter("send_calls_per_5s", self.send_calls_per_5s, SEND_CALLS_MIN)?;

@@ -13,7 +13,7 @@ use super::TAG_FIELD;
 use super::status::{DeliveryState, QUEUED, delivery_state_of, is_about_account, is_server_error, was_accepted};
 use crate::providers::address::Address;
 use crate::providers::endpoint::HttpResponse;
-use crate::providers::message::sanitize;
+use crate::providers::message::sanitize_provider_text;
 use crate::providers::throttling::mark_throttled;
 
 /// A [`tag`](crate::providers::message::tag), the hash of a message's idempotency key, as a number.
@@ -48,11 +48,11 @@ impl StoredMessage {
     /// Returns whether it failed because of the account or of SOLAPI, and nothing replaces it.
     fn is_account_failure(&self) -> bool {
         let code = self.status_code.as_deref().unwrap_or_default();
-        !self.is_replaced() && (is_about_account(code) || is_server_error(code))
+        !self.falls_back_to_text() && (is_about_account(code) || is_server_error(code))
     }
 
     /// Returns the recipient's number. The messages of this adapter have only one.
-    fn number(&self) -> Option<&str> {
+    fn recipient_number(&self) -> Option<&str> {
         self.to.get(0).unwrap_or(&self.to).as_str()
     }
 
@@ -60,18 +60,18 @@ impl StoredMessage {
         parse_tag(self.custom_fields.as_ref()?.get(TAG_FIELD)?.as_str()?)
     }
 
-    fn created(&self) -> Option<SystemTime> {
+    fn created_at(&self) -> Option<SystemTime> {
         Some(self.date_created.as_deref()?.parse::<jiff::Timestamp>().ok()?.into())
     }
 
     /// Returns the id of the message's group while the message is queued at SOLAPI. Only the group's status shows
     /// whether it will ever be sent.
-    fn queued_group(&self) -> Option<&str> {
+    fn group_id_if_queued(&self) -> Option<&str> {
         self.group_id.as_deref().filter(|_| self.status_code.as_deref() == Some(QUEUED))
     }
 
     /// Returns whether this is a failed AlimTalk, for which SOLAPI sends a text message.
-    pub(super) fn is_replaced(&self) -> bool {
+    pub(super) fn falls_back_to_text(&self) -> bool {
         let options = self.kakao_options.as_ref();
         let is_fallback_disabled = options.and_then(|options| options.get("disableSms")).and_then(Value::as_bool);
         let has_failed =
@@ -97,9 +97,9 @@ pub(super) enum MessageStatus<'a> {
     /// It failed because of the account or of SOLAPI.
     AccountFailure,
     /// It has not left SOLAPI, and never will if this group has failed.
-    Queued { group: &'a str },
+    Queued { group_id: &'a str },
     /// It failed, and SOLAPI sends a text message instead, with this number and tag and no earlier than `since`.
-    Replaced { to: &'a str, tag: Tag, since: SystemTime },
+    ReplacedByText { to: &'a str, tag: Tag, since: SystemTime },
 }
 
 /// A message that a search by tag has found. Messages are ordered by their delivery state.
@@ -107,12 +107,12 @@ pub(super) enum MessageStatus<'a> {
 pub(super) struct ListedMessage {
     pub(super) delivery_state: DeliveryState,
     pub(super) message_id: String,
-    is_replaced: bool,
+    falls_back_to_text: bool,
     is_text: bool,
     /// A message that was just accepted may be listed without a type, and is then neither a text nor an AlimTalk.
     pub(super) is_kakao: bool,
     /// The id of the message's group, while the message is queued at SOLAPI.
-    pub(super) queued_group: Option<String>,
+    pub(super) group_id_if_queued: Option<String>,
     /// It failed because of the account or of SOLAPI, and nothing replaces it.
     pub(super) is_account_failure: bool,
 }
@@ -121,12 +121,14 @@ impl Page {
     /// Returns the status of the message with this id, or `None` if it is not listed.
     pub(super) fn status_of(&self, id: &str) -> Option<MessageStatus<'_>> {
         let message = self.message_list.get(id)?;
-        Some(match (message.number(), message.tag(), message.created()) {
-            (Some(to), Some(tag), Some(since)) if message.is_replaced() => MessageStatus::Replaced { to, tag, since },
+        Some(match (message.recipient_number(), message.tag(), message.created_at()) {
+            (Some(to), Some(tag), Some(since)) if message.falls_back_to_text() => {
+                MessageStatus::ReplacedByText { to, tag, since }
+            }
             _ if message.is_account_failure() => MessageStatus::AccountFailure,
-            _ => message
-                .queued_group()
-                .map_or(MessageStatus::Plain(message.delivery_state()), |group| MessageStatus::Queued { group }),
+            _ => message.group_id_if_queued().map_or(MessageStatus::Plain(message.delivery_state()), |group| {
+                MessageStatus::Queued { group_id: group }
+            }),
         })
     }
 
@@ -136,10 +138,10 @@ impl Page {
             let found = ListedMessage {
                 delivery_state: message.delivery_state(),
                 message_id: message.message_id.clone().unwrap_or_else(|| id.clone()),
-                is_replaced: message.is_replaced(),
+                falls_back_to_text: message.falls_back_to_text(),
                 is_text: matches!(message.kind.as_deref(), Some("SMS" | "LMS")),
                 is_kakao: message.kind.as_deref() == Some("ATA"),
-                queued_group: message.queued_group().map(str::to_owned),
+                group_id_if_queued: message.group_id_if_queued().map(str::to_owned),
                 is_account_failure: message.is_account_failure(),
             };
             Some((message.tag()?, found))
@@ -148,7 +150,7 @@ impl Page {
 
     /// Returns the latest time of creation on this page, by SOLAPI's clock.
     pub(super) fn newest_creation_time(&self) -> Option<SystemTime> {
-        self.message_list.values().filter_map(StoredMessage::created).max()
+        self.message_list.values().filter_map(StoredMessage::created_at).max()
     }
 }
 
@@ -159,7 +161,7 @@ impl Page {
 /// text message that replaces it is listed too. SOLAPI does not publish how long that takes, and a caller that saw a
 /// failure meanwhile would send a second text message.
 pub(super) fn combined_status(listed: Vec<ListedMessage>) -> Option<(String, DeliveryState)> {
-    let replaced = listed.iter().filter(|found| found.is_replaced).count();
+    let replaced = listed.iter().filter(|found| found.falls_back_to_text).count();
     let replacements = listed.iter().filter(|found| found.is_text).count();
     let best = listed.into_iter().max()?;
     let delivery_state =
@@ -170,7 +172,7 @@ pub(super) fn combined_status(listed: Vec<ListedMessage>) -> Option<(String, Del
 /// Parses the response to a list request. The address `to` is redacted from an error's text.
 pub(super) fn parse_page(response: &HttpResponse, to: &Address) -> Result<Page, String> {
     if response.status != 200 {
-        let text = sanitize(&String::from_utf8_lossy(&response.body), to);
+        let text = sanitize_provider_text(&String::from_utf8_lossy(&response.body), to);
         let error = format!("HTTP {}: {text}", response.status);
         return Err(if response.status == 429 { mark_throttled(error) } else { error });
     }
@@ -182,13 +184,13 @@ pub(super) fn parse_page(response: &HttpResponse, to: &Address) -> Result<Page, 
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixtures::{answer, to};
+    use super::super::fixtures::{http_response, recipient};
     use super::*;
 
     fn search_list(messages: &[String], tag: Tag) -> Option<(String, Option<bool>)> {
         let entries: Vec<_> = messages.iter().enumerate().map(|(i, message)| format!("\"M{i}\":{message}")).collect();
         let body = format!(r#"{{"startKey":null,"limit":20,"messageList":{{{}}}}}"#, entries.join(","));
-        let page = parse_page(&answer(200, None, &body), &to()).expect("a page");
+        let page = parse_page(&http_response(200, None, &body), &recipient()).expect("a page");
         let found = page.tagged_messages().filter(|(its, _)| *its == tag).map(|(_, found)| found);
         combined_status(found.collect()).map(|(id, delivery_state)| (id, delivery_state.delivered()))
     }
@@ -207,11 +209,14 @@ mod tests {
         let untyped = r#"{"type":null,"statusCode":null,"customFields":{"bosingakTag":"a"}}"#.to_owned();
         assert_eq!(search_list(&[untyped], 0xa), Some(("M0".into(), None)));
         assert!(
-            parse_page(&answer(500, None, "to 010-1234-5678"), &to())
+            parse_page(&http_response(500, None, "to 010-1234-5678"), &recipient())
                 .is_err_and(|error| error == "HTTP 500: to (address)")
         );
-        assert!(parse_page(&answer(429, None, ""), &to()).is_err_and(|error| error.starts_with("throttled: ")));
-        assert!(parse_page(&answer(200, None, "[]"), &to()).is_err());
+        assert!(
+            parse_page(&http_response(429, None, ""), &recipient())
+                .is_err_and(|error| error.starts_with("throttled: "))
+        );
+        assert!(parse_page(&http_response(200, None, "[]"), &recipient()).is_err());
     }
 
     /// Fails if an AlimTalk counts as failed while a text message replaces it.
@@ -241,8 +246,8 @@ mod tests {
     fn the_recipient_may_be_an_array() {
         let body =
             r#"{"messageList":{"M0":{"to":["0101","0102"]},"M1":{"to":[]},"M2":{"to":null},"M3":{"to":"0103"}}}"#;
-        let page = parse_page(&answer(200, None, body), &to()).expect("a page");
-        let numbers: Vec<_> = page.message_list.values().map(StoredMessage::number).collect();
+        let page = parse_page(&http_response(200, None, body), &recipient()).expect("a page");
+        let numbers: Vec<_> = page.message_list.values().map(StoredMessage::recipient_number).collect();
         assert_eq!(numbers, [Some("0101"), None, None, Some("0103")]);
     }
 
@@ -255,9 +260,9 @@ mod tests {
                 "M1":{{"type":"ATA","statusCode":"3104",{rest}}}, "M2":{{"type":"SMS","statusCode":"3104",{rest}}},
                 "M3":{{"type":"ATA","statusCode":"4000",{rest}}}, "M4":{{"type":"SMS","statusCode":"3000",{rest}}}}}}}"#
         );
-        let page = parse_page(&answer(200, None, &body), &to()).expect("a page");
+        let page = parse_page(&http_response(200, None, &body), &recipient()).expect("a page");
         let since = "2027-02-13T15:00:00Z".parse::<jiff::Timestamp>().expect("a time").into();
-        let replaced = MessageStatus::Replaced { to: "01012345678", tag: 0xa, since };
+        let replaced = MessageStatus::ReplacedByText { to: "01012345678", tag: 0xa, since };
         for (id, expected) in [
             ("M1", Some(replaced)),
             ("M2", Some(MessageStatus::Plain(DeliveryState::Failed))),

@@ -45,15 +45,15 @@ mod index;
 mod kakao;
 mod limits;
 mod list;
-mod listing;
-mod number;
+mod phone_number;
 mod provider;
 mod reports;
 mod responses;
-mod results;
 mod search;
+mod search_queue;
 mod sms;
 mod status;
+mod status_lookup;
 pub(crate) mod text;
 
 use std::path::PathBuf;
@@ -69,14 +69,14 @@ use super::endpoint::{Endpoint, EndpointConfig, HttpResponse, NoResponse};
 use super::message::{InvalidMessage, Message, SendOutcome, tag};
 use super::{Error, Secret};
 use crate::outbound::rfc3339;
-use crate::providers::pace::RateLimiter;
+use crate::providers::rate_limiter::RateLimiter;
 use batch::{BATCH_MAX, PreparedMessage, SendQueue};
 use body::MessageBody;
 use limits::ThrottleRetries;
-use listing::SearchQueue;
 use responses::Fallback;
-use results::{IDS_MAX, StatusLookups};
-use search::FailedGroups;
+use search::GroupStatusCache;
+use search_queue::SearchQueue;
+use status_lookup::{IDS_MAX, StatusLookups};
 
 pub use kakao::Kakao;
 pub use limits::Limits;
@@ -123,10 +123,10 @@ struct Account {
     api_key: String,
     api_secret: Secret,
     sender: String,
-    queue: SendQueue,
-    lookups: StatusLookups,
+    send_queue: SendQueue,
+    status_lookups: StatusLookups,
     search_queue: SearchQueue,
-    failed_groups: FailedGroups,
+    group_status_cache: GroupStatusCache,
     send_limiter: RateLimiter,
     read_limiter: RateLimiter,
 }
@@ -151,10 +151,10 @@ impl Solapi {
             api_key: config.api_key,
             api_secret: Secret::from_file("api_secret_file", &config.api_secret_file)?,
             sender,
-            queue: SendQueue::paced(send_limiter.clone(), BATCH_MAX),
-            lookups: StatusLookups::paced(read_limiter.clone(), IDS_MAX),
+            send_queue: SendQueue::with_rate_limiter(send_limiter.clone(), BATCH_MAX),
+            status_lookups: StatusLookups::with_rate_limiter(read_limiter.clone(), IDS_MAX),
             search_queue: SearchQueue::new(config.endpoint.timeout + LISTING_DELAY),
-            failed_groups: FailedGroups::default(),
+            group_status_cache: GroupStatusCache::default(),
             send_limiter,
             read_limiter,
         })))
@@ -170,7 +170,7 @@ impl Solapi {
     }
 
     /// Returns a provider that can search for the account's KakaoTalk notifications. It must not be used to send.
-    pub(crate) fn kakao_lookup(&self) -> Kakao {
+    pub(crate) fn search_only_kakao(&self) -> Kakao {
         Kakao { account: self.clone(), pf_id: String::new() }
     }
 
@@ -197,18 +197,18 @@ impl Solapi {
     }
 
     /// Waits for the rate limit of reads, and reads a path below `/messages/v4`.
-    async fn read(&self, path: &[&str], query: &[(&str, &str)]) -> Result<HttpResponse, String> {
+    async fn rate_limited_get(&self, path: &[&str], query: &[(&str, &str)]) -> Result<HttpResponse, String> {
         self.0.read_limiter.acquire().await;
-        self.read_now(path, query).await
+        self.get_after_rate_limit(path, query).await
     }
 
     /// Like `rate_limited_get`, for a caller that has already waited for the rate limit.
-    async fn read_now(&self, path: &[&str], query: &[(&str, &str)]) -> Result<HttpResponse, String> {
+    async fn get_after_rate_limit(&self, path: &[&str], query: &[(&str, &str)]) -> Result<HttpResponse, String> {
         let endpoint = &self.0.endpoint;
         let mut retries = ThrottleRetries::default();
         let path = [&["messages", "v4"][..], path].concat();
         loop {
-            let request = endpoint.get(&path).query(query).header("authorization", self.authorization()?);
+            let request = endpoint.get(&path).query(query).header("authorization", self.new_authorization_header()?);
             let response = endpoint.send(request).await.map_err(|error| match error {
                 NoResponse::NotReached(reason) | NoResponse::Unknown(reason) => reason,
             })?;
@@ -220,7 +220,7 @@ impl Solapi {
     }
 
     /// Returns an Authorization header, which is valid for one request.
-    fn authorization(&self) -> Result<String, String> {
+    fn new_authorization_header(&self) -> Result<String, String> {
         let mut salt = [0; 16];
         SystemRandom::new().fill(&mut salt).map_err(|_| "the system has no random numbers".to_owned())?;
         let date = rfc3339(SystemTime::now());

@@ -16,7 +16,7 @@ use super::status::{
 };
 use crate::providers::address::Address;
 use crate::providers::endpoint::HttpResponse;
-use crate::providers::message::{SendOutcome, first_non_blank, sanitize};
+use crate::providers::message::{SendOutcome, first_non_blank, sanitize_provider_text};
 
 /// The body of an error response.
 #[derive(Debug, Default, Deserialize)]
@@ -41,7 +41,7 @@ fn error_outcome(response: &HttpResponse, to: &Address) -> SendOutcome {
     // If the body cannot be parsed, the HTTP status decides alone.
     let error_body: ErrorBody = serde_json::from_str(&body).unwrap_or_default();
     let text = first_non_blank(&[error_body.error_message.as_deref(), Some(&body)], "no text");
-    let text = sanitize(&text, to);
+    let text = sanitize_provider_text(&text, to);
     let error = format!("HTTP {status}: {text}");
     let code = || match error_body.error_code.clone() {
         // The status shows that it is about the account, even if the code is unknown.
@@ -63,7 +63,7 @@ fn error_outcome(response: &HttpResponse, to: &Address) -> SendOutcome {
 }
 
 /// Returns the last line of a group's log if the group has failed.
-fn group_failure(group: &Value) -> Option<&str> {
+fn group_failure_reason(group: &Value) -> Option<&str> {
     let last_line = group["log"].as_array().and_then(|log| log.last()?["message"].as_str());
     (group["status"] == "FAILED").then(|| last_line.unwrap_or("no text"))
 }
@@ -71,18 +71,24 @@ fn group_failure(group: &Value) -> Option<&str> {
 /// Returns whether the response to a read of a group reports that it failed.
 pub(super) fn is_failed_group(response: &HttpResponse) -> bool {
     response.status == 200
-        && serde_json::from_slice::<Value>(&response.body).is_ok_and(|group| group_failure(&group).is_some())
+        && serde_json::from_slice::<Value>(&response.body).is_ok_and(|group| group_failure_reason(&group).is_some())
 }
 
 /// Returns the outcome for the status that a message has in the response to its send request.
-fn status_outcome(code: &str, id: &str, text: String, after: Option<Duration>, fallback: Fallback) -> SendOutcome {
+fn status_outcome(
+    code: &str,
+    id: &str,
+    text: String,
+    retry_after: Option<Duration>,
+    fallback: Fallback,
+) -> SendOutcome {
     match delivery_state_of(code) {
         // SOLAPI sends a text message instead, and a query will find it.
         DeliveryState::Failed if fallback == Fallback::Text && was_accepted(code) => {
             SendOutcome::Unknown { error: format!("{code}: {text}") }
         }
         DeliveryState::Failed if is_server_error(code) => {
-            SendOutcome::Later { after, error: format!("{code}: {text}") }
+            SendOutcome::Later { after: retry_after, error: format!("{code}: {text}") }
         }
         DeliveryState::Failed => SendOutcome::Rejected { code: code.to_owned(), message: text },
         DeliveryState::Pending | DeliveryState::Delivered => SendOutcome::Accepted { provider_id: id.to_owned() },
@@ -116,13 +122,13 @@ impl MessageResult {
         self.custom_fields.as_ref()?.get(TAG_FIELD)?.as_str()
     }
 
-    fn to_outcome(&self, message: &PreparedMessage, after: Option<Duration>) -> SendOutcome {
-        let text = sanitize(self.status_message.as_deref().unwrap_or("no text"), &message.to);
+    fn to_outcome(&self, message: &PreparedMessage, retry_after: Option<Duration>) -> SendOutcome {
+        let text = sanitize_provider_text(self.status_message.as_deref().unwrap_or("no text"), &message.to);
         match (self.message_id.as_deref(), self.status_code.as_deref()) {
-            (Some(id), Some(code)) if !id.is_empty() => status_outcome(code, id, text, after, message.fallback),
+            (Some(id), Some(code)) if !id.is_empty() => status_outcome(code, id, text, retry_after, message.fallback),
             // A rejected message needs no id.
             (_, Some(code)) if delivery_state_of(code) == DeliveryState::Failed => {
-                status_outcome(code, "", text, after, message.fallback)
+                status_outcome(code, "", text, retry_after, message.fallback)
             }
             _ => SendOutcome::Unknown { error: format!("the result has no message id or no status: {text}") },
         }
@@ -150,10 +156,11 @@ pub(super) fn batch_outcomes(response: &HttpResponse, messages: &[&PreparedMessa
         let reported = rejected.get(tag).or_else(|| accepted.get(tag)).copied();
         let reported = reported.or_else(|| parsed.rejected_without_tag(message, messages));
         let is_queued = reported.is_none_or(|result| result.status_code.as_deref() == Some(QUEUED));
-        match (group_failure(&parsed.group_info), reported) {
-            (Some(reason), _) if is_queued => {
-                SendOutcome::Rejected { code: GROUP_FAILED.to_owned(), message: sanitize(reason, &message.to) }
-            }
+        match (group_failure_reason(&parsed.group_info), reported) {
+            (Some(reason), _) if is_queued => SendOutcome::Rejected {
+                code: GROUP_FAILED.to_owned(),
+                message: sanitize_provider_text(reason, &message.to),
+            },
             (_, Some(result)) => result.to_outcome(message, response.retry_after),
             (_, None) => SendOutcome::Unknown { error: "the response has no result for this message".to_owned() },
         }
@@ -181,7 +188,7 @@ impl SendResponse {
 #[cfg(test)]
 mod tests {
     use super::super::body::MessageBody;
-    use super::super::fixtures::{answer, to};
+    use super::super::fixtures::{http_response, recipient};
     use super::super::list::parse_page;
     use super::super::parse_reports;
     use super::*;
@@ -189,7 +196,7 @@ mod tests {
 
     fn ready(tag: &str, number: &str, fallback: Fallback) -> PreparedMessage {
         let body = MessageBody { to: number.to_owned(), ..MessageBody::default() };
-        PreparedMessage { body, tag: tag.to_owned(), to: to(), fallback, deadline: None }
+        PreparedMessage { body, tag: tag.to_owned(), to: recipient(), fallback, deadline: None }
     }
 
     /// Judges the response to a call with one message, whose tag is "a".
@@ -255,7 +262,7 @@ mod tests {
             (502, None, "<html>".into(), "unknown"),
             (503, seven, String::new(), "unknown"),
         ] {
-            let outcome = judge_one(&answer(status, after, &body), Fallback::None);
+            let outcome = judge_one(&http_response(status, after, &body), Fallback::None);
             assert_eq!(word(&outcome), expected, "{status} {body}");
         }
         // The caller must not retry or try the next channel when SOLAPI sends a text message itself.
@@ -267,7 +274,7 @@ mod tests {
             ("2230", "unknown"),
             ("3104", "unknown"),
         ] {
-            let outcome = judge_one(&answer(200, None, &taken(code)), Fallback::Text);
+            let outcome = judge_one(&http_response(200, None, &taken(code)), Fallback::Text);
             assert_eq!(word(&outcome), expected, "{code}");
         }
     }
@@ -295,7 +302,7 @@ mod tests {
                 {"messageId":"M1","statusCode":"2000","customFields":{"bosingakTag":"a"}}],
             "groupInfo": {"count": {"total": 7}}}"#;
         let words = |status, after, body: &str| {
-            let outcomes = batch_outcomes(&answer(status, after, body), &messages.each_ref())?;
+            let outcomes = batch_outcomes(&http_response(status, after, body), &messages.each_ref())?;
             Some(outcomes.iter().map(word).collect::<Vec<_>>())
         };
         let expected = ["accepted M1", "rejected 1062", "later 0", "unknown", "unknown", "unknown", "unknown"];
@@ -313,10 +320,10 @@ mod tests {
     proptest! {
         #[test]
         fn no_response_panics_or_is_accepted_without_an_id(status in 0u16..1_000, body in "\\PC{0,80}") {
-            let outcome = judge_one(&answer(status, None, &body), Fallback::Text);
+            let outcome = judge_one(&http_response(status, None, &body), Fallback::Text);
             prop_assert!(!matches!(outcome, SendOutcome::Accepted { .. }), "{:?}", outcome);
             let _ = parse_reports(body.as_bytes());
-            let _ = parse_page(&answer(status, None, &body), &to());
+            let _ = parse_page(&http_response(status, None, &body), &recipient());
         }
     }
 }

@@ -10,7 +10,7 @@ use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
 use super::index::TagSearch;
-use super::number::Number;
+use super::phone_number::PhoneNumber;
 use super::{Solapi, list};
 use crate::providers::address::Address;
 use crate::providers::message::{Channel, FindOutcome, Search, tag};
@@ -20,12 +20,12 @@ const GROUP_STATUS_LIFETIME: Duration = Duration::from_secs(60);
 
 /// The groups that were read lately, and whether each has failed. The messages of one call share a group.
 #[derive(Debug, Default)]
-pub(super) struct FailedGroups(Mutex<HashMap<String, (Instant, HasFailed)>>);
+pub(super) struct GroupStatusCache(Mutex<HashMap<String, (Instant, HasFailed)>>);
 
 type HasFailed = Arc<OnceCell<bool>>;
 
-impl FailedGroups {
-    fn status_of(&self, group: &str) -> HasFailed {
+impl GroupStatusCache {
+    fn entry_for(&self, group: &str) -> HasFailed {
         let mut groups = self.0.lock();
         groups.retain(|_, (since, _)| since.elapsed() < GROUP_STATUS_LIFETIME);
         groups.entry(group.to_owned()).or_insert_with(|| (Instant::now(), Arc::default())).1.clone()
@@ -35,7 +35,7 @@ impl FailedGroups {
 impl Solapi {
     /// Searches for a message of this channel. For KakaoTalk, that includes the text message that replaces it.
     pub(super) async fn find(&self, search: Search<'_>, channel: Channel) -> FindOutcome {
-        let Some(number) = Number::from_address(search.to) else { return FindOutcome::NotFound };
+        let Some(number) = PhoneNumber::from_address(search.to) else { return FindOutcome::NotFound };
         let tags = search.keys.iter().filter_map(|key| list::parse_tag(&tag(key))).collect();
         let tag_search = TagSearch {
             listing_delay: search.listing_delay,
@@ -46,16 +46,19 @@ impl Solapi {
         // sent, and an early search finds them without that wait. With many searches, it would cost an extra read of
         // the whole list, so it is skipped then.
         if search.as_of > Instant::now() && self.0.search_queue.has_few_searches() {
-            match self.status_of(TagSearch { as_of: Instant::now(), ..tag_search.clone() }, &number, search.to).await {
+            match self
+                .run_tag_search(TagSearch { listed_by: Instant::now(), ..tag_search.clone() }, &number, search.to)
+                .await
+            {
                 FindOutcome::NotFound => {}
                 outcome => return outcome,
             }
         }
-        self.status_of(tag_search, &number, search.to).await
+        self.run_tag_search(tag_search, &number, search.to).await
     }
 
-    async fn status_of(&self, tag_search: TagSearch, number: &Number, to: &Address) -> FindOutcome {
-        let listed = match self.search_list(tag_search, &number.to, to).await {
+    async fn run_tag_search(&self, tag_search: TagSearch, number: &PhoneNumber, to: &Address) -> FindOutcome {
+        let listed = match self.search_list(tag_search, &number.national_number, to).await {
             Ok(listed) => listed,
             Err(reason) => return FindOutcome::CannotTell { reason },
         };
@@ -72,8 +75,8 @@ impl Solapi {
     async fn without_account_failures(&self, listed: Vec<list::ListedMessage>) -> Vec<list::ListedMessage> {
         let mut kept = Vec::new();
         for message in listed {
-            match &message.queued_group {
-                Some(group) if self.is_known_to_have_failed(group).await => {}
+            match &message.group_id_if_queued {
+                Some(group) if self.has_group_failed_cached(group).await => {}
                 _ => kept.push(message),
             }
         }
@@ -82,7 +85,7 @@ impl Solapi {
         if kept.iter().all(|message| message.is_account_failure) { Vec::new() } else { kept }
     }
 
-    async fn is_known_to_have_failed(&self, group: &str) -> bool {
-        *self.0.failed_groups.status_of(group).get_or_init(|| self.has_group_failed(group)).await
+    async fn has_group_failed_cached(&self, group: &str) -> bool {
+        *self.0.group_status_cache.entry_for(group).get_or_init(|| self.has_group_failed(group)).await
     }
 }

@@ -1,7 +1,7 @@
 //! The provider of text messages.
 
 use super::body::MessageBody;
-use super::number::Number;
+use super::phone_number::PhoneNumber;
 use super::{Solapi, text};
 use crate::providers::charset;
 use crate::providers::message::{InvalidMessage, Language, Link, Message};
@@ -22,8 +22,8 @@ pub struct Sms {
 impl Sms {
     pub(super) fn prepare(&self, message: &Message) -> Result<MessageBody, InvalidMessage> {
         message.validate()?;
-        let number = Number::from_address(&message.to).ok_or_else(|| {
-            InvalidMessage::new("to", format!("a phone number is expected, not {}", message.to.kind()))
+        let number = PhoneNumber::from_address(&message.to).ok_or_else(|| {
+            InvalidMessage::new("to", format!("a phone number is expected, not {}", message.to.describe_kind()))
         })?;
         let title = charset::transliterate(&message.title);
         let body = transliterated_body(message);
@@ -32,8 +32,13 @@ impl Sms {
             None => body.clone(),
         };
         let from = self.account.0.sender.clone();
-        let short_message =
-            MessageBody { to: number.to, country: number.country, from, kind: "SMS", ..MessageBody::default() };
+        let short_message = MessageBody {
+            to: number.national_number,
+            country: number.country_code,
+            from,
+            kind: "SMS",
+            ..MessageBody::default()
+        };
         let bytes = text::euc_kr_length(&text);
         if bytes <= text::SMS_BYTES_MAX {
             return Ok(MessageBody { text: Some(text), ..short_message });
@@ -82,7 +87,7 @@ fn shorten_for_abroad(body: &str, link: Option<&Link>) -> Result<String, Invalid
 mod tests {
     use serde_json::{Value, json};
 
-    use super::super::fixtures::{account, message, sent};
+    use super::super::fixtures::{account, message, request_json};
     use super::*;
     use crate::providers::address::Address;
 
@@ -91,7 +96,7 @@ mod tests {
         let sms = account().sms();
         let of = |body: &str| {
             let message = Message { body: body.into(), link: None, ..message() };
-            sms.prepare(&message).map(sent)
+            sms.prepare(&message).map(request_json)
         };
         let short = of(&"가".repeat(45)).expect("fits");
         assert_eq!((&short["type"], &short["subject"]), (&json!("SMS"), &Value::Null));
@@ -105,8 +110,8 @@ mod tests {
         assert_eq!(of("💕").expect("fits")["text"], "선물이 도착했어요");
         let wordless = Message { title: "🎁".into(), body: "💕".repeat(60), ..message() };
         let text = "새 메시지가 있어요\nhttps://gift.example/g/abc";
-        assert_eq!(sent(sms.prepare(&wordless).expect("fits"))["text"], text);
-        let linked = sent(sms.prepare(&message()).expect("fits"));
+        assert_eq!(request_json(sms.prepare(&wordless).expect("fits"))["text"], text);
+        let linked = request_json(sms.prepare(&message()).expect("fits"));
         assert_eq!(linked["text"], "보신각님의 선물\nhttps://gift.example/g/abc");
     }
 
@@ -116,7 +121,7 @@ mod tests {
         let to = Address::phone("+1 415 555 0100").expect("a number");
         let of = |body: &str, url: Option<&str>| {
             let link = url.map(|url| Link { label: "Open".into(), url: url.into() });
-            sms.prepare(&Message { to: to.clone(), body: body.into(), link, ..message() }).map(sent)
+            sms.prepare(&Message { to: to.clone(), body: body.into(), link, ..message() }).map(request_json)
         };
         let url = "https://gift.example/g/AbCdEfGhIjKlMnOpQrStUv";
         let short = of("A gift", Some(url)).expect("fits");

@@ -87,7 +87,7 @@ pub(super) fn classify_cancel(code: &str) -> Option<CancelCode> {
 
 /// Returns whether an error is the final response to its idempotency key. Errors about the merchant's settings may come
 /// from a check before the key is looked up, so they prove nothing about an earlier request with that key.
-pub(super) fn is_replayed(code: &str) -> bool {
+pub(super) fn is_stored_for_replay(code: &str) -> bool {
     code != "IDEMPOTENT_REQUEST_PROCESSING" && !is_configuration(code)
 }
 

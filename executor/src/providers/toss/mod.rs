@@ -107,11 +107,11 @@ impl Toss {
             json!({"paymentKey": request.payment_key, "orderId": request.order_id, "amount": request.amount_won});
         let response = self.post(&["v1", "payments", "confirm"], &request.idempotency_key, &body).await;
         let whole_refund_only = response.as_ref().is_ok_and(responses::is_whole_refund_only);
-        match responses::confirm(&request, response) {
+        match responses::interpret_confirm(&request, response) {
             NextStep::Outcome(outcome) => CaptureResponse::new(outcome, whole_refund_only),
             NextStep::Query(inconclusive) => {
                 let queried = self.query_with_details(PaymentRef::Key(request.payment_key.clone())).await;
-                let outcome = responses::confirm_after_query(&request, inconclusive, queried.outcome);
+                let outcome = responses::confirm_outcome_after_query(&request, inconclusive, queried.outcome);
                 CaptureResponse::new(outcome, queried.whole_refund_only)
             }
         }
@@ -132,7 +132,12 @@ impl Toss {
                 let tax_free_won = response.as_ref().map_or(0, responses::tax_free_won);
                 let retry_after = response.as_ref().ok().and_then(|response| response.retry_after);
                 let whole_refund_only = response.as_ref().is_ok_and(responses::is_whole_refund_only);
-                Balance { outcome: responses::query(&payment, response), tax_free_won, retry_after, whole_refund_only }
+                Balance {
+                    outcome: responses::interpret_query(&payment, response),
+                    tax_free_won,
+                    retry_after,
+                    whole_refund_only,
+                }
             }
             // No query was sent, so no tax-free amount is known.
             Err(error) => Balance::new(QueryOutcome::Unknown { error }, 0),
@@ -157,13 +162,13 @@ impl Toss {
         let path = ["v1", "payments", &request.payment_key, "cancel"];
         let response = self.post(&path, &request.idempotency_key, &body).await;
         // Toss Payments stores a final response, even an error, and replays it for the same idempotency key.
-        let is_stored = response.as_ref().is_ok_and(responses::is_replayed);
+        let is_stored = response.as_ref().is_ok_and(responses::is_stored_for_replay);
         let retry_after = response.as_ref().ok().and_then(|response| response.retry_after);
-        let outcome = match responses::cancel(&request, response) {
+        let outcome = match responses::interpret_cancel(&request, response) {
             NextStep::Outcome(outcome) => outcome,
             NextStep::Query(inconclusive) => {
                 let queried = self.query(PaymentRef::Key(request.payment_key)).await;
-                responses::cancel_after_query(inconclusive, queried)
+                responses::cancel_outcome_after_query(inconclusive, queried)
             }
         };
         RefundResponse { outcome, is_stored, retry_after }
@@ -278,7 +283,7 @@ fn check_order_id(id: &str) -> Result<(), String> {
     if (6..=64).contains(&id.len()) && id.bytes().all(is_allowed) {
         return Ok(());
     }
-    let id = super::truncate(id);
+    let id = super::truncate_for_error(id);
     Err(format!("order_id: Toss Payments needs an id of 6 to 64 letters, digits, '-', '_' or '=', not {id:?}"))
 }
 

@@ -11,7 +11,7 @@ use crate::providers::payment::{
     Cancel, CancelOutcome, Captured, Confirm, ConfirmOutcome, Mismatch, PaymentRef, QueryOutcome,
 };
 use crate::providers::throttling::mark_throttled;
-use crate::providers::truncate;
+use crate::providers::truncate_for_error;
 
 /// The next step after a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,14 +61,17 @@ struct Refund {
 
 /// The body of an error response.
 #[derive(Deserialize)]
-struct Problem {
+struct ErrorBody {
     code: String,
     #[serde(default)]
     message: String,
 }
 
 /// Interprets the response to a confirmation, which captures a payment.
-pub(super) fn confirm(request: &Confirm, response: Result<HttpResponse, NoResponse>) -> NextStep<ConfirmOutcome> {
+pub(super) fn interpret_confirm(
+    request: &Confirm,
+    response: Result<HttpResponse, NoResponse>,
+) -> NextStep<ConfirmOutcome> {
     let response = match response {
         Ok(response) => response,
         Err(NoResponse::NotReached(error)) => return NextStep::Outcome(ConfirmOutcome::NotReached { error }),
@@ -80,20 +83,20 @@ pub(super) fn confirm(request: &Confirm, response: Result<HttpResponse, NoRespon
             Err(error) => ConfirmOutcome::Unknown { error },
         });
     }
-    let problem = parse_problem(&response);
-    let error = describe_error(&response, problem.as_ref());
+    let error_body = parse_error_body(&response);
+    let error = describe_error(&response, error_body.as_ref());
     let after = response.retry_after;
-    let code = problem.as_ref().and_then(|problem| codes::classify_confirm(&problem.code));
-    match (code, codes::classify_unlisted(response.status, problem.is_some()), problem) {
-        (Some(ConfirmCode::Declined), _, Some(Problem { code, message })) => {
+    let code = error_body.as_ref().and_then(|problem| codes::classify_confirm(&problem.code));
+    match (code, codes::classify_unlisted(response.status, error_body.is_some()), error_body) {
+        (Some(ConfirmCode::Declined), _, Some(ErrorBody { code, message })) => {
             NextStep::Query(InconclusiveError { code, message, is_rejected: true })
         }
-        (Some(ConfirmCode::Processed), _, Some(Problem { code, message }))
-        | (None, UnlistedError::UnknownCode, Some(Problem { code, message })) => {
+        (Some(ConfirmCode::Processed), _, Some(ErrorBody { code, message }))
+        | (None, UnlistedError::UnknownCode, Some(ErrorBody { code, message })) => {
             NextStep::Query(InconclusiveError { code, message, is_rejected: false })
         }
         (Some(ConfirmCode::Later), ..) | (None, UnlistedError::Throttled, _) => {
-            NextStep::Outcome(ConfirmOutcome::Later { after, error: mark_throttle(&response, error) })
+            NextStep::Outcome(ConfirmOutcome::Later { after, error: mark_if_throttled(&response, error) })
         }
         _ => NextStep::Outcome(ConfirmOutcome::Unknown { error }),
     }
@@ -101,7 +104,7 @@ pub(super) fn confirm(request: &Confirm, response: Result<HttpResponse, NoRespon
 
 /// Returns the outcome of a confirmation that got an error, given the result of the query that followed. An earlier
 /// attempt whose response was lost may have captured the payment.
-pub(super) fn confirm_after_query(
+pub(super) fn confirm_outcome_after_query(
     request: &Confirm,
     inconclusive: InconclusiveError,
     queried: QueryOutcome,
@@ -146,18 +149,18 @@ pub(super) fn confirm_after_query(
     }
 }
 
-pub(super) fn query(request: &PaymentRef, response: Result<HttpResponse, NoResponse>) -> QueryOutcome {
+pub(super) fn interpret_query(request: &PaymentRef, response: Result<HttpResponse, NoResponse>) -> QueryOutcome {
     let response = match response {
         Ok(response) => response,
         Err(NoResponse::NotReached(error) | NoResponse::Unknown(error)) => return QueryOutcome::Unknown { error },
     };
     if response.status != 200 {
-        let problem = parse_problem(&response);
+        let problem = parse_error_body(&response);
         return match problem {
             Some(problem) if codes::is_not_found(&problem.code) => QueryOutcome::NotFound,
-            problem => {
-                QueryOutcome::Unknown { error: mark_throttle(&response, describe_error(&response, problem.as_ref())) }
-            }
+            problem => QueryOutcome::Unknown {
+                error: mark_if_throttled(&response, describe_error(&response, problem.as_ref())),
+            },
         };
     }
     let state = parse_payment(&response).and_then(|payment| state_of(request, payment));
@@ -176,17 +179,17 @@ pub(super) fn is_whole_refund_only(response: &HttpResponse) -> bool {
 }
 
 /// Returns whether Toss Payments replays this response for its idempotency key.
-pub(super) fn is_replayed(response: &HttpResponse) -> bool {
+pub(super) fn is_stored_for_replay(response: &HttpResponse) -> bool {
     match response.status {
         200 => parse_payment(response).is_ok(),
         429 => false,
-        _ => parse_problem(response).is_some_and(|problem| codes::is_replayed(&problem.code)),
+        _ => parse_error_body(response).is_some_and(|problem| codes::is_stored_for_replay(&problem.code)),
     }
 }
 
 /// Describes an error response.
 pub(super) fn error_text(response: &HttpResponse) -> String {
-    describe_error(response, parse_problem(response).as_ref())
+    describe_error(response, parse_error_body(response).as_ref())
 }
 
 fn state_of(request: &PaymentRef, payment: Payment) -> Result<QueryOutcome, String> {
@@ -213,12 +216,15 @@ fn state_of(request: &PaymentRef, payment: Payment) -> Result<QueryOutcome, Stri
         }
         "READY" | "IN_PROGRESS" | "WAITING_FOR_DEPOSIT" => Ok(QueryOutcome::Open { status }),
         "ABORTED" | "EXPIRED" => Ok(QueryOutcome::Ended { status }),
-        other => Err(format!("a payment of status {:?}", truncate(other))),
+        other => Err(format!("a payment of status {:?}", truncate_for_error(other))),
     }
 }
 
 /// Interprets the response to a cancellation, which refunds a payment.
-pub(super) fn cancel(request: &Cancel, response: Result<HttpResponse, NoResponse>) -> NextStep<CancelOutcome> {
+pub(super) fn interpret_cancel(
+    request: &Cancel,
+    response: Result<HttpResponse, NoResponse>,
+) -> NextStep<CancelOutcome> {
     let response = match response {
         Ok(response) => response,
         Err(NoResponse::NotReached(error)) => return NextStep::Outcome(CancelOutcome::Later { after: None, error }),
@@ -230,19 +236,19 @@ pub(super) fn cancel(request: &Cancel, response: Result<HttpResponse, NoResponse
             Err(error) => CancelOutcome::Unknown { error },
         });
     }
-    let problem = parse_problem(&response);
-    let error = describe_error(&response, problem.as_ref());
+    let error_body = parse_error_body(&response);
+    let error = describe_error(&response, error_body.as_ref());
     let after = response.retry_after;
-    let code = problem.as_ref().and_then(|problem| codes::classify_cancel(&problem.code));
-    match (code, codes::classify_unlisted(response.status, problem.is_some()), problem) {
-        (Some(CancelCode::AlreadyDone), _, Some(Problem { code, message })) => {
+    let code = error_body.as_ref().and_then(|problem| codes::classify_cancel(&problem.code));
+    match (code, codes::classify_unlisted(response.status, error_body.is_some()), error_body) {
+        (Some(CancelCode::AlreadyDone), _, Some(ErrorBody { code, message })) => {
             NextStep::Query(InconclusiveError { code, message, is_rejected: false })
         }
-        (Some(CancelCode::Refused), _, Some(Problem { code, message })) => {
+        (Some(CancelCode::Refused), _, Some(ErrorBody { code, message })) => {
             NextStep::Query(InconclusiveError { code, message, is_rejected: true })
         }
         (Some(CancelCode::Later), ..) | (None, UnlistedError::Throttled, _) => {
-            NextStep::Outcome(CancelOutcome::Later { after, error: mark_throttle(&response, error) })
+            NextStep::Outcome(CancelOutcome::Later { after, error: mark_if_throttled(&response, error) })
         }
         _ => NextStep::Outcome(CancelOutcome::Unknown { error }),
     }
@@ -250,7 +256,7 @@ pub(super) fn cancel(request: &Cancel, response: Result<HttpResponse, NoResponse
 
 /// Returns the outcome of a refund that got an error, given the result of the query that followed. It is `Refused` only
 /// while money is still captured, or an operator would refund it a second time by other means.
-pub(super) fn cancel_after_query(inconclusive: InconclusiveError, queried: QueryOutcome) -> CancelOutcome {
+pub(super) fn cancel_outcome_after_query(inconclusive: InconclusiveError, queried: QueryOutcome) -> CancelOutcome {
     let InconclusiveError { code, message, is_rejected } = inconclusive;
     match queried {
         QueryOutcome::Cancelled { remaining_won: 0, .. } => CancelOutcome::AlreadyDone,
@@ -280,23 +286,23 @@ pub(super) fn cancel_after_query(inconclusive: InconclusiveError, queried: Query
 fn parse_capture(response: &HttpResponse) -> Result<Captured, String> {
     let payment = parse_payment(response)?;
     if payment.status != "DONE" {
-        return Err(format!("HTTP 200 with a payment of status {:?}", truncate(&payment.status)));
+        return Err(format!("HTTP 200 with a payment of status {:?}", truncate_for_error(&payment.status)));
     }
     capture_of(payment)
 }
 
 fn capture_of(payment: Payment) -> Result<Captured, String> {
     if payment.currency != "KRW" {
-        return Err(format!("a payment in {:?}, KRW expected", truncate(&payment.currency)));
+        return Err(format!("a payment in {:?}, KRW expected", truncate_for_error(&payment.currency)));
     }
     let Some(approved_at) = payment.approved_at else {
-        return Err(format!("a payment of status {:?} without approvedAt", truncate(&payment.status)));
+        return Err(format!("a payment of status {:?} without approvedAt", truncate_for_error(&payment.status)));
     };
     Ok(Captured {
         payment_key: payment.payment_key,
         order_id: payment.order_id,
         amount_won: payment.total_amount,
-        method: truncate(&payment.method.unwrap_or_default()),
+        method: truncate_for_error(&payment.method.unwrap_or_default()),
         approved_at: parse_time("approvedAt", &approved_at)?,
     })
 }
@@ -308,16 +314,19 @@ fn find_refund(request: &Cancel, response: &HttpResponse) -> Result<(u64, System
         return Err("the response is about another payment".to_owned());
     }
     if payment.currency != "KRW" {
-        return Err(format!("a payment in {:?}, KRW expected", truncate(&payment.currency)));
+        return Err(format!("a payment in {:?}, KRW expected", truncate_for_error(&payment.currency)));
     }
     let newest_key = payment.last_transaction_key.as_deref().filter(|key| !key.is_empty());
     let cancels = payment.cancels.unwrap_or_default();
     let is_newest = |refund: &&Refund| newest_key.is_some() && refund.transaction_key.as_deref() == newest_key;
     let Some(refund) = cancels.iter().find(is_newest).or(cancels.last()) else {
-        return Err(format!("HTTP 200 with a payment of status {:?} and without cancels", truncate(&payment.status)));
+        return Err(format!(
+            "HTTP 200 with a payment of status {:?} and without cancels",
+            truncate_for_error(&payment.status)
+        ));
     };
     if let Some(status) = refund.cancel_status.as_deref().filter(|status| *status != "DONE") {
-        return Err(format!("a refund of status {:?}", truncate(status)));
+        return Err(format!("a refund of status {:?}", truncate_for_error(status)));
     }
     if refund.cancel_amount != request.amount_won {
         return Err(format!("{} won were refunded, but {} were requested", refund.cancel_amount, request.amount_won));
@@ -334,28 +343,29 @@ fn find_refund(request: &Cancel, response: &HttpResponse) -> Result<(u64, System
 
 fn parse_payment(response: &HttpResponse) -> Result<Payment, String> {
     serde_json::from_slice(&response.body)
-        .map_err(|error| truncate(&format!("HTTP {} without a readable payment: {error}", response.status)))
+        .map_err(|error| truncate_for_error(&format!("HTTP {} without a readable payment: {error}", response.status)))
 }
 
 fn parse_time(field: &str, text: &str) -> Result<SystemTime, String> {
-    let invalid = || format!("{field} {:?} is not a valid timestamp", truncate(text));
+    let invalid = || format!("{field} {:?} is not a valid timestamp", truncate_for_error(text));
     text.parse::<jiff::Timestamp>().map(SystemTime::from).map_err(|_| invalid())
 }
 
-fn parse_problem(response: &HttpResponse) -> Option<Problem> {
-    let problem: Problem = serde_json::from_slice(&response.body).ok()?;
+fn parse_error_body(response: &HttpResponse) -> Option<ErrorBody> {
+    let problem: ErrorBody = serde_json::from_slice(&response.body).ok()?;
     let is_code =
         |code: &str| !code.is_empty() && code.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
-    is_code(&problem.code).then(|| Problem { code: truncate(&problem.code), message: truncate(&problem.message) })
+    is_code(&problem.code)
+        .then(|| ErrorBody { code: truncate_for_error(&problem.code), message: truncate_for_error(&problem.message) })
 }
 
-fn mark_throttle(response: &HttpResponse, error: String) -> String {
+fn mark_if_throttled(response: &HttpResponse, error: String) -> String {
     if response.status == 429 { mark_throttled(error) } else { error }
 }
 
-fn describe_error(response: &HttpResponse, problem: Option<&Problem>) -> String {
+fn describe_error(response: &HttpResponse, problem: Option<&ErrorBody>) -> String {
     match problem {
-        Some(Problem { code, message }) => format!("HTTP {} {code}: {message}", response.status),
+        Some(ErrorBody { code, message }) => format!("HTTP {} {code}: {message}", response.status),
         // The body is left out: a response from a proxy may be long, and may contain other people's data.
         None => format!("HTTP {} without a code, {} bytes", response.status, response.body.len()),
     }

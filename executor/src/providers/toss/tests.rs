@@ -103,7 +103,7 @@ fn confirm_kind(outcome: &ConfirmOutcome) -> &'static str {
 }
 
 fn confirm_word(answer: Result<HttpResponse, NoResponse>) -> &'static str {
-    match responses::confirm(&asked(), answer) {
+    match responses::interpret_confirm(&asked(), answer) {
         NextStep::Outcome(outcome) => confirm_kind(&outcome),
         NextStep::Query(inconclusive) if inconclusive.is_rejected => "no",
         NextStep::Query(_) => "query",
@@ -111,7 +111,7 @@ fn confirm_word(answer: Result<HttpResponse, NoResponse>) -> &'static str {
 }
 
 fn cancel_word(answer: Result<HttpResponse, NoResponse>) -> &'static str {
-    match responses::cancel(&refund_request(), answer) {
+    match responses::interpret_cancel(&refund_request(), answer) {
         NextStep::Outcome(CancelOutcome::Done { .. }) => "done",
         NextStep::Outcome(CancelOutcome::AlreadyDone) => "already",
         NextStep::Outcome(CancelOutcome::Refused { .. }) => "refused",
@@ -122,7 +122,7 @@ fn cancel_word(answer: Result<HttpResponse, NoResponse>) -> &'static str {
 }
 
 fn query_word(answer: Result<HttpResponse, NoResponse>) -> &'static str {
-    match responses::query(&PaymentRef::Key("key-1".into()), answer) {
+    match responses::interpret_query(&PaymentRef::Key("key-1".into()), answer) {
         QueryOutcome::Done(_) => "done",
         QueryOutcome::Cancelled { .. } => "cancelled",
         QueryOutcome::Open { .. } => "open",
@@ -189,11 +189,15 @@ fn a_confirm_is_judged_by_payment_and_code() {
 #[test]
 fn retry_after_is_forwarded() {
     let busy = HttpResponse { status: 429, retry_after: Some(Duration::from_secs(7)), body: b"slow down".to_vec() };
-    let NextStep::Outcome(ConfirmOutcome::Later { after, .. }) = responses::confirm(&asked(), Ok(busy.clone())) else {
+    let NextStep::Outcome(ConfirmOutcome::Later { after, .. }) =
+        responses::interpret_confirm(&asked(), Ok(busy.clone()))
+    else {
         panic!("later")
     };
     assert_eq!(after, Some(Duration::from_secs(7)));
-    let NextStep::Outcome(CancelOutcome::Later { after, .. }) = responses::cancel(&refund_request(), Ok(busy)) else {
+    let NextStep::Outcome(CancelOutcome::Later { after, .. }) =
+        responses::interpret_cancel(&refund_request(), Ok(busy))
+    else {
         panic!("later")
     };
     assert_eq!(after, Some(Duration::from_secs(7)));
@@ -205,8 +209,9 @@ fn inconclusive(code: &str, is_rejected: bool) -> InconclusiveError {
 
 #[test]
 fn an_already_processed_payment_is_done_only_if_it_is_ours() {
-    let settle =
-        |found| responses::confirm_after_query(&asked(), inconclusive("ALREADY_PROCESSED_PAYMENT", false), found);
+    let settle = |found| {
+        responses::confirm_outcome_after_query(&asked(), inconclusive("ALREADY_PROCESSED_PAYMENT", false), found)
+    };
     assert_eq!(settle(QueryOutcome::Done(captured())), ConfirmOutcome::Done(captured()));
     let less = Captured { amount_won: 9_999, ..captured() };
     assert!(matches!(settle(QueryOutcome::Done(less)), ConfirmOutcome::Mismatch(mismatch) if mismatch.is_ours()));
@@ -234,7 +239,7 @@ fn an_already_processed_payment_is_done_only_if_it_is_ours() {
 /// Fails if a rejection overrides the capture of an earlier attempt, or if nothing is ever declined.
 #[test]
 fn a_decline_counts_only_if_nothing_was_captured() {
-    let settle = |code, is_rejected, found| match responses::confirm_after_query(
+    let settle = |code, is_rejected, found| match responses::confirm_outcome_after_query(
         &asked(),
         inconclusive(code, is_rejected),
         found,
@@ -293,8 +298,8 @@ fn a_query_is_judged_by_status_and_sums() {
         assert_eq!(query_word(error(status, code)), word, "{status} {code}");
     }
     let by_order = PaymentRef::Order("order-1".into());
-    assert_eq!(responses::query(&by_order, answer(200, &payment(json!({})))), QueryOutcome::Done(captured()));
-    let other = responses::query(&by_order, answer(200, &payment(json!({"orderId": "order-2"}))));
+    assert_eq!(responses::interpret_query(&by_order, answer(200, &payment(json!({})))), QueryOutcome::Done(captured()));
+    let other = responses::interpret_query(&by_order, answer(200, &payment(json!({"orderId": "order-2"}))));
     assert!(matches!(other, QueryOutcome::Unknown { .. }));
 }
 
@@ -345,7 +350,7 @@ fn a_cancel_is_judged_by_refund_and_code() {
 #[test]
 fn a_refund_is_done_only_with_the_expected_balance() {
     let judge = |balance_won| {
-        responses::cancel(
+        responses::interpret_cancel(
             &Cancel { balance_won: Some(balance_won), ..refund_request() },
             answer(200, &refunded(json!({}))),
         )
@@ -366,7 +371,11 @@ fn only_final_responses_of_the_provider_count_as_stored() {
         (504, "", false),
         (200, "", false),
     ] {
-        assert_eq!(responses::is_replayed(&error(status, code).expect("a response")), expected, "{status} {code}");
+        assert_eq!(
+            responses::is_stored_for_replay(&error(status, code).expect("a response")),
+            expected,
+            "{status} {code}"
+        );
     }
 }
 
@@ -377,7 +386,7 @@ fn the_newest_refund_is_ours() {
     let newer = twice["cancels"][0].clone();
     for cancels in [json!([older, newer]), json!([newer, older])] {
         twice["cancels"] = cancels;
-        let NextStep::Outcome(outcome) = responses::cancel(&refund_request(), answer(200, &twice)) else {
+        let NextStep::Outcome(outcome) = responses::interpret_cancel(&refund_request(), answer(200, &twice)) else {
             panic!("it says")
         };
         assert_eq!(outcome, CancelOutcome::Done { refunded_won: 4_000, at: approved_at() });
@@ -389,7 +398,7 @@ fn the_newest_refund_is_ours() {
 
 #[test]
 fn a_query_decides_whether_a_rejected_refund_was_made() {
-    let settle = |found| responses::cancel_after_query(inconclusive("NOT_CANCELABLE_AMOUNT", true), found);
+    let settle = |found| responses::cancel_outcome_after_query(inconclusive("NOT_CANCELABLE_AMOUNT", true), found);
     let cancelled = |remaining_won| QueryOutcome::Cancelled {
         captured: captured(),
         refunded_won: WON - remaining_won,
@@ -402,7 +411,7 @@ fn a_query_decides_whether_a_rejected_refund_was_made() {
         assert!(matches!(settle(found), CancelOutcome::Unknown { .. }));
     }
     // The code claims a full refund, and the query must confirm it.
-    let settle = |found| responses::cancel_after_query(inconclusive("ALREADY_CANCELED_PAYMENT", false), found);
+    let settle = |found| responses::cancel_outcome_after_query(inconclusive("ALREADY_CANCELED_PAYMENT", false), found);
     assert_eq!(settle(cancelled(0)), CancelOutcome::AlreadyDone);
     assert!(matches!(settle(cancelled(1)), CancelOutcome::Unknown { .. }));
 }
@@ -483,7 +492,7 @@ proptest! {
     // Only one in several hundred cases is a payment that is valid except for its amount.
     #![proptest_config(ProptestConfig::with_cases(8_192))]
 
-    /// Fails if `responses::confirm` does not call `Captured::judge`.
+    /// Fails if `responses::interpret_confirm` does not call `Captured::judge`.
     #[test]
     fn no_response_panics_or_is_done_without_the_amount(
         status in prop_oneof![4 => Just(200_u16), 1 => 100_u16..=599, 1 => any::<u16>()],
@@ -497,7 +506,7 @@ proptest! {
             && read["paymentKey"] == "key-1"
             && read["orderId"] == "order-1"
             && read["totalAmount"] == WON;
-        match responses::confirm(&asked(), Ok(given.clone())) {
+        match responses::interpret_confirm(&asked(), Ok(given.clone())) {
             NextStep::Outcome(ConfirmOutcome::Done(captured)) => {
                 prop_assert!(is_asked, "{read}");
                 prop_assert_eq!(captured.amount_won, WON);
@@ -505,7 +514,7 @@ proptest! {
             NextStep::Outcome(ConfirmOutcome::Declined { .. }) => prop_assert_ne!(status, 200),
             _ => {}
         }
-        match responses::cancel(&refund_request(), Ok(given.clone())) {
+        match responses::interpret_cancel(&refund_request(), Ok(given.clone())) {
             NextStep::Outcome(CancelOutcome::Done { refunded_won, .. }) => prop_assert_eq!(refunded_won, 4_000),
             NextStep::Outcome(CancelOutcome::AlreadyDone | CancelOutcome::Refused { .. }) => {
                 prop_assert_ne!(status, 200);
@@ -513,7 +522,7 @@ proptest! {
             _ => {}
         }
         if let QueryOutcome::Cancelled { captured, refunded_won, remaining_won } =
-            responses::query(&PaymentRef::Key("key-1".into()), Ok(given))
+            responses::interpret_query(&PaymentRef::Key("key-1".into()), Ok(given))
         {
             prop_assert_eq!(captured.amount_won, refunded_won + remaining_won);
         }

@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use super::{Toss, responses};
 use crate::providers::endpoint::NoResponse;
-use crate::providers::truncate;
+use crate::providers::truncate_for_error;
 
 /// Toss Payments allows 5,000, which would exceed the endpoint's limit on the size of a response.
 const PAGE_SIZE: &str = "500";
@@ -51,7 +51,7 @@ impl Toss {
         query.extend(after.map(|key| ("startingAfter", key)));
         match self.send(self.endpoint.get(&["v1", "transactions"]).query(&query)).await {
             Ok(response) if response.status == 200 => serde_json::from_slice(&response.body)
-                .map_err(|error| truncate(&format!("HTTP 200 without a list of transactions: {error}"))),
+                .map_err(|error| truncate_for_error(&format!("HTTP 200 without a list of transactions: {error}"))),
             Ok(response) => Err(responses::error_text(&response)),
             Err(NoResponse::NotReached(error) | NoResponse::Unknown(error)) => Err(error),
         }

@@ -4,50 +4,53 @@ use fuzz::Target;
 use prost::Message;
 
 use super::*;
-use crate::files::scratch::Scratch;
+use crate::files::scratch::ScratchDir;
 
 /// The frames of a transfer.
-pub const SNAPSHOT: Target = Target::new("raft-snapshot", transfer).rounds(3_000).allocates(1 << 20);
+pub const SNAPSHOT: Target = Target::new("raft-snapshot", fuzz_transfer).rounds(3_000).allocates(1 << 20);
 
 /// Most files in one input.
-const FILES: usize = 8;
+const INPUT_FILES_MAX: usize = 8;
 
 /// Returns whether the input was well-formed and the receiver accepted all its chunks.
-fn transfer(input: &[u8]) -> bool {
-    let Ok(frames) = Several::decode(input) else { return false };
-    let mut frames = frames.each.iter().map(|frame| snapshot_frame(frame));
+fn fuzz_transfer(input: &[u8]) -> bool {
+    let Ok(frames) = EncodedFrames::decode(input) else { return false };
+    let mut frames = frames.items.iter().map(|frame| snapshot_frame(frame));
     let Some(Some(Body::Begin(begin))) = frames.next() else { return false };
     let _ = wire::snapshot_meta(begin.last, begin.membership);
     let names: HashSet<&str> = begin.files.iter().map(|f| f.name.as_str()).collect();
-    if names.len() != begin.files.len() || begin.files.len() > FILES || !names.iter().all(|n| is_safe_file_name(n)) {
+    if names.len() != begin.files.len()
+        || begin.files.len() > INPUT_FILES_MAX
+        || !names.iter().all(|n| is_safe_file_name(n))
+    {
         return false;
     }
-    let scratch = Scratch::new("snapshot");
+    let scratch = ScratchDir::new("snapshot");
     let dir = scratch.path().join("incoming");
     let files = begin.files.clone();
-    let Ok((have, mut writer)) = ChunkWriter::open(dir.clone(), files.clone()) else { return false };
-    assert!(have.iter().zip(&files).all(|(have, file)| *have <= file.size), "kept more than the whole");
-    let mut taken = true;
+    let Ok((present_bytes, mut writer)) = ChunkWriter::open(dir.clone(), files.clone()) else { return false };
+    assert!(present_bytes.iter().zip(&files).all(|(have, file)| *have <= file.size), "kept more than the whole");
+    let mut all_chunks_accepted = true;
     for frame in frames {
         let Some(Body::Data(chunk)) = frame else { break };
         if writer.write(&chunk).is_err() {
-            taken = false;
+            all_chunks_accepted = false;
             break;
         }
     }
     drop(writer);
-    let sealed = verify_and_sync(&dir, &files).is_ok();
+    let is_verified = verify_and_sync(&dir, &files).is_ok();
     for entry in fs::read_dir(&dir).expect("the directory of a transfer") {
         let path = entry.expect("an entry").path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let file = files.iter().find(|file| file.name == name).expect("only what was listed is there");
         let bytes = fs::read(&path).expect("a file that was written");
         assert!(bytes.len() as u64 <= file.size, "a file grew beyond its size");
-        if sealed {
+        if is_verified {
             assert_eq!((bytes.len() as u64, crc32fast::hash(&bytes)), (file.size, file.crc32), "damage was sealed");
         }
     }
-    taken
+    all_chunks_accepted
 }
 
 /// Decodes a snapshot frame and asserts that it survives a round trip.
@@ -60,9 +63,9 @@ fn snapshot_frame(bytes: &[u8]) -> Option<wire::snapshot_frame::Body> {
 
 /// A list of encoded messages.
 #[derive(Clone, PartialEq, prost::Message)]
-struct Several {
+struct EncodedFrames {
     #[prost(bytes = "bytes", repeated, tag = "1")]
-    each: Vec<Bytes>,
+    items: Vec<Bytes>,
 }
 
 #[cfg(test)]
@@ -89,7 +92,7 @@ mod tests {
             |file, offset, data: &'static [u8]| Body::Data(Chunk { file, offset, data: Bytes::from_static(data) });
         let all = |bodies: Vec<Body>| {
             let each = bodies.into_iter().map(|body| Bytes::from(frame(body).encode_to_vec())).collect();
-            Several { each }.encode_to_vec()
+            EncodedFrames { items: each }.encode_to_vec()
         };
         let files = vec![file("000001.sst", b"whole"), file("MANIFEST-000002", b"half"), file("CURRENT", b"")];
         let whole = vec![

@@ -26,8 +26,8 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-use super::client::Client;
-use super::pacer::BandwidthLimiter;
+use super::bandwidth::BandwidthLimiter;
+use super::client::ReplicaClient;
 use super::{Host, link};
 use crate::crash;
 use crate::files::sync_dir;
@@ -35,7 +35,7 @@ use crate::metrics;
 use crate::replica::RunningReplica;
 use crate::replica::adapter::{CheckpointWithState, ReplicaRows, SnapshotData};
 use crate::replica::copies::SnapshotAttempt;
-use crate::types::{Vote, node_of};
+use crate::types::{Vote, node_of_replica};
 use crate::wire::snapshot_frame::Body;
 use crate::wire::{
     self, Refusal, SnapshotBegin, SnapshotData as Chunk, SnapshotEnd, SnapshotFile, SnapshotFrame, SnapshotHave,
@@ -52,25 +52,25 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The reason for rejecting a second transfer. The sender recognizes this text, so it must not change.
-const BUSY: &str = "another snapshot is being received";
+const RECEIVER_BUSY: &str = "another snapshot is being received";
 
 /// Why a snapshot was not installed.
 pub(super) enum SendError {
     /// The receiver is unreachable or busy. This does not count as a failed transfer, so it causes no backoff.
     NotBegun(String),
-    Broken(String),
+    TransferFailed(String),
 }
 
 impl SendError {
     /// Classifies the receiver's error in reply to `Begin`. Refusals carry only a text, also those of 0.4.0.
     fn parse_refusal(reason: String) -> Self {
-        if reason == BUSY { SendError::NotBegun(reason) } else { SendError::Broken(reason) }
+        if reason == RECEIVER_BUSY { SendError::NotBegun(reason) } else { SendError::TransferFailed(reason) }
     }
 }
 
 impl<T: Into<String>> From<T> for SendError {
     fn from(reason: T) -> Self {
-        SendError::Broken(reason.into())
+        SendError::TransferFailed(reason.into())
     }
 }
 
@@ -80,15 +80,15 @@ fn frame(body: Body) -> SnapshotFrame {
 
 /// Sends the current rows, and returns the receiver's vote once it has installed them.
 pub(super) async fn send(
-    client: &Client,
+    client: &ReplicaClient,
     vote: Vote,
     rows: Arc<ReplicaRows>,
-    pacer: Option<&BandwidthLimiter>,
+    bandwidth_limiter: Option<&BandwidthLimiter>,
     transfer: &SnapshotAttempt<'_>,
 ) -> Result<Vote, SendError> {
-    let partition = client.network.partition;
+    let partition = client.factory.partition;
     let prepared = tokio::task::spawn_blocking(move || {
-        let prepared = rows.checkpoint()?;
+        let prepared = rows.create_checkpoint_dir()?;
         let files = list_files(&prepared.checkpoint.dir)?;
         Ok::<_, io::Error>((prepared, files))
     });
@@ -96,27 +96,33 @@ pub(super) async fn send(
     let CheckpointWithState { checkpoint, applied_state } = prepared;
     crash::point("snapshot-made");
     // The rows may now include entries of a newer leader. They must not be sent under the older `vote`.
-    if applied_state.applied.is_some_and(|id| id.leader_id.term > vote.leader_id.term) {
+    if applied_state.last_applied.is_some_and(|id| id.leader_id.term > vote.leader_id.term) {
         return Err("this replica is no longer the leader".into());
     }
     let total: u64 = files.iter().map(|file| file.size).sum();
-    let applied = applied_state.applied;
+    let applied = applied_state.last_applied;
     tracing::info!(partition, files = files.len(), bytes = total, ?applied, "sending a snapshot");
 
     let (out, frames) = mpsc::channel(8);
     let begin = SnapshotBegin {
         group: partition,
-        to: client.target,
-        from: client.network.me,
+        to: client.target_replica_id,
+        from: client.factory.own_replica_id,
         vote: Some(vote.into()),
-        last: applied_state.applied.map(Into::into),
+        last: applied_state.last_applied.map(Into::into),
         membership: Some((&applied_state.membership).into()),
         files: files.clone(),
     };
     send_frame(&out, Body::Begin(begin)).await?;
     let connecting = async {
-        let mut peer = link::connect(client.network.links.dialer(), node_of(client.target), &client.address).await?;
-        let request = client.network.links.dialer().request(node_of(client.target), ReceiverStream::new(frames));
+        let mut peer =
+            link::connect(client.factory.links.dialer(), node_of_replica(client.target_replica_id), &client.address)
+                .await?;
+        let request = client
+            .factory
+            .links
+            .dialer()
+            .request_with_headers(node_of_replica(client.target_replica_id), ReceiverStream::new(frames));
         let replies = peer.snapshot(request).await.map_err(|e| e.message().to_owned())?.into_inner();
         Ok::<_, String>((peer, replies))
     };
@@ -128,15 +134,15 @@ pub(super) async fn send(
         Ok(Ok(Body::Have(have))) if have.bytes.len() == files.len() => have.bytes,
         // The receiver has these entries already, or knows a later leader.
         Ok(Ok(Body::Installed(SnapshotInstalled { vote: Some(vote) }))) => {
-            client.network.host.record_sender(client.target)?;
+            client.factory.host.record_sender(client.target_replica_id)?;
             return Ok(vote.into());
         }
         Ok(Ok(_)) => return Err("unexpected reply type".into()),
         Ok(Err(reason)) => return Err(SendError::parse_refusal(reason)),
         Err(_) => return Err(format!("no answer within {INSTALL_TIMEOUT:?}").into()),
     };
-    transfer.accepted(total, total - missing_bytes(&files, &present_bytes), Instant::now());
-    let sent = send_files(&out, &checkpoint.dir, &files, &present_bytes, pacer, transfer).await;
+    transfer.record_accepted(total, total - missing_bytes(&files, &present_bytes), Instant::now());
+    let sent = send_files(&out, &checkpoint.dir, &files, &present_bytes, bandwidth_limiter, transfer).await;
     drop(out);
     // Read the receiver's reply even after an error. It gives the reason, which a broken pipe does not.
     let installed = tokio::time::timeout(INSTALL_TIMEOUT, next_body(&mut replies)).await;
@@ -146,7 +152,7 @@ pub(super) async fn send(
         Err(reason) => return Err(sent.err().map_or(reason.clone(), |e| format!("{e}: {reason}")).into()),
     };
     let bytes = sent?;
-    client.network.host.record_sender(client.target)?;
+    client.factory.host.record_sender(client.target_replica_id)?;
     metrics::snapshot_sent(partition, bytes);
     tracing::info!(partition, bytes, resumed = total - bytes, "a snapshot was installed by its receiver");
     Ok(vote)
@@ -184,7 +190,7 @@ async fn send_files(
     dir: &Path,
     files: &[SnapshotFile],
     present_bytes: &[u64],
-    pacer: Option<&BandwidthLimiter>,
+    bandwidth_limiter: Option<&BandwidthLimiter>,
     transfer: &SnapshotAttempt<'_>,
 ) -> Result<u64, String> {
     let mut sent = 0;
@@ -211,14 +217,14 @@ async fn send_files(
                 return Err(format!("{} became shorter", file.name));
             }
             let length = data.len() as u64;
-            if let Some(pacer) = pacer {
-                pacer.admit(length).await;
+            if let Some(limiter) = bandwidth_limiter {
+                limiter.wait_to_send(length).await;
             }
             let chunk = Chunk { file: number, offset, data: Bytes::from(data) };
             send_frame(out, Body::Data(chunk)).await?;
             offset += length;
             sent += length;
-            transfer.sent(length);
+            transfer.record_sent(length);
             crash::point("snapshot-half-sent");
         }
     }
@@ -283,7 +289,7 @@ impl ReceiveGuard {
     fn take(replica: Arc<RunningReplica>) -> Result<ReceiveGuard, String> {
         let busy = &replica.rows.progress.is_receiving_snapshot;
         if busy.swap(true, Ordering::AcqRel) {
-            return Err(BUSY.into());
+            return Err(RECEIVER_BUSY.into());
         }
         Ok(ReceiveGuard(replica))
     }
@@ -332,7 +338,7 @@ async fn receive_and_install<H: Host>(
         return Ok(vote);
     }
 
-    let dir = replica.rows.group_dir.incoming_dir();
+    let dir = replica.rows.group_dir.incoming_snapshot_dir();
     let files = begin.files;
     let (present_bytes, writer) = {
         let dir = dir.clone();
@@ -345,7 +351,7 @@ async fn receive_and_install<H: Host>(
     // Check the disk space only for a new replica. One that has rows is needed for the majority, and the snapshot
     // replaces those rows.
     let missing = missing_bytes(&files, &present_bytes);
-    let spare = host.spare_bytes();
+    let spare = host.spare_disk_bytes();
     if missing > spare && replica.raft_metrics().last_applied.is_none() {
         let missing = missing.div_ceil(1 << 20);
         let spare = spare >> 20;
@@ -356,15 +362,15 @@ async fn receive_and_install<H: Host>(
 
     receive_chunks(frames, writer).await?;
     crash::point("snapshot-received");
-    let checked = dir.clone();
-    tokio::task::spawn_blocking(move || verify_and_sync(&checked, &files))
+    let dir_to_verify = dir.clone();
+    tokio::task::spawn_blocking(move || verify_and_sync(&dir_to_verify, &files))
         .await
         .map_err(|e| e.to_string())?
         .map_err(|e| format!("check a snapshot: {e}"))?;
     crash::point("snapshot-sealed");
     let snapshot = openraft::Snapshot { meta, snapshot: SnapshotData::Received { dir } };
     // Keep the guard until the installation ends, so that no other transfer replaces its files.
-    let _entered = replica.gate.enter().map_err(|e| e.to_string())?;
+    let _entered = replica.core_gate.enter().map_err(|e| e.to_string())?;
     let response = replica.raft.install_full_snapshot(vote, snapshot).await;
     Ok(response.map_err(|e| e.to_string())?.vote)
 }
@@ -405,7 +411,7 @@ struct ChunkWriter {
     dir: PathBuf,
     files: Vec<SnapshotFile>,
     /// Each open file and its length so far, by its index in `files`.
-    open: HashMap<u32, (File, u64)>,
+    open_files: HashMap<u32, (File, u64)>,
 }
 
 impl ChunkWriter {
@@ -434,7 +440,7 @@ impl ChunkWriter {
         let length = |file: &SnapshotFile| dir.join(&file.name).metadata().map_or(0, |m| m.len());
         let present_bytes = files.iter().map(length).collect();
         let open = HashMap::new();
-        Ok((present_bytes, ChunkWriter { dir, files, open }))
+        Ok((present_bytes, ChunkWriter { dir, files, open_files: open }))
     }
 
     fn run(mut self, mut chunks: mpsc::Receiver<Chunk>) -> io::Result<()> {
@@ -445,7 +451,7 @@ impl ChunkWriter {
             // An empty file has no chunks.
             OpenOptions::new().create(true).append(true).open(self.dir.join(&file.name))?;
         }
-        for (file, _) in self.open.values() {
+        for (file, _) in self.open_files.values() {
             file.sync_all()?;
         }
         sync_dir(&self.dir)
@@ -455,7 +461,7 @@ impl ChunkWriter {
         let invalid_data = |what: &str| io::Error::new(io::ErrorKind::InvalidData, what.to_owned());
         let file =
             self.files.get(chunk.file as usize).ok_or_else(|| invalid_data("a chunk of a file that is not listed"))?;
-        let (target, length) = match self.open.entry(chunk.file) {
+        let (target, length) = match self.open_files.entry(chunk.file) {
             std::collections::hash_map::Entry::Occupied(found) => found.into_mut(),
             std::collections::hash_map::Entry::Vacant(vacant) => {
                 let path = self.dir.join(&file.name);

@@ -30,28 +30,28 @@ const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl NodeInner {
     /// Returns the member with its current addresses.
-    pub(crate) fn current_address(&self, member: &Member) -> Member {
+    pub(crate) fn with_current_addresses(&self, member: &Member) -> Member {
         match member.node == self.id() {
-            true if self.config.announce => self.config.member.clone(),
+            true if self.config.announce_addresses => self.config.member.clone(),
             true => member.clone(),
-            false => self.links.addresses.resolve(member),
+            false => self.peer_links.announced_addresses.resolve(member),
         }
     }
 
     /// Records another node's announcement.
-    pub(crate) fn record_address(&self, current: Member) {
+    pub(crate) fn record_announced_address(&self, current: Member) {
         let node = current.node;
         let stored = self.stored_members().into_iter().filter(|member| member.node == node);
-        self.links.addresses.record(current, stored);
+        self.peer_links.announced_addresses.record(current, stored);
     }
 
     /// Replaces the addresses of a member in all groups, at an operator's request.
-    pub(crate) fn readdress(self: &Arc<Self>, member: Member) -> BoxFuture<'_, Result<(), ChangeError>> {
+    pub(crate) fn change_member_address(self: &Arc<Self>, member: Member) -> BoxFuture<'_, Result<(), ChangeError>> {
         async move {
             let action = Action::Readdress(member.clone().into());
             // The member is asked first, and at its new address, so that its refusal leaves everything as it was.
             let body = Body::AdminRequest(action.clone().into());
-            match self.ask(member.node, &member.peer_endpoint, 0, body, COMMIT_TIMEOUT * 3).await {
+            match self.send_control_request(member.node, &member.peer_endpoint, 0, body, COMMIT_TIMEOUT * 3).await {
                 Ok(Body::AdminReply(reply)) if reply.permanent => {
                     return Err(ChangeError::Permanent(reply.reason));
                 }
@@ -74,7 +74,7 @@ impl NodeInner {
     /// Returns the members as stored in the memberships of this node's groups, without duplicates.
     fn stored_members(&self) -> Vec<Member> {
         let mut all: Vec<Member> = Vec::new();
-        for raft_metrics in self.groups.iter().filter_map(|group| group.metrics()) {
+        for raft_metrics in self.groups.iter().filter_map(|group| group.raft_metrics()) {
             for (_, member) in raft_metrics.membership_config.membership().nodes() {
                 if !all.contains(member) {
                     all.push(member.clone());
@@ -85,21 +85,29 @@ impl NodeInner {
     }
 
     /// Announces this node's addresses at every known address of the other nodes.
-    async fn announce(&self, stored: &[Member]) {
-        let founders = self.founders.read().clone();
-        let others = stored.iter().map(|member| self.current_address(member)).chain(founders);
+    async fn announce_own_addresses(&self, stored: &[Member]) {
+        let founders = self.initial_members.read().clone();
+        let others = stored.iter().map(|member| self.with_current_addresses(member)).chain(founders);
         let others = others.filter(|member| member.node != self.id());
         let mut others: Vec<_> = others.map(|member| (member.node, member.peer_endpoint)).collect();
         others.sort_unstable();
         others.dedup();
         let replies = others.iter().map(|(node, address)| {
             let action = Action::Here(self.config.member.clone().into());
-            self.ask(*node, address, 0, Body::AdminRequest(wire::AdminRequest::from(action)), ANNOUNCE_TIMEOUT)
+            self.send_control_request(
+                *node,
+                address,
+                0,
+                Body::AdminRequest(wire::AdminRequest::from(action)),
+                ANNOUNCE_TIMEOUT,
+            )
         });
         for ((_, address), reply) in others.iter().zip(futures::future::join_all(replies).await) {
             match reply {
                 // In this reply, `leader` holds the peer's own addresses.
-                Ok(Body::AdminReply(wire::AdminReply { leader: Some(peer), .. })) => self.record_address(peer.into()),
+                Ok(Body::AdminReply(wire::AdminReply { leader: Some(peer), .. })) => {
+                    self.record_announced_address(peer.into())
+                }
                 Ok(_) => {}
                 Err(error) => tracing::debug!(address, %error, "cannot announce this node's address"),
             }
@@ -116,11 +124,12 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             store_new_addresses(&node, group).await;
         }
         let stored = node.stored_members();
-        let outdated = stored.iter().any(|member| member.node == node.id() && *member != node.current_address(member));
-        if outdated {
-            node.announce(&stored).await;
+        let is_own_address_outdated =
+            stored.iter().any(|member| member.node == node.id() && *member != node.with_current_addresses(member));
+        if is_own_address_outdated {
+            node.announce_own_addresses(&stored).await;
         }
-        let changes = node.links.addresses.changes();
+        let changes = node.peer_links.announced_addresses.change_count();
         pause = if changes == seen_changes { (pause * 2).min(CHECK_INTERVAL_MAX) } else { CHECK_INTERVAL_MIN };
         seen_changes = changes;
         tokio::select! {
@@ -135,8 +144,8 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
 pub(crate) async fn handle_readdress(node: &NodeInner, group: &GroupInner, member: Member) -> Result<(), ChangeError> {
     let own = &node.config.member;
     if member.node != own.node {
-        node.record_address(member.clone());
-    } else if node.config.announce && member != *own {
+        node.record_announced_address(member.clone());
+    } else if node.config.announce_addresses && member != *own {
         let Member { node, endpoint, peer_endpoint } = own;
         return Err(ChangeError::Permanent(format!(
             "node {node} announces its own addresses, {endpoint} for clients and {peer_endpoint} for peers"
@@ -152,7 +161,7 @@ pub(crate) async fn handle_readdress(node: &NodeInner, group: &GroupInner, membe
     }
     let _guard =
         tokio::time::timeout(COMMIT_TIMEOUT, group.membership_lock.lock()).await.map_err(|_| ChangeError::Busy)?;
-    membership::leave_joint(group).await?;
+    membership::leave_joint_consensus(group).await?;
     let (replica, raft_metrics) = require_leader(group)?;
     match outdated(&raft_metrics) {
         moved if moved.is_empty() => Ok(()),
@@ -165,7 +174,7 @@ async fn store_new_addresses(node: &NodeInner, group: &GroupInner) {
     let Ok(_guard) = group.membership_lock.try_lock() else { return };
     let Ok((replica, raft_metrics)) = require_leader(group) else { return };
     let members = raft_metrics.membership_config.membership();
-    let moved = members.nodes().map(|(id, member)| (*id, member, node.current_address(member)));
+    let moved = members.nodes().map(|(id, member)| (*id, member, node.with_current_addresses(member)));
     let moved: BTreeMap<u64, Member> =
         moved.filter(|(_, stored, current)| *stored != current).map(|(id, _, current)| (id, current)).collect();
     if moved.is_empty() || members.get_joint_config().len() > 1 {

@@ -20,7 +20,7 @@ use crate::node::host::NodeInner;
 use crate::node::leaders::spread;
 use crate::replica::RunningReplica;
 use crate::status::Health;
-use crate::types::{Entry, FOUNDING_SEQUENCE, Member, Membership, TypeConfig, Vote, log_id, replica_id};
+use crate::types::{BOOTSTRAP_REPLICA_SEQUENCE, Entry, Member, Membership, TypeConfig, Vote, log_id, replica_id};
 use crate::wire::admin_reply::Result as Kind;
 use crate::wire::admin_request::Action;
 use crate::wire::{self, AdminReply};
@@ -45,10 +45,10 @@ impl BootstrapLayout {
 
     /// Returns the node that initializes each group, which becomes its first leader.
     fn first_leaders(&self) -> Vec<u64> {
-        if spread::is_nested(&self.voters) {
+        if spread::are_voter_sets_nested(&self.voters) {
             self.voters.iter().enumerate().map(|(partition, voters)| voters[partition % voters.len()]).collect()
         } else {
-            spread::leaders(&self.voters, &vec![0; self.voters.len()])
+            spread::preferred_leaders(&self.voters, &vec![0; self.voters.len()])
         }
     }
 
@@ -65,44 +65,44 @@ pub(crate) async fn bootstrap(
     members: &[Member],
     voters: Option<Vec<Vec<u64>>>,
 ) -> Result<(), Error> {
-    node.check_conflict()?;
-    let remember_founders = || *node.founders.write() = members.to_vec();
+    node.check_no_cluster_conflict()?;
+    let remember_initial_members = || *node.initial_members.write() = members.to_vec();
     let layout = match check_members(node, members).and_then(|members| check_voters(node, members, voters)) {
         Ok(layout) => layout,
         // For an existing cluster the list may be outdated. It then serves only to find the other nodes.
-        Err(_) if is_founded(node).await => {
-            remember_founders();
+        Err(_) if is_bootstrapped(node).await => {
+            remember_initial_members();
             return Ok(());
         }
         Err(refused) => return Err(refused),
     };
-    remember_founders();
-    *node.layout.lock() = Some(layout.digest());
+    remember_initial_members();
+    *node.bootstrap_layout_digest.lock() = Some(layout.digest());
     let me = node.id();
     let mut missing = groups_never_created(node)?;
     if missing.len() == node.groups.len() {
         node.store_resources
             .check_file_limit(missing.iter().filter(|group| layout.has_replica(group.partition, me)).count())?;
-        let wait_until = tokio::time::Instant::now() + node.config.founder_wait;
+        let wait_until = tokio::time::Instant::now() + node.config.wait_before_bootstrap;
         let reported_ids = check_no_earlier_contact(node, &layout.members).await?;
         check_same_layout(node, &layout).await?;
         // A cluster that has grown beyond the initial members can only be found by its calls.
         node.stop.run_until_cancelled(tokio::time::sleep_until(wait_until)).await.ok_or_else(shutting_down)?;
-        let id = choose_id(node, &layout.members[0], &reported_ids).await?;
-        node.check_conflict()?;
+        let id = choose_cluster_id(node, &layout.members[0], &reported_ids).await?;
+        node.check_no_cluster_conflict()?;
         // `true`: this node is an initial member.
-        node.cluster_id.set(id, true)?;
+        node.cluster_id.store_durably(id, true)?;
     }
     if missing.first().is_some_and(|group| group.partition == 0) {
         missing.rotate_left(1);
         for group in missing {
-            if layout.has_replica(group.partition, me) && group.health() == Health::Vacant {
+            if layout.has_replica(group.partition, me) && group.health() == Health::NoReplica {
                 // The term is 0, because no leader asks for this replica.
-                node.create(group, replica_id(me, FOUNDING_SEQUENCE), 0).await?;
+                node.create_replica(group, replica_id(me, BOOTSTRAP_REPLICA_SEQUENCE), 0).await?;
             }
         }
     }
-    node.cluster_id.is_founding.store(false, Ordering::SeqCst);
+    node.cluster_id.is_bootstrapping.store(false, Ordering::SeqCst);
     for (group, first_leader) in node.groups.iter().zip(layout.first_leaders()) {
         if first_leader == me {
             initialize_group(node, group, &layout).await?;
@@ -112,9 +112,12 @@ pub(crate) async fn bootstrap(
 }
 
 /// Fails if this initial member has lost its data: it never had a replica, but another member knows one of it.
-pub(crate) fn check_founder(node: Arc<NodeInner>, members: Vec<Member>) -> BoxFuture<'static, Result<(), Error>> {
+pub(crate) fn check_initial_member_data(
+    node: Arc<NodeInner>,
+    members: Vec<Member>,
+) -> BoxFuture<'static, Result<(), Error>> {
     Box::pin(async move {
-        node.check_conflict()?;
+        node.check_no_cluster_conflict()?;
         if groups_never_created(&node)?.len() == node.groups.len() {
             check_no_earlier_contact(&node, &check_members(&node, &members)?).await?;
         }
@@ -126,7 +129,7 @@ pub(crate) fn check_founder(node: Arc<NodeInner>, members: Vec<Member>) -> BoxFu
 fn groups_never_created(node: &NodeInner) -> Result<Vec<&Arc<GroupInner>>, Error> {
     let mut missing = Vec::new();
     for group in &node.groups {
-        if node.group_dir(group.partition).read()?.is_none() {
+        if node.group_dir(group.partition).read_current_file()?.is_none() {
             missing.push(group);
         }
     }
@@ -135,11 +138,11 @@ fn groups_never_created(node: &NodeInner) -> Result<Vec<&Arc<GroupInner>>, Error
 
 /// Returns whether partition 0 has a replica here that knows its members or has halted. Waits briefly for a replica
 /// that has just started.
-async fn is_founded(node: &NodeInner) -> bool {
+async fn is_bootstrapped(node: &NodeInner) -> bool {
     let first = &node.groups[0];
     let until = Instant::now() + REQUEST_TIMEOUT;
-    while first.health() != Health::Vacant && Instant::now() < until {
-        if first.replica().is_err() || first.membership().is_some() {
+    while first.health() != Health::NoReplica && Instant::now() < until {
+        if first.running_replica().is_err() || first.best_known_membership().is_some() {
             return true;
         }
         tokio::time::sleep(RETRY_DELAY).await;
@@ -190,13 +193,13 @@ fn check_members(node: &NodeInner, members: &[Member]) -> Result<Vec<Member>, Er
 /// From now on, a call from any other node that counts this one as a member stops it too.
 async fn check_no_earlier_contact(node: &Arc<NodeInner>, members: &[Member]) -> Result<Vec<Option<u64>>, Error> {
     let me = node.id();
-    *node.founders.write() = members.to_vec();
-    node.cluster_id.is_founding.store(true, Ordering::SeqCst);
+    *node.initial_members.write() = members.to_vec();
+    node.cluster_id.is_bootstrapping.store(true, Ordering::SeqCst);
     let asked = members.iter().filter(|member| member.node != me).map(|member| async move {
-        let reply = ask_until_answered(node, member, Action::Heard(replica_id(me, FOUNDING_SEQUENCE))).await?;
+        let reply = ask_until_answered(node, member, Action::Heard(replica_id(me, BOOTSTRAP_REPLICA_SEQUENCE))).await?;
         match reply.has_result(Kind::No) {
             true => Ok(reply.cluster_id),
-            false => Err(Error::Amnesia { node: me, peer: member.node }),
+            false => Err(Error::DataLost { node: me, peer: member.node }),
         }
     });
     try_join_all(asked).await
@@ -204,7 +207,7 @@ async fn check_no_earlier_contact(node: &Arc<NodeInner>, members: &[Member]) -> 
 
 /// Returns the id of the cluster, which the `first` member chooses. `reported_ids` are the ids that the others have
 /// reported. Returns 0 if a member is choosing one already; the cluster then gets its id by agreement.
-async fn choose_id(node: &Arc<NodeInner>, first: &Member, reported_ids: &[Option<u64>]) -> Result<u64, Error> {
+async fn choose_cluster_id(node: &Arc<NodeInner>, first: &Member, reported_ids: &[Option<u64>]) -> Result<u64, Error> {
     if let Some(id) = reported_ids.iter().flatten().find(|id| **id != 0) {
         return Ok(*id);
     }
@@ -217,7 +220,8 @@ async fn choose_id(node: &Arc<NodeInner>, first: &Member, reported_ids: &[Option
     }
     loop {
         let reply =
-            ask_until_answered(node, first, Action::HasReplica(replica_id(first.node, FOUNDING_SEQUENCE))).await?;
+            ask_until_answered(node, first, Action::HasReplica(replica_id(first.node, BOOTSTRAP_REPLICA_SEQUENCE)))
+                .await?;
         let id = reply.cluster_id.unwrap_or(0);
         if id != 0 || reply.has_result(Kind::Ok) {
             return Ok(id);
@@ -233,7 +237,7 @@ fn shutting_down() -> Error {
 /// Checks that every other member bootstraps the same layout. Nodes that disagree, or new nodes that take themselves
 /// for initial members of an existing cluster, could form two groups for one partition.
 async fn check_same_layout(node: &Arc<NodeInner>, layout: &BootstrapLayout) -> Result<(), Error> {
-    let ours = wire::Bootstrap { replica: replica_id(node.id(), FOUNDING_SEQUENCE), layout: layout.digest() };
+    let ours = wire::Bootstrap { replica: replica_id(node.id(), BOOTSTRAP_REPLICA_SEQUENCE), layout: layout.digest() };
     for member in layout.members.iter().filter(|member| member.node != node.id()) {
         let reply = ask_until_answered(node, member, Action::Bootstrap(ours)).await?;
         if !reply.has_result(Kind::Ok) {
@@ -246,9 +250,10 @@ async fn check_same_layout(node: &Arc<NodeInner>, layout: &BootstrapLayout) -> R
 /// Checks the layout that another node wants to bootstrap against that of this node. Returns `Busy` if this node has
 /// none yet.
 pub(crate) fn check_peer_layout(node: &NodeInner, theirs: wire::Bootstrap) -> Result<(), ChangeError> {
-    let is_founder = node.groups[0].membership().map(|membership| membership.get_node(&theirs.replica).is_some());
-    let ours = *node.layout.lock();
-    let reason = match (is_founder, ours) {
+    let is_peer_initial_member =
+        node.groups[0].best_known_membership().map(|membership| membership.get_node(&theirs.replica).is_some());
+    let ours = *node.bootstrap_layout_digest.lock();
+    let reason = match (is_peer_initial_member, ours) {
         (Some(false), _) => "belongs to a cluster that was bootstrapped without this node, which must join it instead",
         (_, Some(ours)) if ours != theirs.layout => {
             "was started with other members, partitions or replicas; all initial members need the same settings"
@@ -277,18 +282,19 @@ async fn ask_until_answered(node: &Arc<NodeInner>, member: &Member, action: Acti
 
 /// Writes a group's first membership, after waiting a while for its other voters. Does nothing if it has one.
 async fn initialize_group(node: &Arc<NodeInner>, group: &GroupInner, layout: &BootstrapLayout) -> Result<(), Error> {
-    let founding = |node: u64| replica_id(node, FOUNDING_SEQUENCE);
-    let Some(replica) = group.replica().ok().filter(|replica| replica.id == founding(node.id())) else {
+    let initial_replica_id = |node: u64| replica_id(node, BOOTSTRAP_REPLICA_SEQUENCE);
+    let Some(replica) = group.running_replica().ok().filter(|replica| replica.id == initial_replica_id(node.id()))
+    else {
         // The replica is halted, removed or replaced, so there is nothing to start.
         return Ok(());
     };
     let voters = &layout.voters[group.partition as usize];
     let fatal = |e: &dyn std::fmt::Display| Error::Raft(e.to_string());
     // A signal cancels the bootstrap, and openraft logs an error if this call is cancelled. So it gets its own task.
-    let asked = replica.clone();
+    let task_replica = replica.clone();
     let is_initialized = tokio::spawn(async move {
-        let _entered = asked.gate.enter()?;
-        asked.raft.is_initialized().await
+        let _entered = task_replica.core_gate.enter()?;
+        task_replica.raft.is_initialized().await
     });
     if is_initialized.await.map_err(|e| fatal(&e))?.map_err(|e| fatal(&e))? {
         return Ok(());
@@ -304,13 +310,14 @@ async fn initialize_group(node: &Arc<NodeInner>, group: &GroupInner, layout: &Bo
         }
     }
     let members = layout.members.iter().filter(|member| layout.has_replica(group.partition, member.node));
-    let members: BTreeMap<u64, Member> = members.map(|member| (founding(member.node), member.clone())).collect();
+    let members: BTreeMap<u64, Member> =
+        members.map(|member| (initial_replica_id(member.node), member.clone())).collect();
     if members.len() > voters.len() {
-        let voters = voters.iter().copied().map(founding).collect();
+        let voters = voters.iter().copied().map(initial_replica_id).collect();
         let membership = Membership::new(vec![voters], members).map_err(|e| fatal(&e))?;
-        return replica.gate.call(initialize_with_learners(&replica, membership)).await.map_err(|e| fatal(&e));
+        return replica.core_gate.call(initialize_with_learners(&replica, membership)).await.map_err(|e| fatal(&e));
     }
-    match replica.gate.call(replica.raft.initialize(members)).await {
+    match replica.core_gate.call(replica.raft.initialize(members)).await {
         Ok(()) => {
             tracing::info!(partition = group.partition, members = voters.len(), "bootstrapped a partition");
             Ok(())

@@ -9,13 +9,13 @@ use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Precondition, RaftMetrics};
 
 use crate::error::{ChangeError, ReadError};
-use crate::group::transfer::transfer;
-use crate::group::{GroupInner, is_alive, require_leader};
+use crate::group::transfer::transfer_leadership;
+use crate::group::{GroupInner, has_replied_recently, require_leader};
 use crate::node::admin;
 use crate::node::host::NodeInner;
 use crate::node::leaders::balance;
 use crate::replica::RunningReplica;
-use crate::types::{Leader, Member, TypeConfig, node_of, replica_id};
+use crate::types::{Leader, Member, TypeConfig, node_of_replica, replica_id};
 use crate::wire::admin_request::Action;
 use crate::{crash, metrics, wire};
 
@@ -63,23 +63,23 @@ pub(crate) async fn change(
     raft_metrics: &RaftMetrics<TypeConfig>,
     members: ChangeMembers<u64, Member>,
 ) -> Result<(), ChangeError> {
-    change_keeping(replica, raft_metrics, members, false).await
+    change_with_demotion(replica, raft_metrics, members, false).await
 }
 
 /// Like [`change`]. With `demote_to_learners`, the replicas that lose their vote stay as learners.
-pub(crate) async fn change_keeping(
+pub(crate) async fn change_with_demotion(
     replica: &RunningReplica,
     raft_metrics: &RaftMetrics<TypeConfig>,
     members: ChangeMembers<u64, Member>,
-    keeps_learners: bool,
+    demote_to_learners: bool,
 ) -> Result<(), ChangeError> {
     let precondition =
         Precondition::LastMembershipLogId { last_membership_log_id: *raft_metrics.membership_config.log_id() };
     let wait = replica.raft.wait(Some(COMMIT_TIMEOUT));
     let change = async {
-        let mut change = std::pin::pin!(replica.gate.call(replica.raft.change_membership_if(
+        let mut change = std::pin::pin!(replica.core_gate.call(replica.raft.change_membership_if(
             members,
-            keeps_learners,
+            demote_to_learners,
             [precondition]
         )));
         if crash::is_armed("move-joint") {
@@ -87,7 +87,7 @@ pub(crate) async fn change_keeping(
             let joint = wait.metrics(|m| m.membership_config.get_joint_config().len() > 1, "a joint membership");
             tokio::select! {
                 biased;
-                Ok(_) = joint => crash::step("move-joint").await,
+                Ok(_) = joint => crash::move_step("move-joint").await,
                 outcome = &mut change => return outcome,
             }
         }
@@ -115,7 +115,7 @@ pub(crate) fn find_replica(
 }
 
 /// Adds a node as a learner, waits until it has caught up, and promotes it to voter. This node must lead the group.
-pub(crate) async fn add(node: &Arc<NodeInner>, group: &GroupInner, member: Member) -> Result<(), ChangeError> {
+pub(crate) async fn add_voter(node: &Arc<NodeInner>, group: &GroupInner, member: Member) -> Result<(), ChangeError> {
     let _guard = group.membership_lock.try_lock().map_err(|_| ChangeError::Busy)?;
     let (_, raft_metrics) = require_leader(group)?;
     let membership = raft_metrics.membership_config.membership();
@@ -127,11 +127,11 @@ pub(crate) async fn add(node: &Arc<NodeInner>, group: &GroupInner, member: Membe
         Some(id) => id,
         None => {
             // Override any announcement from an earlier membership of this node.
-            node.record_address(member.clone());
+            node.record_announced_address(member.clone());
             add_learner(node, group, &member).await?
         }
     };
-    super::moves::catch_up(node, group, &member, id).await?;
+    super::moves::wait_for_catch_up(node, group, &member, id).await?;
     let (replica, raft_metrics) = require_leader(group)?;
     change(&replica, &raft_metrics, ChangeMembers::AddVoterIds([id].into())).await?;
     tracing::info!(partition = group.partition, node = member.node, "promoted a node to voter");
@@ -156,13 +156,13 @@ pub(crate) async fn add_learner(
     let reply = node.send_admin(member, group.partition, create, COMMIT_TIMEOUT).await;
     let reply = reply.map_err(|error| ChangeError::no_response(member.node, &error))?;
     admin::into_result(Ok(reply))?;
-    crash::step("move-created").await;
+    crash::move_step("move-created").await;
     change(&replica, &raft_metrics, ChangeMembers::AddNodes([(id, member.clone())].into())).await?;
     Ok(id)
 }
 
 /// Removes a node from the group, which this node must lead. Succeeds if the node is not a member.
-pub(crate) async fn remove(
+pub(crate) async fn remove_node(
     node: &Arc<NodeInner>,
     group: &Arc<GroupInner>,
     leaving_node: u64,
@@ -173,7 +173,7 @@ pub(crate) async fn remove(
     if membership.get_joint_config().len() > 1 {
         return Err(ChangeError::Busy);
     }
-    let leaving = membership.nodes().filter(|(id, _)| node_of(**id) == leaving_node);
+    let leaving = membership.nodes().filter(|(id, _)| node_of_replica(**id) == leaving_node);
     let leaving: Vec<(u64, Member)> = leaving.map(|(id, m)| (*id, m.clone())).collect();
     let ids: BTreeSet<u64> = leaving.iter().map(|(id, _)| *id).collect();
     if ids.is_empty() {
@@ -183,7 +183,7 @@ pub(crate) async fn remove(
     if remaining_voters.is_empty() {
         return Err(ChangeError::Refused("it is the last voter".into()));
     }
-    let alive = remaining_voters.iter().filter(|id| is_alive(group, &raft_metrics, **id)).count();
+    let alive = remaining_voters.iter().filter(|id| has_replied_recently(group, &raft_metrics, **id)).count();
     if alive * 2 <= remaining_voters.len() {
         return Err(ChangeError::Refused(format!(
             "only {alive} of the {} remaining voters respond, which is not a majority",
@@ -193,9 +193,9 @@ pub(crate) async fn remove(
     if ids.contains(&raft_metrics.id) {
         // A leader that removed itself would keep leading as a non-voter. Transfer first, and let the next leader
         // remove it.
-        let target = balance::best_target(node, group, &raft_metrics).await;
+        let target = balance::best_successor(node, group, &raft_metrics).await;
         let target = target.ok_or_else(|| ChangeError::Refused("no other voter is ready to lead".into()))?;
-        transfer(group, target.node).await?;
+        transfer_leadership(group, target.node).await?;
         return Err(ChangeError::NotLeader { leader: Some(Leader::from(target)) });
     }
     let voters: BTreeSet<u64> = membership.voter_ids().filter(|voter| ids.contains(voter)).collect();
@@ -218,9 +218,9 @@ pub(crate) async fn remove(
 }
 
 /// Finishes a membership change that an earlier leader left in the joint state, unless another change is running.
-pub(crate) async fn finish_joint(group: &GroupInner) {
+pub(crate) async fn finish_interrupted_change(group: &GroupInner) {
     let Ok(_guard) = group.membership_lock.try_lock() else { return };
-    match leave_joint(group).await {
+    match leave_joint_consensus(group).await {
         Ok(()) | Err(ChangeError::Busy | ChangeError::NotLeader { .. }) => {}
         Err(error) => {
             tracing::warn!(partition = group.partition, %error, "cannot finish the interrupted membership change");
@@ -229,7 +229,7 @@ pub(crate) async fn finish_joint(group: &GroupInner) {
 }
 
 /// Leaves the joint state, if the group is in it. The caller holds `membership_lock`.
-pub(crate) async fn leave_joint(group: &GroupInner) -> Result<(), ChangeError> {
+pub(crate) async fn leave_joint_consensus(group: &GroupInner) -> Result<(), ChangeError> {
     let (replica, raft_metrics) = require_leader(group)?;
     let effective = &raft_metrics.membership_config;
     let [_, last] = effective.membership().get_joint_config().as_slice() else { return Ok(()) };
@@ -239,5 +239,6 @@ pub(crate) async fn leave_joint(group: &GroupInner) -> Result<(), ChangeError> {
     tracing::warn!(partition = group.partition, voters = ?last, "finishing an interrupted membership change");
     // The joint state does not show whether a node was to leave the cluster or only to lose its vote. It stays a member
     // of partition 0, and a repeated removal finishes the job.
-    change_keeping(&replica, &raft_metrics, ChangeMembers::ReplaceAllVoters(last.clone()), group.partition == 0).await
+    change_with_demotion(&replica, &raft_metrics, ChangeMembers::ReplaceAllVoters(last.clone()), group.partition == 0)
+        .await
 }

@@ -14,13 +14,13 @@ use openraft::{ChangeMembers, RaftMetrics};
 use tokio::sync::MutexGuard;
 
 use crate::error::ChangeError;
-use crate::group::transfer::{transfer, transfer_candidates};
-use crate::group::{GroupInner, is_alive, require_leader};
+use crate::group::transfer::{transfer_candidates, transfer_leadership};
+use crate::group::{GroupInner, has_replied_recently, require_leader};
 use crate::node::admin;
 use crate::node::cluster::membership::{self, COMMIT_TIMEOUT};
 use crate::node::host::NodeInner;
 use crate::node::leaders::balance;
-use crate::types::{Leader, Member, TypeConfig, has_caught_up, leads, node_of};
+use crate::types::{Leader, Member, TypeConfig, has_caught_up, is_elected_leader, node_of_replica};
 use crate::wire::admin_reply::Result as Kind;
 use crate::wire::admin_request::Action;
 use crate::{crash, metrics, wire};
@@ -37,7 +37,7 @@ const CLEAN_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl NodeInner {
     /// Asks the partition's leader to move the partition to the nodes `voters`.
-    pub(crate) fn place_voters<'a>(
+    pub(crate) fn move_partition<'a>(
         self: &'a Arc<Self>,
         partition: u32,
         voters: &'a [u64],
@@ -56,7 +56,7 @@ impl NodeInner {
     }
 
     /// Adds a node to the cluster, as a learner of partition 0.
-    pub(crate) fn join(self: &Arc<Self>, member: Member) -> BoxFuture<'_, Result<(), ChangeError>> {
+    pub(crate) fn add_node_as_learner(self: &Arc<Self>, member: Member) -> BoxFuture<'_, Result<(), ChangeError>> {
         async move {
             let node = member.node;
             self.send_to_leader(0, Action::Join(member.into())).await?;
@@ -83,28 +83,36 @@ impl NodeInner {
 }
 
 /// Makes `member` a learner of the group, which this node must lead, and waits until it has caught up.
-pub(crate) async fn join(node: &Arc<NodeInner>, group: &GroupInner, member: Member) -> Result<(), ChangeError> {
+pub(crate) async fn join_as_learner(
+    node: &Arc<NodeInner>,
+    group: &GroupInner,
+    member: Member,
+) -> Result<(), ChangeError> {
     let _guard = begin_change(group).await?;
     if membership::find_replica(&require_leader(group)?.1, &member)?.is_none() {
         // Override any announcement from an earlier membership of this node.
-        node.record_address(member.clone());
+        node.record_announced_address(member.clone());
     }
     let id = ensure_replica(node, group, &member, Duration::ZERO).await?;
-    catch_up(node, group, &member, id).await
+    wait_for_catch_up(node, group, &member, id).await
 }
 
 /// Makes exactly `wanted` the voters of the group, which this node must lead.
 ///
 /// If this node is not among them, the result is [`ChangeError::NotLeader`] with the leader that must continue.
-pub(crate) async fn place(node: &Arc<NodeInner>, group: &GroupInner, wanted: &[Member]) -> Result<(), ChangeError> {
+pub(crate) async fn set_voters(
+    node: &Arc<NodeInner>,
+    group: &GroupInner,
+    wanted: &[Member],
+) -> Result<(), ChangeError> {
     let _guard = begin_change(group).await?;
     if group.partition != 0 {
         let (_, raft_metrics) = require_leader(group)?;
         let learners = raft_metrics.membership_config.membership().learner_ids();
         let unwanted: BTreeSet<u64> =
-            learners.filter(|id| wanted.iter().all(|member| member.node != node_of(*id))).collect();
+            learners.filter(|id| wanted.iter().all(|member| member.node != node_of_replica(*id))).collect();
         if !unwanted.is_empty() {
-            change_and_delete(node, group, ChangeMembers::RemoveNodes(unwanted)).await?;
+            change_and_delete_removed(node, group, ChangeMembers::RemoveNodes(unwanted)).await?;
         }
     }
     let mut replicas = Vec::new();
@@ -112,29 +120,29 @@ pub(crate) async fn place(node: &Arc<NodeInner>, group: &GroupInner, wanted: &[M
         replicas.push((member, ensure_replica(node, group, member, CLEAN_UP_TIMEOUT).await?));
     }
     let voters: BTreeSet<u64> = replicas.iter().map(|(_, id)| *id).collect();
-    let before: BTreeSet<u64> = require_leader(group)?.1.membership_config.voter_ids().collect();
-    if before == voters {
+    let old_voters: BTreeSet<u64> = require_leader(group)?.1.membership_config.voter_ids().collect();
+    if old_voters == voters {
         return Ok(());
     }
-    crash::step("move-admitted").await;
+    crash::move_step("move-admitted").await;
     for (member, id) in replicas {
-        catch_up(node, group, member, id).await?;
+        wait_for_catch_up(node, group, member, id).await?;
     }
-    crash::step("move-caught-up").await;
+    crash::move_step("move-caught-up").await;
 
-    let (me, alive) = alive_majority(group, &voters).await?;
+    let (me, alive) = require_alive_majority(group, &voters).await?;
     if !voters.contains(&me) {
-        if alive.is_disjoint(&before) {
+        if alive.is_disjoint(&old_voters) {
             // Only a voter can take over the leadership, and no responding voter stays. So promote the new voters
             // first.
             let with_me = voters.iter().copied().chain([me]).collect();
-            change_and_delete(node, group, ChangeMembers::ReplaceAllVoters(with_me)).await?;
+            change_and_delete_removed(node, group, ChangeMembers::ReplaceAllVoters(with_me)).await?;
         }
-        let successor = hand_over(node, group, wanted).await?;
-        crash::step("move-transferred").await;
+        let successor = transfer_to_new_voter(node, group, wanted).await?;
+        crash::move_step("move-transferred").await;
         return Err(ChangeError::NotLeader { leader: Some(Leader::from(successor)) });
     }
-    change_and_delete(node, group, ChangeMembers::ReplaceAllVoters(voters)).await?;
+    change_and_delete_removed(node, group, ChangeMembers::ReplaceAllVoters(voters)).await?;
     let nodes: Vec<u64> = wanted.iter().map(|member| member.node).collect();
     tracing::info!(partition = group.partition, voters = ?nodes, "moved a partition");
     Ok(())
@@ -147,7 +155,7 @@ async fn begin_change(group: &GroupInner) -> Result<MutexGuard<'_, ()>, ChangeEr
         tokio::time::timeout(COMMIT_TIMEOUT, group.membership_lock.lock()).await.map_err(|_| ChangeError::Busy)?;
     // A deposed leader must not create replicas: they would replace those that its successor has added.
     membership::confirm_leadership(group).await?;
-    membership::leave_joint(group).await?;
+    membership::leave_joint_consensus(group).await?;
     Ok(guard)
 }
 
@@ -161,13 +169,13 @@ async fn ensure_replica(
 ) -> Result<u64, ChangeError> {
     let (_, raft_metrics) = require_leader(group)?;
     let membership = &raft_metrics.membership_config;
-    let present = membership.nodes().map(|(id, _)| *id).find(|id| node_of(*id) == member.node);
-    if let Some(id) = present {
+    let existing_id = membership.nodes().map(|(id, _)| *id).find(|id| node_of_replica(*id) == member.node);
+    if let Some(id) = existing_id {
         if is_voter(&raft_metrics, id) || has_replica(node, group, member, id).await? {
             return Ok(id);
         }
         // The learner has halted or lost its data.
-        change_and_delete(node, group, ChangeMembers::RemoveNodes([id].into())).await?;
+        change_and_delete_removed(node, group, ChangeMembers::RemoveNodes([id].into())).await?;
     }
     let started_at = Instant::now();
     loop {
@@ -195,7 +203,7 @@ async fn has_replica(node: &Arc<NodeInner>, group: &GroupInner, member: &Member,
 ///
 /// If the learner cannot be filled from a snapshot, it is deleted, except in partition 0, which lists the members of
 /// the cluster.
-pub(crate) async fn catch_up(
+pub(crate) async fn wait_for_catch_up(
     node: &Arc<NodeInner>,
     group: &GroupInner,
     member: &Member,
@@ -203,9 +211,9 @@ pub(crate) async fn catch_up(
 ) -> Result<(), ChangeError> {
     let started_at = Instant::now();
     let mut responded_at = Instant::now();
-    require_leader(group)?.0.copies.retry(id);
+    require_leader(group)?.0.outgoing_copies.clear_failures(id);
     let is_done = |latest: &RaftMetrics<TypeConfig>| {
-        is_voter(latest, id) || (has_caught_up(latest, id) && is_alive(group, latest, id))
+        is_voter(latest, id) || (has_caught_up(latest, id) && has_replied_recently(group, latest, id))
     };
     loop {
         let (replica, raft_metrics) = require_leader(group)?;
@@ -213,32 +221,39 @@ pub(crate) async fn catch_up(
             return Ok(());
         }
         let wait = replica.raft.wait(Some(REQUEST_TIMEOUT));
-        if wait.metrics(|latest| !leads(latest) || is_done(latest), "a learner catches up").await.is_ok() {
+        if wait.metrics(|latest| !is_elected_leader(latest) || is_done(latest), "a learner catches up").await.is_ok() {
             return require_leader(group).map(drop);
         }
-        let subject = format!("the new replica of partition {} on node {}", group.partition, member.node);
-        if let Some(reason) = replica.copies.failure(id) {
+        let replica_text = format!("the new replica of partition {} on node {}", group.partition, member.node);
+        if let Some(reason) = replica.outgoing_copies.failure_reason(id) {
             if group.partition != 0 {
-                change_and_delete(node, group, ChangeMembers::RemoveNodes([id].into())).await?;
+                change_and_delete_removed(node, group, ChangeMembers::RemoveNodes([id].into())).await?;
             }
-            return Err(ChangeError::Permanent(format!("{subject} cannot be filled: {reason}")));
+            return Err(ChangeError::Permanent(format!("{replica_text} cannot be filled: {reason}")));
         }
         match has_replica(node, group, member, id).await {
             Ok(true) => responded_at = Instant::now(),
-            Ok(false) => return Err(ChangeError::Permanent(format!("{subject} has halted or is gone"))),
+            Ok(false) => return Err(ChangeError::Permanent(format!("{replica_text} has halted or is gone"))),
             Err(_) if responded_at.elapsed() < COMMIT_TIMEOUT => {}
-            Err(_) => return Err(ChangeError::TimedOut(format!("{subject} has not responded for {COMMIT_TIMEOUT:?}"))),
+            Err(_) => {
+                return Err(ChangeError::TimedOut(format!("{replica_text} has not responded for {COMMIT_TIMEOUT:?}")));
+            }
         }
         if started_at.elapsed() >= CATCH_UP_TIMEOUT {
-            return Err(ChangeError::TimedOut(format!("{subject} is still being copied after {CATCH_UP_TIMEOUT:?}")));
+            return Err(ChangeError::TimedOut(format!(
+                "{replica_text} is still being copied after {CATCH_UP_TIMEOUT:?}"
+            )));
         }
     }
 }
 
 /// Returns this leader's id and those of `voters` that respond. Fails if they are not a majority.
-async fn alive_majority(group: &GroupInner, voters: &BTreeSet<u64>) -> Result<(u64, BTreeSet<u64>), ChangeError> {
+async fn require_alive_majority(
+    group: &GroupInner,
+    voters: &BTreeSet<u64>,
+) -> Result<(u64, BTreeSet<u64>), ChangeError> {
     let alive = |latest: &RaftMetrics<TypeConfig>| -> BTreeSet<u64> {
-        voters.iter().copied().filter(|id| is_alive(group, latest, *id)).collect()
+        voters.iter().copied().filter(|id| has_replied_recently(group, latest, *id)).collect()
     };
     // A new leader has not had a reply from every follower yet.
     let (replica, _) = require_leader(group)?;
@@ -254,15 +269,19 @@ async fn alive_majority(group: &GroupInner, voters: &BTreeSet<u64>) -> Result<(u
 }
 
 /// Transfers leadership to one of `wanted`. A node that avoids leadership gets it only if no other one is ready.
-async fn hand_over(node: &Arc<NodeInner>, group: &GroupInner, wanted: &[Member]) -> Result<Member, ChangeError> {
+async fn transfer_to_new_voter(
+    node: &Arc<NodeInner>,
+    group: &GroupInner,
+    wanted: &[Member],
+) -> Result<Member, ChangeError> {
     let started_at = Instant::now();
     while started_at.elapsed() < COMMIT_TIMEOUT {
         let (_, raft_metrics) = require_leader(group)?;
         for (_, member) in transfer_candidates(group, &raft_metrics) {
             let is_urgent = started_at.elapsed() >= group.timing.election_max * 2;
             let stays = wanted.iter().any(|wanted| wanted.node == member.node);
-            if stays && (is_urgent || balance::may_lead(node, group, &member).await) {
-                match transfer(group, member.node).await {
+            if stays && (is_urgent || balance::agrees_to_lead(node, group, &member).await) {
+                match transfer_leadership(group, member.node).await {
                     // It has fallen behind again.
                     Err(ChangeError::Refused(_)) => {}
                     outcome => return outcome.map(|()| member),
@@ -276,22 +295,25 @@ async fn hand_over(node: &Arc<NodeInner>, group: &GroupInner, wanted: &[Member])
 
 /// Changes the membership, and deletes the replicas that it no longer has. In partition 0, a former voter stays as a
 /// learner.
-async fn change_and_delete(
+async fn change_and_delete_removed(
     node: &Arc<NodeInner>,
     group: &GroupInner,
     members: ChangeMembers<u64, Member>,
 ) -> Result<(), ChangeError> {
     let (replica, before) = require_leader(group)?;
-    membership::change_keeping(&replica, &before, members, group.partition == 0).await?;
-    crash::step("move-changed").await;
+    membership::change_with_demotion(&replica, &before, members, group.partition == 0).await?;
+    crash::move_step("move-changed").await;
     let after = replica.raft_metrics().membership_config;
     let removed = before.membership_config.nodes().filter(|(id, _)| after.get_node(id).is_none());
     let removed: Vec<(u64, Member)> = removed.map(|(id, member)| (*id, member.clone())).collect();
-    futures::future::join_all(removed.into_iter().map(|(id, member)| destroy(node, group.partition, id, member))).await;
+    futures::future::join_all(
+        removed.into_iter().map(|(id, member)| delete_remote_replica(node, group.partition, id, member)),
+    )
+    .await;
     Ok(())
 }
 
-async fn destroy(node: &Arc<NodeInner>, partition: u32, id: u64, member: Member) {
+async fn delete_remote_replica(node: &Arc<NodeInner>, partition: u32, id: u64, member: Member) {
     metrics::follower_removed(partition, member.node);
     if let Err(error) =
         admin::into_result(node.send_admin(&member, partition, Action::Destroy(id), REQUEST_TIMEOUT).await)

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::error::Error;
 use crate::identity::counters;
-use crate::net::Lane;
+use crate::net::TrafficLane;
 use crate::node::host::NodeInner;
 use crate::types::{LogId, Vote};
 use crate::wire::admin_request::Action;
@@ -31,19 +31,19 @@ impl CounterTask {
     /// Loads the counters. Call it before any contact with peers.
     pub(crate) fn open(node: Arc<NodeInner>) -> Result<Self, Error> {
         let dir = node.config.dir.clone();
-        let stored = counters::read(&dir).map_err(|reason| Error::Foreign { dir, reason })?;
+        let stored = counters::read(&dir).map_err(|reason| Error::UnusableDirectory { dir, reason })?;
         node.counters.merge(stored.clone());
-        let task = CounterTask { counted_log_state: node.log()?.votes_and_ends(), stored, node };
-        task.refresh_key()?;
+        let task = CounterTask { counted_log_state: node.log()?.votes_and_last_log_ids(), stored, node };
+        task.refresh_directory_key()?;
         Ok(task)
     }
 
     pub(crate) async fn run(mut self) {
         let node = self.node.clone();
-        while node.stop.run_until_cancelled(node.ticker.tick(INTERVAL)).await.is_some() {
+        while node.stop.run_until_cancelled(node.ticker.wait_for_tick(INTERVAL)).await.is_some() {
             let is_outdated = node.counters.latest.lock().is_outdated;
             let storing = tokio::task::spawn_blocking(move || {
-                if let Err(error) = self.store() {
+                if let Err(error) = self.raise_and_store() {
                     tracing::warn!(%error, "cannot store the counters");
                 }
                 self
@@ -51,10 +51,12 @@ impl CounterTask {
             let Ok(task) = storing.await else { return };
             self = task;
             if is_outdated {
-                return node.report_fatal(counters::OUTDATED.into());
+                return node.report_fatal(counters::OUTDATED_COPY_ERROR.into());
             }
             for member in node.members().iter().filter(|member| member.node != node.id()) {
-                if let Ok(link) = node.links.get(member.node, &member.peer_endpoint, Lane::Control).open() {
+                if let Ok(link) =
+                    node.peer_links.get(member.node, &member.peer_endpoint, TrafficLane::Control).get_or_connect()
+                {
                     let request = Action::Counters(self.stored.clone()).into();
                     link.send(Frame { body: Some(Body::AdminRequest(request)), ..Frame::default() });
                 }
@@ -64,16 +66,16 @@ impl CounterTask {
 
     /// Updates and returns the key of this directory in the map of counters, or `None` without a replica of partition
     /// 0. The key changes when the node joins a cluster. See `Counters` in `peer.proto`.
-    fn refresh_key(&self) -> Result<Option<u64>, Error> {
-        let current = self.node.group_dir(0).read()?.filter(|current| current.replica != 0);
-        let key = current.map(|current| current.replica ^ (self.node.cluster_id.get() >> 32));
-        self.node.counters.own_key.store(key.unwrap_or(0), Ordering::SeqCst);
+    fn refresh_directory_key(&self) -> Result<Option<u64>, Error> {
+        let current = self.node.group_dir(0).read_current_file()?.filter(|current| current.replica_id != 0);
+        let key = current.map(|current| current.replica_id ^ (self.node.cluster_id.get() >> 32));
+        self.node.counters.own_directory_id.store(key.unwrap_or(0), Ordering::SeqCst);
         Ok(key)
     }
 
-    fn store(&mut self) -> Result<(), Error> {
-        let Some(key) = self.refresh_key()? else { return Ok(()) };
-        let log_state = self.node.log()?.votes_and_ends();
+    fn raise_and_store(&mut self) -> Result<(), Error> {
+        let Some(key) = self.refresh_directory_key()? else { return Ok(()) };
+        let log_state = self.node.log()?.votes_and_last_log_ids();
         let mut next = self.node.counters.latest.lock().clone();
         *next.values.entry(key).or_default() += u64::from(log_state != self.counted_log_state);
         if next != self.stored {

@@ -12,7 +12,7 @@ use crate::group::placement::{GroupView, Placement};
 use crate::node::cluster::membership;
 use crate::node::host::NodeInner;
 use crate::status::Health;
-use crate::types::{Member, node_of};
+use crate::types::{Member, node_of_replica};
 use crate::wire::Malformed;
 use crate::wire::admin_request::Action;
 
@@ -20,20 +20,20 @@ impl NodeInner {
     /// Returns the members of the cluster with their current addresses, sorted by node id.
     pub(crate) fn members(&self) -> Vec<Member> {
         let partition_zero = &self.groups[0];
-        let cluster_membership = partition_zero.membership();
+        let cluster_membership = partition_zero.best_known_membership();
         let is_starting = cluster_membership.is_none() && partition_zero.health() == Health::Running;
         // Every node is a member of partition 0, unless its removal is unfinished. The membership of a replica that is
         // catching up, or that was removed, may list former members.
-        let others = self.groups[1..].iter().filter(|group| cluster_membership.is_none() || group.is_local());
-        let others: Vec<_> = others.filter_map(|group| group.own_membership()).collect();
+        let others = self.groups[1..].iter().filter(|group| cluster_membership.is_none() || group.has_usable_replica());
+        let others: Vec<_> = others.filter_map(|group| group.local_replica_membership()).collect();
         let mut listed = BTreeMap::new();
         for membership in cluster_membership.iter().chain(&others) {
             listed.extend(membership.nodes().map(|(_, member)| (member.node, member)));
         }
         let mut members: BTreeMap<_, _> =
-            listed.into_iter().map(|(id, member)| (id, self.current_address(member))).collect();
+            listed.into_iter().map(|(id, member)| (id, self.with_current_addresses(member))).collect();
         if members.is_empty() || is_starting {
-            for founder in self.founders.read().iter() {
+            for founder in self.initial_members.read().iter() {
                 members.entry(founder.node).or_insert_with(|| founder.clone());
             }
         }
@@ -41,28 +41,28 @@ impl NodeInner {
     }
 
     /// Returns whether some member does not vote in every partition.
-    pub(crate) fn is_placed(&self) -> bool {
+    pub(crate) fn has_partial_placement(&self) -> bool {
         let Some(partition_zero) = self.groups[0].placement() else { return false };
-        let lacks_a_voter = |group: &Arc<GroupInner>| match group.membership() {
+        let lacks_a_voter = |group: &Arc<GroupInner>| match group.best_known_membership() {
             Some(members) => {
                 let voters = members.membership().get_joint_config().iter().flatten();
-                partition_zero.voters.iter().any(|node| voters.clone().all(|voter| node_of(*voter) != *node))
+                partition_zero.voters.iter().any(|node| voters.clone().all(|voter| node_of_replica(*voter) != *node))
             }
-            None => group.health() == Health::Vacant,
+            None => group.health() == Health::NoReplica,
         };
         !partition_zero.learners.is_empty() || self.groups.iter().any(lacks_a_voter)
     }
 
     /// Asks the leader of each partition where its replicas are.
-    pub(crate) fn placement(self: &Arc<Self>) -> BoxFuture<'_, Vec<Result<Placement, ChangeError>>> {
-        futures::future::join_all(self.groups.iter().map(|group| self.placement_of(group))).boxed()
+    pub(crate) fn fetch_placements(self: &Arc<Self>) -> BoxFuture<'_, Vec<Result<Placement, ChangeError>>> {
+        futures::future::join_all(self.groups.iter().map(|group| self.fetch_placement(group))).boxed()
     }
 
-    async fn placement_of(self: &Arc<Self>, group: &GroupInner) -> Result<Placement, ChangeError> {
+    async fn fetch_placement(self: &Arc<Self>, group: &GroupInner) -> Result<Placement, ChangeError> {
         let reply = self.ask_leader(group.partition, Action::Describe(true)).await?;
         let view = reply.group.ok_or(Malformed("order_reply.group")).and_then(GroupView::try_from);
         let view = view.map_err(|error| ChangeError::Refused(error.to_string()))?;
-        Ok(Placement::new(group.partition, Some(view.leader), &view.membership))
+        Ok(Placement::new(group.partition, Some(view.leader_node), &view.membership))
     }
 }
 
@@ -70,5 +70,5 @@ impl NodeInner {
 /// has confirmed this node as the leader.
 pub(crate) async fn describe(group: &GroupInner) -> (Option<GroupView>, Result<(), ChangeError>) {
     let confirmed = membership::confirm_leadership(group).await;
-    (group.view(), confirmed)
+    (group.best_known_view(), confirmed)
 }

@@ -22,7 +22,7 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Deletes stale replicas until the node stops.
 pub(crate) async fn run(node: Arc<NodeInner>) {
-    while node.stop.run_until_cancelled(node.ticker.tick(CHECK_INTERVAL)).await.is_some() {
+    while node.stop.run_until_cancelled(node.ticker.wait_for_tick(CHECK_INTERVAL)).await.is_some() {
         for group in &node.groups {
             let Some((replica, leader)) = unlisted_replica(&node, group) else { continue };
             // A leader may create a replica with the same id right after its answer. The lock orders that after the
@@ -31,7 +31,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             let request = node.send_admin(&leader, group.partition, Action::IsMember(replica), REPLY_TIMEOUT);
             let Some(reply) = node.stop.run_until_cancelled(request).await else { return };
             if reply.is_ok_and(|reply| reply.has_result(Kind::No))
-                && let Err(error) = node.destroy_locked(&guard, group, replica).await
+                && let Err(error) = node.delete_replica_locked(&guard, group, replica).await
             {
                 tracing::warn!(partition = group.partition, %error, "cannot delete a removed replica");
             }
@@ -41,11 +41,11 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
 
 /// Returns the replica on this node and the group's leader, if the leader does not list that replica.
 fn unlisted_replica(node: &NodeInner, group: &GroupInner) -> Option<(u64, Member)> {
-    let hint = group.fresh_hint()?;
+    let hint = group.fresh_leader_hint()?;
     let replica = match group.health() {
-        Health::Running => group.replica().ok()?.id,
-        Health::Halted(_) => node.group_dir(group.partition).read().ok()??.replica,
-        Health::Vacant | Health::Rebuilding | Health::Stopped => return None,
+        Health::Running => group.running_replica().ok()?.id,
+        Health::Halted(_) => node.group_dir(group.partition).read_current_file().ok()??.replica_id,
+        Health::NoReplica | Health::Rebuilding | Health::Stopped => return None,
     };
     let leader = Member::from(hint.leader()?);
     hint.membership.get_node(&replica).is_none().then_some((replica, leader))

@@ -12,7 +12,7 @@ use openraft::RaftMetrics;
 
 use crate::error::ChangeError;
 use crate::group::GroupInner;
-use crate::group::transfer::{transfer, transfer_candidates};
+use crate::group::transfer::{transfer_candidates, transfer_leadership};
 use crate::metrics;
 use crate::node::cluster::membership;
 use crate::node::host::NodeInner;
@@ -31,19 +31,19 @@ const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 const TRANSFERS_MAX: usize = 16;
 
 /// Asks a member whether it agrees to lead the group.
-pub(crate) async fn may_lead(node: &Arc<NodeInner>, group: &GroupInner, member: &Member) -> bool {
+pub(crate) async fn agrees_to_lead(node: &Arc<NodeInner>, group: &GroupInner, member: &Member) -> bool {
     let reply = node.send_admin(member, group.partition, Action::MayLead(true), REQUEST_TIMEOUT).await;
     reply.is_ok_and(|reply| reply.has_result(Kind::Ok))
 }
 
 /// Returns the voter with the smallest lag that is ready and agrees to lead.
-pub(crate) async fn best_target(
+pub(crate) async fn best_successor(
     node: &Arc<NodeInner>,
     group: &GroupInner,
     raft_metrics: &RaftMetrics<TypeConfig>,
 ) -> Option<Member> {
     for (_, member) in transfer_candidates(group, raft_metrics) {
-        if may_lead(node, group, &member).await {
+        if agrees_to_lead(node, group, &member).await {
             return Some(member);
         }
     }
@@ -52,10 +52,10 @@ pub(crate) async fn best_target(
 
 /// Transfers leadership of a group to its best other voter. Returns its partition if this node still leads it.
 async fn transfer_to_best_voter(node: &Arc<NodeInner>, group: &GroupInner) -> Option<u32> {
-    if let Some(member) = best_target(node, group, &group.leader_metrics()?).await {
-        log_failed_transfer(group, transfer(group, member.node).await);
+    if let Some(member) = best_successor(node, group, &group.raft_metrics_if_leader()?).await {
+        log_failed_transfer(group, transfer_leadership(group, member.node).await);
     }
-    group.leader_metrics().map(|_| group.partition)
+    group.raft_metrics_if_leader().map(|_| group.partition)
 }
 
 /// Transfers leadership of every group that this node leads. Returns the partitions that it still leads.
@@ -70,12 +70,12 @@ pub(crate) async fn transfer_all(node: &Arc<NodeInner>) -> Vec<u32> {
 
 /// Drains this node before it stops, and waits as long as another voter may still take over. Returns the partitions
 /// that this node still leads.
-pub(crate) fn hand_over(node: &Arc<NodeInner>) -> BoxFuture<'_, Vec<u32>> {
+pub(crate) fn drain_before_shutdown(node: &Arc<NodeInner>) -> BoxFuture<'_, Vec<u32>> {
     async move {
         node.set_draining(true);
         let timing = &node.config.timing;
         let mut was_done = false;
-        let mut successor_seen = Instant::now();
+        let mut successor_seen_at = Instant::now();
         loop {
             let still_led = transfer_all(node).await;
             let groups = still_led.iter().map(|partition| &*node.groups[*partition as usize]);
@@ -88,8 +88,8 @@ pub(crate) fn hand_over(node: &Arc<NodeInner>) -> BoxFuture<'_, Vec<u32>> {
             let successors =
                 futures::future::join_all(transferable.iter().map(|group| has_successor(node, group))).await;
             if successors.contains(&true) {
-                successor_seen = Instant::now();
-            } else if successor_seen.elapsed() >= timing.election_max * 2 {
+                successor_seen_at = Instant::now();
+            } else if successor_seen_at.elapsed() >= timing.election_max * 2 {
                 // That is long enough for a voter that has just started, or that was busy, to agree.
                 return still_led;
             }
@@ -100,7 +100,7 @@ pub(crate) fn hand_over(node: &Arc<NodeInner>) -> BoxFuture<'_, Vec<u32>> {
 }
 
 fn other_voters(node: &NodeInner, group: &GroupInner) -> Vec<Member> {
-    let Some(membership) = group.membership() else { return Vec::new() };
+    let Some(membership) = group.best_known_membership() else { return Vec::new() };
     let voters = membership.voter_ids().filter_map(|id| membership.get_node(&id));
     voters.filter(|member| member.node != node.id()).cloned().collect()
 }
@@ -133,17 +133,24 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
         if avoids_leadership {
             transfer_all(&node).await;
         }
-        let backlog =
-            node.groups.iter().map(|group| group.backlog()).fold(CompactionBacklog::default(), CompactionBacklog::plus);
-        metrics::stores(node.store_resources.write_buffer_bytes(), node.store_resources.cache_bytes(), backlog);
+        let backlog = node
+            .groups
+            .iter()
+            .map(|group| group.compaction_backlog())
+            .fold(CompactionBacklog::default(), CompactionBacklog::plus);
+        metrics::set_store_gauges(
+            node.store_resources.write_buffer_bytes(),
+            node.store_resources.cache_bytes(),
+            backlog,
+        );
         let mut preferred_leaders = None;
         for (group, leading_since) in node.groups.iter().zip(&mut leading_since) {
-            metrics::status(&group.status());
-            let Some(raft_metrics) = group.leader_metrics() else {
+            metrics::set_group_gauges(&group.status());
+            let Some(raft_metrics) = group.raft_metrics_if_leader() else {
                 *leading_since = None;
                 continue;
             };
-            membership::finish_joint(group).await;
+            membership::finish_interrupted_change(group).await;
             let term = raft_metrics.vote.leader_id.term;
             if leading_since.is_none_or(|(led_term, _)| led_term != term) {
                 *leading_since = Some((term, Instant::now()));
@@ -152,7 +159,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             let is_voter = raft_metrics.membership_config.voter_ids().any(|id| id == raft_metrics.id);
             if !is_voter {
                 transfer_to_best_voter(&node, group).await;
-            } else if node.config.balance
+            } else if node.config.balance_leaders
                 && !avoids_leadership
                 && leading_since.is_some_and(|(_, at)| at.elapsed() >= LEADER_AGE_MIN)
             {
@@ -164,7 +171,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
                 let preferred_leaders = preferred_leaders.get_or_insert_with(|| PreferredLeaders::new(&node));
                 let Some(wanted) = preferred_leaders.leader(group.partition as usize) else { continue };
                 let Some(member) = ready_voter_on(&node, group, &raft_metrics, wanted).await else { continue };
-                log_failed_transfer(group, transfer(group, member.node).await);
+                log_failed_transfer(group, transfer_leadership(group, member.node).await);
                 // At most one transfer per tick, so that the next decision sees its effect. A failed one is not retried
                 // at once.
                 *leading_since = None;
@@ -173,7 +180,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
         }
         let member_addresses: Vec<String> = node.members().into_iter().map(|member| member.peer_endpoint).collect();
         if !member_addresses.is_empty() {
-            node.links.retain(|address| member_addresses.iter().any(|known| known == address));
+            node.peer_links.retain_addresses(|address| member_addresses.iter().any(|known| known == address));
         }
     }
 }
@@ -189,10 +196,10 @@ fn log_failed_transfer(group: &GroupInner, outcome: Result<(), ChangeError>) {
 /// The preferred leaders of all partitions.
 enum PreferredLeaders {
     /// Every node has every partition. The fields are the voters and the pin of each partition.
-    Everywhere(Vec<Vec<u64>>, Vec<u64>),
+    FullyReplicated(Vec<Vec<u64>>, Vec<u64>),
     /// Partitions have different voters. The list has the leader of each, and is empty while the voters of one are
     /// unknown.
-    Placed(Vec<u64>),
+    PartlyReplicated(Vec<u64>),
 }
 
 impl PreferredLeaders {
@@ -202,18 +209,20 @@ impl PreferredLeaders {
             .iter()
             .map(|group| group.placement().map(|placement| placement.voters).unwrap_or_default())
             .collect();
-        let pins: Vec<u64> = node.pinned.iter().map(|pin| pin.load(Ordering::Relaxed)).collect();
-        if spread::is_nested(&voters) {
-            PreferredLeaders::Everywhere(voters, pins)
+        let pins: Vec<u64> = node.pinned_leaders.iter().map(|pin| pin.load(Ordering::Relaxed)).collect();
+        if spread::are_voter_sets_nested(&voters) {
+            PreferredLeaders::FullyReplicated(voters, pins)
         } else {
-            PreferredLeaders::Placed(spread::leaders(&voters, &pins))
+            PreferredLeaders::PartlyReplicated(spread::preferred_leaders(&voters, &pins))
         }
     }
 
     fn leader(&self, partition: usize) -> Option<u64> {
         match self {
-            PreferredLeaders::Everywhere(voters, pins) => placement(&voters[partition], pins).get(partition).copied(),
-            PreferredLeaders::Placed(leaders) => leaders.get(partition).copied(),
+            PreferredLeaders::FullyReplicated(voters, pins) => {
+                round_robin_leaders(&voters[partition], pins).get(partition).copied()
+            }
+            PreferredLeaders::PartlyReplicated(leaders) => leaders.get(partition).copied(),
         }
     }
 }
@@ -231,14 +240,14 @@ async fn ready_voter_on(
     let (_, member) = transfer_candidates(group, raft_metrics)
         .into_iter()
         .find(|(lag, member)| member.node == wanted && *lag == 0)?;
-    may_lead(node, group, &member).await.then_some(member)
+    agrees_to_lead(node, group, &member).await.then_some(member)
 }
 
 /// Returns the preferred leader of each partition, given the sorted voters and the pin of each partition (0 for none).
 ///
 /// Partition p goes to its pin, or else to the (p mod n)-th voter. Unpinned partitions then move until the load is as
 /// even as the pins allow. Every leader must get the same result, so it does not depend on who leads now.
-fn placement(voters: &[u64], pins: &[u64]) -> Vec<u64> {
+fn round_robin_leaders(voters: &[u64], pins: &[u64]) -> Vec<u64> {
     if voters.is_empty() {
         return Vec::new();
     }
@@ -276,7 +285,7 @@ mod tests {
             // A pin to a node that was removed is ignored.
             ([0, 9, 0, 0], [1, 2, 3, 1]),
         ] {
-            assert_eq!(placement(&[1, 2, 3], &pins), expected, "{pins:?}");
+            assert_eq!(round_robin_leaders(&[1, 2, 3], &pins), expected, "{pins:?}");
         }
     }
 
@@ -284,7 +293,7 @@ mod tests {
     fn no_unpinned_partition_could_move_to_even_out_the_load() {
         for combination in 0..4_u64.pow(7) {
             let pins: Vec<u64> = (0..7).map(|partition| combination / 4_u64.pow(partition) % 4).collect();
-            let leaders = placement(&[1, 2, 3], &pins);
+            let leaders = round_robin_leaders(&[1, 2, 3], &pins);
             let load = |node: u64| leaders.iter().filter(|leader| **leader == node).count();
             let least = load(1).min(load(2)).min(load(3));
             for (pin, leader) in pins.iter().zip(&leaders) {

@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use raft_tuning::fitness::Candidacy;
-use raft_tuning::leadership::{HeartbeatSchedule, steps_aside};
+use raft_tuning::leadership::{HeartbeatSchedule, should_pause_appends};
 
 use crate::node::host::NodeInner;
 
@@ -19,31 +19,32 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
     let timing = &node.config.timing;
     let mut unfit_since = None;
     let mut heartbeats = HeartbeatSchedule::default();
-    while let Some(lateness) = node.stop.run_until_cancelled(node.ticker.tick(timing.heartbeat)).await {
-        heartbeats.tick(timing, lateness);
+    while let Some(tick_delay) = node.stop.run_until_cancelled(node.ticker.wait_for_tick(timing.heartbeat)).await {
+        heartbeats.record_tick(timing, tick_delay);
         let avoids_leadership = node.avoids_leadership();
         let is_unfit = *node.candidacy.borrow() == Candidacy::Unfit;
         unfit_since = is_unfit.then(|| unfit_since.unwrap_or_else(Instant::now));
         let unfit_for = unfit_since.map(|since| since.elapsed()).unwrap_or_default();
         let write_latency = node.write_latency();
         for group in &node.groups {
-            let Ok(replica) = group.replica() else { continue };
-            if lateness >= timing.heartbeat {
-                replica.contact.discount_own_stall(lateness);
+            let Ok(replica) = group.running_replica() else { continue };
+            if tick_delay >= timing.heartbeat {
+                replica.leader_contact.discount_own_stall(tick_delay);
             }
             let we_lead = group.leadership.borrow().we_lead;
             if we_lead {
-                replica.contact.record_leading();
+                replica.leader_contact.record_leading();
             }
             replica.update_election_permission(avoids_leadership, we_lead);
-            group.follow_contact(&replica);
+            group.publish_contacting_leader(&replica);
             let since_quorum = group.time_without_quorum();
             // A leader that pauses its appends and heartbeats looks dead, so that its followers elect another one.
-            let pauses =
-                since_quorum.is_some_and(|since_quorum| steps_aside(timing, since_quorum, unfit_for, write_latency));
+            let wants_pause = since_quorum
+                .is_some_and(|since_quorum| should_pause_appends(timing, since_quorum, unfit_for, write_latency));
             // With fewer than three voters, the others cannot work without this one.
-            let is_replaceable = || group.membership().is_some_and(|members| members.voter_ids().count() > 2);
-            replica.appends_paused.store(pauses && is_replaceable(), Ordering::Relaxed);
+            let is_replaceable =
+                || group.best_known_membership().is_some_and(|members| members.voter_ids().count() > 2);
+            replica.appends_paused.store(wants_pause && is_replaceable(), Ordering::Relaxed);
             if since_quorum.is_some_and(|since_quorum| heartbeats.is_due(timing, since_quorum)) {
                 replica.send_heartbeats();
             }

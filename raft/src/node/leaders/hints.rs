@@ -10,9 +10,9 @@ use openraft_rt::WatchReceiver;
 
 use crate::group::GroupInner;
 use crate::group::placement::GroupView;
-use crate::net::Lane;
+use crate::net::TrafficLane;
 use crate::node::host::NodeInner;
-use crate::types::node_of;
+use crate::types::node_of_replica;
 use crate::wire::admin_request::Action;
 use crate::wire::frame::Body;
 use crate::wire::{self, Frame};
@@ -26,7 +26,7 @@ pub(crate) fn receive(node: &NodeInner, hints: wire::Hints) -> Result<(), String
         let partition = view.partition;
         let group = node.groups.get(partition as usize);
         let group = group.ok_or_else(|| format!("there is no partition {partition} here"))?;
-        group.record_hint(GroupView::try_from(view).map_err(|error| error.to_string())?);
+        group.record_leader_hint(GroupView::try_from(view).map_err(|error| error.to_string())?);
     }
     Ok(())
 }
@@ -35,7 +35,7 @@ pub(crate) fn receive(node: &NodeInner, hints: wire::Hints) -> Result<(), String
 pub(crate) async fn run(node: Arc<NodeInner>) {
     let mut sent_versions = Vec::new();
     let mut ticks_since_sent = 0;
-    while node.stop.run_until_cancelled(node.ticker.tick(node.config.timing.heartbeat)).await.is_some() {
+    while node.stop.run_until_cancelled(node.ticker.wait_for_tick(node.config.timing.heartbeat)).await.is_some() {
         let led_groups: Vec<(&GroupInner, GroupView)> =
             node.groups.iter().filter_map(|group| Some((&**group, own_hint(group)?))).collect();
         let versions: Vec<_> =
@@ -45,7 +45,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             sent_versions = versions;
             ticks_since_sent = 0;
             send(&node, led_groups);
-            node.groups.iter().for_each(|group| group.follow_hint());
+            node.groups.iter().for_each(|group| group.publish_hinted_leader());
         }
     }
 }
@@ -56,30 +56,34 @@ fn own_hint(group: &GroupInner) -> Option<GroupView> {
         let leadership = group.leadership.borrow();
         (leadership.term, leadership.we_lead)
     };
-    if !we_lead || !group.is_led() {
+    if !we_lead || !group.has_live_leader() {
         return None;
     }
-    let replica = group.replica().ok()?;
+    let replica = group.running_replica().ok()?;
     let membership = replica.raft.server_metrics().borrow_watched().committed_membership_config.clone();
-    let view = GroupView { term, leader: node_of(replica.id), membership };
+    let view = GroupView { term, leader_node: node_of_replica(replica.id), membership };
     view.membership.get_node(&replica.id).is_some().then_some(view)
 }
 
 fn send(node: &NodeInner, led_groups: Vec<(&GroupInner, GroupView)>) {
-    let Some(members) = node.groups[0].membership() else { return };
-    let is_voter = |view: &GroupView, node: u64| view.membership.voter_ids().any(|voter| node_of(voter) == node);
+    let Some(members) = node.groups[0].best_known_membership() else { return };
+    let is_voter =
+        |view: &GroupView, node: u64| view.membership.voter_ids().any(|voter| node_of_replica(voter) == node);
     if led_groups.iter().all(|(_, view)| members.nodes().all(|(_, member)| is_voter(view, member.node))) {
         return;
     }
     let hints = wire::Hints { groups: led_groups.iter().map(|(group, view)| view.to_wire(group.partition)).collect() };
     let body = Body::AdminRequest(Action::Hints(hints).into());
     for (_, member) in members.nodes().filter(|(_, member)| member.node != node.id()) {
-        let link = node.links.get(member.node, &node.current_address(member).peer_endpoint, Lane::Control);
+        let link =
+            node.peer_links.get(member.node, &node.with_current_addresses(member).peer_endpoint, TrafficLane::Control);
         // The hints are repeated, so neither a failure nor the reply matters.
-        let _ = link.open().and_then(|link| link.ask(Frame { body: Some(body.clone()), ..Frame::default() }));
+        let _ = link
+            .get_or_connect()
+            .and_then(|link| link.send_request(Frame { body: Some(body.clone()), ..Frame::default() }));
     }
     // Record the hints locally too, so that this node still knows the members while its replica restarts.
     for (group, view) in led_groups {
-        group.record_hint(view);
+        group.record_leader_hint(view);
     }
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 ///
 /// That holds while every node has every partition, also in the middle of adding or removing a node. Leaders then use
 /// a simpler rule, which must stay that of the previous release, so that a mixed cluster agrees.
-pub(crate) fn is_nested(voters: &[Vec<u64>]) -> bool {
+pub(crate) fn are_voter_sets_nested(voters: &[Vec<u64>]) -> bool {
     let mut by_size: Vec<&Vec<u64>> = voters.iter().collect();
     by_size.sort_by_key(|voters| voters.len());
     by_size.windows(2).all(|pair| pair[0].iter().all(|voter| pair[1].contains(voter)))
@@ -17,7 +17,7 @@ pub(crate) fn is_nested(voters: &[Vec<u64>]) -> bool {
 /// chosen to lead it, or 0 for none. Returns an empty list if the voters of a partition are unknown.
 ///
 /// Every leader must get the same result, so it does not depend on who leads now.
-pub(crate) fn leaders(voters: &[Vec<u64>], pins: &[u64]) -> Vec<u64> {
+pub(crate) fn preferred_leaders(voters: &[Vec<u64>], pins: &[u64]) -> Vec<u64> {
     if voters.iter().any(Vec::is_empty) {
         return Vec::new();
     }
@@ -93,7 +93,7 @@ mod tests {
             let pins: Vec<u64> = partitions.iter().map(|(_, pin)| *pin).collect();
             let allowed = |p: usize| if voters[p].contains(&pins[p]) { vec![pins[p]] } else { voters[p].clone() };
             let allowed: Vec<Vec<u64>> = (0..pins.len()).map(allowed).collect();
-            let leaders = leaders(&voters, &pins);
+            let leaders = preferred_leaders(&voters, &pins);
             prop_assert!(leaders.iter().zip(&allowed).all(|(leader, allowed)| allowed.contains(leader)));
             prop_assert_eq!(unevenness(&leaders), least_unevenness(&allowed, &[]));
         }
@@ -101,7 +101,7 @@ mod tests {
 
     #[test]
     fn a_half_added_node_does_not_change_the_rule() {
-        assert!(is_nested(&[vec![1, 2, 3, 4], vec![1, 2, 3], vec![], vec![1, 2, 3]]));
-        assert!(!is_nested(&[vec![1, 2, 3], vec![2, 3, 4]]));
+        assert!(are_voter_sets_nested(&[vec![1, 2, 3, 4], vec![1, 2, 3], vec![], vec![1, 2, 3]]));
+        assert!(!are_voter_sets_nested(&[vec![1, 2, 3], vec![2, 3, 4]]));
     }
 }

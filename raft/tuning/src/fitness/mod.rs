@@ -23,19 +23,19 @@ use std::time::Duration;
 use crate::timing::Timing;
 pub use report::Report;
 use report::Suspicion;
-pub use verdict::Cause;
+pub use verdict::UnfitCause;
 
 /// The most rounds that a probe may take, however busy the nodes are.
 pub const PROBE_ROUNDS_MAX: u32 = 12;
 /// The rounds for which a report counts. The report of a node that has failed must expire before that failure can make
 /// any node unfit.
-const REPORT_ROUNDS: u64 = 7;
+const REPORT_VALID_ROUNDS: u64 = 7;
 /// The rounds for which a node must have been fit before it leads again.
 const RECOVERY_ROUNDS: u64 = 36;
 /// About how often a probe and its response wait for a thread.
-const TASK_SWITCHES: u64 = 8;
+const TASK_SWITCHES_PER_PROBE: u64 = 8;
 /// A slow disk is a fault only if its writes take this many times as long as those of the other nodes.
-const DISK_RATIO: u64 = 4;
+const SLOW_DISK_RATIO: u64 = 4;
 
 /// The facts that a node knows about itself at the end of a round.
 #[derive(Clone, Debug, Default)]
@@ -75,7 +75,7 @@ pub struct FitnessMonitor {
     round_ms: u64,
     round: u64,
     skips_probes: bool,
-    report: Report,
+    own_report: Report,
     disk_suspicion: Suspicion,
     peers: BTreeMap<u64, Peer>,
     findings: BTreeMap<u64, Finding>,
@@ -98,7 +98,7 @@ struct Peer {
 /// A cause that the rule has found in each of the latest rounds.
 #[derive(Debug)]
 struct Finding {
-    cause: Cause,
+    cause: UnfitCause,
     rounds: u64,
 }
 
@@ -110,7 +110,7 @@ impl FitnessMonitor {
             round_ms: millis(timing.round_trip_max()).max(1),
             round: 0,
             skips_probes: false,
-            report: Report { process_id, ..Report::default() },
+            own_report: Report { process_id, ..Report::default() },
             disk_suspicion: Suspicion::default(),
             peers: BTreeMap::new(),
             findings: BTreeMap::new(),
@@ -119,8 +119,8 @@ impl FitnessMonitor {
     }
 
     /// Returns this node's report, which its probes of peer ports and its responses carry.
-    pub fn report(&self) -> &Report {
-        &self.report
+    pub fn own_report(&self) -> &Report {
+        &self.own_report
     }
 
     /// Records that a node has answered the probe that was sent in `round`.
@@ -146,7 +146,7 @@ impl FitnessMonitor {
             // The node has just started. The probes that it missed while it was down say nothing about its links.
             *peer = Peer::new(self.round);
             self.findings.remove(&node);
-            self.report.links.insert(node, 0);
+            self.own_report.link_suspicions.insert(node, 0);
         }
         peer.report = Some(report);
         peer.contact_round = self.round;
@@ -158,7 +158,7 @@ impl FitnessMonitor {
         for node in local.members.iter().filter(|node| **node != self.own_id) {
             self.peers.entry(*node).or_insert_with(|| Peer::new(self.round));
         }
-        self.report.has_wrong_clock = local.has_wrong_clock;
+        self.own_report.has_wrong_clock = local.has_wrong_clock;
         self.measure_links(local.task_delay);
         self.measure_disk(local.write_latency);
         self.update_findings(local);
@@ -174,46 +174,52 @@ impl FitnessMonitor {
     fn is_uneventful(&self) -> bool {
         let is_prompt =
             |peer: &Peer| peer.answered_rounds == [self.round; 2] && peer.link_suspicion == Suspicion::default();
-        let is_busy = self.report.task_delay_ms.saturating_mul(TASK_SWITCHES) >= self.round_ms;
+        let is_busy = self.own_report.task_delay_ms.saturating_mul(TASK_SWITCHES_PER_PROBE) >= self.round_ms;
         self.round > 0 && !is_busy && self.disk_suspicion == Suspicion::default() && self.peers.values().all(is_prompt)
     }
 
     fn measure_links(&mut self, task_delay: Duration) {
-        self.report.task_delay_ms = millis(task_delay);
-        self.report.round_trip_ms = self.peers.values().map(|peer| peer.round_trip_ms).min().unwrap_or(0);
+        self.own_report.task_delay_ms = millis(task_delay);
+        self.own_report.nearest_round_trip_ms = self.peers.values().map(|peer| peer.round_trip_ms).min().unwrap_or(0);
         // On a long link, TCP often holds a message for another round trip or two. If all links are long, that is
         // normal.
-        let best_link_ms =
-            self.peer_reports().map(|(_, report)| report.round_trip_ms).fold(self.report.round_trip_ms, u64::min);
+        let best_link_ms = self
+            .peer_reports()
+            .map(|(_, report)| report.nearest_round_trip_ms)
+            .fold(self.own_report.nearest_round_trip_ms, u64::min);
         for peer in self.peers.values_mut() {
             let their_delay_ms = peer.recent_report(self.round).map_or(0, |report| report.task_delay_ms);
-            let busy_ms = their_delay_ms.max(self.report.task_delay_ms).saturating_mul(TASK_SWITCHES);
+            let busy_ms = their_delay_ms.max(self.own_report.task_delay_ms).saturating_mul(TASK_SWITCHES_PER_PROBE);
             let excused_rounds =
                 (busy_ms.saturating_add(best_link_ms * 2) / self.round_ms).min(PROBE_ROUNDS_MAX.into());
             let [peer_port, client_port] = peer.answered_rounds.map(|answered| self.round - answered);
             // No lease depends on the client port, so it may take twice as long.
             let is_late = peer_port > excused_rounds || client_port > excused_rounds + 1;
-            peer.link_suspicion.observe(is_late && !self.skips_probes);
+            peer.link_suspicion.record_round(is_late && !self.skips_probes);
         }
-        self.report.links = self.peers.iter().map(|(node, peer)| (*node, peer.link_suspicion.0)).collect();
+        self.own_report.link_suspicions =
+            self.peers.iter().map(|(node, peer)| (*node, peer.link_suspicion.0)).collect();
     }
 
     fn measure_disk(&mut self, write_latency: Duration) {
         let mut others_ms: Vec<u64> = self.peer_reports().map(|(_, report)| report.write_latency_ms).collect();
         others_ms.sort_unstable();
         let median_ms = others_ms.get(others_ms.len() / 2).copied().unwrap_or(0);
-        let limit_ms = median_ms.saturating_mul(DISK_RATIO).max(self.round_ms * 2);
-        self.report.write_latency_ms = millis(write_latency);
-        self.disk_suspicion.observe(self.report.write_latency_ms > limit_ms);
-        self.report.has_slow_disk = self.disk_suspicion.is_fault();
+        let limit_ms = median_ms.saturating_mul(SLOW_DISK_RATIO).max(self.round_ms * 2);
+        self.own_report.write_latency_ms = millis(write_latency);
+        self.disk_suspicion.record_round(self.own_report.write_latency_ms > limit_ms);
+        self.own_report.has_slow_disk = self.disk_suspicion.is_fault();
     }
 
     fn update_findings(&mut self, local: &LocalState) {
         let in_contact = self.peers.values().filter(|peer| peer.has_contact(self.round)).count() + 1;
         let causes = if in_contact * 2 <= self.peers.len() + 1 && !local.can_serve_in_minority {
-            BTreeMap::from([(self.own_id, Cause::CutOff)])
+            BTreeMap::from([(self.own_id, UnfitCause::CutOff)])
         } else {
-            verdict::unfit_nodes(&local.members, &self.peer_reports().chain([(self.own_id, &self.report)]).collect())
+            verdict::unfit_nodes(
+                &local.members,
+                &self.peer_reports().chain([(self.own_id, &self.own_report)]).collect(),
+            )
         };
         let previous = std::mem::take(&mut self.findings);
         for (node, cause) in causes {
@@ -227,31 +233,33 @@ impl FitnessMonitor {
     }
 
     /// Returns why a node is unfit, if it is.
-    pub fn cause(&self, node: u64) -> Option<Cause> {
+    pub fn unfit_cause(&self, node: u64) -> Option<UnfitCause> {
         let finding = self.findings.get(&node)?;
         // The reports are not of the same instant. While a node fails or recovers, they may show only one of its links.
-        let rounds_needed = if matches!(finding.cause, Cause::Link(_)) { 9 } else { 3 };
+        let rounds_needed = if matches!(finding.cause, UnfitCause::ConnectionToPeer(_)) { 9 } else { 3 };
         (finding.rounds >= rounds_needed).then_some(finding.cause)
     }
 
     pub fn candidacy(&self) -> Candidacy {
-        match self.cause(self.own_id) {
+        match self.unfit_cause(self.own_id) {
             // If the other nodes are down, a node that seems cut off must be able to lead as soon as one returns.
-            Some(cause) if cause != Cause::CutOff => Candidacy::Unfit,
-            _ if self.round < self.recovered_round || Cause::reported(&self.report).is_some() => Candidacy::Reluctant,
+            Some(cause) if cause != UnfitCause::CutOff => Candidacy::Unfit,
+            _ if self.round < self.recovered_round || UnfitCause::self_reported(&self.own_report).is_some() => {
+                Candidacy::Reluctant
+            }
             _ => Candidacy::Willing,
         }
     }
 
     /// Returns whether this node's probes of another one keep failing or being late.
-    pub fn has_bad_link(&self, node: u64) -> bool {
+    pub fn has_bad_connection_to(&self, node: u64) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.link_suspicion.is_fault())
     }
 
     /// Returns whether a node's client port has stopped answering, although its peer port has not.
     pub fn has_silent_client_port(&self, node: u64) -> bool {
         let answered_rounds = self.peers.get(&node).map(|peer| peer.answered_rounds);
-        answered_rounds.is_some_and(|[peer_port, client_port]| peer_port > client_port + REPORT_ROUNDS)
+        answered_rounds.is_some_and(|[peer_port, client_port]| peer_port > client_port + REPORT_VALID_ROUNDS)
     }
 }
 
@@ -267,7 +275,7 @@ impl Peer {
     }
 
     fn has_contact(&self, round: u64) -> bool {
-        round - self.contact_round < REPORT_ROUNDS
+        round - self.contact_round < REPORT_VALID_ROUNDS
     }
 
     fn recent_report(&self, round: u64) -> Option<&Report> {

@@ -10,7 +10,7 @@ pub struct Report {
     pub(super) process_id: u64,
     /// The `Suspicion` of the network link to each other node.
     #[prost(btree_map = "uint64, uint32", tag = "2")]
-    pub(super) links: BTreeMap<u64, u32>,
+    pub(super) link_suspicions: BTreeMap<u64, u32>,
     /// How long a task waits for a thread, which shows how busy the node is.
     #[prost(uint64, tag = "3")]
     pub(super) task_delay_ms: u64,
@@ -22,7 +22,7 @@ pub struct Report {
     pub(super) has_wrong_clock: bool,
     /// The round trip to the nearest node.
     #[prost(uint64, tag = "7")]
-    pub(super) round_trip_ms: u64,
+    pub(super) nearest_round_trip_ms: u64,
 }
 
 /// The evidence against a link or a disk. A bad round adds two points and a good one removes one, so a fault that comes
@@ -38,7 +38,7 @@ impl Suspicion {
     /// A fault jumps to this value, so that it ends only after more than ten good rounds in a row.
     const MAX: Suspicion = Suspicion(22);
 
-    pub fn observe(&mut self, is_bad: bool) {
+    pub fn record_round(&mut self, is_bad: bool) {
         self.0 = if is_bad { self.0 + 2 } else { self.0.saturating_sub(1) };
         if is_bad && self.is_fault() {
             *self = Suspicion::MAX;

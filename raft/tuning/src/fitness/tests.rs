@@ -52,14 +52,14 @@ impl Cluster {
             for from in nodes.clone() {
                 let round = self.monitors[from as usize - 1].end_round(&self.states[from as usize - 1]);
                 for to in nodes.clone() {
-                    if self.node(from).cause(to).is_some() && !self.blamed.contains(&to) {
+                    if self.node(from).unfit_cause(to).is_some() && !self.blamed.contains(&to) {
                         self.blamed.push(to);
                     }
                     if self.node(from).skips_probes() {
                         continue;
                     }
                     for port in [Port::Peer, Port::Client] {
-                        let [request, response] = [from, to].map(|node| self.node(node).report().clone());
+                        let [request, response] = [from, to].map(|node| self.node(node).own_report().clone());
                         let arrival = self.now + delay(from, to, port);
                         self.probes.push(Probe { arrival, from, to, port, round, request, response });
                     }
@@ -83,8 +83,8 @@ impl Cluster {
     }
 
     #[track_caller]
-    fn assert_all_blame(&self, node: u64, cause: Cause) {
-        assert!(self.monitors.iter().all(|monitor| monitor.cause(node) == Some(cause)), "{:#?}", self.monitors);
+    fn assert_all_blame(&self, node: u64, cause: UnfitCause) {
+        assert!(self.monitors.iter().all(|monitor| monitor.unfit_cause(node) == Some(cause)), "{:#?}", self.monitors);
         assert_eq!(self.blamed, [node]);
     }
 }
@@ -104,7 +104,7 @@ fn a_fault_of_either_port_in_either_direction_is_blamed_on_its_node() {
             for end in [0, 1] {
                 let mut cluster = Cluster::new(nodes);
                 cluster.run(12, |from, to, port| if [from, to][end] == sick && port == bad_port { delay } else { 0 });
-                cluster.assert_all_blame(sick, Cause::Network);
+                cluster.assert_all_blame(sick, UnfitCause::Network);
                 cluster.run(16, healthy);
                 assert_eq!(cluster.node(sick).candidacy(), Candidacy::Reluctant);
                 cluster.run(RECOVERY_ROUNDS, healthy);
@@ -136,7 +136,7 @@ fn one_end_of_a_broken_link_stands_aside() {
     for nodes in [3, 5] {
         let mut cluster = Cluster::new(nodes);
         cluster.run(18, |from, to, _| if from + to == 3 { LOST } else { 0 });
-        cluster.assert_all_blame(2, Cause::Link(1));
+        cluster.assert_all_blame(2, UnfitCause::ConnectionToPeer(1));
     }
 }
 
@@ -150,15 +150,15 @@ fn a_fault_that_comes_and_goes_is_found_but_a_short_one_is_not() {
         cluster.run(4, links_of(1, LOST));
         cluster.run(4, healthy);
     }
-    cluster.assert_all_blame(1, Cause::Network);
+    cluster.assert_all_blame(1, UnfitCause::Network);
 }
 
 #[test]
 fn a_hung_disk_and_a_wrong_clock_are_named() {
-    for cause in [Cause::Disk, Cause::Clock] {
+    for cause in [UnfitCause::Disk, UnfitCause::Clock] {
         let mut cluster = Cluster::new(3);
-        cluster.states[1].write_latency = SECOND * u32::from(cause == Cause::Disk);
-        cluster.states[1].has_wrong_clock = cause == Cause::Clock;
+        cluster.states[1].write_latency = SECOND * u32::from(cause == UnfitCause::Disk);
+        cluster.states[1].has_wrong_clock = cause == UnfitCause::Clock;
         cluster.run(10, healthy);
         cluster.assert_all_blame(2, cause);
         assert_eq!(cluster.node(2).candidacy(), Candidacy::Unfit);
@@ -185,15 +185,15 @@ fn distant_nodes_get_more_time() {
     cluster.run(40, links_of(1, 1));
     assert_eq!(cluster.blamed, []);
     cluster.run(14, links_of(1, 2));
-    cluster.assert_all_blame(1, Cause::Network);
+    cluster.assert_all_blame(1, UnfitCause::Network);
 }
 
 #[test]
 fn a_node_that_is_cut_off_blames_only_itself_and_a_restart_clears_it() {
     let mut cluster = Cluster::new(3);
     cluster.run(12, links_of(1, LOST));
-    assert_eq!(cluster.node(1).cause(1), Some(Cause::CutOff));
-    assert_eq!(cluster.node(2).cause(1), Some(Cause::Network));
+    assert_eq!(cluster.node(1).unfit_cause(1), Some(UnfitCause::CutOff));
+    assert_eq!(cluster.node(2).unfit_cause(1), Some(UnfitCause::Network));
     assert_eq!(std::mem::take(&mut cluster.blamed), [1]);
     *cluster.node(1) = FitnessMonitor::new(1, 2, &Timing::default());
     cluster.run(1, healthy);
@@ -215,12 +215,12 @@ fn the_survivors_of_a_placed_cluster_stay_fit() {
 fn the_encoding_is_stable() {
     let report = Report {
         process_id: 1,
-        links: [(2, 9)].into(),
+        link_suspicions: [(2, 9)].into(),
         task_delay_ms: 3,
         write_latency_ms: 4,
         has_slow_disk: true,
         has_wrong_clock: true,
-        round_trip_ms: 5,
+        nearest_round_trip_ms: 5,
     };
     assert_eq!(
         report.encode_to_vec(),

@@ -20,49 +20,49 @@ use super::report::{Report, Suspicion};
 
 /// The reason why a node is unfit to serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cause {
+pub enum UnfitCause {
     Disk,
     Clock,
     /// It has bad links with several nodes.
     Network,
     /// Its link with this other node is bad. Either end may be at fault.
-    Link(u64),
+    ConnectionToPeer(u64),
     /// Most nodes are silent. Only a node itself finds this, and it cannot know whether they are down.
     CutOff,
 }
 
-impl Cause {
+impl UnfitCause {
     /// Returns the value of the label `cause` in metrics.
     pub fn label(self) -> &'static str {
         match self {
-            Cause::Disk => "disk",
-            Cause::Clock => "clock",
-            Cause::Network | Cause::CutOff => "network",
-            Cause::Link(_) => "link",
+            UnfitCause::Disk => "disk",
+            UnfitCause::Clock => "clock",
+            UnfitCause::Network | UnfitCause::CutOff => "network",
+            UnfitCause::ConnectionToPeer(_) => "link",
         }
     }
 
     /// Returns the fault that a node has found in itself.
-    pub(super) fn reported(report: &Report) -> Option<Cause> {
-        report.has_slow_disk.then_some(Cause::Disk).or(report.has_wrong_clock.then_some(Cause::Clock))
+    pub(super) fn self_reported(report: &Report) -> Option<UnfitCause> {
+        report.has_slow_disk.then_some(UnfitCause::Disk).or(report.has_wrong_clock.then_some(UnfitCause::Clock))
     }
 }
 
-impl fmt::Display for Cause {
+impl fmt::Display for UnfitCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Cause::Disk => f.write_str("its disk is slow or hangs"),
-            Cause::Clock => f.write_str("its clock is wrong"),
-            Cause::Network => f.write_str("its contact with the other nodes is slow or lost"),
-            Cause::Link(other) => write!(f, "its link with node {other} is slow or broken"),
-            Cause::CutOff => f.write_str("it has no contact with a majority of the nodes"),
+            UnfitCause::Disk => f.write_str("its disk is slow or hangs"),
+            UnfitCause::Clock => f.write_str("its clock is wrong"),
+            UnfitCause::Network => f.write_str("its contact with the other nodes is slow or lost"),
+            UnfitCause::ConnectionToPeer(other) => write!(f, "its link with node {other} is slow or broken"),
+            UnfitCause::CutOff => f.write_str("it has no contact with a majority of the nodes"),
         }
     }
 }
 
 /// Returns the nodes that must stand aside, given the recent report of each node that has one.
-pub(super) fn unfit_nodes(members: &[u64], reports: &BTreeMap<u64, &Report>) -> BTreeMap<u64, Cause> {
-    let own_fault = |node: u64| Cause::reported(reports.get(&node)?);
+pub(super) fn unfit_nodes(members: &[u64], reports: &BTreeMap<u64, &Report>) -> BTreeMap<u64, UnfitCause> {
+    let own_fault = |node: u64| UnfitCause::self_reported(reports.get(&node)?);
     let mut serving = members.to_vec();
     let mut unfit = BTreeMap::new();
     while serving.len() * 2 > members.len() {
@@ -74,8 +74,8 @@ pub(super) fn unfit_nodes(members: &[u64], reports: &BTreeMap<u64, &Report>) -> 
         // A mildly suspicious link helps to decide which node is to blame, but only a faulty one makes that node unfit.
         let link_fault = match links[..] {
             _ if !links.iter().any(|(_, suspicion)| suspicion.is_fault()) => None,
-            [(other, _)] => Some(Cause::Link(other)),
-            _ => Some(Cause::Network),
+            [(other, _)] => Some(UnfitCause::ConnectionToPeer(other)),
+            _ => Some(UnfitCause::Network),
         };
         unfit.extend(own_fault(node).or(link_fault).map(|cause| (node, cause)));
     }
@@ -84,7 +84,7 @@ pub(super) fn unfit_nodes(members: &[u64], reports: &BTreeMap<u64, &Report>) -> 
 
 /// Returns the serving nodes whose link with `node` is not known to be good. The worse direction of a link counts.
 fn doubtful_links(node: u64, serving: &[u64], reports: &BTreeMap<u64, &Report>) -> Vec<(u64, Suspicion)> {
-    let measured = |from: u64, to: u64| reports.get(&from)?.links.get(&to).copied().map(Suspicion);
+    let measured = |from: u64, to: u64| reports.get(&from)?.link_suspicions.get(&to).copied().map(Suspicion);
     let others = serving.iter().copied().filter(|other| *other != node);
     others
         .map(|other| (other, measured(node, other).max(measured(other, node)).unwrap_or(Suspicion::DOUBT)))

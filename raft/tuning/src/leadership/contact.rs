@@ -12,12 +12,12 @@ const GAP_WINDOW: Duration = Duration::from_secs(10);
 
 /// A replica's last contact with the leader of the newest term that it has seen.
 #[derive(Debug)]
-pub struct Contact<I = Instant> {
+pub struct LeaderContact<I = Instant> {
     last_message: Mutex<Option<LastMessage<I>>>,
     timing: Timing,
-    started: I,
+    started_at: I,
     /// When this replica last led, or else started.
-    last_led: Mutex<I>,
+    last_led_at: Mutex<I>,
     may_have_granted_lease: bool,
 }
 
@@ -35,14 +35,14 @@ struct LastMessage<I> {
     previous_longest_gap: Duration,
 }
 
-impl<I: openraft_rt::Instant> Contact<I> {
+impl<I: openraft_rt::Instant> LeaderContact<I> {
     /// Creates the state of a replica that starts now. One that ran before with other voters `may_have_granted_lease`.
     pub fn new(timing: Timing, may_have_granted_lease: bool) -> Self {
-        Contact {
+        LeaderContact {
             last_message: Mutex::default(),
             timing,
-            started: I::now(),
-            last_led: I::now().into(),
+            started_at: I::now(),
+            last_led_at: I::now().into(),
             may_have_granted_lease,
         }
     }
@@ -85,7 +85,7 @@ impl<I: openraft_rt::Instant> Contact<I> {
     /// and could win its group back during a slow transfer. So a replica whose node avoids leadership also counts its
     /// extra wait from this time.
     pub fn record_leading(&self) {
-        *self.last_led.lock() = I::now();
+        *self.last_led_at.lock() = I::now();
     }
 
     /// Records that a connection from `node` closed. This happens at once when its process dies.
@@ -109,12 +109,12 @@ impl<I: openraft_rt::Instant> Contact<I> {
     }
 
     /// Returns the newest term in which a leader has made contact, and that leader's node.
-    pub fn leader(&self) -> Option<(u64, u64)> {
+    pub fn leader_term_and_node(&self) -> Option<(u64, u64)> {
         self.last_message.lock().as_ref().map(|last_message| (last_message.term, last_message.node))
     }
 
     /// Returns how long the leader of `term` has been silent, or `None` if it sent nothing since this replica started.
-    pub fn silence(&self, term: u64) -> Option<Duration> {
+    pub fn time_since_last_message(&self, term: u64) -> Option<Duration> {
         self.last_message
             .lock()
             .as_ref()
@@ -124,7 +124,7 @@ impl<I: openraft_rt::Instant> Contact<I> {
 
     /// Returns whether any lease that this replica granted before its restart has expired.
     pub fn may_be_elected(&self) -> bool {
-        !self.may_have_granted_lease || self.started.elapsed() >= self.timing.lease()
+        !self.may_have_granted_lease || self.started_at.elapsed() >= self.timing.follower_lease()
     }
 
     /// Returns whether a replica whose core is in `term` can vote without breaking a leader's lease.
@@ -134,7 +134,8 @@ impl<I: openraft_rt::Instant> Contact<I> {
     /// processed yet. A leadership transfer is exempt from both rules.
     pub fn may_vote(&self, term: u64, is_transfer: bool) -> bool {
         is_transfer
-            || (self.may_be_elected() && self.silence(term).is_none_or(|silence| silence >= self.timing.lease()))
+            || (self.may_be_elected()
+                && self.time_since_last_message(term).is_none_or(|silence| silence >= self.timing.follower_lease()))
     }
 
     /// Returns whether the newest leader has been silent long enough to count as dead. A replica whose node avoids
@@ -146,7 +147,7 @@ impl<I: openraft_rt::Instant> Contact<I> {
             .lock()
             .as_ref()
             .is_none_or(|last_message| last_message.has_timed_out(&self.timing, extra_wait, I::now()));
-        has_timed_out && self.last_led.lock().elapsed() >= extra_wait && self.may_be_elected()
+        has_timed_out && self.last_led_at.lock().elapsed() >= extra_wait && self.may_be_elected()
     }
 }
 
@@ -155,8 +156,10 @@ impl<I: openraft_rt::Instant> LastMessage<I> {
     fn has_timed_out(&self, timing: &Timing, extra_wait: Duration, now: I) -> bool {
         // openraft also waits for its own timeout, which is at least this plus one heartbeat.
         let timeout_min = timing.election_min - timing.heartbeat;
-        let pause = if self.disconnected { Duration::ZERO } else { self.longest_gap.max(self.previous_longest_gap) };
-        now.saturating_duration_since(self.at) >= (pause * 2).clamp(timeout_min, timing.patience_max()) + extra_wait
+        let longest_recent_gap =
+            if self.disconnected { Duration::ZERO } else { self.longest_gap.max(self.previous_longest_gap) };
+        now.saturating_duration_since(self.at)
+            >= (longest_recent_gap * 2).clamp(timeout_min, timing.leader_silence_max()) + extra_wait
     }
 }
 
@@ -166,18 +169,18 @@ mod tests {
 
     const MS: Duration = Duration::from_millis(1);
 
-    fn new_contact() -> Contact {
-        Contact::new(Timing::default(), false)
+    fn new_contact() -> LeaderContact {
+        LeaderContact::new(Timing::default(), false)
     }
 
     /// Fails if a replica that restarts inside a running node can break the lease that it has just granted.
     #[test]
     fn a_restarted_replica_waits_for_one_lease_from_its_own_start() {
         let timing = Timing { election_max: Duration::from_secs(60), ..Timing::default() };
-        let mut contact: Contact = Contact::new(timing.clone(), true);
+        let mut contact: LeaderContact = LeaderContact::new(timing.clone(), true);
         assert!(!contact.may_vote(3, false) && !contact.may_start_election(false));
         assert!(contact.may_vote(3, true), "a transfer");
-        contact.started -= timing.lease();
+        contact.started_at -= timing.follower_lease();
         assert!(contact.may_vote(3, false) && contact.may_start_election(false));
         assert!(!contact.may_start_election(true), "a reluctant replica");
         contact.record_message(3, 7);
@@ -187,8 +190,8 @@ mod tests {
     #[test]
     fn a_reluctant_replica_that_has_just_led_lets_the_others_go_first() {
         let timing = Timing { election_max: Duration::from_secs(10), ..Timing::default() };
-        let contact: Contact = Contact::new(timing.clone(), false);
-        *contact.last_led.lock() -= timing.election_max * 2;
+        let contact: LeaderContact = LeaderContact::new(timing.clone(), false);
+        *contact.last_led_at.lock() -= timing.election_max * 2;
         assert!(contact.may_start_election(true));
         contact.record_leading();
         assert!(!contact.may_start_election(true) && contact.may_start_election(false));
@@ -198,14 +201,18 @@ mod tests {
     #[test]
     fn only_the_leader_of_the_term_counts() {
         let contact = new_contact();
-        assert_eq!(contact.silence(1), None);
+        assert_eq!(contact.time_since_last_message(1), None);
         contact.record_message(2, 7);
         contact.record_message(1, 8);
-        assert!(contact.silence(2).is_some() && contact.silence(1).is_none() && contact.silence(3).is_none());
+        assert!(
+            contact.time_since_last_message(2).is_some()
+                && contact.time_since_last_message(1).is_none()
+                && contact.time_since_last_message(3).is_none()
+        );
     }
 
     /// Returns the silence, in milliseconds, after which a leader with messages at `heard_at` counts as dead.
-    fn patience(heard_at: &[u32], change: impl Fn(&Contact)) -> u32 {
+    fn patience(heard_at: &[u32], change: impl Fn(&LeaderContact)) -> u32 {
         let contact = new_contact();
         let timing = Timing::default();
         let begin = Instant::now();

@@ -22,7 +22,7 @@ pub struct HeartbeatSchedule {
 impl HeartbeatSchedule {
     /// Counts a tick that ran late by `lateness`. A node that has stalled may do so again, and then needs its whole
     /// lease.
-    pub fn tick(&mut self, timing: &Timing, lateness: Duration) {
+    pub fn record_tick(&mut self, timing: &Timing, lateness: Duration) {
         self.punctual_ticks = if lateness < timing.heartbeat / 2 { self.punctual_ticks + 1 } else { 0 };
     }
 
@@ -44,7 +44,10 @@ impl HeartbeatSchedule {
 /// round trip takes longer than that interval, none would ever succeed. So a late reply answers the heartbeat that is
 /// waiting then. That only keeps openraft accepting writes. The lease counts from when the acknowledged request was
 /// really sent (`acks`).
-pub async fn reply_or_earlier<T>(reply: impl Future<Output = T>, heartbeat_accepted: Option<Arc<Notify>>) -> Option<T> {
+pub async fn await_reply_or_heartbeat_ack<T>(
+    reply: impl Future<Output = T>,
+    heartbeat_accepted: Option<Arc<Notify>>,
+) -> Option<T> {
     let Some(accepted) = heartbeat_accepted else { return Some(reply.await) };
     tokio::select! {
         biased;
@@ -61,9 +64,14 @@ pub async fn reply_or_earlier<T>(reply: impl Future<Output = T>, heartbeat_accep
 /// alternate, in case no other replica can win.
 ///
 /// openraft's `quorum_loss_probe_interval` pauses as soon as a majority is slow, which ends leadership under load.
-pub fn steps_aside(timing: &Timing, since_quorum: Duration, unfit_for: Duration, write_latency: Duration) -> bool {
+pub fn should_pause_appends(
+    timing: &Timing,
+    since_quorum: Duration,
+    unfit_for: Duration,
+    write_latency: Duration,
+) -> bool {
     let sending_period = timing.election_max * 2;
-    let pause = timing.patience_max() + timing.election_max;
+    let pause = timing.leader_silence_max() + timing.election_max;
     // If all disks are slow, a follower's reply waits for up to two of its writes.
     let majority_overdue = since_quorum.checked_sub(sending_period + write_latency * 2);
     let transfer_overdue = unfit_for.checked_sub(timing.election_max);
@@ -80,7 +88,7 @@ mod tests {
     /// Runs 40 punctual ticks, and returns at how many of them a heartbeat is due.
     fn heartbeats(schedule: &mut HeartbeatSchedule, timing: &Timing, since_quorum: Duration) -> usize {
         let due = (0..40).filter(|_| {
-            schedule.tick(timing, MS);
+            schedule.record_tick(timing, MS);
             schedule.is_due(timing, since_quorum)
         });
         due.count()
@@ -94,14 +102,14 @@ mod tests {
         assert_eq!(heartbeats(&mut schedule, &timing, 200 * MS), 40, "a reply is missing");
         let short_lease = Timing { election_max: 800 * MS, ..Timing::default() };
         assert_eq!(heartbeats(&mut schedule, &short_lease, 100 * MS), 40);
-        schedule.tick(&timing, 60 * MS);
+        schedule.record_tick(&timing, 60 * MS);
         assert_eq!(heartbeats(&mut schedule, &timing, 100 * MS), 40, "the node has stalled");
         assert!(heartbeats(&mut schedule, &timing, 100 * MS) < 40, "it has recovered");
     }
 
     fn pauses(milliseconds: [u64; 3]) -> bool {
         let [since_quorum, unfit_for, write_latency] = milliseconds.map(Duration::from_millis);
-        steps_aside(&Timing::default(), since_quorum, unfit_for, write_latency)
+        should_pause_appends(&Timing::default(), since_quorum, unfit_for, write_latency)
     }
 
     /// Fails if a busy leader pauses, if a pause is shorter than a follower's patience, or if it never ends.

@@ -9,14 +9,14 @@ use openraft::storage::RaftStateMachine;
 use openraft::{Raft, RaftMetrics, ReadPolicy};
 use openraft_rt::WatchReceiver;
 
-use super::{Acks, LeaseClock};
+use super::{FollowerAcks, LeaseClock};
 
 /// The lease of one replica, which is valid only while it leads.
 pub struct Lease<C: LeaseClock, M: RaftStateMachine<C>> {
     pub raft: Raft<C, M>,
-    pub acks: Arc<Acks>,
+    pub acks: Arc<FollowerAcks>,
     /// The newest term in which the replica started a leadership transfer.
-    pub handing_over: Arc<AtomicU64>,
+    pub last_transfer_term: Arc<AtomicU64>,
     /// How long an acknowledgement stays valid.
     pub duration: Duration,
 }
@@ -26,14 +26,14 @@ impl<C: LeaseClock, M: RaftStateMachine<C>> Lease<C, M> {
     pub fn is_valid(&self) -> bool {
         let metrics = self.raft.metrics();
         let raft_metrics = metrics.borrow_watched();
-        let keeps_leadership = keeps_leadership(&raft_metrics, self.handing_over.load(Ordering::SeqCst));
+        let has_no_transfer = is_not_transferring(&raft_metrics, self.last_transfer_term.load(Ordering::SeqCst));
         let now = C::uptime();
         let quorum_time = self.acks.last_quorum_time(&raft_metrics, now);
-        keeps_leadership && quorum_time.is_some_and(|at| now.saturating_sub(at) < self.duration)
+        has_no_transfer && quorum_time.is_some_and(|at| now.saturating_sub(at) < self.duration)
     }
 
     /// Returns the time since a majority last acknowledged this leader, measured from when the requests were sent.
-    pub fn since_quorum(&self) -> Option<Duration> {
+    pub fn time_since_quorum_ack(&self) -> Option<Duration> {
         let now = C::uptime();
         let at = self.acks.last_quorum_time(&self.raft.metrics().borrow_watched(), now)?;
         Some(now.saturating_sub(at))
@@ -44,7 +44,7 @@ impl<C: LeaseClock, M: RaftStateMachine<C>> Lease<C, M> {
     /// While the lease is valid, this needs no network. Otherwise a majority must acknowledge a request that was sent
     /// after the call. openraft's own checks are not enough in either case. They may count an older reply for a request
     /// that never arrived, and an isolated leader would then serve stale reads.
-    pub async fn confirm(&self) -> Result<u64, RaftError<C, LinearizableReadError<C>>> {
+    pub async fn read_barrier(&self) -> Result<u64, RaftError<C, LinearizableReadError<C>>> {
         let began = C::uptime();
         let term = || self.raft.metrics().borrow_watched().vote.leader_id.term;
         // A replica can be replaced and elected again while a read waits for entries to be applied. The
@@ -69,10 +69,10 @@ impl<C: LeaseClock, M: RaftStateMachine<C>> Lease<C, M> {
 
 /// Returns whether a leader cannot be transferring its leadership. Followers elect a transfer target regardless of the
 /// lease, and the leader may not learn of it.
-fn keeps_leadership(raft_metrics: &RaftMetrics<impl LeaseClock>, handing_over: u64) -> bool {
+fn is_not_transferring(raft_metrics: &RaftMetrics<impl LeaseClock>, last_transfer_term: u64) -> bool {
     // openraft starts a transfer by itself when a leader has committed its own removal.
     let is_member = raft_metrics.membership_config.membership().get_node(&raft_metrics.id).is_some();
-    is_member && handing_over < raft_metrics.vote.leader_id.term
+    is_member && last_transfer_term < raft_metrics.vote.leader_id.term
 }
 
 #[cfg(test)]
@@ -100,7 +100,7 @@ mod tests {
             let mut raft_metrics = RaftMetrics::<TypeConfig>::new_initial(1);
             raft_metrics.vote = Vote::new_committed(7, 1);
             raft_metrics.membership_config = Arc::new(StoredMembership::new(None, membership));
-            assert_eq!(keeps_leadership(&raft_metrics, handing_over), expected, "{voters:?}, {handing_over}");
+            assert_eq!(is_not_transferring(&raft_metrics, handing_over), expected, "{voters:?}, {handing_over}");
         }
     }
 }

@@ -17,9 +17,9 @@ use openraft::storage::RaftStateMachine;
 use openraft::vote::leader_id_std::LeaderId;
 use openraft::{Raft, RaftMetrics, RaftTypeConfig, Vote};
 
-pub use acks::Acks;
-pub use contact::Contact;
-pub use heartbeats::{HeartbeatSchedule, reply_or_earlier, steps_aside};
+pub use acks::FollowerAcks;
+pub use contact::LeaderContact;
+pub use heartbeats::{HeartbeatSchedule, await_reply_or_heartbeat_ack, should_pause_appends};
 pub use lease::Lease;
 
 /// An openraft type configuration with Bosingak's ids, and with a clock for the lease.
@@ -39,6 +39,6 @@ pub fn allow_elections<C: LeaseClock>(raft: &Raft<C, impl RaftStateMachine<C>>, 
 }
 
 /// Returns whether the metrics belong to a leader that a majority elected.
-pub fn leads(metrics: &RaftMetrics<impl LeaseClock>) -> bool {
+pub fn is_elected_leader(metrics: &RaftMetrics<impl LeaseClock>) -> bool {
     metrics.state.is_leader() && metrics.current_leader == Some(metrics.id) && metrics.vote.committed
 }

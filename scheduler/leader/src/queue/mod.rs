@@ -14,18 +14,18 @@ use scheduler::lane::Generation;
 use crate::entry::Commands;
 
 /// Number of waiting commands that causes an entry at once, even while other entries are in flight.
-const BATCH_COMMANDS: usize = 128;
+const FULL_BATCH_COMMANDS: usize = 128;
 /// Size of waiting commands that causes an entry at once, even while other entries are in flight.
-pub const BATCH_BYTES: usize = 32 * 1024;
+pub const FULL_BATCH_BYTES: usize = 32 * 1024;
 /// Minimum time between an entry and an empty entry that follows it.
-const EMPTY_ENTRY_PAUSE: Duration = Duration::from_millis(2);
+const EMPTY_ENTRY_INTERVAL_MIN: Duration = Duration::from_millis(2);
 
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// Maximum size of an entry, unless its first group of commands alone is larger.
     pub entry_bytes_max: usize,
     /// Maximum number of entries in flight.
-    pub outstanding_max: usize,
+    pub entries_in_flight_max: usize,
     /// Maximum size of all waiting commands.
     pub queue_bytes_max: usize,
 }
@@ -44,7 +44,7 @@ pub struct QueuedCommands<R> {
 pub struct Queue<R> {
     limits: Limits,
     waiting: VecDeque<QueuedCommands<R>>,
-    count: usize,
+    command_count: usize,
     bytes: usize,
     /// Whether a full batch must wake the proposer. Otherwise it is busy, and will check again by itself.
     batch_wakes_proposer: bool,
@@ -71,7 +71,7 @@ impl<R> Queue<R> {
         Queue {
             limits,
             waiting: VecDeque::new(),
-            count: 0,
+            command_count: 0,
             bytes: 0,
             batch_wakes_proposer: false,
             round_state: RoundState::Busy,
@@ -92,15 +92,15 @@ impl<R> Queue<R> {
 
     /// Adds commands, and returns whether the caller must wake the proposer.
     pub fn push(&mut self, commands: Commands, reply: R) -> bool {
-        self.count += commands.count();
+        self.command_count += commands.count();
         self.bytes += commands.bytes();
         self.waiting.push_back(QueuedCommands { commands, reply });
-        self.has_batch() && std::mem::take(&mut self.batch_wakes_proposer)
+        self.has_full_batch() && std::mem::take(&mut self.batch_wakes_proposer)
     }
 
     /// Returns whether the caller must add this partition to the next round. Call it after [`push`](Self::push), and
-    /// after [`next`](Self::next) returned `None`.
-    pub fn joins(&mut self) -> bool {
+    /// after [`take_batch_if_ready`](Self::take_batch_if_ready) returned `None`.
+    pub fn try_join_round(&mut self) -> bool {
         let joins = self.round_state == RoundState::Idle && !self.waiting.is_empty();
         if joins {
             self.round_state = RoundState::Joined;
@@ -110,7 +110,7 @@ impl<R> Queue<R> {
 
     /// Lets the partition propose, because its round begins. Returns the number of its waiting calls (groups of
     /// commands), or 0 if it has not joined.
-    pub fn admit(&mut self) -> usize {
+    pub fn admit_to_round(&mut self) -> usize {
         if self.round_state != RoundState::Joined {
             return 0;
         }
@@ -125,24 +125,24 @@ impl<R> Queue<R> {
 
     /// Drops commands from the front of the queue as long as their callers have stopped waiting, and returns their
     /// number. Otherwise an overloaded leader would only process abandoned requests.
-    pub fn forget(&mut self, is_abandoned: impl Fn(&R) -> bool) -> usize {
-        let before = self.count;
+    pub fn drop_abandoned(&mut self, is_abandoned: impl Fn(&R) -> bool) -> usize {
+        let before = self.command_count;
         while self.waiting.front().is_some_and(|waiting| is_abandoned(&waiting.reply)) {
             self.pop();
         }
-        before - self.count
+        before - self.command_count
     }
 
     /// Returns the commands of the next entry, if one should be proposed now with `in_flight` entries in flight.
     ///
     /// After `None`, call it again when [`push`](Self::push) returns true, when an entry is decided, and after
-    /// [`admit`](Self::admit).
-    pub fn next(&mut self, now: Duration, in_flight: usize) -> Option<Vec<QueuedCommands<R>>> {
-        self.batch_wakes_proposer = in_flight < self.limits.outstanding_max;
+    /// [`admit_to_round`](Self::admit_to_round).
+    pub fn take_batch_if_ready(&mut self, now: Duration, in_flight: usize) -> Option<Vec<QueuedCommands<R>>> {
+        self.batch_wakes_proposer = in_flight < self.limits.entries_in_flight_max;
         if self.batch_wakes_proposer
-            && (self.has_batch() || (self.round_state == RoundState::Admitted && !self.waiting.is_empty()))
+            && (self.has_full_batch() || (self.round_state == RoundState::Admitted && !self.waiting.is_empty()))
         {
-            return Some(self.take(now));
+            return Some(self.take_batch(now));
         }
         if in_flight == 0 && self.round_state != RoundState::Joined {
             self.round_state = RoundState::Idle;
@@ -152,16 +152,16 @@ impl<R> Queue<R> {
 
     /// Takes as many commands as fit in an entry, even if there are few or none. Use it when the watermark must
     /// advance: a due trigger never waits for a batch to fill.
-    pub fn take(&mut self, now: Duration) -> Vec<QueuedCommands<R>> {
+    pub fn take_batch(&mut self, now: Duration) -> Vec<QueuedCommands<R>> {
         self.batch_wakes_proposer = false;
         self.round_state = RoundState::Busy;
         self.last_entry_at = Some(now);
-        let mut batch = Vec::with_capacity(self.waiting.len().min(BATCH_COMMANDS));
+        let mut batch = Vec::with_capacity(self.waiting.len().min(FULL_BATCH_COMMANDS));
         let mut bytes = 0;
         let mut generations = 0;
         while let Some(QueuedCommands { commands, .. }) = self.waiting.front() {
             bytes += commands.bytes();
-            generations += commands.generations();
+            generations += commands.reserved_generations();
             if (bytes > self.limits.entry_bytes_max || generations > Generation::COMMANDS_PER_ENTRY_MAX)
                 && !batch.is_empty()
             {
@@ -173,17 +173,17 @@ impl<R> Queue<R> {
     }
 
     /// Returns the earliest time for an empty entry, which only advances the watermark.
-    pub fn empty_entry_from(&self) -> Duration {
-        self.last_entry_at.map_or(Duration::ZERO, |last_entry_at| last_entry_at + EMPTY_ENTRY_PAUSE)
+    pub fn earliest_empty_entry_at(&self) -> Duration {
+        self.last_entry_at.map_or(Duration::ZERO, |last_entry_at| last_entry_at + EMPTY_ENTRY_INTERVAL_MIN)
     }
 
-    fn has_batch(&self) -> bool {
-        self.count >= BATCH_COMMANDS || self.bytes >= BATCH_BYTES
+    fn has_full_batch(&self) -> bool {
+        self.command_count >= FULL_BATCH_COMMANDS || self.bytes >= FULL_BATCH_BYTES
     }
 
     fn pop(&mut self) -> Option<QueuedCommands<R>> {
         let waiting = self.waiting.pop_front()?;
-        self.count -= waiting.commands.count();
+        self.command_count -= waiting.commands.count();
         self.bytes -= waiting.commands.bytes();
         Some(waiting)
     }

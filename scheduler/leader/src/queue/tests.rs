@@ -9,7 +9,7 @@ const fn ms(count: u64) -> Duration {
 }
 
 fn queue(entry_bytes_max: usize) -> Queue<usize> {
-    Queue::new(Limits { entry_bytes_max, outstanding_max: 3, queue_bytes_max: 64 << 20 })
+    Queue::new(Limits { entry_bytes_max, entries_in_flight_max: 3, queue_bytes_max: 64 << 20 })
 }
 
 /// Adds `count` commands, and returns the numbers (from 1) of those that woke the proposer.
@@ -20,10 +20,10 @@ fn push(queue: &mut Queue<usize>, count: usize) -> Vec<usize> {
 
 /// Returns the next entry on a node whose rounds begin at once.
 fn entry(queue: &mut Queue<usize>, in_flight: usize) -> Option<Vec<QueuedCommands<usize>>> {
-    queue.next(ms(0), in_flight).or_else(|| {
-        queue.joins();
-        queue.admit();
-        queue.next(ms(0), in_flight)
+    queue.take_batch_if_ready(ms(0), in_flight).or_else(|| {
+        queue.try_join_round();
+        queue.admit_to_round();
+        queue.take_batch_if_ready(ms(0), in_flight)
     })
 }
 
@@ -77,13 +77,13 @@ fn the_proposer_is_woken_once_when_a_batch_is_full() {
 #[test]
 fn a_partition_joins_a_round_once_and_only_without_an_entry_in_flight() {
     let mut queue = queue(1 << 20);
-    assert!(queue.next(ms(0), 0).is_none() && !queue.joins());
+    assert!(queue.take_batch_if_ready(ms(0), 0).is_none() && !queue.try_join_round());
     push(&mut queue, 2);
-    assert!(queue.joins() && queue.next(ms(0), 0).is_none() && !queue.joins());
-    assert_eq!((queue.admit(), queue.next(ms(0), 0).map(|batch| batch.len())), (2, Some(2)));
+    assert!(queue.try_join_round() && queue.take_batch_if_ready(ms(0), 0).is_none() && !queue.try_join_round());
+    assert_eq!((queue.admit_to_round(), queue.take_batch_if_ready(ms(0), 0).map(|batch| batch.len())), (2, Some(2)));
     push(&mut queue, 1);
-    assert!(queue.next(ms(1), 1).is_none() && !queue.joins());
-    assert!(queue.next(ms(2), 0).is_none() && queue.joins());
+    assert!(queue.take_batch_if_ready(ms(1), 1).is_none() && !queue.try_join_round());
+    assert!(queue.take_batch_if_ready(ms(2), 0).is_none() && queue.try_join_round());
 }
 
 #[test]
@@ -91,11 +91,11 @@ fn a_full_batch_and_a_due_trigger_do_not_wait_for_the_round() {
     for (waiting, is_due) in [(128, false), (1, true)] {
         let mut queue = queue(1 << 20);
         push(&mut queue, 1);
-        assert!(queue.next(ms(0), 0).is_none() && queue.joins());
+        assert!(queue.take_batch_if_ready(ms(0), 0).is_none() && queue.try_join_round());
         push(&mut queue, waiting - 1);
-        let batch = if is_due { queue.take(ms(111)) } else { queue.next(ms(111), 0).unwrap() };
+        let batch = if is_due { queue.take_batch(ms(111)) } else { queue.take_batch_if_ready(ms(111), 0).unwrap() };
         push(&mut queue, 1);
-        assert_eq!((batch.len(), queue.admit(), queue.empty_entry_from()), (waiting, 0, ms(113)));
+        assert_eq!((batch.len(), queue.admit_to_round(), queue.earliest_empty_entry_at()), (waiting, 0, ms(113)));
     }
 }
 
@@ -104,9 +104,9 @@ fn a_full_batch_and_a_due_trigger_do_not_wait_for_the_round() {
 fn a_partition_joins_again_after_a_round_without_commands() {
     let mut queue = queue(1 << 20);
     push(&mut queue, 1);
-    assert!(queue.next(ms(0), 0).is_none() && queue.joins());
-    assert_eq!((queue.forget(|_| true), queue.admit()), (1, 0));
-    assert!(queue.next(ms(1), 0).is_none());
+    assert!(queue.take_batch_if_ready(ms(0), 0).is_none() && queue.try_join_round());
+    assert_eq!((queue.drop_abandoned(|_| true), queue.admit_to_round()), (1, 0));
+    assert!(queue.take_batch_if_ready(ms(1), 0).is_none());
     push(&mut queue, 1);
-    assert!(queue.joins());
+    assert!(queue.try_join_round());
 }

@@ -40,24 +40,24 @@ use std::time::Duration;
 use scheduler::time::{Delay, Timestamp};
 
 /// Number of calls from which a round counts as busy, so that the next one lingers.
-pub const BUSY_CALLS: usize = 4;
+pub const BUSY_ROUND_CALLS: usize = 4;
 /// How long each call of an undecided round may hold back the next round.
 const HOLD_PER_CALL: Duration = Duration::from_millis(1);
 /// The longest hold of an undecided round, and the longest time for which a round lingers.
 const WAIT_MAX: Duration = Duration::from_millis(10);
 /// A success is deferred only if a partition of the node fires within this time.
-const FIRING_WITHIN: Delay = Delay::from_millis(48);
+const DEFER_IF_FIRING_WITHIN: Delay = Delay::from_millis(48);
 /// A deferral ends after this time, even if the expected firing has not happened.
 const DEFERRAL_MAX: Duration = Duration::from_millis(50);
 /// For this long after a delivery whose report cannot wait, nothing is deferred.
-const SUSPENSION: Delay = Delay::from_secs(1);
+const DEFERRAL_SUSPENSION: Delay = Delay::from_secs(1);
 
 /// The rounds of one node. `P` identifies a partition. A call is a group of commands that were queued together.
 #[derive(Debug)]
 pub struct Rounds<P> {
-    busy_calls: usize,
+    busy_round_calls: usize,
     /// The partitions that wait for the next round.
-    joined: Vec<P>,
+    joined_partitions: Vec<P>,
     /// When the latest round began.
     round_began: Duration,
     /// Number of calls in the latest round, until one of its entries is decided.
@@ -74,11 +74,11 @@ pub struct Rounds<P> {
 
 impl<P> Rounds<P> {
     /// `busy_round_calls` is [`BUSY_ROUND_CALLS`], or fewer to test lingering under light load.
-    pub fn new(busy_calls: usize) -> Rounds<P> {
+    pub fn new(busy_round_calls: usize) -> Rounds<P> {
         let origin = Duration::ZERO;
         Rounds {
-            busy_calls,
-            joined: Vec::new(),
+            busy_round_calls,
+            joined_partitions: Vec::new(),
             round_began: origin,
             undecided_calls: 0,
             expected_calls: 0,
@@ -92,7 +92,7 @@ impl<P> Rounds<P> {
     /// Adds a partition to the next round.
     pub fn join(&mut self, partition: P) {
         self.deferred_until = None;
-        self.joined.push(partition);
+        self.joined_partitions.push(partition);
     }
 
     /// Records when a partition will propose its next entry to fire triggers.
@@ -102,30 +102,30 @@ impl<P> Rounds<P> {
 
     /// Records a delivery whose report cannot wait.
     pub fn suspend_deferrals(&mut self, now: Timestamp) {
-        self.deferrals_resume_at = now.after(SUSPENSION);
+        self.deferrals_resume_at = now.after(DEFERRAL_SUSPENSION);
     }
 
     /// Returns whether deferrals are not suspended, and a partition fires soon enough for one.
     pub fn allows_deferral(&self, now: Timestamp) -> bool {
         now >= self.deferrals_resume_at
-            && self.next_firings.values().any(|at| (now..=now.after(FIRING_WITHIN)).contains(at))
+            && self.next_firings.values().any(|at| (now..=now.after(DEFER_IF_FIRING_WITHIN)).contains(at))
     }
 
     /// Adds a partition to the next round, without making that round due.
     pub fn defer(&mut self, now: Duration, partition: P) {
-        if self.joined.is_empty() {
+        if self.joined_partitions.is_empty() {
             self.deferred_until = Some(now + DEFERRAL_MAX);
         }
-        self.joined.push(partition);
+        self.joined_partitions.push(partition);
     }
 
     /// Ends the deferral, and returns its partitions. The caller must admit them.
     pub fn take_deferred(&mut self) -> Vec<P> {
-        if self.deferred_until.take().is_some() { std::mem::take(&mut self.joined) } else { Vec::new() }
+        if self.deferred_until.take().is_some() { std::mem::take(&mut self.joined_partitions) } else { Vec::new() }
     }
 
     /// Records that a call was queued in any partition, and was not deferred.
-    pub fn arrived(&mut self, now: Duration) {
+    pub fn record_call_queued(&mut self, now: Duration) {
         self.deferred_until = None;
         if self.expected_calls == 1 {
             self.next_round_at = now;
@@ -138,35 +138,35 @@ impl<P> Rounds<P> {
     /// The first such entry ends the round, because the shared syncs and writes are done. After a busy round, the next
     /// one lingers until as many calls have arrived again, but at most half as long as this one took. A caller that
     /// just misses the next round would wait twice that time.
-    pub fn decided(&mut self, now: Duration, proposed_at: Duration) {
+    pub fn record_entry_decided(&mut self, now: Duration, proposed_at: Duration) {
         if proposed_at < self.round_began || self.undecided_calls == 0 {
             return;
         }
         let calls = std::mem::take(&mut self.undecided_calls);
         self.next_round_at = now;
-        if calls >= self.busy_calls {
+        if calls >= self.busy_round_calls {
             self.next_round_at += (now.saturating_sub(self.round_began) / 2).min(WAIT_MAX);
             self.expected_calls = calls;
         }
     }
 
-    /// Returns whether [`start`](Self::start) would begin a round.
+    /// Returns whether [`start_if_due`](Self::start_if_due) would begin a round.
     pub fn is_due(&self, now: Duration) -> bool {
-        self.closed_until(now).is_none() && !self.joined.is_empty()
+        self.no_round_before(now).is_none() && !self.joined_partitions.is_empty()
     }
 
     /// Returns the time before which no round begins, unless it has passed.
-    pub fn closed_until(&self, now: Duration) -> Option<Duration> {
+    pub fn no_round_before(&self, now: Duration) -> Option<Duration> {
         Some(self.next_round_at).max(self.deferred_until).filter(|until| now < *until)
     }
 
     /// Begins a round if one is due. `admit` lets a partition propose, and returns the number of its waiting calls.
-    pub fn start(&mut self, now: Duration, admit: impl FnMut(P) -> usize) {
+    pub fn start_if_due(&mut self, now: Duration, admit: impl FnMut(P) -> usize) {
         if !self.is_due(now) {
             return;
         }
         self.deferred_until = None;
-        let calls = self.joined.drain(..).map(admit).sum();
+        let calls = self.joined_partitions.drain(..).map(admit).sum();
         let hold = HOLD_PER_CALL.saturating_mul(u32::try_from(calls).unwrap_or(u32::MAX)).min(WAIT_MAX);
         self.round_began = now;
         self.undecided_calls = calls;

@@ -8,7 +8,7 @@ const fn ms(count: u64) -> Duration {
 
 /// Returns rounds in which one with `calls` calls began at 100 ms. A partition is represented by its number of calls.
 fn after_round_of(calls: usize) -> Rounds<usize> {
-    let mut rounds = Rounds::new(BUSY_CALLS);
+    let mut rounds = Rounds::new(BUSY_ROUND_CALLS);
     rounds.join(calls);
     assert_eq!(start(&mut rounds, 100), [calls], "an idle node proposes at once");
     rounds
@@ -16,7 +16,7 @@ fn after_round_of(calls: usize) -> Rounds<usize> {
 
 fn start(rounds: &mut Rounds<usize>, now: u64) -> Vec<usize> {
     let mut admitted = Vec::new();
-    rounds.start(ms(now), |calls| {
+    rounds.start_if_due(ms(now), |calls| {
         admitted.push(calls);
         calls
     });
@@ -33,8 +33,8 @@ fn next_round(rounds: &mut Rounds<usize>, from: u64) -> Option<u64> {
 fn partitions_that_join_during_a_round_propose_together_after_it() {
     let mut rounds = after_round_of(3);
     [1, 2].into_iter().for_each(|calls| rounds.join(calls));
-    assert_eq!((start(&mut rounds, 101), rounds.closed_until(ms(101))), (vec![], Some(ms(103))));
-    rounds.decided(ms(102), ms(100));
+    assert_eq!((start(&mut rounds, 101), rounds.no_round_before(ms(101))), (vec![], Some(ms(103))));
+    rounds.record_entry_decided(ms(102), ms(100));
     assert_eq!(start(&mut rounds, 102), [1, 2]);
 }
 
@@ -50,7 +50,7 @@ fn a_round_lingers_after_a_busy_one_for_half_as_long_as_that_took() {
     // Columns: calls in the round, when it is decided, and when the next one begins.
     for (calls, decided, expected) in [(1, 106, 106), (3, 106, 106), (4, 106, 109), (100, 106, 109), (100, 200, 210)] {
         let mut rounds = after_round_of(calls);
-        rounds.decided(ms(decided), ms(100));
+        rounds.record_entry_decided(ms(decided), ms(100));
         assert_eq!(next_round(&mut rounds, decided), Some(expected), "{calls} calls");
     }
 }
@@ -59,10 +59,10 @@ fn a_round_lingers_after_a_busy_one_for_half_as_long_as_that_took() {
 fn lingering_ends_when_the_callers_are_back() {
     let mut rounds = after_round_of(5);
     rounds.join(2);
-    rounds.arrived(ms(105));
-    rounds.decided(ms(110), ms(100));
+    rounds.record_call_queued(ms(105));
+    rounds.record_entry_decided(ms(110), ms(100));
     let due = (1..=5).map(|_| {
-        rounds.arrived(ms(111));
+        rounds.record_call_queued(ms(111));
         rounds.is_due(ms(111))
     });
     assert!(due.eq([false, false, false, false, true]));
@@ -72,16 +72,16 @@ fn lingering_ends_when_the_callers_are_back() {
 #[test]
 fn only_the_first_entry_of_the_latest_round_ends_it() {
     let mut rounds = after_round_of(8);
-    rounds.decided(ms(101), ms(99));
-    assert_eq!(rounds.closed_until(ms(101)), Some(ms(108)));
-    rounds.decided(ms(104), ms(100));
-    rounds.decided(ms(105), ms(100));
-    assert_eq!(rounds.closed_until(ms(105)), Some(ms(106)));
+    rounds.record_entry_decided(ms(101), ms(99));
+    assert_eq!(rounds.no_round_before(ms(101)), Some(ms(108)));
+    rounds.record_entry_decided(ms(104), ms(100));
+    rounds.record_entry_decided(ms(105), ms(100));
+    assert_eq!(rounds.no_round_before(ms(105)), Some(ms(106)));
 }
 
 /// Returns rounds in which one partition was deferred at 100 ms, and another at 120 ms.
 fn with_two_deferred() -> Rounds<usize> {
-    let mut rounds = Rounds::new(BUSY_CALLS);
+    let mut rounds = Rounds::new(BUSY_ROUND_CALLS);
     rounds.defer(ms(100), 1);
     rounds.defer(ms(120), 2);
     rounds
@@ -91,10 +91,10 @@ fn with_two_deferred() -> Rounds<usize> {
 fn a_deferral_ends_with_a_firing_or_at_its_deadline() {
     let mut rounds = with_two_deferred();
     assert_eq!(rounds.take_deferred(), [1, 2]);
-    assert_eq!(rounds.closed_until(ms(130)), None);
+    assert_eq!(rounds.no_round_before(ms(130)), None);
 
     let mut rounds = with_two_deferred();
-    assert_eq!(rounds.closed_until(ms(130)), Some(ms(150)));
+    assert_eq!(rounds.no_round_before(ms(130)), Some(ms(150)));
     assert!(start(&mut rounds, 149).is_empty());
     assert_eq!(start(&mut rounds, 150), [1, 2]);
 }
@@ -102,7 +102,7 @@ fn a_deferral_ends_with_a_firing_or_at_its_deadline() {
 #[test]
 fn other_commands_never_wait_for_a_deferral() {
     let mut rounds = with_two_deferred();
-    rounds.arrived(ms(121));
+    rounds.record_call_queued(ms(121));
     assert_eq!(start(&mut rounds, 121), [1, 2]);
 
     let mut rounds = with_two_deferred();
@@ -114,7 +114,7 @@ fn other_commands_never_wait_for_a_deferral() {
 
 #[test]
 fn only_a_firing_in_the_near_future_is_worth_a_deferral() {
-    let mut rounds = Rounds::<usize>::new(BUSY_CALLS);
+    let mut rounds = Rounds::<usize>::new(BUSY_ROUND_CALLS);
     rounds.expect_firing(0, Timestamp::from_millis(1_000));
     rounds.expect_firing(1, Timestamp::from_millis(9_000));
     let allows_deferral = [900, 960, 1_001].map(|now| rounds.allows_deferral(Timestamp::from_millis(now)));
@@ -123,7 +123,7 @@ fn only_a_firing_in_the_near_future_is_worth_a_deferral() {
 
 #[test]
 fn nothing_is_deferred_for_a_second_after_a_delivery_whose_report_cannot_wait() {
-    let mut rounds = Rounds::<usize>::new(BUSY_CALLS);
+    let mut rounds = Rounds::<usize>::new(BUSY_ROUND_CALLS);
     rounds.expect_firing(0, Timestamp::from_millis(1_510));
     rounds.suspend_deferrals(Timestamp::from_millis(500));
     assert!(!rounds.allows_deferral(Timestamp::from_millis(1_499)));

@@ -5,7 +5,7 @@ mod world;
 
 use std::collections::BTreeSet;
 
-use scheduler::record::default_settings;
+use scheduler::record::default_topic_settings;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2, LEVEL_0_3};
 use world::{LEASE_MS, World};
 
@@ -169,7 +169,7 @@ fn work_from_before_a_lower_lease_keeps_the_longer_one_with_a_new_leader() {
             (world.level, world.job_ms) = (level, (LEASE_MS * 100, LEASE_MS * 100));
             world.set_limits(1, 0);
             // That has lowered the default lease, for which a new leader would wait too.
-            world.run(default_settings().lease_ms);
+            world.run(default_topic_settings().lease_ms);
             world.set_lease(LEASE_MS * 4);
             if !is_older {
                 world.set_lease(1_000);

@@ -17,7 +17,7 @@ use scheduler::lane::{Class, LaneId, TopicId};
 use scheduler::machine::Machine;
 use scheduler::memory::MemoryStore;
 use scheduler::read;
-use scheduler::record::{Topic, default_settings};
+use scheduler::record::{Topic, default_topic_settings};
 use scheduler::reply::Reply;
 use scheduler::shares::{Assignment, Coordinator, Report, rate_units};
 use scheduler::time::{Now, Timestamp, Uptime};
@@ -45,7 +45,7 @@ impl Random {
 }
 
 fn at(ms: u64) -> Now {
-    Now { time: Timestamp::from_millis(ms), up: Uptime::from_millis(ms) }
+    Now { time: Timestamp::from_millis(ms), uptime: Uptime::from_millis(ms) }
 }
 
 struct Partition {
@@ -67,7 +67,7 @@ struct Partition {
 impl Partition {
     fn new(number: usize, store: MemoryStore, epoch: u64, term: u64, now: u64) -> Partition {
         let machine = Machine::open(NoDomain, &store).unwrap();
-        let (first_index, watermark) = (machine.applied() + 1, machine.watermark());
+        let (first_index, watermark) = (machine.applied_index() + 1, machine.watermark());
         let config = Config { partition: number as u32, ..Config::default() };
         let mut driver = Driver::new(config, Term { epoch, term, first_index, watermark }, at(now), Duration::ZERO);
         driver.begin(at(now), watermark, read::topics(&store).unwrap());
@@ -87,10 +87,12 @@ impl Partition {
 
     fn commit(&mut self, now: u64, level: u32, kinds: Vec<Kind>) -> Vec<Reply> {
         let commands = kinds.into_iter().map(|kind| Command { kind: Some(kind) }).collect();
-        let (index, entry) = (self.machine.applied() + 1, Entry { time: now, commands, level }.encode_to_vec());
+        let (index, entry) =
+            (self.machine.applied_index() + 1, Entry { time: now, commands, feature_level: level }.encode_to_vec());
         let applied = self.store.apply(&mut self.machine, index, entry.into()).unwrap();
         let lanes = vec![LaneId::new(TOPIC, Class::Retry)];
-        let fed = AppliedEntry { index, watermark: applied.watermark, lanes, effects: applied.effects };
+        let fed =
+            AppliedEntry { index, watermark: applied.watermark, newly_due_lanes: lanes, effects: applied.effects };
         self.driver.handle_entry(at(now), fed, |id| read::topic(&self.store, id)).unwrap();
         self.is_touched = true;
         applied.replies
@@ -170,7 +172,7 @@ impl World {
                 .collect(),
             coordinators: vec![Coordinator::new(1, partitions as u32)],
             messages: Vec::new(),
-            settings: TopicSettings { lease_ms: LEASE_MS, ..default_settings() },
+            settings: TopicSettings { lease_ms: LEASE_MS, ..default_topic_settings() },
             version: 0,
             is_faulty: false,
             has_stream: true,
@@ -200,7 +202,7 @@ impl World {
         self.version += 1;
         self.settings = TopicSettings {
             concurrency_total: concurrency,
-            concurrency_max: concurrency.div_ceil(count),
+            concurrency_per_partition: concurrency.div_ceil(count),
             rate_per_second_total: rate,
             rate_milli_per_second: u64::from(rate * 1_000 / count),
             ..self.settings.clone()
@@ -322,8 +324,12 @@ impl World {
         let shares = self.shares();
         let sum = |amount: fn(&Share) -> u32| shares.iter().map(amount).sum::<u32>();
         let (slots, units) = (self.settings.concurrency_total, rate_units(self.settings.rate_per_second_total));
-        assert_eq!((sum(|share| share.slots.granted), sum(|share| share.slots.owned)), (slots, slots), "seed {seed}");
-        assert_eq!((sum(|share| share.rate.granted), sum(|share| share.rate.owned)), (units, units), "seed {seed}");
+        assert_eq!(
+            (sum(|share| share.concurrency.granted), sum(|share| share.concurrency.reserved)),
+            (slots, slots),
+            "seed {seed}"
+        );
+        assert_eq!((sum(|share| share.rate.granted), sum(|share| share.rate.reserved)), (units, units), "seed {seed}");
     }
 
     /// Returns the stored shares of the current epoch.
@@ -353,7 +359,7 @@ impl World {
             match message {
                 Message::Report(term, report) => {
                     if let Some(coordinator) = self.coordinators.iter_mut().find(|one| one.term() == term) {
-                        coordinator.receive(at(now).up, report);
+                        coordinator.receive_report(at(now).uptime, report);
                     }
                 }
                 Message::Assignment(assignment) => {
@@ -368,7 +374,7 @@ impl World {
     fn coordinate(&mut self) {
         let mut assignments = Vec::new();
         for coordinator in &mut self.coordinators {
-            assignments.extend(coordinator.plan(at(self.now).up));
+            assignments.extend(coordinator.plan(at(self.now).uptime));
             if self.now.is_multiple_of(200) {
                 assignments.extend(coordinator.unconfirmed());
             }
@@ -385,10 +391,10 @@ impl World {
             let outcomes = vec![Outcome { sequence: 0, lease: job.lease, result: WorkResult::success(Bytes::new()) }];
             let executor = executor(job.is_polled);
             match stream.filter(|_| !job.is_polled) {
-                Some(session) => driver.dispatcher.credit(at(now), session, 1),
-                None => driver.adopt_reported(at(now), &executor, &outcomes, &*store).unwrap(),
+                Some(session) => driver.dispatcher.grant_credit(at(now), session, 1),
+                None => driver.adopt_reported_leases(at(now), &executor, &outcomes, &*store).unwrap(),
             }
-            driver.dispatcher.report(at(now), Origin::Call(0), &executor, outcomes);
+            driver.dispatcher.report_outcomes(at(now), Origin::Call(0), &executor, outcomes);
             *is_touched = true;
         }
     }
@@ -399,8 +405,15 @@ impl World {
         for Suspect { partition, lease, is_polled, .. } in due {
             let Partition { driver, store, is_touched, .. } = &mut self.partitions[partition];
             let leases = vec![lease];
-            driver.dispatcher.claim(at(now), &leases);
-            let answer = driver.extend_by_call(at(now), executor(is_polled), "shop".into(), leases, false, &*store);
+            driver.dispatcher.claim_offers(at(now), &leases);
+            let answer = driver.extend_leases_without_stream(
+                at(now),
+                executor(is_polled),
+                "shop".into(),
+                leases,
+                false,
+                &*store,
+            );
             *is_touched = true;
             for lease in answer.unwrap().extended {
                 self.start_job(partition, lease, is_polled);
@@ -416,14 +429,15 @@ impl World {
             self.share_writes += usize::from(is_share);
             // The result of a proposal may be unknown, whether or not it was committed.
             let is_unknown = is_share && self.is_faulty && self.random.below(10) == 0;
-            let mut decision = Decision::Again;
+            let mut decision = Decision::ProposeAgain;
             if !is_unknown || self.random.below(2) == 0 {
                 let reply = partition.commit(now, self.level, vec![kind]).remove(0);
                 if !is_unknown {
-                    decision = Decision::Applied { index: partition.machine.applied(), time: at(now).time, reply };
+                    decision =
+                        Decision::Applied { index: partition.machine.applied_index(), time: at(now).time, reply };
                 }
             }
-            partition.driver.decided(at(now), Duration::ZERO, proposal, decision);
+            partition.driver.handle_proposal_result(at(now), Duration::ZERO, proposal, decision);
             partition.is_touched = true;
         }
         // Retries become due only with an entry.
@@ -439,23 +453,28 @@ impl World {
         if self.has_stream && partition.stream.is_none() && partition.hello_at <= self.now {
             let is_own = |job: &Job| job.partition == number && !job.is_polled;
             let held = self.jobs.iter().filter(|&job| is_own(job)).map(|job| job.lease.clone()).collect();
-            let welcome = dispatcher.open(now, Hello { held, ..hello(false, accepts_offers) }, &source).unwrap();
+            let welcome = dispatcher
+                .open_session(now, Hello { held_leases: held, ..hello(false, accepts_offers) }, &source)
+                .unwrap();
             self.jobs.retain(|job| !is_own(job) || welcome.adopted.contains(&job.lease));
             (partition.stream, partition.is_touched) = (Some(welcome.session), true);
         }
         let polls = self.has_poller && self.random.below(25) == 0;
-        let poll = polls.then(|| dispatcher.open(now, hello(true, accepts_offers), &source).unwrap().session);
+        let poll = polls.then(|| dispatcher.open_session(now, hello(true, accepts_offers), &source).unwrap().session);
         let mut actions = Vec::new();
-        if std::mem::take(&mut partition.is_touched) || polls || dispatcher.next_wake().is_some_and(|at| at <= now.up) {
+        if std::mem::take(&mut partition.is_touched)
+            || polls
+            || dispatcher.next_wake().is_some_and(|at| at <= now.uptime)
+        {
             let has_more = dispatcher.poll(now, &source, &mut actions).unwrap();
-            dispatcher.check_invariants(now.up, &actions, has_more);
+            dispatcher.check_invariants(now.uptime, &actions, has_more);
             partition.is_touched = has_more || polls;
         }
         if let Some(session) = poll {
-            dispatcher.close(session);
+            dispatcher.close_session(session);
         }
         if self.level >= LEVEL_0_3 {
-            let reports = dispatcher.share_reports(std::mem::take(&mut partition.reports_all));
+            let reports = dispatcher.take_share_reports(std::mem::take(&mut partition.reports_all));
             let terms: Vec<u64> = self.coordinators.iter().map(Coordinator::term).collect();
             for report in reports {
                 // The node may still send to a replaced coordinator first.
@@ -470,7 +489,7 @@ impl World {
             match action {
                 Action::Propose { ticket, command } => {
                     let at = self.now + self.delay();
-                    self.partitions[number].log.push_back((at, Proposal::of(ticket, &command), command));
+                    self.partitions[number].log.push_back((at, Proposal::new(ticket, &command), command));
                 }
                 Action::Deliver { session, deliveries } => {
                     for delivery in deliveries {
@@ -525,7 +544,7 @@ fn hello(poll: bool, accepts_offers: bool) -> Hello {
         topics,
         in_flight_max: 1_000,
         bytes_max: usize::MAX,
-        poll,
+        is_poll: poll,
         accepts_offers,
         ..Hello::default()
     }

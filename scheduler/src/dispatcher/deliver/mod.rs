@@ -36,8 +36,8 @@ impl DeliveryState {
 pub(super) struct NamespaceTurns {
     /// Its topics that have executors, sorted.
     pub topics: Vec<TopicId>,
-    turns: [RoundRobin; LANES_BY_PRIORITY.len()],
-    debts: RetryDebts,
+    topic_turns: [RoundRobin; LANES_BY_PRIORITY.len()],
+    retry_debts: RetryDebts,
 }
 
 impl NamespaceTurns {
@@ -57,21 +57,21 @@ impl NamespaceTurns {
 #[derive(Debug, Default)]
 struct RoundRobin {
     index: usize,
-    used: u32,
+    rows_used: u32,
 }
 
 impl RoundRobin {
     /// Returns the index of the current candidate out of `count`, and how many rows to offer it.
     fn next(&self, count: usize, quantum: u32, rows_left: usize) -> (usize, usize) {
         // Offer at least one row, even if the quantum has shrunk. A candidate that takes nothing counts as idle.
-        (self.index % count, rows_left.min(quantum.saturating_sub(self.used).max(1) as usize))
+        (self.index % count, rows_left.min(quantum.saturating_sub(self.rows_used).max(1) as usize))
     }
 
     /// Records how many of the offered rows were taken, and moves to the next candidate if the turn is over.
     fn record_taken(&mut self, offered: usize, taken: usize, quantum: u32) {
-        self.used = self.used.saturating_add(taken as u32);
-        if taken < offered || self.used >= quantum.max(1) {
-            *self = RoundRobin { index: self.index.wrapping_add(1), used: 0 };
+        self.rows_used = self.rows_used.saturating_add(taken as u32);
+        if taken < offered || self.rows_used >= quantum.max(1) {
+            *self = RoundRobin { index: self.index.wrapping_add(1), rows_used: 0 };
         }
     }
 }
@@ -82,7 +82,7 @@ struct Visit<'a> {
     priority: usize,
     lanes: &'static [usize],
     /// Maximum number of rows to dispatch.
-    max: usize,
+    rows_max: usize,
     source: &'a dyn RowSource,
 }
 
@@ -96,16 +96,16 @@ impl Dispatcher {
     ) -> Result<bool, StoreError> {
         self.delivery.wake_at = None;
         self.delivery.waits_for_grace = false;
-        if self.key_grace_end.take_if(|end| *end <= now.up).is_some() {
+        if self.concurrency_key_grace_end.take_if(|end| *end <= now.uptime).is_some() {
             self.topics.values_mut().flat_map(|topic| &mut topic.lanes).for_each(|lane| lane.resume_deferred());
         }
         if self.proposals.undecided_outcomes() >= self.config.undecided_max {
-            self.topics.record_cause(WaitCause::Undecided);
+            self.topics.record_wait_on_all_lanes(WaitCause::Undecided);
             return Ok(false);
         }
         self.delivery.poll_number += 1;
         let max = self.config.poll_rows_max.max(1);
-        let count = self.namespaces.len();
+        let count = self.namespace_turns.len();
         let quantum = self.config.namespace_quantum;
         let mut rows_left = max;
         let mut idle_turns = 0;
@@ -131,9 +131,9 @@ impl Dispatcher {
         // So that retries cannot starve lower priorities, they regularly let some of those rows go first. Start with
         // the lowest priority, because rows that a higher one gives up may again go to retries.
         for (priority, lane) in YIELDING_LANES.into_iter().enumerate().rev() {
-            let namespace = &mut self.namespaces[namespace_index];
-            if namespace.debts[priority].is_due() && namespace.can_deliver(lane, &self.topics, &self.sessions) {
-                let rows_owed = (max - yielded).min(namespace.debts[priority].settle() as usize);
+            let namespace = &mut self.namespace_turns[namespace_index];
+            if namespace.retry_debts[priority].is_due() && namespace.can_deliver(lane, &self.topics, &self.sessions) {
+                let rows_owed = (max - yielded).min(namespace.retry_debts[priority].settle() as usize);
                 yielded += self.deliver_priorities(now, namespace_index, priority + 1, rows_owed, source, actions)?;
             }
         }
@@ -154,17 +154,17 @@ impl Dispatcher {
         for (priority, lanes) in LANES_BY_PRIORITY.into_iter().enumerate().skip(highest) {
             let mut idle_turns = 0;
             while rows_left > 0 {
-                let namespace = &self.namespaces[namespace_index];
+                let namespace = &self.namespace_turns[namespace_index];
                 let count = namespace.topics.len();
                 if idle_turns >= count {
                     break;
                 }
                 // A single topic has no other topic to yield to.
                 let quantum = if count == 1 { u32::MAX } else { self.config.topic_quantum };
-                let (topic_index, offered) = namespace.turns[priority].next(count, quantum, rows_left);
-                let visit = Visit { now, priority, lanes, max: offered, source };
+                let (topic_index, offered) = namespace.topic_turns[priority].next(count, quantum, rows_left);
+                let visit = Visit { now, priority, lanes, rows_max: offered, source };
                 let taken = self.deliver_topic(namespace.topics[topic_index], &visit, actions)?;
-                self.namespaces[namespace_index].turns[priority].record_taken(offered, taken, quantum);
+                self.namespace_turns[namespace_index].topic_turns[priority].record_taken(offered, taken, quantum);
                 rows_left -= taken;
                 idle_turns = if taken == 0 { idle_turns + 1 } else { 0 };
             }

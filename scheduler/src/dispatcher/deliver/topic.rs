@@ -10,8 +10,8 @@ use crate::dispatcher::leases::{Lease, LeasePhase, Leases, SuspectPlan};
 use crate::dispatcher::priority::debt_of;
 use crate::dispatcher::types::{Action, Config, Delivery, Row, SessionId, WaitCause};
 use crate::dispatcher::{Dispatcher, Sessions, TopicState};
+use crate::injected_bugs::{self, Bug};
 use crate::lane::{Generation, Position, TopicId};
-use crate::planted::{self, Bug};
 use crate::store::StoreError;
 use crate::time::{Now, Timestamp, Uptime};
 
@@ -25,7 +25,7 @@ struct VisitLimits {
     /// The rate at which the delivery bucket fills, if `rate_tokens` comes from it.
     rate: Option<u64>,
     /// The smallest of these numbers and the visit's own maximum.
-    max: usize,
+    rows_max: usize,
 }
 
 /// The progress of a visit.
@@ -34,17 +34,17 @@ struct VisitProgress {
     /// For each executor of the topic, the number of deliveries that it still accepts.
     free_credits: Vec<u32>,
     /// The number of rows dispatched or skipped.
-    taken: usize,
+    rows_taken: usize,
     reads: u32,
     /// Whether the last pass held rows back for the grace period.
     waits_for_grace: bool,
     /// The commands that dead-letter rows whose first delivery would be too late.
-    too_late: Vec<(Generation, SkipLate)>,
+    skip_commands: Vec<(Generation, SkipLate)>,
     /// Jobs that must run alone, and are snoozed for now. They do not count as taken, because they use none of the
     /// concurrency limit.
     suspects: Vec<Generation>,
     /// Executors whose shards must move.
-    stalled: Vec<SessionId>,
+    stalled_sessions: Vec<SessionId>,
     read_error: Option<StoreError>,
 }
 
@@ -61,16 +61,16 @@ impl Dispatcher {
         let progress = topics.get_mut(&id).and_then(|topic| self.visit_topic(id, topic, visit, actions));
         self.topics = topics;
         let Some(progress) = progress else { return Ok(0) };
-        for (generation, command) in progress.too_late {
+        for (generation, command) in progress.skip_commands {
             self.proposals.propose_single(Kind::SkipLate(command), self.leases.get(generation), None);
         }
         for generation in progress.suspects {
             self.snooze_suspect(visit.now, generation);
         }
-        for session in progress.stalled {
-            self.stall(session);
+        for session in progress.stalled_sessions {
+            self.mark_stalled(session);
         }
-        progress.read_error.map_or(Ok(progress.taken), Err)
+        progress.read_error.map_or(Ok(progress.rows_taken), Err)
     }
 
     /// Reads and dispatches in turns. Returns `None` if the topic has no backlog or is paused.
@@ -90,7 +90,7 @@ impl Dispatcher {
             }
             return None;
         }
-        let now = visit.now.up;
+        let now = visit.now.uptime;
         let limits = visit_limits(topic, visit, &self.sessions);
         let free_credits =
             topic.shards.members().iter().map(|member| self.sessions.free_credit(member.session)).collect();
@@ -101,7 +101,7 @@ impl Dispatcher {
         let hold_back_before =
             (now < self.grace_end).then_some(if has_concurrency_limit { u64::MAX } else { self.term.first_index });
         let mut heads = QueueHeads::new();
-        while progress.taken < limits.max
+        while progress.rows_taken < limits.rows_max
             && progress.read_error.is_none()
             && progress.reads < READS_MAX
             && progress.free_credits.iter().any(|&credit| credit > 0)
@@ -116,7 +116,8 @@ impl Dispatcher {
             }
             self.delivery.waits_for_grace |= progress.waits_for_grace;
             if heads.is_empty() && !has_read {
-                if now < self.grace_end || !topic.rebalance(visit.lanes, &progress.free_credits, now, self.config.stall)
+                if now < self.grace_end
+                    || !topic.rebalance(visit.lanes, &progress.free_credits, now, self.config.stall_timeout)
                 {
                     break;
                 }
@@ -124,10 +125,13 @@ impl Dispatcher {
                 // Rows of other priorities may have moved too.
                 self.delivery.wake_at = Some(now);
             }
-            while progress.taken < limits.max
+            while progress.rows_taken < limits.rows_max
                 && let Some(Reverse((_, member, lane_index))) = heads.pop()
             {
-                if self.take_head(topic, (member, lane_index), visit.now, &mut progress, actions).is_some() {
+                if self
+                    .dispatch_first_ready_row(topic, (member, lane_index), visit.now, &mut progress, actions)
+                    .is_some()
+                {
                     push_head(&mut heads, &topic.lanes[lane_index], lane_index, member, hold_back_before);
                 }
             }
@@ -143,24 +147,24 @@ impl Dispatcher {
         let mut has_read = false;
         for &lane_index in visit.lanes {
             let lane = &mut topic.lanes[lane_index];
-            lane.defers_before = self.key_grace_end.map_or(0, |_| self.term.first_index);
+            lane.defers_before_index = self.concurrency_key_grace_end.map_or(0, |_| self.term.first_index);
             let shards = &topic.shards;
             let leases = &self.leases;
             let bytes_before = lane.ready_bytes;
-            let rows_before = lane.ready;
-            match lane.refill(&self.config, shards, leases, visit.source) {
-                Ok(true) => self.delivery.wake_at = Some(visit.now.up),
+            let rows_before = lane.ready_count;
+            match lane.refill_hot_shards(&self.config, shards, leases, visit.source) {
+                Ok(true) => self.delivery.wake_at = Some(visit.now.uptime),
                 Ok(false) => {}
                 Err(error) => *read_error = Some(error),
             }
-            has_read |= lane.ready > rows_before;
+            has_read |= lane.ready_count > rows_before;
             self.ready_bytes += lane.ready_bytes - bytes_before;
             while read_error.is_none() && *reads < READS_MAX && has_starving_member(lane, free_credits) {
                 *reads += 1;
                 let bytes_before = lane.ready_bytes;
                 match lane.read(&self.config, self.watermark, self.ready_bytes, shards, leases, visit.source) {
                     Ok(true) => {}
-                    Ok(false) if lane.is_full(&self.config) && lane.make_room(free_credits) => {}
+                    Ok(false) if lane.is_lookahead_full(&self.config) && lane.trim_hottest_shard(free_credits) => {}
                     Ok(false) => break,
                     // Rows that are already ready are still dispatched.
                     Err(error) => {
@@ -177,7 +181,7 @@ impl Dispatcher {
 
     /// Takes an executor's first ready row of a lane, and leases it or sets it aside. Returns `None` if the executor
     /// can take no row from this lane.
-    fn take_head(
+    fn dispatch_first_ready_row(
         &mut self,
         topic: &mut TopicState,
         (member, lane_index): (usize, usize),
@@ -196,13 +200,13 @@ impl Dispatcher {
         {
             let lane = &mut topic.lanes[lane_index];
             let token = self.leases.next_token(&self.term);
-            lane.hold(row.position);
+            lane.mark_leased(row.position);
             self.leases.insert(Lease { token, ..Lease::new(row.location(lane.id), row.id.clone(), "".into()) });
             progress.suspects.push(row.position.generation);
             return Some(());
         }
-        progress.taken += 1;
-        if let Some(debt) = debt_of(&mut self.namespaces[topic.namespace].debts, lane_index) {
+        progress.rows_taken += 1;
+        if let Some(debt) = debt_of(&mut self.namespace_turns[topic.namespace_index].retry_debts, lane_index) {
             debt.add(1);
         }
         let lane = &topic.lanes[lane_index];
@@ -212,19 +216,21 @@ impl Dispatcher {
         let is_first_attempt = row.attempt == 1 && !lane.id.class().is_retry();
         let is_late = is_first_attempt && self.lateness.is_late(overdue);
         let is_counted = |before: Timestamp| self.lateness.is_late(before.since(row.position.due));
-        let is_newly_late = is_late && !lane.delivered_before(row.position).is_some_and(is_counted);
+        let is_newly_late = is_late && !lane.previous_delivery_time(row.position).is_some_and(is_counted);
         let late_cause = is_newly_late.then(|| {
             let mostly_paused = topic.resumed_at.since(row.fired.time) > delivery_time.since(topic.resumed_at);
-            let waited = if mostly_paused { Some(WaitCause::Paused) } else { lane.cause };
+            let waited = if mostly_paused { Some(WaitCause::Paused) } else { lane.delivery_wait };
             self.lateness.record_late_delivery(&topic.info, &row, delivery_time, lane.firing_wait, waited)
         });
         if is_first_attempt && row.is_too_late(overdue) {
-            progress.too_late.push((row.position.generation, topic.hold_late_row(&mut self.leases, lane_index, &row)));
+            progress
+                .skip_commands
+                .push((row.position.generation, topic.hold_late_row(&mut self.leases, lane_index, &row)));
             return Some(());
         }
         let delivery = self.lease_row(topic, lane_index, row, session, is_late, now)?;
         let delivery = Delivery { late_cause, ..delivery };
-        self.sessions.enqueue(session, delivery, &mut progress.free_credits[member], now.up, &self.config, actions)
+        self.sessions.enqueue(session, delivery, &mut progress.free_credits[member], now.uptime, &self.config, actions)
     }
 
     /// Leases a row to an executor, and returns its delivery. Returns `None` if the session is closed.
@@ -239,8 +245,8 @@ impl Dispatcher {
     ) -> Option<Delivery> {
         let token = self.leases.next_token(&self.term);
         let lease = topic.lease_duration();
-        let waited = topic.lanes[lane_index].cause.or(topic.lanes[lane_index].firing_wait);
-        let deadline = now.up.after(lease).after(self.config.lease_slack);
+        let waited = topic.lanes[lane_index].delivery_wait.or(topic.lanes[lane_index].firing_wait);
+        let deadline = now.uptime.after(lease).after(self.config.lease_slack);
         let state = self.sessions.get(session)?;
         let is_offer = state.accepts_offers && (row.is_last_attempt(&topic.info) || row.runs_alone(&topic.info));
         let mut held = Lease {
@@ -249,8 +255,8 @@ impl Dispatcher {
             is_poll: state.is_poll,
             instance: state.instance,
             is_offer,
-            length: lease,
-            started: now.up,
+            stated_duration: lease,
+            started_at: now.uptime,
             deadline,
             phase: LeasePhase::Working,
             is_late,
@@ -260,30 +266,30 @@ impl Dispatcher {
         if let Some(SuspectPlan::OfferUntil(claim_by)) = suspect_plan {
             held.claim_by = claim_by;
         }
-        topic.lanes[lane_index].hold(row.position);
+        topic.lanes[lane_index].mark_leased(row.position);
         topic.count_started(&held);
         self.leases.insert(held);
         let lane = &topic.lanes[lane_index];
         // An earlier leader may have dispatched a row that existed before this term. A retry keeps its old generation,
         // so only the token of its report can show that.
-        let is_inherited = !lane.id.class().is_retry() && row.position.generation.index() < self.term.first_index;
+        let is_inherited = !lane.id.class().is_retry() && row.position.generation.log_index() < self.term.first_index;
         let first = lane.is_first_delivery(row.position) && !is_inherited;
-        let in_doubt_from_this_term = lane.taken_back(row.position) == Some(DeliveryEffect::InDoubt);
+        let in_doubt_from_this_term = lane.effect_of_taken_back(row.position) == Some(DeliveryEffect::InDoubt);
         let in_doubt = is_inherited || in_doubt_from_this_term;
-        let delivered_before = lane.delivered_before(row.position);
+        let delivered_before = lane.previous_delivery_time(row.position);
         Some(Delivery {
             topic: topic.info.clone(),
             lane: lane.id,
             row,
             token,
-            lease,
-            waited,
-            first,
+            lease_duration: lease,
+            wait_cause: waited,
+            is_certainly_first: first,
             in_doubt,
             in_doubt_from_this_term,
             is_offer,
             needs_drain: suspect_plan == Some(SuspectPlan::Drain),
-            delivered_before,
+            previous_delivery_time: delivered_before,
             late_cause: None,
         })
     }
@@ -296,17 +302,17 @@ impl Dispatcher {
         limits: &VisitLimits,
         progress: &mut VisitProgress,
     ) {
-        let now = visit.now.up;
-        let taken = progress.taken;
+        let now = visit.now.uptime;
+        let taken = progress.rows_taken;
         if progress.reads == READS_MAX {
             // More rows may lie behind a hot shard.
             self.delivery.wake_at = Some(now);
         }
-        if taken == limits.concurrency && !progress.too_late.is_empty() {
+        if taken == limits.concurrency && !progress.skip_commands.is_empty() {
             // The skipped rows have left their slots free.
             self.delivery.wake_at = Some(now);
         }
-        if taken < visit.max {
+        if taken < visit.rows_max {
             topic.exhausted_in_poll[visit.priority] = self.delivery.poll_number;
         }
         if let Some(limit_share) = &mut topic.limit_share {
@@ -321,17 +327,19 @@ impl Dispatcher {
         let cause = match () {
             () if taken == limits.concurrency => WaitCause::Concurrency,
             () if taken == limits.rate_tokens => WaitCause::RateLimit,
-            () if taken == visit.max => WaitCause::Queued,
+            () if taken == visit.rows_max => WaitCause::Queued,
             () if progress.waits_for_grace => WaitCause::Grace,
             () => WaitCause::NoCredit,
         };
         for &lane_index in visit.lanes {
             topic.record_wait(lane_index, cause);
         }
-        if taken < limits.max {
-            let VisitProgress { free_credits, stalled, .. } = progress;
-            self.delivery.wake_at =
-                earlier(self.delivery.wake_at, topic.track_waiting(free_credits, now, self.config.stall));
+        if taken < limits.rows_max {
+            let VisitProgress { free_credits, stalled_sessions: stalled, .. } = progress;
+            self.delivery.wake_at = earlier(
+                self.delivery.wake_at,
+                topic.track_overloaded_members(free_credits, now, self.config.stall_timeout),
+            );
             for &lane_index in visit.lanes {
                 let next =
                     find_stalled_sessions(topic, lane_index, free_credits, now, &self.config, &self.sessions, stalled);
@@ -345,7 +353,7 @@ impl TopicState {
     /// Holds a row that is too late, so that no further read queues it again. Returns the command that skips it.
     fn hold_late_row(&mut self, leases: &mut Leases, lane_index: usize, row: &Row) -> SkipLate {
         let held = Lease::new(row.location(self.lanes[lane_index].id), row.id.clone(), "".into());
-        self.lanes[lane_index].hold(row.position);
+        self.lanes[lane_index].mark_leased(row.position);
         leases.insert(held);
         let namespace = self.info.namespace.to_string();
         SkipLate { namespace, id: row.id.to_string(), generation: row.position.generation.number() }
@@ -359,20 +367,21 @@ fn has_backlog(topic: &TopicState, visit: &Visit<'_>) -> bool {
 /// Fills the topic's delivery bucket, and returns the limits of a visit.
 fn visit_limits(topic: &mut TopicState, visit: &Visit<'_>, sessions: &Sessions) -> VisitLimits {
     let concurrency = topic.slots_usable(sessions).map_or(usize::MAX, |free| free as usize);
-    let rate = topic.rate().filter(|_| !planted::is(Bug::IgnoresDeliveryRate));
-    let is_closed = rate.is_some() && topic.is_rate_closed();
+    let rate = topic.partition_rate_milli().filter(|_| !injected_bugs::is_enabled(Bug::IgnoresDeliveryRate));
+    let is_closed = rate.is_some() && topic.is_rate_share_unusable();
     let rate = rate.filter(|_| !is_closed);
     let rate_tokens = match rate {
-        Some(rate) => topic.delivery_bucket.fill(visit.now.up, rate) as usize,
+        Some(rate) => topic.delivery_bucket.fill(visit.now.uptime, rate) as usize,
         None if is_closed => 0,
         None => usize::MAX,
     };
-    VisitLimits { concurrency, rate_tokens, rate, max: visit.max.min(concurrency).min(rate_tokens) }
+    VisitLimits { concurrency, rate_tokens, rate, rows_max: visit.rows_max.min(concurrency).min(rate_tokens) }
 }
 
 /// Returns whether an executor has credit but no ready rows, while the lane may have unread rows.
 fn has_starving_member(lane: &LaneState, free_credits: &[u32]) -> bool {
-    lane.unread && free_credits.iter().enumerate().any(|(member, &credit)| credit > 0 && lane.head(member).is_none())
+    lane.may_have_unread
+        && free_credits.iter().enumerate().any(|(member, &credit)| credit > 0 && lane.head(member).is_none())
 }
 
 /// The first ready row of each queue, earliest first: its position, its member, and the index of its lane.
@@ -410,7 +419,7 @@ fn find_stalled_sessions(
     stalled: &mut Vec<SessionId>,
 ) -> Option<Uptime> {
     let lane = &topic.lanes[lane_index];
-    if !lane.is_full(config) || !has_starving_member(lane, free_credits) {
+    if !lane.is_lookahead_full(config) || !has_starving_member(lane, free_credits) {
         return None;
     }
     let mut next = None;
@@ -421,7 +430,7 @@ fn find_stalled_sessions(
         let Some(state) = sessions.get(session) else {
             continue;
         };
-        let at = state.full_since.after(config.stall);
+        let at = state.full_since.after(config.stall_timeout);
         if at <= now {
             stalled.push(session);
         } else {

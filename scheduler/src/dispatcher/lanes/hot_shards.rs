@@ -23,15 +23,15 @@ const READS_MAX: usize = 4;
 #[derive(Debug)]
 pub struct HotShard {
     /// Rows from this position on were read but dropped from memory.
-    pub from: Position,
+    pub dropped_from: Position,
     /// Number of ready rows before `from`.
-    pub ready: usize,
+    pub ready_count: usize,
 }
 
 impl LaneState {
     /// Frees look-ahead space by dropping rows of the largest shard that waits for an executor without credit. Returns
     /// false if no shard is hot.
-    pub fn make_room(&mut self, free_credits: &[u32]) -> bool {
+    pub fn trim_hottest_shard(&mut self, free_credits: &[u32]) -> bool {
         let mut counts = BTreeMap::<u16, (usize, usize)>::new();
         for member in (0..free_credits.len()).filter(|&member| free_credits[member] == 0) {
             for row in self.ready_rows(member) {
@@ -40,7 +40,7 @@ impl LaneState {
         }
         let largest = counts.into_iter().max_by_key(|(_, (count, _))| *count);
         let Some((shard, (count, member))) =
-            largest.filter(|(_, (count, _))| *count >= (self.ready / HOT_SHARE_DIVISOR).max(2))
+            largest.filter(|(_, (count, _))| *count >= (self.ready_count / HOT_SHARE_DIVISOR).max(2))
         else {
             return false;
         };
@@ -50,35 +50,35 @@ impl LaneState {
             return false;
         };
         let ready = self.drop_shard_rows(shard, from);
-        self.hot.insert(shard, HotShard { from, ready });
+        self.hot_shards.insert(shard, HotShard { dropped_from: from, ready_count: ready });
         true
     }
 
     /// Reads the next rows of hot shards that have no ready rows left, while there is space. Returns whether there is
     /// more to read.
-    pub fn refill(
+    pub fn refill_hot_shards(
         &mut self,
         config: &Config,
         shards: &ShardAssignment,
         leases: &Leases,
         source: &dyn RowSource,
     ) -> Result<bool, StoreError> {
-        if self.hot.is_empty() {
+        if self.hot_shards.is_empty() {
             return Ok(false);
         }
         self.prepare_reread();
         let empty_shards: Vec<u16> =
-            self.hot.iter().filter(|(_, hot)| hot.ready == 0).map(|(&shard, _)| shard).collect();
+            self.hot_shards.iter().filter(|(_, hot)| hot.ready_count == 0).map(|(&shard, _)| shard).collect();
         let mut reads = 0;
         for shard in empty_shards {
-            while let Some(hot) = self.hot.get_mut(&shard).filter(|hot| hot.ready == 0) {
+            while let Some(hot) = self.hot_shards.get_mut(&shard).filter(|hot| hot.ready_count == 0) {
                 let to = self.cursor.previous();
-                if hot.from > to {
+                if hot.dropped_from > to {
                     // The normal read from the cursor covers the rest of the shard.
-                    self.hot.remove(&shard);
+                    self.hot_shards.remove(&shard);
                     break;
                 }
-                if self.ready >= config.lookahead_rows_max.max(1) {
+                if self.ready_count >= config.lookahead_rows_max.max(1) {
                     return Ok(false);
                 }
                 if reads == READS_MAX {
@@ -87,8 +87,8 @@ impl LaneState {
                 reads += 1;
                 let mut rows = Vec::new();
                 let bytes_max = (config.lookahead_bytes_max / HOT_SHARE_DIVISOR).max(1);
-                let scanned = source.rows(self.id, hot.from, to, REFILL_ROWS_MAX, bytes_max, &mut rows)?;
-                hot.from = scanned.last.filter(|_| scanned.more).map_or(self.cursor, Position::next);
+                let scanned = source.rows(self.id, hot.dropped_from, to, REFILL_ROWS_MAX, bytes_max, &mut rows)?;
+                hot.dropped_from = scanned.last.filter(|_| scanned.has_more).map_or(self.cursor, Position::next);
                 for row in rows.into_iter().filter(|row| row.shard == shard) {
                     self.enqueue(row, shards, leases);
                 }

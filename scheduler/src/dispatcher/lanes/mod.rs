@@ -19,8 +19,8 @@ use super::assign::ShardAssignment;
 use super::leases::Leases;
 use super::proposals::PendingSuccess;
 use super::types::{Marks, Row, RowSource, WaitCause};
+use crate::injected_bugs::{self, Bug};
 use crate::lane::{LaneId, Position};
-use crate::planted::{self, Bug};
 use crate::store::StoreError;
 use crate::time::{Timestamp, Uptime};
 use hot_shards::HotShard;
@@ -47,7 +47,7 @@ pub(super) struct LaneState {
     /// The first position that has not been read.
     pub cursor: Position,
     /// Whether there may be fired rows at or after the cursor.
-    pub unread: bool,
+    pub may_have_unread: bool,
     /// A row before this position may already be ready or held, because the cursor was set back or a lease was adopted.
     duplicate_check_until: Position,
     /// Rows that were dispatched, were taken back, and have not ended. They precede the other rows of their shards, so
@@ -55,25 +55,25 @@ pub(super) struct LaneState {
     taken_back: BTreeMap<Position, (DeliveryEffect, Timestamp)>,
     /// The ready rows of each member of the topic, in order of position.
     queues: Vec<VecDeque<Row>>,
-    pub ready: usize,
+    pub ready_count: usize,
     pub ready_bytes: usize,
     /// Shards of which only the first rows are ready.
-    pub hot: BTreeMap<u16, HotShard>,
+    pub hot_shards: BTreeMap<u16, HotShard>,
     /// Rows with a concurrency key are deferred if they fired before this log index. 0 after their grace period.
-    pub defers_before: u64,
+    pub defers_before_index: u64,
     /// The first deferred row of each shard. It and the later rows of its shard were dropped, and will be read again.
-    pub deferred: BTreeMap<u16, Position>,
+    pub first_deferred_by_shard: BTreeMap<u16, Position>,
     /// Rows that were dispatched and have not ended.
-    pub held: BTreeSet<Position>,
+    pub leased_positions: BTreeSet<Position>,
     /// The latest reason why delivery had to wait.
-    pub cause: Option<WaitCause>,
+    pub delivery_wait: Option<WaitCause>,
     /// Whether the last visit left ready rows because the executors were full. Unlike `delivery_wait`, it stays
     /// unchanged when the session of a unary poll closes.
     pub is_saturated: bool,
     /// The latest reason why firing had to wait.
     pub firing_wait: Option<WaitCause>,
     /// Number of rows that have ended since the last check of the floor.
-    pub ended: u64,
+    pub ended_since_floor_check: u64,
     /// Ended rows between the floor and this position have been removed, where that was worthwhile.
     pub cleared_to: Position,
     /// Whether a RaiseFloor or Clear is in flight.
@@ -81,7 +81,7 @@ pub(super) struct LaneState {
     /// Whether a Release is in flight.
     pub is_releasing: bool,
     /// Whether there may be due rows after the released mark.
-    pub unreleased: bool,
+    pub may_have_unreleased: bool,
     /// A cached count of released but unread rows: (cursor, released mark, count).
     pub released_unread: Option<(Position, Position, u64)>,
     /// A cached count of the due rows from a cursor on, for reports on shares.
@@ -89,25 +89,25 @@ pub(super) struct LaneState {
     /// Successes that wait to be merged into a run.
     pub successes: Vec<PendingSuccess>,
     /// Number of runs in flight.
-    pub runs: u32,
+    pub runs_in_flight: u32,
     /// The earliest time for the next run, after a proposal has failed.
     pub next_run_at: Uptime,
 }
 
 impl LaneState {
     pub fn new(id: LaneId) -> Self {
-        LaneState { id, unread: true, unreleased: true, ..LaneState::default() }
+        LaneState { id, may_have_unread: true, may_have_unreleased: true, ..LaneState::default() }
     }
 
     /// Returns the last position that may have fired.
     pub fn last_fired_position(&self, watermark: Timestamp) -> Position {
-        let due = Position::end_of(planted::due_by(watermark));
+        let due = Position::end_of(injected_bugs::maybe_lag_watermark(watermark));
         self.marks.released.map_or(due, |released| released.min(due))
     }
 
     /// Returns whether there may be rows to deliver.
     pub fn has_backlog(&self) -> bool {
-        self.ready > 0 || self.unread || !self.hot.is_empty()
+        self.ready_count > 0 || self.may_have_unread || !self.hot_shards.is_empty()
     }
 
     pub fn set_marks(&mut self, marks: Marks) {
@@ -115,8 +115,8 @@ impl LaneState {
         self.released_unread = None;
         self.waiting_count = None;
         self.cursor = self.cursor.max(marks.floor);
-        self.unread = !(planted::is(Bug::ForgetsRetryLane) && self.id.class().is_retry());
-        self.unreleased = true;
+        self.may_have_unread = !(injected_bugs::is_enabled(Bug::ForgetsRetryLane) && self.id.class().is_retry());
+        self.may_have_unreleased = true;
     }
 
     /// Moves the cursor back to `position`. Rows that are already ready or held will not be queued twice.
@@ -124,7 +124,7 @@ impl LaneState {
         if position < self.cursor {
             self.duplicate_check_until = self.duplicate_check_until.max(self.cursor);
             self.cursor = position;
-            self.unread = true;
+            self.may_have_unread = true;
         }
     }
 
@@ -132,40 +132,43 @@ impl LaneState {
     pub fn rewind(&mut self, position: Position, effect: DeliveryEffect, delivered: Timestamp) {
         let first = self.first_waiting().map_or(position, |first| first.min(position));
         self.queues.iter_mut().for_each(VecDeque::clear);
-        self.hot.clear();
-        self.ready = 0;
+        self.hot_shards.clear();
+        self.ready_count = 0;
         self.ready_bytes = 0;
         self.move_cursor_back(first);
-        self.unread = true;
+        self.may_have_unread = true;
         self.waiting_count = None;
-        let worst = self.taken_back(position).map_or(effect, |earlier| earlier.max(effect));
+        let worst = self.effect_of_taken_back(position).map_or(effect, |earlier| earlier.max(effect));
         self.taken_back.insert(position, (worst, delivered));
     }
 
     /// Returns true only if this term has never dispatched the row at this position, provided that it is not held.
     pub fn is_first_delivery(&self, position: Position) -> bool {
-        !self.id.class().is_retry() && self.taken_back(position).is_none()
+        !self.id.class().is_retry() && self.effect_of_taken_back(position).is_none()
     }
 
     /// Returns `None` if this term has never taken back the row at this position.
-    pub fn taken_back(&self, position: Position) -> Option<DeliveryEffect> {
-        self.taken_back.get(&position).map(|(effect, _)| *effect).filter(|_| !planted::is(Bug::ForgetsTakeBack))
+    pub fn effect_of_taken_back(&self, position: Position) -> Option<DeliveryEffect> {
+        self.taken_back
+            .get(&position)
+            .map(|(effect, _)| *effect)
+            .filter(|_| !injected_bugs::is_enabled(Bug::ForgetsTakeBack))
     }
 
     /// Returns the time of the last delivery of a row that was taken back.
-    pub fn delivered_before(&self, position: Position) -> Option<Timestamp> {
+    pub fn previous_delivery_time(&self, position: Position) -> Option<Timestamp> {
         self.taken_back.get(&position).map(|(_, delivered)| *delivered)
     }
 
     /// Records that a row has ended or left the lane.
     pub fn record_end(&mut self, position: Position) {
         self.taken_back.remove(&position);
-        self.ended += 1;
+        self.ended_since_floor_check += 1;
     }
 
     /// Marks a row as dispatched. If an earlier leader dispatched it, it may lie ahead of the cursor.
-    pub fn hold(&mut self, position: Position) {
-        self.held.insert(position);
+    pub fn mark_leased(&mut self, position: Position) {
+        self.leased_positions.insert(position);
         if position >= self.cursor {
             self.duplicate_check_until = self.duplicate_check_until.max(position.next());
         }
@@ -182,10 +185,10 @@ impl LaneState {
     }
 
     fn uncount_ready(&mut self, row: &Row) {
-        self.ready -= 1;
+        self.ready_count -= 1;
         self.ready_bytes -= row.value.len();
-        if let Some(hot) = self.hot.get_mut(&row.shard) {
-            hot.ready -= 1;
+        if let Some(hot) = self.hot_shards.get_mut(&row.shard) {
+            hot.ready_count -= 1;
         }
     }
 
@@ -197,7 +200,7 @@ impl LaneState {
             queue.retain(|row| {
                 let stays = row.shard != shard || row.position < from;
                 kept_rows += usize::from(row.shard == shard && stays);
-                self.ready -= usize::from(!stays);
+                self.ready_count -= usize::from(!stays);
                 self.ready_bytes -= if stays { 0 } else { row.value.len() };
                 stays
             });
@@ -212,15 +215,15 @@ impl LaneState {
 
     /// Makes the lane read its deferred rows again.
     pub fn resume_deferred(&mut self) {
-        if let Some(first) = std::mem::take(&mut self.deferred).into_values().min() {
+        if let Some(first) = std::mem::take(&mut self.first_deferred_by_shard).into_values().min() {
             self.move_cursor_back(first);
-            self.cause = Some(WaitCause::Grace);
+            self.delivery_wait = Some(WaitCause::Grace);
         }
     }
 
     /// Removes a ready or deferred row, and returns the number of bytes that this frees.
     pub fn remove_ready(&mut self, position: Position) -> usize {
-        if self.deferred.values().any(|first| *first == position) {
+        if self.first_deferred_by_shard.values().any(|first| *first == position) {
             self.resume_deferred();
         }
         for queue in &mut self.queues {
@@ -243,14 +246,15 @@ impl LaneState {
     /// Returns the first position before the cursor at which a row may wait for dispatch, whether it is ready,
     /// deferred, or dropped from a hot shard.
     pub fn first_waiting(&self) -> Option<Position> {
-        let dropped = self.hot.values().map(|hot| hot.from).chain(self.deferred.values().copied());
+        let dropped =
+            self.hot_shards.values().map(|hot| hot.dropped_from).chain(self.first_deferred_by_shard.values().copied());
         dropped.chain(self.first_ready()).min()
     }
 
     /// Returns a position before which every row has ended.
     pub fn ended_before(&self, watermark: Timestamp) -> Position {
-        let waiting = self.held.first().copied().into_iter().chain(self.first_waiting()).min();
-        let waiting = waiting.filter(|_| !planted::is(Bug::RaisesFloorTooFar));
+        let waiting = self.leased_positions.first().copied().into_iter().chain(self.first_waiting()).min();
+        let waiting = waiting.filter(|_| !injected_bugs::is_enabled(Bug::RaisesFloorTooFar));
         let position = waiting.map_or(self.cursor, |waiting| waiting.min(self.cursor));
         match self.id.class() {
             // A retry keeps its old generation, so one inserted later in this millisecond may sort before rows that
@@ -266,9 +270,9 @@ impl LaneState {
         rows.sort_unstable_by_key(|row| row.position);
         self.queues.resize_with(shards.members().len(), VecDeque::new);
         if self.queues.is_empty() {
-            self.ready = 0;
+            self.ready_count = 0;
             self.ready_bytes = 0;
-            let dropped_positions = std::mem::take(&mut self.hot).into_values().map(|hot| hot.from);
+            let dropped_positions = std::mem::take(&mut self.hot_shards).into_values().map(|hot| hot.dropped_from);
             if let Some(first) = rows.first().map(|row| row.position).into_iter().chain(dropped_positions).min() {
                 self.move_cursor_back(first);
             }
@@ -316,30 +320,30 @@ impl LaneState {
         leases: &Leases,
         source: &dyn RowSource,
     ) -> Result<bool, StoreError> {
-        let mut rows_max = config.lookahead_rows_max.max(1).saturating_sub(self.ready).min(CHUNK_ROWS_MAX);
+        let mut rows_max = config.lookahead_rows_max.max(1).saturating_sub(self.ready_count).min(CHUNK_ROWS_MAX);
         let mut bytes_max = config.lookahead_bytes_max.saturating_sub(self.ready_bytes);
         if ready_bytes >= config.ready_bytes_max {
-            rows_max = if self.ready == 0 { rows_max.min(CHUNK_ROWS_MIN) } else { 0 };
+            rows_max = if self.ready_count == 0 { rows_max.min(CHUNK_ROWS_MIN) } else { 0 };
         } else {
             bytes_max = bytes_max.min(config.ready_bytes_max - ready_bytes);
         }
-        if self.ready == 0 {
+        if self.ready_count == 0 {
             bytes_max = bytes_max.max(1);
         }
         let to = self.last_fired_position(watermark);
         if self.cursor > to {
-            self.unread = false;
+            self.may_have_unread = false;
         }
-        if !self.unread || rows_max == 0 || bytes_max == 0 {
+        if !self.may_have_unread || rows_max == 0 || bytes_max == 0 {
             return Ok(false);
         }
         let mut rows = Vec::with_capacity(rows_max);
         let scanned = source.rows(self.id, self.cursor, to, rows_max, bytes_max, &mut rows)?;
-        self.unread = scanned.more && scanned.last.is_some();
+        self.may_have_unread = scanned.has_more && scanned.last.is_some();
         if let Some(last) = scanned.last {
             self.cursor = self.cursor.max(last.next());
         }
-        if !self.unread {
+        if !self.may_have_unread {
             self.released_unread = Some((self.cursor, to, 0));
         }
         for row in rows {
@@ -350,7 +354,7 @@ impl LaneState {
 
     /// Queues a row that was read, unless it is already ready or held, or must be deferred.
     pub fn enqueue(&mut self, row: Row, shards: &ShardAssignment, leases: &Leases) {
-        if self.hot.get(&row.shard).is_some_and(|hot| hot.from <= row.position) {
+        if self.hot_shards.get(&row.shard).is_some_and(|hot| hot.dropped_from <= row.position) {
             return;
         }
         // Search all queues, because a retry may have been moved away from a busy executor.
@@ -359,11 +363,11 @@ impl LaneState {
         if row.position < self.duplicate_check_until && is_duplicate() {
             return;
         }
-        if self.deferred.get(&row.shard).is_some_and(|first| *first <= row.position) {
+        if self.first_deferred_by_shard.get(&row.shard).is_some_and(|first| *first <= row.position) {
             return;
         }
-        if row.has_concurrency_key && row.fired.index < self.defers_before {
-            self.deferred.insert(row.shard, row.position);
+        if row.has_concurrency_key && row.fired.index < self.defers_before_index {
+            self.first_deferred_by_shard.insert(row.shard, row.position);
             return;
         }
         let Some(queue) = self.assignee(&row, shards).and_then(|assignee| self.queues.get_mut(assignee)) else {
@@ -377,15 +381,15 @@ impl LaneState {
             let index = queue.partition_point(|other| other.position < row.position);
             queue.insert(index, row);
         }
-        self.ready += 1;
+        self.ready_count += 1;
         self.ready_bytes += bytes;
-        if let Some(hot) = self.hot.get_mut(&shard) {
-            hot.ready += 1;
+        if let Some(hot) = self.hot_shards.get_mut(&shard) {
+            hot.ready_count += 1;
         }
     }
 
     /// Returns whether the look-ahead is full.
-    pub fn is_full(&self, config: &Config) -> bool {
-        self.ready >= config.lookahead_rows_max.max(1) || self.ready_bytes >= config.lookahead_bytes_max
+    pub fn is_lookahead_full(&self, config: &Config) -> bool {
+        self.ready_count >= config.lookahead_rows_max.max(1) || self.ready_bytes >= config.lookahead_bytes_max
     }
 }

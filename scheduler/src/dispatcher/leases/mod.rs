@@ -27,20 +27,20 @@ pub(super) enum LeaseLoss {
     /// The lease was not extended in time.
     Expired,
     /// The topic's maximum run time has passed.
-    Overran,
+    ExceededMaxRunTime,
     /// The executor has a new process.
-    Restarted,
+    ExecutorRestarted,
 }
 
 impl Dispatcher {
     /// Renews the leases of work in flight, records their progress, and returns which are lost. The token identifies a
     /// lease, regardless of the caller.
-    pub fn extend(&mut self, now: Now, leases: Vec<HeldLease>) -> ExtendResult {
+    pub fn extend_leases(&mut self, now: Now, leases: Vec<HeldLease>) -> ExtendResult {
         let mut result = ExtendResult::default();
         for lease in leases {
-            match self.leases.working(&lease, &self.topics) {
+            match self.leases.find_in_flight(&lease, &self.topics) {
                 Some(held) => {
-                    let deadline = self.lease_deadline(now, held.lane, held.started, held.length);
+                    let deadline = self.lease_deadline(now, held.lane, held.started_at, held.stated_duration);
                     self.leases.extend(lease.generation, deadline);
                     if lease.progress.is_some()
                         && let Some(held) = self.leases.get_mut(lease.generation)
@@ -57,26 +57,26 @@ impl Dispatcher {
 
     /// Restarts the maximum run time of work whose handlers have not started yet. Call it before
     /// [`extend`](Self::extend).
-    pub fn not_started(&mut self, now: Now, leases: &[HeldLease]) {
+    pub fn restart_max_run_time(&mut self, now: Now, leases: &[HeldLease]) {
         for lease in leases {
-            if self.leases.working(lease, &self.topics).is_some()
+            if self.leases.find_in_flight(lease, &self.topics).is_some()
                 && let Some(held) = self.leases.get_mut(lease.generation)
             {
-                held.started = now.up;
+                held.started_at = now.uptime;
             }
         }
     }
 
     /// Begins the attempts of the offers among these leases. Call it before [`extend`](Self::extend), instead of
-    /// [`not_started`](Self::not_started).
-    pub fn claim(&mut self, now: Now, leases: &[HeldLease]) {
+    /// [`restart_max_run_time`](Self::restart_max_run_time).
+    pub fn claim_offers(&mut self, now: Now, leases: &[HeldLease]) {
         for lease in leases {
-            if self.leases.working(lease, &self.topics).is_some_and(|held| held.is_offer)
+            if self.leases.find_in_flight(lease, &self.topics).is_some_and(|held| held.is_offer)
                 && let Some(held) = self.leases.get_mut(lease.generation)
             {
                 held.is_offer = false;
                 held.claim_by = Uptime::MAX;
-                held.started = now.up;
+                held.started_at = now.uptime;
             }
         }
     }
@@ -85,35 +85,43 @@ impl Dispatcher {
     /// `length`, because an executor does not learn that its topic's lease was lowered.
     pub(super) fn lease_deadline(&self, now: Now, lane: LaneId, started: Uptime, length: Delay) -> Uptime {
         let lease = self.topics.get(&lane.topic()).map_or(Delay::ZERO, |topic| topic.lease_duration());
-        now.up.after(lease.max(length)).min(self.topics.run_until(lane, started)).after(self.config.lease_slack)
+        now.uptime
+            .after(lease.max(length))
+            .min(self.topics.max_run_deadline(lane, started))
+            .after(self.config.lease_slack)
     }
 
     /// Keeps a row that has fired from being dispatched.
     pub(super) fn hold_row(&mut self, id: LaneId, position: Position) {
         if let Some(lane) = self.topics.lane_mut(id) {
             self.ready_bytes -= lane.remove_ready(position);
-            lane.hold(position);
+            lane.mark_leased(position);
         }
     }
 
     /// Proposes a failed attempt for each expired lease, and a snooze for each suspect that was not claimed in time.
     pub(super) fn expire_leases(&mut self, now: Now) {
-        while let Some(generation) = self.leases.pop_expired(now.up) {
+        while let Some(generation) = self.leases.pop_expired(now.uptime) {
             let held = self.leases.get(generation);
-            if held.is_some_and(|held| held.claim_by <= now.up) {
+            if held.is_some_and(|held| held.claim_by <= now.uptime) {
                 self.snooze_suspect(now, generation);
                 continue;
             }
             let session = held.map(|held| held.session);
             // An executor whose stream has ended may have crashed, whatever the run time is.
             let is_present = |held: &Lease| held.is_poll || self.sessions.get(held.session).is_some();
-            let overran =
-                held.is_some_and(|held| is_present(held) && self.topics.run_until(held.lane, held.started) <= now.up);
-            self.fail_lost_attempt(now, generation, if overran { LeaseLoss::Overran } else { LeaseLoss::Expired });
+            let overran = held.is_some_and(|held| {
+                is_present(held) && self.topics.max_run_deadline(held.lane, held.started_at) <= now.uptime
+            });
+            self.fail_lost_attempt(
+                now,
+                generation,
+                if overran { LeaseLoss::ExceededMaxRunTime } else { LeaseLoss::Expired },
+            );
             // An executor that lets leases expire and has no credit is probably gone, so its shards move until it
             // responds again. One that still has credit keeps its shards, because it would get them back at once.
             if let Some(session) = session.filter(|&session| self.sessions.free_credit(session) == 0) {
-                self.stall(session);
+                self.mark_stalled(session);
             }
         }
     }
@@ -123,31 +131,31 @@ impl Dispatcher {
         if self.leases.get(generation).is_some_and(|held| held.is_offer) {
             return self.take_back(now, generation, DeliveryEffect::InDoubt);
         }
-        self.stop_working(now, generation);
+        self.mark_outcome_known(now, generation);
         let Some(held) = self.leases.get(generation) else {
             return;
         };
-        let report = self.topics.report_for(held);
+        let report = self.topics.delivery_ref_for(held);
         let session = held.session;
-        self.count_attempt(now, held.lane, held.token, held.started);
+        self.count_attempt(now, held.lane, held.token, held.started_at);
         self.leases.count_loss();
         self.lateness.count_lost_lease(&report.namespace);
         if let Some(session) = self.sessions.get_mut(session) {
-            session.expired += 1;
+            session.lost_lease_count += 1;
         }
         let error = match loss {
             LeaseLoss::Expired => "lease expired",
-            LeaseLoss::Overran => "exceeded the topic's maximum run time",
-            LeaseLoss::Restarted => "executor came back without it",
+            LeaseLoss::ExceededMaxRunTime => "exceeded the topic's maximum run time",
+            LeaseLoss::ExecutorRestarted => "executor came back without it",
         };
         // Work that overruns has not crashed its executor, so it need not run alone.
-        let lease_expired = loss != LeaseLoss::Overran;
-        let retry = Retry { report: Some(report), error: error.to_owned(), lease_expired, ..Retry::default() };
+        let lease_expired = loss != LeaseLoss::ExceededMaxRunTime;
+        let retry = Retry { delivery: Some(report), error: error.to_owned(), lease_expired, ..Retry::default() };
         self.proposals.propose_single(Kind::Retry(retry), self.leases.get(generation), None);
     }
 
     /// Marks the outcome of a delivery as known. It no longer counts against the limits of its executor and topic.
-    pub(super) fn stop_working(&mut self, now: Now, generation: Generation) {
+    pub(super) fn mark_outcome_known(&mut self, now: Now, generation: Generation) {
         let Some(held) = self.leases.get_mut(generation).filter(|held| held.is_working()) else {
             return;
         };
@@ -162,9 +170,12 @@ impl Dispatcher {
         self.unstall_if_free(now, session);
     }
 
-    /// Undoes `stop_working` after an outcome was rejected. The executor keeps the work, with a new lease.
+    /// Undoes `mark_outcome_known` after an outcome was rejected. The executor keeps the work, with a new lease.
     pub(super) fn resume_lease(&mut self, now: Now, generation: Generation) {
-        let Some(&Lease { lane, started, length, .. }) = self.leases.get(generation) else { return };
+        let Some(&Lease { lane, started_at: started, stated_duration: length, .. }) = self.leases.get(generation)
+        else {
+            return;
+        };
         let deadline = self.lease_deadline(now, lane, started, length);
         let Some(held) = self.leases.get_mut(generation).filter(|held| held.phase == LeasePhase::Deciding) else {
             return;
@@ -181,12 +192,12 @@ impl Dispatcher {
 
     /// Removes the lease of a row that has ended or left its lane.
     pub(super) fn remove_lease(&mut self, now: Now, generation: Generation) {
-        self.stop_working(now, generation);
+        self.mark_outcome_known(now, generation);
         let Some(held) = self.leases.remove(generation) else {
             return;
         };
         if let Some(lane) = self.topics.lane_mut(held.lane) {
-            lane.held.remove(&held.position);
+            lane.leased_positions.remove(&held.position);
         }
     }
 }

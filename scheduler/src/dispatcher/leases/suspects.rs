@@ -11,7 +11,7 @@ use crate::dispatcher::{Dispatcher, TopicState};
 use crate::lane::Generation;
 use crate::time::{Delay, Now, Uptime};
 
-const BEAT_MS: u64 = 15_000;
+const OFFER_INTERVAL_MS: u64 = 15_000;
 /// The time for a claim, counted from the suspect's due time.
 const CLAIM_WAIT_MS: u64 = 1_000;
 /// The time for the claim of a suspect that is offered late. It is enough for an executor that is already idle.
@@ -44,7 +44,7 @@ impl TopicState {
         }
         let overdue_ms = now.time.since(row.position.due).as_millis();
         let wait_ms = CLAIM_WAIT_MS.saturating_sub(overdue_ms).max(CLAIM_WAIT_MIN_MS);
-        Some(SuspectPlan::OfferUntil(now.up.after(Delay::from_millis(wait_ms))))
+        Some(SuspectPlan::OfferUntil(now.uptime.after(Delay::from_millis(wait_ms))))
     }
 }
 
@@ -53,19 +53,19 @@ impl Dispatcher {
     /// claim.
     pub(in crate::dispatcher) fn snooze_suspect(&mut self, now: Now, generation: Generation) {
         let Some(held) = self.leases.get(generation) else { return };
-        let until_beat_ms = BEAT_MS - now.time.as_millis() % BEAT_MS;
+        let until_next_offer_ms = OFFER_INTERVAL_MS - now.time.as_millis() % OFFER_INTERVAL_MS;
         if let Some(topic) = self.topics.get_mut(&held.lane.topic()) {
-            topic.snoozes_suspects_until = now.time.after(Delay::from_millis(until_beat_ms));
+            topic.snoozes_suspects_until = now.time.after(Delay::from_millis(until_next_offer_ms));
         }
         let snooze = Retry {
-            report: Some(self.topics.report_for(held)),
+            delivery: Some(self.topics.delivery_ref_for(held)),
             error: "lease expired earlier; waiting for an idle worker to run alone".to_owned(),
-            retry_after_ms: until_beat_ms,
+            retry_after_ms: until_next_offer_ms,
             snooze: true,
             ..Retry::default()
         };
-        self.revoke(held.lane, held.position);
-        self.stop_working(now, generation);
+        self.queue_lease_revocation(held.lane, held.position);
+        self.mark_outcome_known(now, generation);
         self.proposals.propose_single(Kind::Retry(snooze), self.leases.get(generation), None);
     }
 }

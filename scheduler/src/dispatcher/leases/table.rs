@@ -10,7 +10,7 @@ use crate::command::Token;
 use crate::dispatcher::Topics;
 use crate::dispatcher::types::{HeldLease, RowLocation, SessionId, Term, WorkProgress};
 use crate::lane::{Generation, LaneId, Position};
-use crate::reply::Fired;
+use crate::reply::FiringEntry;
 use crate::time::{Delay, Uptime};
 
 /// A row that was dispatched, or is being skipped or withheld, and whose outcome the log has not decided.
@@ -20,7 +20,7 @@ pub struct Lease {
     pub position: Position,
     pub shard: u16,
     pub id: Arc<str>,
-    pub fired: Fired,
+    pub fired: FiringEntry,
     pub attempt: u32,
     pub token: Token,
     pub executor: Arc<str>,
@@ -39,9 +39,9 @@ pub struct Lease {
     pub claim_by: Uptime,
     /// The length of the lease that the delivery stated, by which the executor times its extensions. If an earlier
     /// leader made the delivery, the longest that it can have stated.
-    pub length: Delay,
+    pub stated_duration: Delay,
     /// The time from which the topic's maximum run time counts.
-    pub started: Uptime,
+    pub started_at: Uptime,
     pub deadline: Uptime,
     pub phase: LeasePhase,
     /// Whether this was a late first delivery, and has been counted as late.
@@ -68,8 +68,8 @@ impl Lease {
             is_displaced: false,
             is_offer: false,
             claim_by: Uptime::MAX,
-            length: Delay::ZERO,
-            started: Uptime::MAX,
+            stated_duration: Delay::ZERO,
+            started_at: Uptime::MAX,
             deadline: Uptime::MAX,
             phase: LeasePhase::Deciding,
             is_late: false,
@@ -94,7 +94,7 @@ pub enum LeasePhase {
 /// All leases, by generation, which is unique within a partition.
 #[derive(Debug, Default)]
 pub struct Leases {
-    held: HashMap<Generation, Lease, BuildHasherDefault<GenerationHasher>>,
+    by_generation: HashMap<Generation, Lease, BuildHasherDefault<GenerationHasher>>,
     /// Includes stale entries of leases that ended or were extended. They are dropped when they reach the top or
     /// outnumber the others.
     deadlines: BinaryHeap<Reverse<(Uptime, Generation)>>,
@@ -124,19 +124,19 @@ impl Leases {
     }
 
     pub fn get(&self, generation: Generation) -> Option<&Lease> {
-        self.held.get(&generation)
+        self.by_generation.get(&generation)
     }
 
     pub fn get_mut(&mut self, generation: Generation) -> Option<&mut Lease> {
-        self.held.get_mut(&generation)
+        self.by_generation.get_mut(&generation)
     }
 
     pub fn at(&self, lane: LaneId, position: Position) -> Option<&Lease> {
-        self.held.get(&position.generation).filter(|held| held.lane == lane && held.position == position)
+        self.by_generation.get(&position.generation).filter(|held| held.lane == lane && held.position == position)
     }
 
     /// Returns the delivery that a lease names, if it is still in flight.
-    pub(in crate::dispatcher) fn working(&self, lease: &HeldLease, topics: &Topics) -> Option<&Lease> {
+    pub(in crate::dispatcher) fn find_in_flight(&self, lease: &HeldLease, topics: &Topics) -> Option<&Lease> {
         let held = self.get(lease.generation)?;
         let is_same = held.token == lease.token && held.id == lease.id;
         let is_own = topics.namespace_of(held.lane) == Some(&lease.namespace);
@@ -145,11 +145,14 @@ impl Leases {
 
     /// Marks the leases of a session whose executor's name another process has taken.
     pub fn mark_displaced(&mut self, session: SessionId) {
-        self.held.values_mut().filter(|held| held.session == session).for_each(|held| held.is_displaced = true);
+        self.by_generation
+            .values_mut()
+            .filter(|held| held.session == session)
+            .for_each(|held| held.is_displaced = true);
     }
 
     pub fn len(&self) -> usize {
-        self.held.len()
+        self.by_generation.len()
     }
 
     pub fn insert(&mut self, mut held: Lease) {
@@ -157,16 +160,16 @@ impl Leases {
         if held.is_working() {
             self.push_deadline(held.deadline, held.position.generation);
         }
-        self.held.insert(held.position.generation, held);
+        self.by_generation.insert(held.position.generation, held);
     }
 
     pub fn remove(&mut self, generation: Generation) -> Option<Lease> {
-        self.held.remove(&generation)
+        self.by_generation.remove(&generation)
     }
 
     /// Removes the lease of a row that has ended, unless the lease now refers to another position.
     pub fn remove_at(&mut self, lane: LaneId, position: Position) -> Option<Lease> {
-        match self.held.entry(position.generation) {
+        match self.by_generation.entry(position.generation) {
             Entry::Occupied(entry) if entry.get().lane == lane && entry.get().position == position => {
                 Some(entry.remove())
             }
@@ -176,7 +179,7 @@ impl Leases {
 
     /// Sets the deadline of a lease, if it exists.
     pub fn extend(&mut self, generation: Generation, deadline: Uptime) {
-        if let Some(held) = self.held.get_mut(&generation) {
+        if let Some(held) = self.by_generation.get_mut(&generation) {
             let deadline = deadline.min(held.claim_by);
             held.deadline = deadline;
             self.push_deadline(deadline, generation);
@@ -184,8 +187,8 @@ impl Leases {
     }
 
     fn push_deadline(&mut self, deadline: Uptime, generation: Generation) {
-        if self.deadlines.len() > 2 * self.held.len() + 1_024 {
-            let held = &self.held;
+        if self.deadlines.len() > 2 * self.by_generation.len() + 1_024 {
+            let held = &self.by_generation;
             self.deadlines
                 .retain(|Reverse((deadline, generation))| is_current_deadline(held.get(generation), *deadline));
         }
@@ -195,7 +198,7 @@ impl Leases {
     /// Returns the earliest deadline of the work in flight.
     pub fn next_deadline(&mut self) -> Option<Uptime> {
         while let Some(&Reverse((deadline, generation))) = self.deadlines.peek() {
-            if is_current_deadline(self.held.get(&generation), deadline) {
+            if is_current_deadline(self.by_generation.get(&generation), deadline) {
                 return Some(deadline);
             }
             self.deadlines.pop();
@@ -210,9 +213,9 @@ impl Leases {
     }
 
     /// Returns the generations whose leases pass the test. They are sorted, so that no result depends on hash order.
-    pub fn select(&self, predicate: impl Fn(&Lease) -> bool) -> Vec<Generation> {
+    pub fn generations_where(&self, predicate: impl Fn(&Lease) -> bool) -> Vec<Generation> {
         let mut generations: Vec<_> =
-            self.held.values().filter(|held| predicate(held)).map(|held| held.position.generation).collect();
+            self.by_generation.values().filter(|held| predicate(held)).map(|held| held.position.generation).collect();
         generations.sort_unstable();
         generations
     }
@@ -262,7 +265,7 @@ mod tests {
             position: Position { due: Timestamp::from_millis(1), generation },
             shard: 0,
             id: "id".into(),
-            fired: Fired { time: Timestamp::from_millis(1), index: 1 },
+            fired: FiringEntry { time: Timestamp::from_millis(1), index: 1 },
             attempt: 1,
             token: Token::default(),
             executor: "e".into(),
@@ -272,8 +275,8 @@ mod tests {
             is_displaced: false,
             is_offer: false,
             claim_by: Uptime::MAX,
-            length: Delay::ZERO,
-            started: Uptime::default(),
+            stated_duration: Delay::ZERO,
+            started_at: Uptime::default(),
             deadline: Uptime::from_millis(deadline),
             phase: LeasePhase::Working,
             is_late: false,

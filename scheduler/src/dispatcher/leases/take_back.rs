@@ -10,9 +10,9 @@ use crate::time::{Now, Timestamp};
 
 impl Dispatcher {
     /// Closes the session of a poll whose caller hung up before the response, and takes back all its deliveries.
-    pub fn abandon(&mut self, now: Now, session: SessionId) {
-        self.close(session);
-        for generation in self.leases.select(|held| held.is_working() && held.session == session) {
+    pub fn abandon_poll(&mut self, now: Now, session: SessionId) {
+        self.close_session(session);
+        for generation in self.leases.generations_where(|held| held.is_working() && held.session == session) {
             self.take_back(now, generation, DeliveryEffect::InDoubt);
         }
     }
@@ -34,9 +34,9 @@ impl Dispatcher {
             is_own && session.is_poll && session.instance != 0 && polls.contains(&session.instance)
         });
         for session in lost_sessions.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.close(session);
+            self.close_session(session);
         }
-        let lost_leases = self.leases.select(|held| {
+        let lost_leases = self.leases.generations_where(|held| {
             held.is_working()
                 && held.is_poll
                 && held.instance != 0
@@ -51,13 +51,13 @@ impl Dispatcher {
 
     /// Ends a lease, and makes the lane read its row again before dispatching any later row.
     pub(in crate::dispatcher) fn take_back(&mut self, now: Now, generation: Generation, effect: DeliveryEffect) {
-        let Some(&Lease { lane: id, position, started, .. }) = self.leases.get(generation) else { return };
+        let Some(&Lease { lane: id, position, started_at: started, .. }) = self.leases.get(generation) else { return };
         self.remove_lease(now, generation);
         if let Some(lane) = self.topics.lane_mut(id) {
             self.ready_bytes -= lane.ready_bytes;
-            let delivered_ms = now.time.as_millis().saturating_sub(now.up.since(started).as_millis());
+            let delivered_ms = now.time.as_millis().saturating_sub(now.uptime.since(started).as_millis());
             lane.rewind(position, effect, Timestamp::from_millis(delivered_ms));
-            lane.cause = Some(WaitCause::NoCredit);
+            lane.delivery_wait = Some(WaitCause::NoCredit);
         }
     }
 }

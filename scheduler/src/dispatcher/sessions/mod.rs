@@ -31,18 +31,18 @@ impl Dispatcher {
     /// And if the replaced stream is that of another process, that process may still be working, and keeps its leases.
     ///
     /// If the source cannot be read, the new session is closed again.
-    pub fn open(&mut self, now: Now, hello: Hello, source: &dyn RowSource) -> Result<Welcome, StoreError> {
+    pub fn open_session(&mut self, now: Now, hello: Hello, source: &dyn RowSource) -> Result<Welcome, StoreError> {
         let is_same_executor = |session: &Session| {
             !session.is_poll && session.namespace == hello.namespace && session.executor == hello.executor
         };
-        let replaced = if hello.poll {
+        let replaced = if hello.is_poll {
             None
         } else {
             self.sessions.iter().find(|(_, session)| is_same_executor(session)).map(|(&id, _)| id)
         };
         if let Some(replaced) = replaced {
-            self.displace(replaced, &hello);
-            self.close(replaced);
+            self.displace_if_other_process(replaced, &hello);
+            self.close_session(replaced);
         }
         let mut topic_names = hello.topics;
         topic_names.sort_unstable();
@@ -53,25 +53,25 @@ impl Dispatcher {
             topic_names,
             executor: hello.executor,
             namespace: hello.namespace,
-            is_poll: hello.poll,
+            is_poll: hello.is_poll,
             accepts_offers: hello.accepts_offers,
             handlers: hello.handlers.max(1),
             instance: hello.instance,
             credit: hello.in_flight_max,
             in_flight_max: hello.in_flight_max,
             bytes_left: hello.bytes_max,
-            full_since: now.up,
+            full_since: now.uptime,
             ..Session::default()
         };
         let executor = session.executor.clone();
         let namespace = session.namespace.clone();
         let id = self.sessions.insert(session);
-        let mut held = hello.held;
+        let mut held = hello.held_leases;
         held.retain(|lease| lease.namespace == namespace);
-        let located = match self.leases.locate(&self.term, &namespace, &held, source) {
+        let located = match self.leases.locate_inherited_rows(&self.term, &namespace, &held, source) {
             Ok(located) => located,
             Err(error) => {
-                self.close(id);
+                self.close_session(id);
                 return Err(error);
             }
         };
@@ -79,7 +79,7 @@ impl Dispatcher {
         let listed: BTreeSet<Generation> = held.iter().map(|lease| lease.generation).collect();
         let mut adopted = Vec::new();
         for (lease, located) in held.into_iter().zip(located) {
-            if self.adopt(now, id, &executor, hello.poll, &lease, located) {
+            if self.try_adopt_lease(now, id, &executor, hello.is_poll, &lease, located) {
                 adopted.push(lease);
             }
         }
@@ -90,7 +90,7 @@ impl Dispatcher {
             }
         }
         self.take_back_lost_polls(now, &namespace, &executor, &hello.lost_polls);
-        if !hello.poll {
+        if !hello.is_poll {
             self.shares.record_hello(&mut self.topics, &namespace, &executor);
             self.end_unadopted_leases(now, id, &namespace, &executor, hello.instance, &listed);
         }
@@ -108,29 +108,28 @@ impl Dispatcher {
         instance: u64,
         listed: &BTreeSet<Generation>,
     ) {
-        let lost = self
-            .leases
-            .select(|held| held.is_working() && !held.is_poll && held.session != id && held.executor == *executor);
+        let lost = self.leases.generations_where(|held| {
+            held.is_working() && !held.is_poll && held.session != id && held.executor == *executor
+        });
         for generation in lost {
             let is_in_namespace = |held: &Lease| self.topics.namespace_of(held.lane) == Some(namespace);
             let Some(held) = self.leases.get(generation).filter(|held| is_in_namespace(held)) else { continue };
             if instance != 0 && held.instance == instance && !listed.contains(&generation) {
                 self.take_back(now, generation, DeliveryEffect::InDoubt);
             } else if !held.is_displaced {
-                self.fail_lost_attempt(now, generation, LeaseLoss::Restarted);
+                self.fail_lost_attempt(now, generation, LeaseLoss::ExecutorRestarted);
             }
         }
     }
 
     /// Marks the leases of an open stream as displaced, if `hello` comes from another process with the same name.
-    fn displace(&mut self, session: SessionId, hello: &Hello) {
+    fn displace_if_other_process(&mut self, session: SessionId, hello: &Hello) {
         let instance = self.sessions.get(session).map_or(0, |session| session.instance);
         // A process changes its instance when it has forgotten work, but it still lists its other leases.
         let lists_own_lease = || {
-            hello
-                .held
-                .iter()
-                .any(|lease| self.leases.working(lease, &self.topics).is_some_and(|held| held.session == session))
+            hello.held_leases.iter().any(|lease| {
+                self.leases.find_in_flight(lease, &self.topics).is_some_and(|held| held.session == session)
+            })
         };
         if instance == 0 || hello.instance == 0 || instance == hello.instance || lists_own_lease() {
             return;
@@ -139,7 +138,7 @@ impl Dispatcher {
     }
 
     /// Adopts a lease if it is the latest one of a row that waits for this attempt.
-    fn adopt(
+    fn try_adopt_lease(
         &mut self,
         now: Now,
         session: SessionId,
@@ -179,11 +178,13 @@ impl Dispatcher {
         // A new leader does not know when the work started, so its maximum run time counts from the adoption.
         let known_lease = self.leases.get(lease.generation);
         let topic = self.topics.get(&lane.topic());
-        let longest =
-            topic.map_or(Delay::ZERO, |topic| topic.lease_duration().max(topic.lease_history.longest(position.due)));
-        let (started, length) = known_lease.map_or((now.up, longest), |held| (held.started, held.length));
+        let longest = topic.map_or(Delay::ZERO, |topic| {
+            topic.lease_duration().max(topic.lease_history.longest_for_due_time(position.due))
+        });
+        let (started, length) =
+            known_lease.map_or((now.uptime, longest), |held| (held.started_at, held.stated_duration));
         let lists_offers = is_poll && self.sessions.get(session).is_some_and(|session| session.accepts_offers);
-        let working = self.leases.working(lease, &self.topics);
+        let working = self.leases.find_in_flight(lease, &self.topics);
         let is_offer = working.map_or(lists_offers, |held| held.is_offer);
         let claim_by = working.map_or(Uptime::MAX, |held| held.claim_by);
         let progress = lease.progress.clone().or_else(|| working?.progress.clone());
@@ -208,8 +209,8 @@ impl Dispatcher {
             instance,
             is_offer,
             claim_by,
-            length,
-            started,
+            stated_duration: length,
+            started_at: started,
             deadline,
             phase: LeasePhase::Working,
             progress,
@@ -224,7 +225,7 @@ impl Dispatcher {
     }
 
     /// Grants credit for more deliveries, up to the executor's limit of deliveries in flight.
-    pub fn credit(&mut self, now: Now, session: SessionId, deliveries: u32) {
+    pub fn grant_credit(&mut self, now: Now, session: SessionId, deliveries: u32) {
         if let Some(session) = self.sessions.get_mut(session) {
             session.credit = session.credit.saturating_add(deliveries).min(session.in_flight_max);
         }
@@ -232,7 +233,7 @@ impl Dispatcher {
     }
 
     /// Raises a session's limit of deliveries in flight to `in_flight_max`, and takes back unused credit.
-    pub fn resize(&mut self, session: SessionId, in_flight_max: u32, withdrawn: u32) {
+    pub fn resize_session(&mut self, session: SessionId, in_flight_max: u32, withdrawn: u32) {
         if let Some(session) = self.sessions.get_mut(session) {
             session.in_flight_max = session.in_flight_max.max(in_flight_max);
             session.credit = session.credit.saturating_sub(withdrawn);
@@ -240,7 +241,7 @@ impl Dispatcher {
     }
 
     /// Stops deliveries to a session and moves its shards. The executor keeps its work in flight.
-    pub fn drain(&mut self, session: SessionId) {
+    pub fn drain_session(&mut self, session: SessionId) {
         if let Some(state) = self.sessions.get_mut(session) {
             state.draining = true;
             self.reassign_session_topics(session);
@@ -250,7 +251,7 @@ impl Dispatcher {
     /// Ends a session, and moves its shards with their undelivered rows at once. Its leases run to their deadlines,
     /// because the executor may have lost only its stream, and may continue on another stream or with unary calls.
     /// Unknown sessions are ignored.
-    pub fn close(&mut self, session: SessionId) {
+    pub fn close_session(&mut self, session: SessionId) {
         let Some(closed) = self.sessions.remove(session) else {
             return;
         };
@@ -267,14 +268,14 @@ impl Dispatcher {
         if state.free_credit() == 0 {
             return;
         }
-        state.full_since = now.up;
+        state.full_since = now.uptime;
         if std::mem::take(&mut state.stalled) {
             self.reassign_session_topics(session);
         }
     }
 
     /// Moves the shards of a session that accepts no deliveries to the other sessions.
-    pub(super) fn stall(&mut self, session: SessionId) {
+    pub(super) fn mark_stalled(&mut self, session: SessionId) {
         if let Some(state) = self.sessions.get_mut(session)
             && !std::mem::replace(&mut state.stalled, true)
         {
@@ -303,14 +304,14 @@ impl Dispatcher {
             self.ready_bytes -= bytes - lane.ready_bytes;
         }
         // Only topics with executors take part in the round robin.
-        let served_topics = &mut self.namespaces[topic.namespace].topics;
+        let served_topics = &mut self.namespace_turns[topic.namespace_index].topics;
         match (served_topics.binary_search(&id), topic.shards.members().is_empty()) {
             (Err(index), false) => served_topics.insert(index, id),
             (Ok(index), true) => drop(served_topics.remove(index)),
             _ => {}
         }
         for lane in topic.lanes.iter_mut().filter(|lane| lane.has_backlog() && topic.shards.members().is_empty()) {
-            lane.cause = Some(WaitCause::NoExecutor);
+            lane.delivery_wait = Some(WaitCause::NoExecutor);
         }
         self.unannounced_topics.insert(id);
     }
@@ -319,7 +320,7 @@ impl Dispatcher {
 impl Leases {
     /// Looks up the rows of leases from earlier terms. Returns `None` for other leases, and for those that this
     /// dispatcher already holds.
-    fn locate(
+    fn locate_inherited_rows(
         &self,
         term: &Term,
         namespace: &str,

@@ -38,8 +38,8 @@ pub struct Session {
     /// Deliveries collected during the current poll.
     pub outbox: Vec<Delivery>,
     pub outbox_bytes: usize,
-    pub delivered: u64,
-    pub expired: u64,
+    pub delivery_count: u64,
+    pub lost_lease_count: u64,
 }
 
 impl Session {
@@ -64,7 +64,7 @@ pub struct Sessions {
     /// Sessions with deliveries in their outbox.
     unflushed: BTreeSet<SessionId>,
     /// Verdicts that wait to be sent, including those for unary calls.
-    results: BTreeMap<Origin, Vec<OutcomeResult>>,
+    unsent_verdicts: BTreeMap<Origin, Vec<OutcomeResult>>,
     poll_deliveries: u64,
 }
 
@@ -95,7 +95,7 @@ impl Sessions {
 
     /// Removes a session, and drops its unsent verdicts.
     pub fn remove(&mut self, id: SessionId) -> Option<Session> {
-        self.results.remove(&Origin::Session(id));
+        self.unsent_verdicts.remove(&Origin::Session(id));
         self.by_id.remove(&id)
     }
 
@@ -124,7 +124,7 @@ impl Sessions {
         let bytes = delivery.row.value.len();
         session.credit -= 1;
         session.in_flight += 1;
-        session.delivered += 1;
+        session.delivery_count += 1;
         self.poll_deliveries += u64::from(session.is_poll);
         if session.bytes_left != usize::MAX {
             session.bytes_left = session.bytes_left.saturating_sub(bytes + DELIVERY_BYTES);
@@ -164,11 +164,11 @@ impl Sessions {
         {
             return;
         }
-        self.results.entry(to).or_default().push(OutcomeResult { sequence, verdict, receipt });
+        self.unsent_verdicts.entry(to).or_default().push(OutcomeResult { sequence, verdict, receipt });
     }
 
     pub fn flush_verdicts(&mut self, actions: &mut Vec<Action>) {
-        for (to, results) in std::mem::take(&mut self.results) {
+        for (to, results) in std::mem::take(&mut self.unsent_verdicts) {
             actions.push(Action::Results { to, results });
         }
     }

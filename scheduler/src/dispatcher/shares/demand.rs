@@ -2,7 +2,7 @@
 //! [shares](crate::shares).
 
 use super::unknown_leases::{SCAN_BYTES, SCAN_ROWS};
-use crate::command::Part;
+use crate::command::LimitPart;
 use crate::dispatcher::deliver::earlier;
 use crate::dispatcher::lanes::LaneState;
 use crate::dispatcher::types::RowSource;
@@ -59,7 +59,7 @@ fn coarse_state(state: ShareState) -> ShareState {
 impl LaneState {
     /// Returns the number of due rows that wait for their release or delivery. It may stop at `WAITING_MAX`.
     fn count_waiting(&mut self, watermark: Timestamp, source: &dyn RowSource) -> Result<u32, StoreError> {
-        let ready = (self.ready + self.hot.len()).min(WAITING_MAX as usize) as u32;
+        let ready = (self.ready_count + self.hot_shards.len()).min(WAITING_MAX as usize) as u32;
         if ready == WAITING_MAX {
             return Ok(ready);
         }
@@ -73,14 +73,14 @@ impl LaneState {
         };
         let fired_to = self.last_fired_position(watermark);
         self.skip_ended(fired_to, source)?;
-        let mut unread_rows = if self.unread { count(self.cursor, fired_to)? } else { 0 };
-        if let Some(released) = self.marks.released.filter(|_| self.unreleased) {
+        let mut unread_rows = if self.may_have_unread { count(self.cursor, fired_to)? } else { 0 };
+        if let Some(released) = self.marks.released.filter(|_| self.may_have_unreleased) {
             let unreleased = count(released.next().max(self.marks.floor), Position::end_of(watermark))?;
-            self.unreleased = unreleased > 0;
+            self.may_have_unreleased = unreleased > 0;
             unread_rows += unreleased;
         }
         if ready + unread_rows == 0 {
-            self.cause = None;
+            self.delivery_wait = None;
             self.firing_wait = None;
         }
         self.waiting_count = Some((self.cursor, unread_rows));
@@ -92,7 +92,7 @@ impl LaneState {
         // The first row has rarely ended, so it is read alone.
         let mut rows = Vec::new();
         let mut rows_max = 1;
-        while self.unread && self.cursor <= to {
+        while self.may_have_unread && self.cursor <= to {
             let scanned = source.rows(self.id, self.cursor, to, rows_max, SCAN_BYTES, &mut rows)?;
             if let Some(row) = rows.first() {
                 self.cursor = row.position;
@@ -100,9 +100,9 @@ impl LaneState {
             }
             rows_max = SCAN_ROWS;
             self.cursor = scanned.last.map_or(self.cursor, Position::next);
-            self.unread = scanned.more && scanned.last.is_some();
+            self.may_have_unread = scanned.has_more && scanned.last.is_some();
         }
-        self.unread = false;
+        self.may_have_unread = false;
         Ok(())
     }
 }
@@ -128,20 +128,23 @@ impl TopicState {
         let tokens = self.available_rate_tokens(now);
         let limit_share = self.limit_share.as_deref_mut()?;
         let settings = &self.info.settings;
-        let usage = |total: u32, part: Part, used: u32, waiting: u32| {
+        let usage = |total: u32, part: LimitPart, used: u32, waiting: u32| {
             let wanted = used.saturating_add(waiting);
             let is_unbounded = waiting == WAITING_MAX && wanted > part.granted;
             Usage { total, part, wanted: if is_unbounded { total } else { wanted.min(total) } }
         };
-        let (assignment, mut slots, rate) =
-            limit_share.stored.as_ref().map(|share| (share.assignment, share.slots, share.rate)).unwrap_or_default();
+        let (assignment, mut slots, rate) = limit_share
+            .stored
+            .as_ref()
+            .map(|share| (share.assignment, share.concurrency, share.rate))
+            .unwrap_or_default();
         if settings.concurrency_total > 0 {
-            slots.owned = slots.owned.max(used);
+            slots.reserved = slots.reserved.max(used);
         }
-        let tokens_spent = limit_share.units.saturating_sub(tokens);
+        let tokens_spent = limit_share.rate_units.saturating_sub(tokens);
         let state = ShareState {
-            version: limit_share.version,
-            assignment,
+            settings_version: limit_share.settings_version,
+            committed_assignment: assignment,
             slots: usage(settings.concurrency_total, slots, used, waiting),
             // Work without a slot cannot use the rate.
             rate: usage(
@@ -154,7 +157,7 @@ impl TopicState {
             has_executor: now < limit_share.has_executor_until,
         };
         let report_at = limit_share.reporter.update(now, state);
-        let units = limit_share.units;
+        let units = limit_share.rate_units;
         earlier(report_at, (tokens_spent > 0).then(|| self.rate_tokens_at(units)))
     }
 }
@@ -162,7 +165,7 @@ impl TopicState {
 impl Dispatcher {
     /// Returns the reports for the coordinator that have changed, or `all` of them. The caller must ask for all after a
     /// report may have been lost, and when the coordinator changes.
-    pub fn share_reports(&mut self, all: bool) -> Vec<Report> {
+    pub fn take_share_reports(&mut self, all: bool) -> Vec<Report> {
         let mut reports = Vec::new();
         for id in &self.shares.topic_ids {
             let Some(TopicState { info, limit_share: Some(limit_share), .. }) = self.topics.get_mut(id) else {

@@ -18,7 +18,7 @@ use super::leases::Leases;
 use super::proposals::{Proposal, Proposals};
 use super::types::{Config, RowSource, Term};
 use super::{Dispatcher, Sessions, TopicState, Topics};
-use crate::command::{Kind, Part, SetShare, Share};
+use crate::command::{Kind, LimitPart, SetShare, Share};
 use crate::lane::TopicId;
 use crate::shares::{Assignment, rate_units};
 use crate::store::StoreError;
@@ -29,7 +29,7 @@ use unknown_leases::UnknownLeases;
 /// How long a topic counts as having an executor after its last session or waiting poll.
 pub(super) const EXECUTOR_PRESENT_FOR: Delay = Delay::from_secs(10);
 /// How long after a poll the share still allows for polling workers.
-const POLLED_FOR: Delay = Delay::from_secs(600);
+const EXPECT_POLLERS_FOR: Delay = Delay::from_secs(600);
 /// The most executors that a share lists.
 const EXECUTORS_MAX: usize = 32;
 
@@ -37,7 +37,7 @@ const EXECUTORS_MAX: usize = 32;
 #[derive(Debug, Default)]
 pub(super) struct LimitShare {
     /// The version of the topic's settings.
-    pub version: u64,
+    pub settings_version: u64,
     /// The committed share. Without one, the even share in the settings applies.
     pub stored: Option<Share>,
     /// The share that is being committed.
@@ -46,28 +46,32 @@ pub(super) struct LimitShare {
     assignment: Option<Assignment>,
     pub unknown_leases: UnknownLeases,
     /// The units of rate that the topic's buckets stand for, and their rate in thousandths of a trigger per second.
-    pub units: u32,
+    pub rate_units: u32,
     pub rate_milli: u64,
     pub has_delivered: bool,
     pub has_executor_until: Uptime,
-    polled_until: Uptime,
+    expects_pollers_until: Uptime,
     reporter: DemandReporter,
 }
 
 impl LimitShare {
     /// Returns the part of a limit that holds whether or not the proposal in flight is committed. Returns `None` while
     /// the even share applies.
-    fn in_force(&self, part: fn(&Share) -> Part) -> Option<Part> {
+    fn part_in_force(&self, part: fn(&Share) -> LimitPart) -> Option<LimitPart> {
         let stored = self.stored.as_ref().map(part);
         let Some(proposed) = self.proposed.as_ref().map(part) else { return stored };
         let stored = stored.unwrap_or_default();
-        Some(Part { granted: stored.granted.min(proposed.granted), owned: stored.owned.min(proposed.owned) })
+        Some(LimitPart {
+            granted: stored.granted.min(proposed.granted),
+            reserved: stored.reserved.min(proposed.reserved),
+        })
     }
 
     /// Returns whether the next leader will know that this executor may hold leases.
     fn lists_executor(&self, executor: &str, is_poll: bool) -> bool {
-        let is_listed =
-            |share: &Share| share.has_unlisted || (!is_poll && share.executors.iter().any(|listed| listed == executor));
+        let is_listed = |share: &Share| {
+            share.has_unlisted_executors || (!is_poll && share.executors.iter().any(|listed| listed == executor))
+        };
         self.stored.iter().chain(&self.proposed).all(is_listed)
     }
 }
@@ -75,7 +79,7 @@ impl LimitShare {
 impl TopicState {
     /// Returns the number of slots that are occupied. A slot is free again when the log has decided the outcome.
     pub(super) fn slots_used(&self) -> u32 {
-        let known: usize = self.lanes.iter().map(|lane| lane.held.len()).sum();
+        let known: usize = self.lanes.iter().map(|lane| lane.leased_positions.len()).sum();
         let unknown = self.limit_share.as_ref().map_or(0, |limit_share| limit_share.unknown_leases.count());
         u32::try_from(known).unwrap_or(u32::MAX).saturating_add(unknown)
     }
@@ -83,9 +87,10 @@ impl TopicState {
     /// Returns how many more deliveries the concurrency limit allows, or `None` if there is no limit.
     pub(super) fn slots_free(&self) -> Option<u32> {
         let settings = &self.info.settings;
-        match self.limit_share.as_ref().and_then(|limit_share| limit_share.in_force(|share| share.slots)) {
+        match self.limit_share.as_ref().and_then(|limit_share| limit_share.part_in_force(|share| share.concurrency)) {
             Some(part) => (settings.concurrency_total > 0).then(|| part.granted.saturating_sub(self.slots_used())),
-            None => (settings.concurrency_max > 0).then(|| settings.concurrency_max.saturating_sub(self.working)),
+            None => (settings.concurrency_per_partition > 0)
+                .then(|| settings.concurrency_per_partition.saturating_sub(self.in_flight)),
         }
     }
 
@@ -102,18 +107,20 @@ impl TopicState {
     }
 
     /// Returns this partition's part of the rate, or `None` while the even share applies.
-    pub(super) fn rate_share(&self) -> Option<Part> {
-        self.limit_share.as_ref()?.in_force(|share| share.rate)
+    pub(super) fn rate_share(&self) -> Option<LimitPart> {
+        self.limit_share.as_ref()?.part_in_force(|share| share.rate)
     }
 
     /// Returns whether no tokens may be taken, because the partition has no rate or is about to give some away.
-    pub(super) fn is_rate_closed(&self) -> bool {
-        self.rate_share().is_some_and(|part| part.granted == 0 || part.owned > part.granted)
+    pub(super) fn is_rate_share_unusable(&self) -> bool {
+        self.rate_share().is_some_and(|part| part.granted == 0 || part.reserved > part.granted)
     }
 
     /// Returns how many tokens both buckets hold, under a share of the rate.
     pub(super) fn available_rate_tokens(&mut self, now: Uptime) -> u32 {
-        let Some(limit_share) = self.limit_share.as_ref().filter(|limit_share| limit_share.units > 0) else { return 0 };
+        let Some(limit_share) = self.limit_share.as_ref().filter(|limit_share| limit_share.rate_units > 0) else {
+            return 0;
+        };
         let rate_tokens = self
             .firing_bucket
             .fill(now, limit_share.rate_milli)
@@ -125,26 +132,26 @@ impl TopicState {
     pub(super) fn rate_tokens_at(&self, rate_tokens: u32) -> Uptime {
         let rate = self.limit_share.as_ref().map_or(0, |limit_share| limit_share.rate_milli);
         self.firing_bucket
-            .holds_at(rate_tokens.into(), rate)
-            .max(self.delivery_bucket.holds_at(rate_tokens.into(), rate))
+            .time_when_holding(rate_tokens.into(), rate)
+            .max(self.delivery_bucket.time_when_holding(rate_tokens.into(), rate))
     }
 
     /// Adapts the buckets to the share. Partitions pass units of a topic's rate to each other. The giver removes one
     /// token for each unit and the receiver adds one, so the cluster's total stays the same.
     fn resize_buckets(&mut self, now: Uptime) {
-        let Some(Part { owned: units, .. }) = self.rate_share() else { return };
+        let Some(LimitPart { reserved: units, .. }) = self.rate_share() else { return };
         let Some(limit_share) = self.limit_share.as_deref_mut() else { return };
         for bucket in [&mut self.firing_bucket, &mut self.delivery_bucket] {
             bucket.fill(now, limit_share.rate_milli);
-            if limit_share.units == 0 {
+            if limit_share.rate_units == 0 {
                 bucket.empty();
             }
-            bucket.put_back(units.saturating_sub(limit_share.units).into());
-            bucket.take(limit_share.units.saturating_sub(units).into());
+            bucket.put_back(units.saturating_sub(limit_share.rate_units).into());
+            bucket.take(limit_share.rate_units.saturating_sub(units).into());
         }
         let total = self.info.settings.rate_per_second_total;
         let milli = (u64::from(total) * 1_000).saturating_mul(units.into());
-        limit_share.units = units;
+        limit_share.rate_units = units;
         limit_share.rate_milli = milli.checked_div(rate_units(total).into()).unwrap_or(0);
     }
 
@@ -168,11 +175,11 @@ impl TopicState {
     fn record_executors(&mut self, now: Uptime, sessions: &Sessions) {
         let Some(limit_share) = self.limit_share.as_deref_mut() else { return };
         let members = self.shards.members();
-        if !members.is_empty() || self.working > 0 {
+        if !members.is_empty() || self.in_flight > 0 {
             limit_share.has_executor_until = now.after(EXECUTOR_PRESENT_FOR);
         }
         if members.iter().any(|member| sessions.get(member.session).is_some_and(|session| session.is_poll)) {
-            limit_share.polled_until = now.after(POLLED_FOR);
+            limit_share.expects_pollers_until = now.after(EXPECT_POLLERS_FOR);
         }
     }
 
@@ -182,23 +189,25 @@ impl TopicState {
         let members = self.shards.members().iter().filter_map(|member| sessions.get(member.session));
         let mut names: BTreeSet<&str> =
             members.filter(|session| !session.is_poll).map(|session| &*session.executor).collect();
-        let mut has_unlisted = now < limit_share.polled_until || (share.has_unlisted && names.is_empty());
+        let mut has_unlisted =
+            now < limit_share.expects_pollers_until || (share.has_unlisted_executors && names.is_empty());
         has_unlisted |= names.len() > EXECUTORS_MAX;
-        let is_same = has_unlisted == share.has_unlisted
+        let is_same = has_unlisted == share.has_unlisted_executors
             && (has_unlisted || names.iter().copied().eq(share.executors.iter().map(String::as_str)));
         if is_same {
             return;
         }
-        let (absent, may_be_unlisted) = limit_share.unknown_leases.holders();
+        let (absent, may_be_unlisted) = limit_share.unknown_leases.possible_holders();
         names.extend(absent);
-        let positions = self.lanes.iter().flat_map(|lane| &lane.held);
+        let positions = self.lanes.iter().flat_map(|lane| &lane.leased_positions);
         // A withheld row has no executor.
         for held in positions.filter_map(|at| leases.get(at.generation)).filter(|held| !held.executor.is_empty()) {
             has_unlisted |= held.is_poll;
             names.insert(&held.executor);
         }
-        share.has_unlisted = has_unlisted || may_be_unlisted || names.len() > EXECUTORS_MAX;
-        share.executors = if share.has_unlisted { Vec::new() } else { names.into_iter().map(String::from).collect() };
+        share.has_unlisted_executors = has_unlisted || may_be_unlisted || names.len() > EXECUTORS_MAX;
+        share.executors =
+            if share.has_unlisted_executors { Vec::new() } else { names.into_iter().map(String::from).collect() };
     }
 
     /// Returns the share to commit next, if it differs from the stored one.
@@ -208,27 +217,27 @@ impl TopicState {
         let slots_used = if has_concurrency_limit { self.slots_used() } else { 0 };
         let limit_share = self.limit_share.as_deref_mut().filter(|limit_share| limit_share.proposed.is_none())?;
         let stored = limit_share.stored.clone().unwrap_or_default();
-        limit_share
-            .assignment
-            .take_if(|assignment| assignment.id <= stored.assignment || assignment.version != limit_share.version);
+        limit_share.assignment.take_if(|assignment| {
+            assignment.id <= stored.assignment || assignment.settings_version != limit_share.settings_version
+        });
         let mut share = stored.clone();
         if let Some(assignment) = &limit_share.assignment {
             share.assignment = assignment.id;
             if let Some(grants) = assignment.grants {
-                share.slots.granted = grants.slots;
+                share.concurrency.granted = grants.slots;
                 share.rate.granted = grants.rate;
             }
-            share.slots.owned = share.slots.granted.max(slots_used);
-            share.rate.owned = share.rate.owned.max(share.rate.granted);
+            share.concurrency.reserved = share.concurrency.granted.max(slots_used);
+            share.rate.reserved = share.rate.reserved.max(share.rate.granted);
         } else if limit_share.stored.is_none() {
             return None;
         }
-        share.slots.owned = share.slots.owned.min(share.slots.granted.max(slots_used));
-        if rate_tokens >= share.rate.owned.saturating_sub(share.rate.granted) {
-            share.rate.owned = share.rate.granted;
+        share.concurrency.reserved = share.concurrency.reserved.min(share.concurrency.granted.max(slots_used));
+        if rate_tokens >= share.rate.reserved.saturating_sub(share.rate.granted) {
+            share.rate.reserved = share.rate.granted;
         }
         // Executors that come and go while there is no work cause no writes.
-        if share.slots.owned > 0 && (share != stored || has_waiting || slots_used > 0) {
+        if share.concurrency.reserved > 0 && (share != stored || has_waiting || slots_used > 0) {
             self.list_executors(now, sessions, leases, &mut share);
         }
         (share != stored).then_some(share)
@@ -259,21 +268,21 @@ impl Dispatcher {
         if let Some(share) = share.as_ref().filter(|_| is_first) {
             let longest = lease.max(Timestamp::from_millis(share.long_leases_until_ms).since(now.time));
             limit_share.unknown_leases =
-                UnknownLeases::new(share, now.up.after(longest).after(self.config.lease_slack));
+                UnknownLeases::new(share, now.uptime.after(longest).after(self.config.lease_slack));
         }
         if topic.info.settings.concurrency_total == 0 {
             limit_share.unknown_leases = UnknownLeases::default();
         }
         let granted = |share: &Option<Share>| {
-            share.as_ref().map_or([false; 2], |share| [share.slots.granted > 0, share.rate.granted > 0])
+            share.as_ref().map_or([false; 2], |share| [share.concurrency.granted > 0, share.rate.granted > 0])
         };
         if granted(&limit_share.stored).into_iter().zip(granted(&share)).any(|(before, after)| after && !before) {
             limit_share.has_delivered = false;
         }
         let has_share = share.is_some();
-        limit_share.version = version;
+        limit_share.settings_version = version;
         limit_share.stored = share;
-        topic.resize_buckets(now.up);
+        topic.resize_buckets(now.uptime);
         if is_first && has_share {
             // The previous leader may have spent the tokens.
             topic.firing_bucket.empty();
@@ -287,7 +296,7 @@ impl Dispatcher {
         let Some(limit_share) = topic.and_then(|topic| topic.limit_share.as_deref_mut()) else { return };
         let is_new = limit_share.stored.as_ref().is_none_or(|share| assignment.id > share.assignment)
             && limit_share.assignment.as_ref().is_none_or(|known| assignment.id > known.id);
-        if is_new && assignment.version == limit_share.version {
+        if is_new && assignment.settings_version == limit_share.settings_version {
             limit_share.assignment = Some(assignment);
         } else {
             limit_share.reporter.is_due = true;
@@ -371,13 +380,13 @@ impl ShareTracker {
             let next_share = topic.next_share(now, waiting > 0, sessions, leases);
             let Some(limit_share) = topic.limit_share.as_deref_mut() else { continue };
             let is_changed = next_share.is_some();
-            let expiry = limit_share.unknown_leases.until();
+            let expiry = limit_share.unknown_leases.expires_at();
             if let Some(share) = next_share {
                 let revision = share.revision.saturating_add(1);
                 limit_share.proposed = Some(Share { epoch, revision, ..share });
                 topic.resize_buckets(now);
             }
-            let units_to_return = topic.rate_share().map_or(0, |part| part.owned.saturating_sub(part.granted));
+            let units_to_return = topic.rate_share().map_or(0, |part| part.reserved.saturating_sub(part.granted));
             let returnable_at =
                 (units_to_return > 0).then(|| topic.rate_tokens_at(units_to_return)).filter(|at| *at > now);
             self.next_change =

@@ -24,10 +24,10 @@ pub struct UnknownLeases {
     /// An upper bound on their number.
     count: u32,
     /// When the last of them expires.
-    until: Uptime,
+    expires_at: Uptime,
     /// The listed executors that have not said hello in this term.
     absent_executors: BTreeSet<String>,
-    has_unlisted: bool,
+    has_unlisted_executors: bool,
     adopted: BTreeSet<Generation>,
     is_scanned: bool,
 }
@@ -35,12 +35,12 @@ pub struct UnknownLeases {
 impl UnknownLeases {
     pub fn new(share: &Share, until: Uptime) -> Self {
         let absent_executors = share.executors.iter().cloned().collect();
-        let has_unlisted = share.has_unlisted;
+        let has_unlisted = share.has_unlisted_executors;
         let mut unknown_leases = UnknownLeases {
-            count: share.slots.owned,
-            until,
+            count: share.concurrency.reserved,
+            expires_at: until,
             absent_executors,
-            has_unlisted,
+            has_unlisted_executors: has_unlisted,
             ..UnknownLeases::default()
         };
         unknown_leases.end_if_complete();
@@ -51,13 +51,13 @@ impl UnknownLeases {
         self.count
     }
 
-    pub fn until(&self) -> Option<Uptime> {
-        (self.count > 0).then_some(self.until)
+    pub fn expires_at(&self) -> Option<Uptime> {
+        (self.count > 0).then_some(self.expires_at)
     }
 
     /// Returns the executors that may hold unknown leases, and whether unlisted ones may too.
-    pub fn holders(&self) -> (impl Iterator<Item = &str>, bool) {
-        (self.absent_executors.iter().map(String::as_str), self.has_unlisted)
+    pub fn possible_holders(&self) -> (impl Iterator<Item = &str>, bool) {
+        (self.absent_executors.iter().map(String::as_str), self.has_unlisted_executors)
     }
 
     /// Records that an executor has listed all its leases.
@@ -96,12 +96,12 @@ impl UnknownLeases {
                     let mut rows = Vec::new();
                     let scanned = source.rows(lane.id, from, to, SCAN_ROWS, SCAN_BYTES, &mut rows)?;
                     unended_rows += rows.iter().filter(|row| !self.adopted.contains(&row.position.generation)).count();
-                    let lease = rows.first().map(|oldest| lease_history.longest(oldest.position.due));
+                    let lease = rows.first().map(|oldest| lease_history.longest_for_due_time(oldest.position.due));
                     if let Some(lease) = lease.filter(|lease| *lease > Delay::ZERO) {
-                        self.until = self.until.max(now.after(lease).after(lease_slack));
+                        self.expires_at = self.expires_at.max(now.after(lease).after(lease_slack));
                     }
                     let Some(last) =
-                        scanned.last.filter(|_| scanned.more && (unended_rows < count_max || rows.is_empty()))
+                        scanned.last.filter(|_| scanned.has_more && (unended_rows < count_max || rows.is_empty()))
                     else {
                         break;
                     };
@@ -111,7 +111,7 @@ impl UnknownLeases {
             self.count = unended_rows.min(count_max) as u32;
             self.is_scanned = true;
         }
-        if now >= self.until {
+        if now >= self.expires_at {
             self.count = 0;
         }
         self.end_if_complete();
@@ -119,7 +119,7 @@ impl UnknownLeases {
     }
 
     fn end_if_complete(&mut self) {
-        if self.count == 0 || (self.absent_executors.is_empty() && !self.has_unlisted) {
+        if self.count == 0 || (self.absent_executors.is_empty() && !self.has_unlisted_executors) {
             *self = UnknownLeases::default();
         }
     }

@@ -8,7 +8,7 @@ use prost::Message;
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, LaneId, Position};
 use crate::machine::PartitionWriter;
-use crate::machine::writer::{IdLookup, save_first_version};
+use crate::machine::writer::{IdLookup, remember_first_generation_and_due};
 use crate::record::links::TriggerLinks;
 use crate::record::{IdRecord, Stage, Trigger, corrupt, encode_trigger};
 use crate::store::StoreError;
@@ -35,7 +35,9 @@ impl BlockedTrigger {
 impl Linker<'_, '_, '_> {
     /// Stores a blocked trigger whose links have changed, and unblocks it if no obstacle is left.
     pub(super) fn unblock_or_store(&mut self, namespace: &str, blocked: BlockedTrigger) -> Result<(), StoreError> {
-        if !blocked.links.waits_for_triggers() && self.join_key(namespace, &blocked.id, &blocked.links)? {
+        if !blocked.links.waits_for_triggers()
+            && self.try_take_concurrency_slot(namespace, &blocked.id, &blocked.links)?
+        {
             return unblock(self.partition, namespace, blocked);
         }
         let BlockedTrigger { id, record, trigger, links, .. } = blocked;
@@ -72,7 +74,7 @@ pub(super) fn unblock(
     blocked: BlockedTrigger,
 ) -> Result<(), StoreError> {
     let BlockedTrigger { hash, id, record, trigger, links } = blocked;
-    let class = links.first_class()?;
+    let class = links.first_attempt_class()?;
     let original_due = record.position.due;
     let due = original_due.max(partition.now.next());
     let trigger = Trigger { links: Some(links), blocked_ms: due.since(original_due).as_millis(), ..trigger };
@@ -114,12 +116,12 @@ fn move_row(
 ) {
     let old_position = record.position;
     if due != old_position.due {
-        save_first_version(&mut record, old_position.due);
+        remember_first_generation_and_due(&mut record, old_position.due);
     }
-    partition.remove_row(record.lane, old_position);
+    partition.remove_trigger_row(record.lane, old_position);
     record.stage = if new_class == Class::Blocked { Stage::Blocked } else { Stage::Live };
     record.lane = LaneId::new(record.lane.topic(), new_class);
     record.position = Position { due, ..old_position };
-    partition.insert_row(record.lane, record.position, id, row);
-    partition.put_id(hash, &record);
+    partition.insert_trigger_row(record.lane, record.position, id, row);
+    partition.put_id_record(hash, &record);
 }

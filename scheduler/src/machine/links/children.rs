@@ -12,11 +12,11 @@
 //! the ended children scans the history rows since the parent was created.
 
 use crate::command::{CloseChildren, Links};
+use crate::injected_bugs::{self, Bug};
 use crate::keys::{self, IdHash};
 use crate::machine::idempotency::RequestKind;
 use crate::machine::triggers::target::require_generation;
 use crate::machine::{ApplyContext, CommandError, PartitionWriter};
-use crate::planted::{self, Bug};
 use crate::record::corrupt;
 use crate::record::links::{self, FollowUpMoves, Parent, TriggerLinks};
 use crate::reply::{ChildCounts, LinkProblem, Receipt, Refusal, Reply};
@@ -39,10 +39,11 @@ pub(super) enum ChildState {
 impl ApplyContext<'_, '_> {
     /// Closes a parent. A duplicate request changes nothing, so that it cannot close a later parent with the same id.
     pub(crate) fn close_children(&mut self, command: &CloseChildren) -> Result<Reply, CommandError> {
-        let CloseChildren { namespace, id, request, .. } = command;
-        self.requests.validate(request)?;
+        let CloseChildren { namespace, id, request_id, .. } = command;
+        self.request_window.validate(request_id)?;
         let mut lookup = self.partition.require_trigger(namespace, id)?;
-        let is_duplicate = self.requests.first_receipt(&lookup.record, request, RequestKind::CloseChildren)?.is_some();
+        let is_duplicate =
+            self.request_window.receipt_if_duplicate(&lookup.record, request_id, RequestKind::CloseChildren)?.is_some();
         if !is_duplicate {
             require_generation(&lookup.record, command.expected_generation)?;
         }
@@ -50,7 +51,7 @@ impl ApplyContext<'_, '_> {
         let counts = match &parent {
             Some(parent) => Some(parent.counts),
             None if lookup.state.has_ended() => None,
-            None => match links_of(self.partition, &lookup.record)?.and_then(|links| links.final_counts) {
+            None => match links_of(self.partition, &lookup.record)?.and_then(|links| links.final_child_counts) {
                 None if !is_duplicate => return Err(link_refusal(id, LinkProblem::NotParent)),
                 counts => counts,
             },
@@ -63,12 +64,12 @@ impl ApplyContext<'_, '_> {
             self.linker().store_parent(parent);
             self.partition.notify_watchers(namespace, id);
         }
-        if !request.is_empty() {
+        if !request_id.is_empty() {
             // The deduplication window of a request id that contains no time begins at the time in the stored receipt,
             // so that must be the current time.
-            let receipt = Receipt { decided: self.partition.now, ..self.partition.receipt(&lookup)? };
-            self.requests.remember(&mut lookup.record.extras, request, RequestKind::CloseChildren, &receipt);
-            self.partition.put_id(lookup.hash, &lookup.record);
+            let receipt = Receipt { decided_at: self.partition.now, ..self.partition.current_receipt(&lookup)? };
+            self.request_window.remember(&mut lookup.record.extras, request_id, RequestKind::CloseChildren, &receipt);
+            self.partition.put_id_record(lookup.hash, &lookup.record);
         }
         Ok(Reply::Closed(counts.map(|counts| ChildCounts { closed: true, ..counts })))
     }
@@ -76,7 +77,7 @@ impl ApplyContext<'_, '_> {
 
 impl Linker<'_, '_, '_> {
     /// Begins to count the children of a new trigger, if it is a parent.
-    pub(super) fn open_parent(&mut self, namespace: &str, id: &str, links: &TriggerLinks) {
+    pub(super) fn start_counting_children(&mut self, namespace: &str, id: &str, links: &TriggerLinks) {
         if let Some(children) = links.children {
             self.store_parent(&Parent {
                 namespace: namespace.to_owned(),
@@ -126,31 +127,33 @@ impl Linker<'_, '_, '_> {
     }
 
     /// Makes the counts of a parent final, unless it has got a pending child since this follow-up was queued.
-    pub(super) fn finish_parent(
+    pub(super) fn finalize_child_counts(
         &mut self,
         namespace: &str,
         id: &str,
         work: &mut FollowUpWork,
     ) -> Result<(), StoreError> {
-        let Some(parent) = load_parent(self.partition, namespace, id)?.filter(is_finished) else { return Ok(()) };
+        let Some(parent) = load_parent(self.partition, namespace, id)?.filter(are_children_finished) else {
+            return Ok(());
+        };
         let mut blocked =
             load_blocked(self.partition, namespace, id, parent.first_generation)?.ok_or_else(|| corrupt("children"))?;
         self.partition.overlay.delete(&keys::children(blocked.hash));
-        blocked.links.final_counts = Some(parent.counts);
-        work.add(blocked.row_bytes());
+        blocked.links.final_child_counts = Some(parent.counts);
+        work.count_move(blocked.row_bytes());
         self.unblock_or_store(namespace, blocked)
     }
 
     fn store_parent(&mut self, parent: &Parent) {
         self.partition.overlay.put(&keys::children(IdHash::of(&parent.namespace, &parent.id)), links::encode(parent));
-        if is_finished(parent) {
-            self.follow_ups.push(&parent.namespace, FollowUpMoves::Parent(parent.id.clone()));
+        if are_children_finished(parent) {
+            self.follow_ups.push(&parent.namespace, FollowUpMoves::FinalizeChildCounts(parent.id.clone()));
         }
     }
 }
 
 /// Stops counting the children of a parent that ends before them.
-pub(super) fn abandon_children(
+pub(super) fn stop_counting_children(
     partition: &mut PartitionWriter<'_, '_>,
     namespace: &str,
     id: &str,
@@ -163,7 +166,7 @@ pub(super) fn abandon_children(
 
 /// Returns why the trigger with this id accepts no child.
 fn parent_problem(partition: &PartitionWriter<'_, '_>, namespace: &str, id: &str) -> Result<LinkProblem, StoreError> {
-    let Some(lookup) = partition.look_up(IdHash::of(namespace, id))? else { return Ok(LinkProblem::UnknownParent) };
+    let Some(lookup) = partition.look_up_id(IdHash::of(namespace, id))? else { return Ok(LinkProblem::UnknownParent) };
     let is_finished =
         lookup.state.has_ended() || links_of(partition, &lookup.record)?.is_some_and(|links| links.children.is_some());
     Ok(if is_finished { LinkProblem::FinishedParent } else { LinkProblem::NotParent })
@@ -177,8 +180,8 @@ pub(super) fn load_parent(
     links::get(partition.overlay, &keys::children(IdHash::of(namespace, id)))
 }
 
-fn is_finished(parent: &Parent) -> bool {
-    parent.counts.closed && (parent.counts.pending == 0 || planted::is(Bug::FinishesParentEarly))
+fn are_children_finished(parent: &Parent) -> bool {
+    parent.counts.closed && (parent.counts.pending == 0 || injected_bugs::is_enabled(Bug::FinishesParentEarly))
 }
 
 fn count_for(parent: &mut Parent, child: ChildState) -> &mut u32 {

@@ -18,12 +18,12 @@
 //! queue. With a **strict** key, a dead letter keeps its slot.
 
 use crate::command::Schedule;
+use crate::injected_bugs::{self, Bug};
 use crate::keys::{self, IdHash};
 use crate::lane::Position;
 use crate::machine::PartitionWriter;
 use crate::machine::writer::IdLookup;
-use crate::planted::{self, Bug};
-use crate::record::links::{self, ConcurrencyKey, FollowUpMoves, KeyMember, Queued, TriggerLinks};
+use crate::record::links::{self, ConcurrencyKey, ConcurrencyKeyMember, FollowUpMoves, QueuedTrigger, TriggerLinks};
 use crate::record::{Stage, corrupt};
 use crate::state::trigger_state::TriggerState;
 use crate::store::{StoreError, first_row};
@@ -35,25 +35,30 @@ use super::follow_up::FollowUpWork;
 use super::{Linker, links_of};
 
 /// The row of a key, while a command changes it.
-struct LoadedKey {
+struct LoadedConcurrencyKey {
     hash: IdHash,
     row: ConcurrencyKey,
 }
 
-impl LoadedKey {
+impl LoadedConcurrencyKey {
     fn has_free_slot(&self) -> bool {
         self.row.holders.len() < self.row.limit as usize
     }
 
-    fn add_holder(&mut self, member: KeyMember) {
-        let index = self.row.holders.partition_point(|holder| holder.place() < member.place());
+    fn add_holder(&mut self, member: ConcurrencyKeyMember) {
+        let index = self.row.holders.partition_point(|holder| holder.queue_position() < member.queue_position());
         self.row.holders.insert(index, member);
     }
 }
 
 impl Linker<'_, '_, '_> {
     /// Gives a trigger a slot of its key, or queues it. Returns true if it has a slot now, or has no key.
-    pub(super) fn join_key(&mut self, namespace: &str, id: &str, links: &TriggerLinks) -> Result<bool, StoreError> {
+    pub(super) fn try_take_concurrency_slot(
+        &mut self,
+        namespace: &str,
+        id: &str,
+        links: &TriggerLinks,
+    ) -> Result<bool, StoreError> {
         let Some(concurrency) = &links.concurrency else { return Ok(true) };
         let mut key = load_key(self.partition, namespace, &concurrency.key)?;
         let first_generation = links.first_generation;
@@ -69,10 +74,16 @@ impl Linker<'_, '_, '_> {
         }
         let limit = key.row.limit as usize;
         revoke_slots(self.partition, &mut key, limit, Position::MIN)?;
-        let member = KeyMember { id: id.to_owned(), due: links.key_due, first_generation, has_fired: false };
-        let precedes_queue = key.row.head.as_ref().is_none_or(|head| member.place() < head.place());
-        if precedes_queue && !planted::is(Bug::KeepsLaterHolder) {
-            revoke_slots(self.partition, &mut key, limit.saturating_sub(1), member.place())?;
+        let member = ConcurrencyKeyMember {
+            id: id.to_owned(),
+            queue_due_ms: links.queue_due_ms,
+            first_generation,
+            has_fired: false,
+        };
+        let precedes_queue =
+            key.row.queue_head.as_ref().is_none_or(|head| member.queue_position() < head.queue_position());
+        if precedes_queue && !injected_bugs::is_enabled(Bug::KeepsLaterHolder) {
+            revoke_slots(self.partition, &mut key, limit.saturating_sub(1), member.queue_position())?;
         }
         let gets_slot = precedes_queue && key.has_free_slot();
         if gets_slot {
@@ -86,7 +97,7 @@ impl Linker<'_, '_, '_> {
 
     /// Gives a restarted trigger the slot and the queue position that it has just given up as a dead letter of a strict
     /// key. If it waits for other triggers it gets neither, because those may need the slot.
-    pub(in crate::machine) fn inherit_slot(
+    pub(in crate::machine) fn inherit_concurrency_slot(
         &mut self,
         command: &Schedule,
         old_links: &TriggerLinks,
@@ -101,24 +112,34 @@ impl Linker<'_, '_, '_> {
         }
         let first_generation = old_links.first_generation;
         links.relinked_generation = std::mem::replace(&mut links.first_generation, first_generation);
-        links.key_due = if due > self.partition.now { due.as_millis() } else { old_links.key_due };
+        links.queue_due_ms = if due > self.partition.now { due.as_millis() } else { old_links.queue_due_ms };
         let mut key = load_key(self.partition, &command.namespace, &concurrency.key)?;
         key.row.limit = concurrency.limit;
         key.row.limit_generation = links.limit_generation;
-        key.add_holder(KeyMember { id: command.id.clone(), due: links.key_due, first_generation, has_fired: true });
+        key.add_holder(ConcurrencyKeyMember {
+            id: command.id.clone(),
+            queue_due_ms: links.queue_due_ms,
+            first_generation,
+            has_fired: true,
+        });
         revoke_slots(self.partition, &mut key, concurrency.limit as usize, Position::MIN)?;
         self.store_key(key);
         Ok(())
     }
 
     /// Takes a trigger in this stage out of its key, if it holds a slot or is queued.
-    pub(super) fn leave_key(&mut self, namespace: &str, links: &TriggerLinks, stage: Stage) -> Result<(), StoreError> {
+    pub(super) fn leave_concurrency_key(
+        &mut self,
+        namespace: &str,
+        links: &TriggerLinks,
+        stage: Stage,
+    ) -> Result<(), StoreError> {
         let Some(concurrency) = links.concurrency.as_ref().filter(|_| !links.waits_for_triggers()) else {
             return Ok(());
         };
         let mut key = load_key(self.partition, namespace, &concurrency.key)?;
         if stage == Stage::Blocked {
-            dequeue(self.partition, &mut key, links.place())?;
+            dequeue(self.partition, &mut key, links.queue_position())?;
         } else {
             key.row.holders.retain(|holder| holder.first_generation != links.first_generation);
         }
@@ -127,36 +148,36 @@ impl Linker<'_, '_, '_> {
     }
 
     /// Gives the free slots of a key to the first triggers of its queue.
-    pub(super) fn fill_slots(
+    pub(super) fn fill_concurrency_slots(
         &mut self,
         namespace: &str,
         name: &str,
         work: &mut FollowUpWork,
     ) -> Result<(), StoreError> {
         let mut key = load_key(self.partition, namespace, name)?;
-        let queued_before = key.row.queued;
-        while let Some(next) = key.row.head.clone().filter(|_| key.has_free_slot()) {
+        let queued_before = key.row.queue_length;
+        while let Some(next) = key.row.queue_head.clone().filter(|_| key.has_free_slot()) {
             let blocked = load_blocked(self.partition, namespace, &next.id, next.first_generation)?
                 .ok_or_else(|| corrupt("key"))?;
-            work.add(blocked.row_bytes());
-            dequeue(self.partition, &mut key, next.place())?;
+            work.count_move(blocked.row_bytes());
+            dequeue(self.partition, &mut key, next.queue_position())?;
             key.add_holder(next);
             unblock(self.partition, namespace, blocked)?;
         }
-        if key.row.queued < queued_before {
+        if key.row.queue_length < queued_before {
             self.store_key(key);
         }
         Ok(())
     }
 
     /// Writes a key, or deletes it if it is unused. Queues a follow-up if a waiting trigger can get a slot.
-    fn store_key(&mut self, key: LoadedKey) {
-        if key.row.holders.is_empty() && key.row.head.is_none() {
+    fn store_key(&mut self, key: LoadedConcurrencyKey) {
+        if key.row.holders.is_empty() && key.row.queue_head.is_none() {
             return self.partition.overlay.delete(&keys::concurrency_key(key.hash));
         }
         self.partition.overlay.put(&keys::concurrency_key(key.hash), links::encode(&key.row));
-        if key.row.head.is_some() && key.has_free_slot() {
-            self.follow_ups.push(&key.row.namespace, FollowUpMoves::Key(key.row.name));
+        if key.row.queue_head.is_some() && key.has_free_slot() {
+            self.follow_ups.push(&key.row.namespace, FollowUpMoves::FillConcurrencySlots(key.row.name));
         }
     }
 }
@@ -166,29 +187,29 @@ pub(in crate::machine) fn strict_dead_letter_links(
     partition: &PartitionWriter<'_, '_>,
     lookup: &IdLookup,
 ) -> Result<Option<Box<TriggerLinks>>, StoreError> {
-    if lookup.record.stage != Stage::Dead || partition.level < LEVEL_0_5 {
+    if lookup.record.stage != Stage::Dead || partition.feature_level < LEVEL_0_5 {
         return Ok(None);
     }
-    Ok(links_of(partition, &lookup.record)?.filter(|links| super::is_strict(links)))
+    Ok(links_of(partition, &lookup.record)?.filter(|links| super::has_strict_concurrency_key(links)))
 }
 
 /// Blocks and queues holders that have not fired and are later than `after`, the latest first, until at most
 /// `holders_max` holders are left.
 fn revoke_slots(
     partition: &mut PartitionWriter<'_, '_>,
-    key: &mut LoadedKey,
+    key: &mut LoadedConcurrencyKey,
     holders_max: usize,
     after: Position,
 ) -> Result<(), StoreError> {
     for index in (0..key.row.holders.len()).rev() {
         let holder = &key.row.holders[index];
-        if key.row.holders.len() <= holders_max || holder.place() <= after {
+        if key.row.holders.len() <= holders_max || holder.queue_position() <= after {
             break;
         }
         if holder.has_fired {
             continue;
         }
-        let lookup = partition.look_up(IdHash::of(&key.row.namespace, &holder.id))?.ok_or_else(|| corrupt("key"))?;
+        let lookup = partition.look_up_id(IdHash::of(&key.row.namespace, &holder.id))?.ok_or_else(|| corrupt("key"))?;
         if matches!(lookup.state, TriggerState::Scheduled) {
             block(partition, &key.row.namespace, lookup)?;
             let member = key.row.holders.remove(index);
@@ -200,31 +221,43 @@ fn revoke_slots(
     Ok(())
 }
 
-fn enqueue(partition: &mut PartitionWriter<'_, '_>, key: &mut LoadedKey, member: KeyMember) {
-    let row = Queued { namespace: key.row.namespace.clone(), member };
-    partition.overlay.put(&keys::key_queue(key.hash, row.member.place()), links::encode(&row));
-    key.row.queued += 1;
-    if key.row.head.as_ref().is_none_or(|head| row.member.place() < head.place()) {
-        key.row.head = Some(row.member);
+fn enqueue(partition: &mut PartitionWriter<'_, '_>, key: &mut LoadedConcurrencyKey, member: ConcurrencyKeyMember) {
+    let row = QueuedTrigger { namespace: key.row.namespace.clone(), member };
+    partition.overlay.put(&keys::concurrency_queue(key.hash, row.member.queue_position()), links::encode(&row));
+    key.row.queue_length += 1;
+    if key.row.queue_head.as_ref().is_none_or(|head| row.member.queue_position() < head.queue_position()) {
+        key.row.queue_head = Some(row.member);
     }
 }
 
-fn dequeue(partition: &mut PartitionWriter<'_, '_>, key: &mut LoadedKey, place: Position) -> Result<(), StoreError> {
-    partition.overlay.delete(&keys::key_queue(key.hash, place));
-    key.row.queued = key.row.queued.checked_sub(1).ok_or_else(|| corrupt("key"))?;
-    if key.row.head.take_if(|head| head.place() == place).is_none() || key.row.queued == 0 {
+fn dequeue(
+    partition: &mut PartitionWriter<'_, '_>,
+    key: &mut LoadedConcurrencyKey,
+    queue_position: Position,
+) -> Result<(), StoreError> {
+    partition.overlay.delete(&keys::concurrency_queue(key.hash, queue_position));
+    key.row.queue_length = key.row.queue_length.checked_sub(1).ok_or_else(|| corrupt("key"))?;
+    if key.row.queue_head.take_if(|head| head.queue_position() == queue_position).is_none() || key.row.queue_length == 0
+    {
         return Ok(());
     }
-    let from = keys::key_queue(key.hash, place.next());
-    let end = keys::key_queue(key.hash, Position::end_of(Timestamp::MAX));
-    let next = first_row(partition.overlay, &from, &end, |_, value| links::decode::<Queued>(value))?;
-    key.row.head = Some(next.ok_or_else(|| corrupt("key"))?.member);
+    let from = keys::concurrency_queue(key.hash, queue_position.next());
+    let end = keys::concurrency_queue(key.hash, Position::end_of(Timestamp::MAX));
+    let next = first_row(partition.overlay, &from, &end, |_, value| links::decode::<QueuedTrigger>(value))?;
+    key.row.queue_head = Some(next.ok_or_else(|| corrupt("key"))?.member);
     Ok(())
 }
 
-fn load_key(partition: &PartitionWriter<'_, '_>, namespace: &str, name: &str) -> Result<LoadedKey, StoreError> {
+fn load_key(
+    partition: &PartitionWriter<'_, '_>,
+    namespace: &str,
+    name: &str,
+) -> Result<LoadedConcurrencyKey, StoreError> {
     let hash = IdHash::of(namespace, name);
     let unused =
         || ConcurrencyKey { namespace: namespace.to_owned(), name: name.to_owned(), ..ConcurrencyKey::default() };
-    Ok(LoadedKey { hash, row: links::get(partition.overlay, &keys::concurrency_key(hash))?.unwrap_or_else(unused) })
+    Ok(LoadedConcurrencyKey {
+        hash,
+        row: links::get(partition.overlay, &keys::concurrency_key(hash))?.unwrap_or_else(unused),
+    })
 }

@@ -5,13 +5,13 @@
 
 use bytes::Bytes;
 
-use crate::command::{Links, sealed};
+use crate::command::{Links, encrypted_payload};
+use crate::injected_bugs::{self, Bug};
 use crate::keys::{self, IdHash};
 use crate::lane::LaneId;
 use crate::machine::triggers::cancel::cancellation_receipt;
 use crate::machine::writer::IdLookup;
 use crate::machine::{ApplyContext, CommandError, PartitionWriter, invalid};
-use crate::planted::{self, Bug};
 use crate::record::links::{Dependency, DependencyEnding, Dependent, Parent, TriggerLinks};
 use crate::record::{History, corrupt, encode_trigger};
 use crate::reply::{LinkProblem, Outcome};
@@ -38,7 +38,7 @@ impl ApplyContext<'_, '_> {
         let outcome = result.outcome().ok_or_else(|| corrupt("follow-up"))?;
         for dependent in &ending.dependents {
             let waiting = waiting_dependent(self.partition, namespace, &result.id, dependent)?;
-            work.add(waiting.as_ref().map_or(0, |(blocked, _)| blocked.row_bytes() + result.output.len()));
+            work.count_move(waiting.as_ref().map_or(0, |(blocked, _)| blocked.row_bytes() + result.output.len()));
             let Some((mut blocked, index)) = waiting else { continue };
             if outcome == Outcome::Completed || blocked.links.ignore_failed_dependencies {
                 store_result(&mut blocked, index, result);
@@ -64,7 +64,7 @@ impl ApplyContext<'_, '_> {
             _ => "cancelled",
         };
         let history = History { error: format!("the dependency {dependency_id} was {cause}"), ..History::default() };
-        let lane = LaneId::new(record.lane.topic(), links.first_class()?);
+        let lane = LaneId::new(record.lane.topic(), links.first_attempt_class()?);
         let receipt = cancellation_receipt(self.partition, &record);
         self.end_individually(hash, &id, record, lane, &receipt, history)?;
         self.partition.notify_watchers(namespace, &id);
@@ -81,14 +81,15 @@ pub(super) fn add_dependency(
     parent: Option<&Parent>,
     dependency_id: String,
 ) -> Result<Dependency, CommandError> {
-    let Some(lookup) = partition.look_up(IdHash::of(namespace, &dependency_id))? else {
+    let Some(lookup) = partition.look_up_id(IdHash::of(namespace, &dependency_id))? else {
         return Err(link_refusal(&dependency_id, LinkProblem::UnknownDependency));
     };
     let (outcome, output) = match lookup.state {
         TriggerState::Completed(_) => (Outcome::Completed, Bytes::new()),
-        TriggerState::Ended => {
-            (partition.receipt(&lookup)?.outcome, trigger_state::history(partition.overlay, &lookup.record)?.output)
-        }
+        TriggerState::EndedIndividually => (
+            partition.current_receipt(&lookup)?.outcome,
+            trigger_state::read_history(partition.overlay, &lookup.record)?.output,
+        ),
         TriggerState::Dead if links.ignore_failed_dependencies => (Outcome::DeadLettered, Bytes::new()),
         _ => {
             add_dependent(partition, namespace, &lookup, links.as_dependent(id), parent)?;
@@ -146,7 +147,7 @@ pub(super) fn waiting_dependent(
     dependent: &Dependent,
 ) -> Result<Option<(BlockedTrigger, usize)>, StoreError> {
     Ok(load_blocked(partition, namespace, &dependent.id, dependent.first_generation)?.and_then(|blocked| {
-        let index = blocked.links.awaited_index(dependency_id)?;
+        let index = blocked.links.awaited_dependency_index(dependency_id)?;
         (blocked.links.relinked_generation == dependent.relinked_generation).then_some((blocked, index))
     }))
 }
@@ -154,22 +155,26 @@ pub(super) fn waiting_dependent(
 /// Stores the result of the dependency at `index`. Its output is omitted if it does not fit beside the earlier ones.
 fn store_result(blocked: &mut BlockedTrigger, index: usize, result: &Dependency) {
     let dependencies = &mut blocked.links.dependencies;
-    let output_bytes: usize = dependencies.iter().map(|dependency| sealed::plain_len(&dependency.output)).sum();
+    let output_bytes: usize =
+        dependencies.iter().map(|dependency| encrypted_payload::plaintext_len(&dependency.output)).sum();
     dependencies[index] = result.clone();
-    fit_output(&mut dependencies[index], &mut (sealed::plain_len(&blocked.trigger.payload) + output_bytes));
-    if planted::is(Bug::WaitsForOneDependency) {
+    omit_output_if_oversized(
+        &mut dependencies[index],
+        &mut (encrypted_payload::plaintext_len(&blocked.trigger.payload) + output_bytes),
+    );
+    if injected_bugs::is_enabled(Bug::WaitsForOneDependency) {
         dependencies.iter_mut().for_each(|dependency| dependency.outcome_number = result.outcome_number);
     }
 }
 
 /// Omits the outputs that do not fit beside the payload, in order.
-pub(super) fn fit_outputs(payload: &[u8], dependencies: &mut [Dependency]) {
-    let mut used_bytes = sealed::plain_len(payload);
-    dependencies.iter_mut().for_each(|dependency| fit_output(dependency, &mut used_bytes));
+pub(super) fn omit_oversized_outputs(payload: &[u8], dependencies: &mut [Dependency]) {
+    let mut used_bytes = encrypted_payload::plaintext_len(payload);
+    dependencies.iter_mut().for_each(|dependency| omit_output_if_oversized(dependency, &mut used_bytes));
 }
 
-fn fit_output(dependency: &mut Dependency, used_bytes: &mut usize) {
-    let bytes = sealed::plain_len(&dependency.output);
+fn omit_output_if_oversized(dependency: &mut Dependency, used_bytes: &mut usize) {
+    let bytes = encrypted_payload::plaintext_len(&dependency.output);
     if *used_bytes + bytes <= CONTENT_BYTES_MAX {
         *used_bytes += bytes;
     } else {

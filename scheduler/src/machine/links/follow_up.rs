@@ -30,12 +30,12 @@ pub(super) struct FollowUpWork {
 
 impl FollowUpWork {
     /// Counts one move of a row with this size.
-    pub fn add(&mut self, bytes: usize) {
+    pub fn count_move(&mut self, bytes: usize) {
         self.moves += 1;
         self.bytes += bytes;
     }
 
-    fn has_room(&self) -> bool {
+    fn is_within_budget(&self) -> bool {
         self.moves < MOVES_MAX && self.bytes < BYTES_MAX
     }
 }
@@ -77,14 +77,14 @@ impl FollowUpQueue {
     /// Queues the passing of a result to its dependents, if there are any.
     pub(super) fn push_result(&mut self, namespace: &str, ending: DependencyEnding) {
         if !ending.dependents.is_empty() {
-            self.push(namespace, FollowUpMoves::Dependents(Box::new(ending)));
+            self.push(namespace, FollowUpMoves::PassResultToDependents(Box::new(ending)));
         }
     }
 
     /// Removes the follow-ups that have already run between the commands.
     fn drop_early_results(&mut self) {
         let mut rest = self.pending.split_off(self.early_count);
-        self.pending.retain(|early| !matches!(early.moves, Some(FollowUpMoves::Dependents(_))));
+        self.pending.retain(|early| !matches!(early.moves, Some(FollowUpMoves::PassResultToDependents(_))));
         self.pending.append(&mut rest);
     }
 
@@ -113,14 +113,14 @@ impl ApplyContext<'_, '_> {
     pub(in crate::machine) fn pass_results_early(&mut self) -> Result<(), StoreError> {
         let mut work = self.follow_ups.early_work;
         while let Some(next) =
-            self.follow_ups.pending.get(self.follow_ups.early_count).filter(|_| work.has_room()).cloned()
+            self.follow_ups.pending.get(self.follow_ups.early_count).filter(|_| work.is_within_budget()).cloned()
         {
             self.follow_ups.early_count += 1;
             match next.moves {
-                Some(FollowUpMoves::Dependents(ending)) => {
+                Some(FollowUpMoves::PassResultToDependents(ending)) => {
                     self.pass_result_to_dependents(&next.namespace, &ending, &mut work)?
                 }
-                _ => work.add(0),
+                _ => work.count_move(0),
             }
         }
         self.follow_ups.early_work = work;
@@ -131,15 +131,21 @@ impl ApplyContext<'_, '_> {
     pub(in crate::machine) fn run_follow_ups(&mut self, meta: &mut Meta) -> Result<(), StoreError> {
         self.follow_ups.drop_early_results();
         let mut work = FollowUpWork::default();
-        while work.has_room() {
+        while work.is_within_budget() {
             let Some(FollowUp { namespace, moves }) = self.follow_ups.pop(self.partition.overlay, meta)? else {
                 return Ok(());
             };
             let moves_before = work.moves;
             match moves.ok_or_else(|| corrupt("follow-up"))? {
-                FollowUpMoves::Dependents(ending) => self.pass_result_to_dependents(&namespace, &ending, &mut work)?,
-                FollowUpMoves::Parent(id) => self.linker().finish_parent(&namespace, &id, &mut work)?,
-                FollowUpMoves::Key(name) => self.linker().fill_slots(&namespace, &name, &mut work)?,
+                FollowUpMoves::PassResultToDependents(ending) => {
+                    self.pass_result_to_dependents(&namespace, &ending, &mut work)?
+                }
+                FollowUpMoves::FinalizeChildCounts(id) => {
+                    self.linker().finalize_child_counts(&namespace, &id, &mut work)?
+                }
+                FollowUpMoves::FillConcurrencySlots(name) => {
+                    self.linker().fill_concurrency_slots(&namespace, &name, &mut work)?
+                }
             }
             // A follow-up that finds nothing to move has still read rows.
             work.moves = work.moves.max(moves_before + 1);

@@ -31,9 +31,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::command::{Links, Schedule};
+use crate::injected_bugs::{self, Bug};
 use crate::keys;
 use crate::lane::{Class, LaneId, Position, TopicId};
-use crate::planted::{self, Bug};
 use crate::read::sparse;
 use crate::record::links::{Dependency, DependencyEnding, TriggerLinks};
 use crate::record::{History, IdRecord, Stage, Trigger, corrupt, decode_links};
@@ -44,14 +44,14 @@ use crate::time::Timestamp;
 use crate::upgrade::{LEVEL_0_4, LEVEL_0_5};
 
 use super::{CommandError, PartitionWriter, invalid};
-use children::{ChildState, abandon_children};
+use children::{ChildState, stop_counting_children};
 use dependencies::add_dependency;
 
 pub(super) use concurrency::strict_dead_letter_links;
 pub(super) use follow_up::FollowUpQueue;
 
 /// The `queue_due_ms` of a trigger that has no queue position yet. It becomes the due time when the row is inserted.
-const KEY_DUE_UNSET: u64 = u64::MAX;
+const QUEUE_DUE_UNSET: u64 = u64::MAX;
 
 /// Updates the links of the trigger that a command changes. It can block other triggers and queue follow-ups, but it
 /// cannot end a trigger.
@@ -63,12 +63,12 @@ pub(super) struct Linker<'c, 's, 'o> {
 impl Linker<'_, '_, '_> {
     /// Attaches a new trigger to its parent and dependencies, and returns the links for its row.
     #[inline]
-    pub(super) fn link(
+    pub(super) fn link_new_trigger(
         &mut self,
         command: &mut Schedule,
         payload: &[u8],
     ) -> Result<Option<Box<TriggerLinks>>, CommandError> {
-        match command.links.take().filter(|_| self.partition.level >= LEVEL_0_4) {
+        match command.links.take().filter(|_| self.partition.feature_level >= LEVEL_0_4) {
             Some(links) => self.attach(&command.namespace, &command.id, *links, payload).map(Some),
             None => Ok(None),
         }
@@ -90,7 +90,7 @@ impl Linker<'_, '_, '_> {
         });
         if requested_links.concurrency.is_some() {
             links.concurrency = requested_links.concurrency;
-            links.key_due = KEY_DUE_UNSET;
+            links.queue_due_ms = QUEUE_DUE_UNSET;
             links.limit_generation = links.first_generation;
         }
         let parent = self.add_child(namespace, &links)?;
@@ -98,39 +98,40 @@ impl Linker<'_, '_, '_> {
             let dependency = add_dependency(self.partition, namespace, id, &links, parent.as_ref(), dependency)?;
             links.dependencies.push(dependency);
         }
-        dependencies::fit_outputs(payload, &mut links.dependencies);
-        self.open_parent(namespace, id, &links);
+        dependencies::omit_oversized_outputs(payload, &mut links.dependencies);
+        self.start_counting_children(namespace, id, &links);
         Ok(links)
     }
 
     /// Returns the links for the replacement of an unfired trigger. The command must name the same links as the old
     /// trigger. The caller removes the old row afterwards.
-    pub(super) fn relink(
+    pub(super) fn link_replacement(
         &mut self,
         record: &IdRecord,
         command: &mut Schedule,
         payload: &[u8],
         due: Timestamp,
     ) -> Result<Option<Box<TriggerLinks>>, CommandError> {
-        let requested_links = command.links.take().filter(|_| self.partition.level >= LEVEL_0_4).unwrap_or_default();
+        let requested_links =
+            command.links.take().filter(|_| self.partition.feature_level >= LEVEL_0_4).unwrap_or_default();
         let stored_links = links_of(self.partition, record)?;
         if let Some(field) =
-            first_difference(stored_links.as_deref().unwrap_or(&TriggerLinks::default()), &requested_links)
+            first_differing_field(stored_links.as_deref().unwrap_or(&TriggerLinks::default()), &requested_links)
         {
             let expected = "expected the same value as in the trigger that is replaced";
             return Err(invalid(field, expected));
         }
         let Some(mut links) = stored_links else { return Ok(None) };
-        self.withdraw_generation(record, &links)?;
-        move_place_in_key(self.partition.now, &mut links, due);
-        if self.partition.level >= LEVEL_0_5 {
-            self.rebind(&command.namespace, &command.id, &mut links)?;
+        self.unregister_old_generation(record, &links)?;
+        update_queue_due(self.partition.now, &mut links, due);
+        if self.partition.feature_level >= LEVEL_0_5 {
+            self.rebind_parent_and_dependencies(&command.namespace, &command.id, &mut links)?;
         }
         if requested_links.concurrency.is_some() {
             links.concurrency = requested_links.concurrency;
             links.limit_generation = self.partition.generation().number();
         }
-        dependencies::fit_outputs(payload, &mut links.dependencies);
+        dependencies::omit_oversized_outputs(payload, &mut links.dependencies);
         Ok(Some(links))
     }
 
@@ -146,19 +147,19 @@ impl Linker<'_, '_, '_> {
         if let Some(links) = &mut trigger.links {
             self.block_if_needed(id, record, links)?;
         }
-        self.partition.insert_row(record.lane, record.position, id, trigger);
+        self.partition.insert_trigger_row(record.lane, record.position, id, trigger);
         Ok(())
     }
 
     fn block_if_needed(&mut self, id: &str, record: &mut IdRecord, links: &mut TriggerLinks) -> Result<(), StoreError> {
         add_to_linked_count(self.partition, record.lane.topic(), 1);
-        links.class = record.lane.class() as u32;
+        links.first_attempt_class_number = record.lane.class() as u32;
         if links.concurrency.is_some() {
             // A trigger that was already due keeps its queue position if it is made due now.
-            links.key_due = links.key_due.min(record.position.due.as_millis());
+            links.queue_due_ms = links.queue_due_ms.min(record.position.due.as_millis());
         }
         let namespace = namespace_of(self.partition, record.lane)?;
-        if links.waits_for_triggers() || !self.join_key(&namespace, id, links)? {
+        if links.waits_for_triggers() || !self.try_take_concurrency_slot(&namespace, id, links)? {
             record.stage = Stage::Blocked;
             record.lane = LaneId::new(record.lane.topic(), Class::Blocked);
         }
@@ -167,9 +168,13 @@ impl Linker<'_, '_, '_> {
 
     /// Takes a trigger out of its concurrency key and out of its topic's count of linked triggers. Call it before
     /// removing the row.
-    pub(super) fn withdraw_generation(&mut self, record: &IdRecord, links: &TriggerLinks) -> Result<(), StoreError> {
+    pub(super) fn unregister_old_generation(
+        &mut self,
+        record: &IdRecord,
+        links: &TriggerLinks,
+    ) -> Result<(), StoreError> {
         add_to_linked_count(self.partition, record.lane.topic(), -1);
-        self.leave_key(&namespace_of(self.partition, record.lane)?, links, record.stage)
+        self.leave_concurrency_key(&namespace_of(self.partition, record.lane)?, links, record.stage)
     }
 
     /// Updates the links of a trigger that moves to a retry lane or to the dead letters.
@@ -181,14 +186,14 @@ impl Linker<'_, '_, '_> {
         new_stage: Stage,
     ) -> Result<(), StoreError> {
         if new_stage != Stage::Dead {
-            return if planted::is(Bug::FreesSlotOnRetry) {
-                self.leave_key(namespace, links, new_stage)
+            return if injected_bugs::is_enabled(Bug::FreesSlotOnRetry) {
+                self.leave_concurrency_key(namespace, links, new_stage)
             } else {
                 Ok(())
             };
         }
-        if !is_strict(links) {
-            self.leave_key(namespace, links, new_stage)?;
+        if !has_strict_concurrency_key(links) {
+            self.leave_concurrency_key(namespace, links, new_stage)?;
         }
         self.recount_child(namespace, links, ChildState::Pending, ChildState::DeadLetter)?;
         let result = Dependency::ended(id.to_owned(), Outcome::DeadLettered, Bytes::new());
@@ -202,8 +207,9 @@ impl Linker<'_, '_, '_> {
     /// Updates the links of a dead letter whose next generation is about to be inserted.
     pub(super) fn record_requeue(&mut self, lane: LaneId, links: &mut TriggerLinks) -> Result<(), StoreError> {
         add_to_linked_count(self.partition, lane.topic(), -1);
-        if links.concurrency.is_some() && !is_strict(links) && self.partition.level < LEVEL_0_5 {
-            links.key_due = KEY_DUE_UNSET;
+        if links.concurrency.is_some() && !has_strict_concurrency_key(links) && self.partition.feature_level < LEVEL_0_5
+        {
+            links.queue_due_ms = QUEUE_DUE_UNSET;
         }
         self.recount_child(&namespace_of(self.partition, lane)?, links, ChildState::DeadLetter, ChildState::Pending)
     }
@@ -219,7 +225,7 @@ impl Linker<'_, '_, '_> {
     ) -> Result<(), StoreError> {
         let Some(links) = links_of(self.partition, record)? else { return Ok(()) };
         add_to_linked_count(self.partition, record.lane.topic(), -1);
-        if self.partition.level >= LEVEL_0_5 {
+        if self.partition.feature_level >= LEVEL_0_5 {
             history.parent.clone_from(&links.parent);
             history.first_generation = links.children.as_ref().map_or(0, |_| links.first_generation);
         }
@@ -243,11 +249,11 @@ impl Linker<'_, '_, '_> {
         result: Dependency,
     ) -> Result<(), StoreError> {
         let savepoint = self.follow_ups.savepoint();
-        self.leave_key(namespace, &links, stage)?;
-        if planted::is(Bug::ForgetsSuccessor) && result.outcome() == Some(Outcome::Cancelled) {
+        self.leave_concurrency_key(namespace, &links, stage)?;
+        if injected_bugs::is_enabled(Bug::ForgetsSuccessor) && result.outcome() == Some(Outcome::Cancelled) {
             self.follow_ups.rollback(savepoint);
         }
-        abandon_children(self.partition, namespace, &result.id, &links);
+        stop_counting_children(self.partition, namespace, &result.id, &links);
         let (from, to) = match result.outcome() {
             Some(Outcome::Completed) => (ChildState::Pending, ChildState::Completed),
             Some(Outcome::DeadLettered) => (ChildState::DeadLetter, ChildState::Dropped),
@@ -264,9 +270,9 @@ impl Linker<'_, '_, '_> {
 
 /// Orders a trigger in its concurrency key by a new due time, if that is in the future. Call it after the trigger left
 /// the key.
-pub(super) fn move_place_in_key(now: Timestamp, links: &mut TriggerLinks, due: Timestamp) {
+pub(super) fn update_queue_due(now: Timestamp, links: &mut TriggerLinks, due: Timestamp) {
     if links.concurrency.is_some() && due > now {
-        links.key_due = due.as_millis();
+        links.queue_due_ms = due.as_millis();
     }
 }
 
@@ -274,19 +280,19 @@ pub(super) fn move_place_in_key(now: Timestamp, links: &mut TriggerLinks, due: T
 ///
 /// A new due time in the past moves the position too. A shift is applied page by page at different times, and the order
 /// in the queue must not depend on those times.
-pub(super) fn shift_place_in_key(
+pub(super) fn shift_queue_due(
     partition: &PartitionWriter<'_, '_>,
     links: &mut TriggerLinks,
     old_due_ms: u64,
     new_due_ms: u64,
 ) {
-    if is_strict(links) && partition.level >= LEVEL_0_5 {
+    if has_strict_concurrency_key(links) && partition.feature_level >= LEVEL_0_5 {
         // A dead letter that was requeued or restarted keeps its queue position, which may then be before its due time.
         // A strict key keeps that distance, although the triggers behind this one then wait for it.
-        links.key_due = links.key_due.saturating_add(new_due_ms).saturating_sub(old_due_ms);
+        links.queue_due_ms = links.queue_due_ms.saturating_add(new_due_ms).saturating_sub(old_due_ms);
     } else {
-        links.key_due = links.key_due.saturating_sub(old_due_ms.saturating_sub(new_due_ms));
-        move_place_in_key(partition.now, links, Timestamp::from_millis(new_due_ms));
+        links.queue_due_ms = links.queue_due_ms.saturating_sub(old_due_ms.saturating_sub(new_due_ms));
+        update_queue_due(partition.now, links, Timestamp::from_millis(new_due_ms));
     }
 }
 
@@ -308,12 +314,15 @@ pub(super) fn links_at(
 }
 
 /// Returns the lane in which an unfired trigger will have its first attempt.
-pub(super) fn unfired_lane(partition: &PartitionWriter<'_, '_>, record: &IdRecord) -> Result<LaneId, StoreError> {
+pub(super) fn lane_when_unblocked(
+    partition: &PartitionWriter<'_, '_>,
+    record: &IdRecord,
+) -> Result<LaneId, StoreError> {
     if record.stage != Stage::Blocked {
         return Ok(record.lane);
     }
     let links = links_of(partition, record)?.ok_or_else(|| corrupt("trigger"))?;
-    Ok(LaneId::new(record.lane.topic(), links.first_class()?))
+    Ok(LaneId::new(record.lane.topic(), links.first_attempt_class()?))
 }
 
 /// Returns the links of a trigger that has not ended. In a topic without links, it reads nothing.
@@ -322,11 +331,11 @@ fn links_of(partition: &PartitionWriter<'_, '_>, record: &IdRecord) -> Result<Op
     if !partition.cache.may_have_links(record.lane.topic()) {
         return Ok(None);
     }
-    decode_links(&trigger_state::encoded_row(partition.overlay, record.lane, record.position)?)
+    decode_links(&trigger_state::read_encoded_row(partition.overlay, record.lane, record.position)?)
 }
 
 fn add_to_linked_count(partition: &mut PartitionWriter<'_, '_>, topic: TopicId, delta: i64) {
-    partition.overlay.add(&keys::linked_counter(topic), delta);
+    partition.overlay.add_to_counter(&keys::linked_counter(topic), delta);
     partition.cache.record_links(topic);
 }
 
@@ -334,12 +343,12 @@ fn namespace_of(partition: &PartitionWriter<'_, '_>, lane: LaneId) -> Result<Str
     Ok(partition.topic_of(lane)?.namespace.clone())
 }
 
-fn is_strict(links: &TriggerLinks) -> bool {
+fn has_strict_concurrency_key(links: &TriggerLinks) -> bool {
     links.concurrency.as_ref().is_some_and(|concurrency| concurrency.strict)
 }
 
 /// Returns the first field in which a request differs from the stored links. The limit of the key may differ.
-fn first_difference(stored: &TriggerLinks, request: &Links) -> Option<&'static str> {
+fn first_differing_field(stored: &TriggerLinks, request: &Links) -> Option<&'static str> {
     let old_key = stored.concurrency.as_ref();
     let new_key = request.concurrency.as_ref();
     let fields = [

@@ -21,7 +21,12 @@ const SEARCH_LINKS_MAX: usize = 1_000;
 impl Linker<'_, '_, '_> {
     /// Looks up the parent and the dependencies again. The old link stays if the parent accepts no children, or if a
     /// dependency has delivered its result and no longer exists.
-    pub(super) fn rebind(&mut self, namespace: &str, id: &str, links: &mut TriggerLinks) -> Result<(), CommandError> {
+    pub(super) fn rebind_parent_and_dependencies(
+        &mut self,
+        namespace: &str,
+        id: &str,
+        links: &mut TriggerLinks,
+    ) -> Result<(), CommandError> {
         let parent = load_parent(self.partition, namespace, &links.parent)?;
         if parent.as_ref().is_some_and(|parent| !parent.has_child(links)) {
             reject_cycle(self.partition, namespace, "parent", &links.parent, id)?;
@@ -30,12 +35,12 @@ impl Linker<'_, '_, '_> {
         let old_registration = links.as_dependent(id);
         links.relinked_generation = self.partition.generation().number();
         for mut dependency in std::mem::take(&mut links.dependencies) {
-            let dependency_links = unfinished_links(self.partition, namespace, &dependency.id)?;
+            let dependency_links = links_if_unfinished(self.partition, namespace, &dependency.id)?;
             let is_unchanged = dependency.is_awaited() && dependency_links.dependents.contains(&old_registration);
             if !is_unchanged && dependency_links.waits_for_triggers() {
                 reject_cycle(self.partition, namespace, "depends_on", id, &dependency.id)?;
             }
-            if dependency.is_awaited() || self.partition.look_up(IdHash::of(namespace, &dependency.id))?.is_some() {
+            if dependency.is_awaited() || self.partition.look_up_id(IdHash::of(namespace, &dependency.id))?.is_some() {
                 dependency = add_dependency(self.partition, namespace, id, links, parent.as_ref(), dependency.id)?;
             }
             links.dependencies.push(dependency);
@@ -63,7 +68,7 @@ fn reject_cycle(
         if !visited.insert(id.clone()) {
             continue;
         }
-        let links = unfinished_links(partition, namespace, &id)?;
+        let links = links_if_unfinished(partition, namespace, &id)?;
         let parent = load_parent(partition, namespace, &links.parent)?.filter(|parent| parent.has_child(&links));
         links_followed += links.dependents.len() + usize::from(parent.is_some());
         unvisited.extend(parent.map(|parent| parent.id));
@@ -75,12 +80,12 @@ fn reject_cycle(
 }
 
 /// Returns the links of a trigger. They are empty if it is unknown or has ended.
-fn unfinished_links(
+fn links_if_unfinished(
     partition: &PartitionWriter<'_, '_>,
     namespace: &str,
     id: &str,
 ) -> Result<Box<TriggerLinks>, StoreError> {
-    match partition.look_up(IdHash::of(namespace, id))? {
+    match partition.look_up_id(IdHash::of(namespace, id))? {
         Some(lookup) if !lookup.state.has_ended() => Ok(links_of(partition, &lookup.record)?.unwrap_or_default()),
         _ => Ok(Box::default()),
     }

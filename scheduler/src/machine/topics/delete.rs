@@ -7,7 +7,7 @@ use crate::command::{DeleteTopic, SetPause, TopicSettings};
 use crate::keys;
 use crate::machine::{CommandError, PartitionWriter, check};
 use crate::read;
-use crate::record::{Topic, default_settings, encode_deleted_version};
+use crate::record::{Topic, default_topic_settings, encode_deleted_version};
 use crate::reply::{Refusal, Reply};
 
 use super::settings::store_topic;
@@ -20,18 +20,18 @@ pub(crate) fn delete_topic(
     let &DeleteTopic { ref namespace, topic: ref name, version, pause_stamp } = command;
     check::namespace(namespace)?;
     check::topic_name(name)?;
-    if version > read::deleted_version(partition.overlay)? {
-        partition.overlay.put(&keys::deleted_version(), encode_deleted_version(version));
+    if version > read::deleted_topic_version(partition.overlay)? {
+        partition.overlay.put(&keys::deleted_topic_version(), encode_deleted_version(version));
     }
     let Some(mut topic) = partition.topics.find(namespace, name).cloned() else { return Ok(Reply::Done) };
     if topic.version > 0 && version <= topic.version {
         return Err(Refusal::StaleTopicVersion { given: version, found: topic.version }.into());
     }
-    let mut settings = TopicSettings { pause_stamp, ..default_settings() };
+    let mut settings = TopicSettings { pause_stamp, ..default_topic_settings() };
     // A stored pause that is newer than the deletion stays in force.
-    SetPause::of_topic(namespace, name, &topic.settings).update_topic(&mut settings);
+    SetPause::of_topic(namespace, name, &topic.settings).apply_if_newer(&mut settings);
     share::adapt_to_settings(&mut topic, &settings, partition.now);
-    topic.former_leases.record(topic.settings.lease_ms, settings.lease_ms, partition.now);
+    topic.former_lease_durations.record_change(topic.settings.lease_ms, settings.lease_ms, partition.now);
     let id = topic.id;
     let deleted = !settings.paused && read::unfinished_count(partition.overlay, id)? == 0;
     partition.topics.replace(Topic { settings, version, deleted, idle: false, ..topic });

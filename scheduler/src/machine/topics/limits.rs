@@ -4,7 +4,7 @@
 //! limited. To keep one namespace from locking out the others, each has a **reserve** of topics that it may create even
 //! when that total is reached.
 
-use crate::record::is_built_in;
+use crate::record::is_built_in_topic;
 use crate::reply::Refusal;
 use crate::state::topics::Topics;
 use crate::upgrade::LEVEL_0_4;
@@ -16,7 +16,7 @@ pub const TOPICS_PER_NAMESPACE_MAX: u32 = 1_024;
 pub const TOPICS_SHARED_MAX: u32 = 16_384;
 
 /// The number of topics that a namespace can have however many the others have. Since feature level 4.
-pub const TOPICS_RESERVED: u32 = 32;
+pub const TOPICS_RESERVED_PER_NAMESPACE: u32 = 32;
 
 /// Maximum number of namespaces that have topics.
 pub const NAMESPACES_MAX: u32 = 4_096;
@@ -37,7 +37,7 @@ pub(crate) enum TopicLimits {
     Normal,
     /// For the triggers of businesses, and for settings. A purchase must not fail because callers have used up their
     /// topics.
-    Wide,
+    Relaxed,
 }
 
 /// Rejects a new topic that a caller's trigger could not create at feature level 4.
@@ -47,18 +47,22 @@ pub fn check_new_topic(topics: &Topics, namespace: &str, name: &str) -> Result<(
 
 /// Rejects a new topic that would exceed a limit of feature level 4.
 pub(crate) fn check(topics: &Topics, namespace: &str, name: &str, limits: TopicLimits) -> Result<(), Refusal> {
-    let is_wide = limits == TopicLimits::Wide;
-    let namespace_topics = topics.used_by(namespace) as u32;
-    let is_built_in = is_built_in(name);
-    let namespaces_max = if is_wide || is_built_in { 2 * NAMESPACES_MAX } else { NAMESPACES_MAX };
-    if namespace_topics == 0 && topics.namespaces() as u32 >= namespaces_max {
+    let is_relaxed = limits == TopicLimits::Relaxed;
+    let namespace_topics = topics.live_count_in_namespace(namespace) as u32;
+    let is_built_in = is_built_in_topic(name);
+    let namespaces_max = if is_relaxed || is_built_in { 2 * NAMESPACES_MAX } else { NAMESPACES_MAX };
+    if namespace_topics == 0 && topics.live_namespace_count() as u32 >= namespaces_max {
         return Err(Refusal::TooManyNamespaces { max: namespaces_max });
     }
-    let namespace_topics_max = if is_wide { TOPICS_MAX } else { TOPICS_PER_NAMESPACE_MAX };
+    let namespace_topics_max = if is_relaxed { TOPICS_MAX } else { TOPICS_PER_NAMESPACE_MAX };
     if !is_built_in && namespace_topics >= namespace_topics_max {
         return Err(Refusal::TooManyTopics { max: namespace_topics_max });
     }
-    if !is_built_in && !is_wide && namespace_topics >= TOPICS_RESERVED && topics.used() as u32 >= TOPICS_SHARED_MAX {
+    if !is_built_in
+        && !is_relaxed
+        && namespace_topics >= TOPICS_RESERVED_PER_NAMESPACE
+        && topics.live_count() as u32 >= TOPICS_SHARED_MAX
+    {
         return Err(Refusal::TooManyTopics { max: TOPICS_SHARED_MAX });
     }
     Ok(())

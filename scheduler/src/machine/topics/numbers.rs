@@ -31,7 +31,7 @@ pub(crate) fn find_or_create_topic(
     if let Some(topic) = stored_topic.filter(|topic| !topic.deleted) {
         return Ok(topic.id);
     }
-    let id = if partition.level >= LEVEL_0_4 {
+    let id = if partition.feature_level >= LEVEL_0_4 {
         topic_limits::check(partition.topics, namespace, name, limits)?;
         if let Some(deleted) = stored_topic {
             let topic = Topic { deleted: false, idle: false, ..deleted.clone() };
@@ -42,9 +42,9 @@ pub(crate) fn find_or_create_topic(
         find_legacy_number(partition, namespace, limits)?
     };
     let next_unused = partition.topics.len() as u32;
-    let has_level_2_rules = partition.level >= LEVEL_0_2;
+    let has_level_2_rules = partition.feature_level >= LEVEL_0_2;
     let namespace_paused = has_level_2_rules && read::paused_namespace(partition.overlay, namespace, name)?.is_some();
-    let mut settings = crate::record::default_settings();
+    let mut settings = crate::record::default_topic_settings();
     if has_level_2_rules && name == crate::record::SERIES_TOPIC {
         // Every occurrence of a series has a timer, and ended timers are never read.
         settings.retention_ms = 1_000;
@@ -59,8 +59,8 @@ pub(crate) fn find_or_create_topic(
         deleted: false,
         namespace_paused,
         share: None,
-        former_leases: Default::default(),
-        lanes: Default::default(),
+        former_lease_durations: Default::default(),
+        lane_marks: Default::default(),
     };
     if id.0 < next_unused {
         reuse_number(partition, topic);
@@ -80,8 +80,8 @@ pub(crate) fn find_or_create_topic(
 /// Returns the number of a topic that is deleted and empty, or else an unused one.
 fn find_free_number(partition: &PartitionWriter<'_, '_>) -> Result<TopicId, Refusal> {
     let next_unused = partition.topics.len() as u32;
-    let max = topic_numbers_max(partition.level);
-    let has_deleted = partition.topics.len() > partition.topics.used();
+    let max = topic_numbers_max(partition.feature_level);
+    let has_deleted = partition.topics.len() > partition.topics.live_count();
     let find = || partition.topics.iter().find(|topic| topic.deleted && topic.idle).map(|topic| topic.id);
     let reusable = has_deleted.then(find).flatten();
     reusable.or((next_unused < max).then_some(TopicId(next_unused))).ok_or(Refusal::TooManyTopics { max })
@@ -94,7 +94,7 @@ fn find_legacy_number(
     limits: TopicLimits,
 ) -> Result<TopicId, CommandError> {
     let next_unused = partition.topics.len() as u32;
-    let has_level_2_rules = partition.level >= LEVEL_0_2;
+    let has_level_2_rules = partition.feature_level >= LEVEL_0_2;
     let is_namespace_full = partition.topics.len_in_namespace(namespace) >= TOPICS_PER_NAMESPACE_MAX as usize;
     if has_level_2_rules && is_namespace_full && limits == TopicLimits::Normal {
         return Ok(find_empty_topic(partition, Some(namespace))?
@@ -123,11 +123,11 @@ pub(crate) fn update_idle_flag(partition: &mut PartitionWriter<'_, '_>, id: Topi
     let are_numbers_scarce = partition.topics.len() >= half(TOPICS_MAX)
         || partition.topics.len_in_namespace(&topic.namespace) >= half(TOPICS_PER_NAMESPACE_MAX);
     // A topic with explicit settings is kept even if it is empty.
-    if partition.level < LEVEL_0_2 || !are_numbers_scarce || topic.has_settings() {
+    if partition.feature_level < LEVEL_0_2 || !are_numbers_scarce || topic.has_explicit_settings() {
         return Ok(0);
     }
     let idle = read::is_topic_empty(partition.overlay, id, partition.now)?;
-    let deleted = topic.deleted || idle && partition.level >= LEVEL_0_4;
+    let deleted = topic.deleted || idle && partition.feature_level >= LEVEL_0_4;
     if (idle, deleted) != (topic.idle, topic.deleted) {
         let topic = Topic { idle, deleted, ..topic.clone() };
         rewrite_topic(partition, topic);
@@ -142,7 +142,8 @@ fn find_empty_topic(
     namespace: Option<&str>,
 ) -> Result<Option<TopicId>, StoreError> {
     let is_in_namespace = |topic: &&Topic| namespace.is_none_or(|namespace| namespace == topic.namespace);
-    let idle = partition.topics.iter().filter(|topic| topic.idle && !topic.has_settings()).filter(is_in_namespace);
+    let idle =
+        partition.topics.iter().filter(|topic| topic.idle && !topic.has_explicit_settings()).filter(is_in_namespace);
     for topic in idle.take(IDLE_CANDIDATES_MAX) {
         if read::is_topic_empty(partition.overlay, topic.id, partition.now)? {
             return Ok(Some(topic.id));
@@ -157,7 +158,7 @@ fn reuse_number(partition: &mut PartitionWriter<'_, '_>, mut topic: Topic) {
     let id = topic.id;
     if let Some(old) = partition.topics.topic(id) {
         partition.overlay.delete(&keys::topic_name(&old.namespace, &old.name));
-        topic.lanes = old.lanes;
+        topic.lane_marks = old.lane_marks;
     }
     partition.overlay.put(&keys::topic(id), topic.encode());
     partition.overlay.put(&keys::topic_name(&topic.namespace, &topic.name), encode_topic_number(id));
@@ -168,11 +169,13 @@ fn reuse_number(partition: &mut PartitionWriter<'_, '_>, mut topic: Topic) {
         partition.overlay.delete(&keys::unfinished_counter(lane));
         partition.overlay.delete(&keys::completions_counter(lane));
         if class.is_first_attempt() {
-            partition.overlay.delete_range(&keys::run_from(lane, Position::MIN), &keys::lane_end(keys::RUN, lane));
-            partition.set_marks(lane, LaneMarks { floor: start, forgotten: start, released: None });
-        } else if partition.topics.lane(lane).released.is_some() {
+            partition
+                .overlay
+                .delete_range(&keys::first_run_key_for(lane, Position::MIN), &keys::lane_end(keys::RUN, lane));
+            partition.set_lane_marks(lane, LaneMarks { floor: start, forgotten: start, released: None });
+        } else if partition.topics.lane_marks(lane).released.is_some() {
             // The namespace of the old topic is paused.
-            partition.set_marks(lane, LaneMarks { released: None, ..partition.topics.lane(lane) });
+            partition.set_lane_marks(lane, LaneMarks { released: None, ..partition.topics.lane_marks(lane) });
         }
     }
 }

@@ -25,18 +25,18 @@ pub(crate) fn set_topic(partition: &mut PartitionWriter<'_, '_>, command: SetTop
     check::namespace(&command.namespace)?;
     check::topic_name(&command.topic)?;
     let mut settings = command.settings.ok_or(Refusal::Invalid { field: "settings", expected: "present" })?;
-    if partition.level < LEVEL_0_2 {
+    if partition.feature_level < LEVEL_0_2 {
         // The first release does not know these fields, and stores the row without them.
         settings.pause = None;
-        settings.target_ms = 0;
+        settings.lateness_target_ms = 0;
     }
-    if partition.level < LEVEL_0_3 {
+    if partition.feature_level < LEVEL_0_3 {
         settings.max_run_ms = 0;
     }
-    if partition.level < LEVEL_0_4 {
+    if partition.feature_level < LEVEL_0_4 {
         settings.pause_stamp = 0;
     }
-    check::settings(&settings)?;
+    check::topic_settings(&settings)?;
     if command.version == 0 {
         return Err(invalid("version", "counted from 1"));
     }
@@ -49,17 +49,17 @@ pub(crate) fn set_topic(partition: &mut PartitionWriter<'_, '_>, command: SetTop
         return Ok(Reply::Done);
     }
 
-    let id = topic_for_settings(partition, &command.namespace, &command.topic)?;
+    let id = find_or_create_for_settings(partition, &command.namespace, &command.topic)?;
 
     partition.topics.change(id, |topic| {
-        if partition.level >= LEVEL_0_3 {
+        if partition.feature_level >= LEVEL_0_3 {
             share::adapt_to_settings(topic, &settings, partition.now);
         }
-        if partition.level >= LEVEL_0_4 {
-            topic.former_leases.record(topic.settings.lease_ms, settings.lease_ms, partition.now);
+        if partition.feature_level >= LEVEL_0_4 {
+            topic.former_lease_durations.record_change(topic.settings.lease_ms, settings.lease_ms, partition.now);
         }
         // A stored pause or resume that is newer than the one in the new settings stays in force.
-        SetPause::of_topic(&topic.namespace, &topic.name, &topic.settings).update_topic(&mut settings);
+        SetPause::of_topic(&topic.namespace, &topic.name, &topic.settings).apply_if_newer(&mut settings);
         topic.settings = settings;
         topic.version = command.version;
     });
@@ -77,9 +77,9 @@ pub(crate) fn set_namespace(
     if version <= stored.version {
         return Ok(Reply::Done);
     }
-    let pause_stamp = if partition.level < LEVEL_0_4 { 0 } else { pause_stamp };
+    let pause_stamp = if partition.feature_level < LEVEL_0_4 { 0 } else { pause_stamp };
     let mut row = Namespace { namespace, version, pause, settings, pause_stamp };
-    row.update_pause(&stored.stamped_pause());
+    row.apply_pause_if_newer(&stored.to_pause_command());
     store_namespace(partition, row)
 }
 
@@ -87,15 +87,15 @@ pub(crate) fn set_namespace(
 pub(crate) fn set_pause(partition: &mut PartitionWriter<'_, '_>, command: &SetPause) -> Result<Reply, CommandError> {
     if command.topic.is_empty() {
         let mut row = load_namespace(partition, &command.namespace)?;
-        return if row.update_pause(command) { store_namespace(partition, row) } else { Ok(Reply::Done) };
+        return if row.apply_pause_if_newer(command) { store_namespace(partition, row) } else { Ok(Reply::Done) };
     }
     check::namespace(&command.namespace)?;
     check::topic_name(&command.topic)?;
     let stored_topic = partition.topics.find(&command.namespace, &command.topic);
     if command.stamp > stored_topic.map_or(0, |topic| topic.settings.pause_stamp) {
-        let id = topic_for_settings(partition, &command.namespace, &command.topic)?;
+        let id = find_or_create_for_settings(partition, &command.namespace, &command.topic)?;
         partition.topics.change(id, |topic| {
-            command.update_topic(&mut topic.settings);
+            command.apply_if_newer(&mut topic.settings);
         });
         store_topic(partition, id, partition.current_position());
     }
@@ -106,12 +106,12 @@ pub(crate) fn set_pause(partition: &mut PartitionWriter<'_, '_>, command: &SetPa
 ///
 /// Every partition must store them, even one that has reached the normal limits. So from feature level 4 on the relaxed
 /// limits apply here, and the leader of partition 0 checks the normal ones for a new topic.
-fn topic_for_settings(
+fn find_or_create_for_settings(
     partition: &mut PartitionWriter<'_, '_>,
     namespace: &str,
     name: &str,
 ) -> Result<TopicId, CommandError> {
-    let limits = if partition.level >= LEVEL_0_4 { TopicLimits::Wide } else { TopicLimits::Normal };
+    let limits = if partition.feature_level >= LEVEL_0_4 { TopicLimits::Relaxed } else { TopicLimits::Normal };
     find_or_create_topic(partition, namespace, name, limits)
 }
 
@@ -141,10 +141,13 @@ fn store_namespace(partition: &mut PartitionWriter<'_, '_>, row: Namespace) -> R
 }
 
 /// Holds back a lane that did not exist when its topic was paused or rate-limited. Call it before inserting a row.
-pub(crate) fn hold_lane_if_needed(partition: &mut PartitionWriter<'_, '_>, lane: LaneId) -> Result<(), CommandError> {
-    let marks = partition.topics.lane(lane);
-    if lane.class().needs_level_0_4() && marks.released.is_none() && partition.topic_of(lane)?.is_held() {
-        partition.set_marks(lane, LaneMarks { released: Some(partition.current_position()), ..marks });
+pub(crate) fn hold_back_lane_if_needed(
+    partition: &mut PartitionWriter<'_, '_>,
+    lane: LaneId,
+) -> Result<(), CommandError> {
+    let marks = partition.topics.lane_marks(lane);
+    if lane.class().needs_level_0_4() && marks.released.is_none() && partition.topic_of(lane)?.is_held_back() {
+        partition.set_lane_marks(lane, LaneMarks { released: Some(partition.current_position()), ..marks });
     }
     Ok(())
 }
@@ -152,20 +155,20 @@ pub(crate) fn hold_lane_if_needed(partition: &mut PartitionWriter<'_, '_>, lane:
 /// Writes a changed topic, and starts or stops holding back its lanes at `position`.
 pub(crate) fn store_topic(partition: &mut PartitionWriter<'_, '_>, id: TopicId, position: Position) {
     let Some(topic) = partition.topics.topic(id) else { return };
-    let is_held = topic.is_held();
+    let is_held_back = topic.is_held_back();
     partition.overlay.put(&keys::topic(id), topic.encode());
-    let has_all_lanes = partition.level >= LEVEL_0_4;
-    for class in Class::DELIVERED.into_iter().filter(|class| has_all_lanes || !class.needs_level_0_4()) {
+    let has_all_lanes = partition.feature_level >= LEVEL_0_4;
+    for class in Class::DELIVERABLE.into_iter().filter(|class| has_all_lanes || !class.needs_level_0_4()) {
         let lane = LaneId::new(id, class);
-        let marks = partition.topics.lane(lane);
+        let marks = partition.topics.lane_marks(lane);
         let released = match marks.released {
-            None if is_held => Some(position),
-            Some(released) if !is_held => {
+            None if is_held_back => Some(position),
+            Some(released) if !is_held_back => {
                 record_release(partition, lane, released, position);
                 None
             }
             unchanged => unchanged,
         };
-        partition.set_marks(lane, LaneMarks { released, ..marks });
+        partition.set_lane_marks(lane, LaneMarks { released, ..marks });
     }
 }

@@ -1,6 +1,6 @@
 //! Stores this partition's share of a topic's concurrency and rate limits. [`crate::shares`] explains how shares move.
 
-use crate::command::{Part, SetShare, Share, TopicSettings};
+use crate::command::{LimitPart, SetShare, Share, TopicSettings};
 use crate::keys;
 use crate::lane::{Class, LaneId, TopicId};
 use crate::machine::{CommandError, PartitionWriter};
@@ -42,12 +42,12 @@ pub(crate) fn adapt_to_settings(topic: &mut Topic, new: &TopicSettings, now: Tim
     let share: &mut Share = topic.share.get_or_insert_default();
     share.revision = share.revision.saturating_add(1);
     if new.concurrency_total == 0 {
-        share.slots = Part::default();
+        share.concurrency = LimitPart::default();
     } else if new.concurrency_total < old.concurrency_total {
-        share.slots.granted = 0;
+        share.concurrency.granted = 0;
     }
     if new.rate_per_second_total < old.rate_per_second_total {
-        share.rate = Part::default();
+        share.rate = LimitPart::default();
     }
     // A maximum run time shortens leases too.
     if new.lease_ms < old.lease_ms || new.max_run_ms != old.max_run_ms {

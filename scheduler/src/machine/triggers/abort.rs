@@ -1,10 +1,10 @@
 //! Abort: stops a trigger in any state before its end.
 
 use crate::command::Abort;
+use crate::injected_bugs::{self, Bug};
 use crate::machine::idempotency::RequestKind;
-use crate::machine::links::unfired_lane;
+use crate::machine::links::lane_when_unblocked;
 use crate::machine::{ApplyContext, CommandError};
-use crate::planted::{self, Bug};
 use crate::record::History;
 use crate::reply::{Effect, Outcome, Receipt, Refusal, Reply};
 use crate::state::trigger_state::TriggerState;
@@ -16,47 +16,49 @@ impl ApplyContext<'_, '_> {
     /// Ends a fired trigger as aborted, and one that has not fired as cancelled. A report that comes later in the log
     /// gets the reply `AlreadyDecided`.
     pub(crate) fn abort(&mut self, command: Abort) -> Result<Reply, CommandError> {
-        let Abort { namespace, id, expected_generation, request, undelivered_generation } = command;
-        let lookup = match self.find_target(&namespace, &id, expected_generation, &request, RequestKind::Abort)? {
-            Precheck::Proceed(lookup) => lookup,
-            Precheck::Answer(first_receipt) => return Ok(Reply::AlreadyDecided(first_receipt)),
-        };
-        let old_receipt = self.partition.receipt(&lookup)?;
+        let Abort { namespace, id, expected_generation, request_id, undelivered_generation } = command;
+        let lookup =
+            match self.find_trigger_or_replay(&namespace, &id, expected_generation, &request_id, RequestKind::Abort)? {
+                Precheck::Proceed(lookup) => lookup,
+                Precheck::ReplyEarly(original_receipt) => return Ok(Reply::AlreadyDecided(original_receipt)),
+            };
+        let old_receipt = self.partition.current_receipt(&lookup)?;
         let lane = lookup.record.lane;
         let position = lookup.record.position;
         // In the receipt, attempt 0 promises that no executor has received the work.
         let (outcome, attempt, first_lane) = match lookup.state {
-            TriggerState::Scheduled => (Outcome::Cancelled, 0, unfired_lane(self.partition, &lookup.record)?),
+            TriggerState::Scheduled => (Outcome::Cancelled, 0, lane_when_unblocked(self.partition, &lookup.record)?),
             TriggerState::Fired(_) => {
-                let is_withheld =
-                    undelivered_generation == position.generation.number() || planted::is(Bug::ClaimsNeverDelivered);
+                let is_withheld = undelivered_generation == position.generation.number()
+                    || injected_bugs::is_enabled(Bug::ClaimsNeverDelivered);
                 // A requeue gives the same work a new generation, and an earlier one may have been delivered.
                 // `idempotency_generation` is 0 if the trigger was never requeued.
-                let is_undelivered = is_withheld && self.partition.read_trigger(&lookup.record)?.1.key_generation == 0;
+                let is_undelivered =
+                    is_withheld && self.partition.read_trigger(&lookup.record)?.1.idempotency_generation == 0;
                 (Outcome::Aborted, u32::from(!is_undelivered), lane)
             }
             // A snoozed trigger has been delivered, although no attempt has failed.
             TriggerState::Retrying => {
                 (Outcome::Aborted, old_receipt.attempt.max(1), first_attempt_lane(self.partition, &lookup)?)
             }
-            TriggerState::Ended if matches!(old_receipt.outcome, Outcome::Aborted | Outcome::Cancelled) => {
+            TriggerState::EndedIndividually if matches!(old_receipt.outcome, Outcome::Aborted | Outcome::Cancelled) => {
                 return Ok(Reply::AlreadyDecided(old_receipt));
             }
-            TriggerState::Completed(_) | TriggerState::Dead | TriggerState::Ended => {
+            TriggerState::Completed(_) | TriggerState::Dead | TriggerState::EndedIndividually => {
                 return Err(Refusal::AlreadyEnded(old_receipt).into());
             }
         };
         let receipt = Receipt {
-            log_index: self.partition.index,
+            log_index: self.partition.log_index,
             outcome,
-            decided: self.partition.now,
+            decided_at: self.partition.now,
             executor: String::new(),
             attempt,
             token: None,
             ..old_receipt
         };
         let mut record = lookup.record;
-        self.requests.remember(&mut record.extras, &request, RequestKind::Abort, &receipt);
+        self.request_window.remember(&mut record.extras, &request_id, RequestKind::Abort, &receipt);
         if outcome == Outcome::Aborted {
             self.partition.push_effect(Effect::Aborted { lane, position });
         }

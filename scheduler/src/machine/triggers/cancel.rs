@@ -2,7 +2,7 @@
 
 use crate::command::Cancel;
 use crate::machine::idempotency::RequestKind;
-use crate::machine::links::unfired_lane;
+use crate::machine::links::lane_when_unblocked;
 use crate::machine::{ApplyContext, CommandError, PartitionWriter};
 use crate::record::{History, IdRecord};
 use crate::reply::{Outcome, Receipt, Reply};
@@ -13,15 +13,21 @@ impl ApplyContext<'_, '_> {
     /// Cancels a trigger that has not fired. A due trigger in a paused or rate-limited lane has not fired until it is
     /// released.
     pub(crate) fn cancel(&mut self, command: Cancel) -> Result<Reply, CommandError> {
-        let Cancel { namespace, id, expected_generation, request } = command;
-        let lookup = match self.find_target(&namespace, &id, expected_generation, &request, RequestKind::Cancel)? {
+        let Cancel { namespace, id, expected_generation, request_id } = command;
+        let lookup = match self.find_trigger_or_replay(
+            &namespace,
+            &id,
+            expected_generation,
+            &request_id,
+            RequestKind::Cancel,
+        )? {
             Precheck::Proceed(lookup) => require_unfired(self.partition, lookup)?,
-            Precheck::Answer(first_receipt) => return Ok(Reply::Ended(first_receipt)),
+            Precheck::ReplyEarly(original_receipt) => return Ok(Reply::Ended(original_receipt)),
         };
         let mut record = lookup.record;
         let receipt = cancellation_receipt(self.partition, &record);
-        self.requests.remember(&mut record.extras, &request, RequestKind::Cancel, &receipt);
-        let lane = unfired_lane(self.partition, &record)?;
+        self.request_window.remember(&mut record.extras, &request_id, RequestKind::Cancel, &receipt);
+        let lane = lane_when_unblocked(self.partition, &record)?;
         self.end_individually(lookup.hash, &id, record, lane, &receipt, History::default())?;
         self.partition.notify_watchers(&namespace, &id);
         Ok(Reply::Ended(receipt))
@@ -31,12 +37,12 @@ impl ApplyContext<'_, '_> {
 /// Returns the receipt of a trigger that is cancelled now.
 pub(crate) fn cancellation_receipt(partition: &PartitionWriter<'_, '_>, record: &IdRecord) -> Receipt {
     Receipt {
-        log_index: partition.index,
+        log_index: partition.log_index,
         generation: record.position.generation,
         due: record.position.due,
         fired: None,
         outcome: Outcome::Cancelled,
-        decided: partition.now,
+        decided_at: partition.now,
         executor: String::new(),
         attempt: 0,
         token: None,

@@ -15,7 +15,7 @@ use crate::machine::idempotency::RequestKind;
 use crate::machine::links::strict_dead_letter_links;
 use crate::machine::topics::limits::TopicLimits;
 use crate::machine::topics::numbers::find_or_create_topic;
-use crate::machine::writer::{IdLookup, save_first_version};
+use crate::machine::writer::{IdLookup, remember_first_generation_and_due};
 use crate::machine::{ApplyContext, CommandError, PartitionWriter, check, invalid};
 use crate::record::{PastRequest, StoredReceipt};
 use crate::reply::Reply;
@@ -35,7 +35,7 @@ impl ApplyContext<'_, '_> {
     ) -> Result<Reply, CommandError> {
         match (IfExists::try_from(command.if_exists), lookup) {
             (Ok(IfExists::Replace), lookup) => self.create_or_replace(lookup, command, hash),
-            (Ok(IfExists::Restart), lookup) if self.partition.level >= LEVEL_0_3 => {
+            (Ok(IfExists::Restart), lookup) if self.partition.feature_level >= LEVEL_0_3 => {
                 self.create_or_replace(lookup, command, hash)
             }
             (Ok(IfExists::Keep), Some(lookup)) => keep_existing(self.partition, &lookup, &command),
@@ -58,28 +58,34 @@ impl ApplyContext<'_, '_> {
         mut command: Schedule,
         hash: IdHash,
     ) -> Result<Reply, CommandError> {
-        let request = take(&mut command.request);
+        let request_id = take(&mut command.request_id);
         let fingerprint = command.fingerprint;
-        self.requests.validate(&request)?;
+        self.request_window.validate(&request_id)?;
         let reply = match lookup {
             Some(lookup) => {
-                match self.requests.first_reply(&lookup.record, &request, RequestKind::Replace, fingerprint)? {
-                    Some(first_reply) => return Ok(first_reply.into_schedule_reply(command.local)),
+                match self.request_window.reply_if_duplicate(
+                    &lookup.record,
+                    &request_id,
+                    RequestKind::Replace,
+                    fingerprint,
+                )? {
+                    Some(original_reply) => return Ok(original_reply.into_schedule_reply(command.local_time)),
                     None => self.replace_existing(lookup, command)?,
                 }
             }
             None => self.create_or_replay(None, command, hash, TopicLimits::Normal)?,
         };
-        self.remember_reply(hash, &request, RequestKind::Replace, fingerprint, &reply)?;
+        self.remember_reply(hash, &request_id, RequestKind::Replace, fingerprint, &reply)?;
         Ok(reply)
     }
 
     /// Writes the replacement. The id row keeps the fingerprint (content hash) and reply of its first request, because
     /// a duplicate of that request may still arrive.
     fn replace_existing(&mut self, lookup: IdLookup, mut command: Schedule) -> Result<Reply, CommandError> {
-        let (class, when) = check::schedule(&command, self.partition.level)?;
+        let (class, when) = check::schedule(&command, self.partition.feature_level)?;
         let has_ended = lookup.state.has_ended_or_is_dead();
-        let is_restart = has_ended && command.if_exists() == IfExists::Restart && self.partition.level >= LEVEL_0_3;
+        let is_restart =
+            has_ended && command.if_exists() == IfExists::Restart && self.partition.feature_level >= LEVEL_0_3;
         let hash = lookup.hash;
         let dead_letter_links = strict_dead_letter_links(self.partition, &lookup)?;
         let mut record = if is_restart {
@@ -92,19 +98,19 @@ impl ApplyContext<'_, '_> {
         let lane = LaneId::new(topic, class);
         let mut trigger = build_trigger(self.partition, &mut command, &due, record.created);
         trigger.links = if is_restart {
-            self.linker().link(&mut command, &trigger.payload)?
+            self.linker().link_new_trigger(&mut command, &trigger.payload)?
         } else {
-            self.linker().relink(&record, &mut command, &trigger.payload, due.time)?
+            self.linker().link_replacement(&record, &mut command, &trigger.payload, due.time)?
         };
         if let (Some(old), Some(links)) = (dead_letter_links, &mut trigger.links) {
-            self.linker().inherit_slot(&command, &old, links, due.time)?;
+            self.linker().inherit_concurrency_slot(&command, &old, links, due.time)?;
         }
-        trigger.moved_plus_one = self.partition.now.as_millis() + 1;
+        trigger.changed_at_plus_one = self.partition.now.as_millis() + 1;
         let receipt = scheduled_receipt(Position { due: due.time, generation: self.partition.generation() }, &trigger);
 
         let old_position = record.position;
-        save_first_version(&mut record, old_position.due);
-        record.extras.replacement = (command.fingerprint != record.fingerprint).then(|| {
+        remember_first_generation_and_due(&mut record, old_position.due);
+        record.extras.latest_replacement = (command.fingerprint != record.fingerprint).then(|| {
             Box::new(PastRequest {
                 fingerprint: command.fingerprint,
                 receipt: Some(StoredReceipt::from(&receipt)),
@@ -112,14 +118,14 @@ impl ApplyContext<'_, '_> {
             })
         });
         if !is_restart {
-            self.campaigns.move_stored_trigger(self.partition, &record, None)?;
-            self.partition.remove_row(record.lane, old_position);
+            self.campaign_changes.move_stored_trigger(self.partition, &record, None)?;
+            self.partition.remove_trigger_row(record.lane, old_position);
         }
-        self.campaigns.move_trigger(self.partition.cache, lane, &trigger, None, CampaignCount::Waiting);
+        self.campaign_changes.move_trigger(self.partition.cache, lane, &trigger, None, CampaignCount::Waiting);
         // The request id is empty here, because `create_or_replace` stores it together with the fingerprint.
         self.write_new_generation(hash, &command.id, record, trigger, lane, due, &Bytes::new(), RequestKind::Replace)?;
         self.partition.notify_watchers(&command.namespace, &command.id);
-        Ok(Reply::Existed { receipt, replayed: false, local: command.local })
+        Ok(Reply::Existed { receipt, replayed: false, local_time: command.local_time })
     }
 }
 
@@ -128,11 +134,11 @@ fn keep_existing(
     lookup: &IdLookup,
     command: &Schedule,
 ) -> Result<Reply, CommandError> {
-    check::schedule(command, partition.level)?;
-    let local = match lookup.state {
-        TriggerState::Completed(_) | TriggerState::Ended => None,
-        _ => partition.read_trigger(&lookup.record)?.1.local,
+    check::schedule(command, partition.feature_level)?;
+    let local_time = match lookup.state {
+        TriggerState::Completed(_) | TriggerState::EndedIndividually => None,
+        _ => partition.read_trigger(&lookup.record)?.1.local_time,
     };
     let replayed = lookup.record.fingerprint == command.fingerprint;
-    Ok(Reply::Existed { receipt: partition.receipt(lookup)?, replayed, local })
+    Ok(Reply::Existed { receipt: partition.current_receipt(lookup)?, replayed, local_time })
 }

@@ -22,25 +22,25 @@ impl ApplyContext<'_, '_> {
         mut history: History,
     ) -> Result<(), StoreError> {
         self.linker().record_end(id, &record, receipt.outcome, &mut history)?;
-        self.campaigns.move_stored_trigger(
+        self.campaign_changes.move_stored_trigger(
             self.partition,
             &record,
             Some(CampaignCount::after_outcome(receipt.outcome)),
         )?;
-        self.partition.remove_row(record.lane, record.position);
+        self.partition.remove_trigger_row(record.lane, record.position);
         let position = Position { due: receipt.due, generation: receipt.generation };
         let mut visible_until =
             trigger_state::visible_until(self.partition.now, self.partition.topic_of(lane)?.settings.retention_ms);
         // An earlier trigger with this id may still have an expiry row, whose key must not be reused.
-        if record.extras.restarted {
+        if record.extras.was_restarted {
             visible_until = self.partition.unused_expiry_time(visible_until, hash)?;
         }
         record.stage = Stage::Ended;
         record.lane = lane;
         record.position = position;
         record.visible_until = visible_until;
-        record.extras.ended = Some(StoredReceipt::from(receipt));
-        self.partition.put_id(hash, &record);
+        record.extras.final_receipt = Some(StoredReceipt::from(receipt));
+        self.partition.put_id_record(hash, &record);
         self.partition.put_history(hash, encode_history(id, &history), lane, position, visible_until);
         Ok(())
     }

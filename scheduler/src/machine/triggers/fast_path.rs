@@ -8,11 +8,11 @@ use prost::Message;
 use prost::encoding::{WireType, decode_varint, encoded_len_varint};
 
 use crate::command::{RetryPolicy, When};
+use crate::injected_bugs::{self, Bug};
 use crate::keys::IdHash;
 use crate::lane::{Class, LaneId, Position};
 use crate::machine::campaigns::CampaignCount;
 use crate::machine::{ApplyContext, check};
-use crate::planted::{self, Bug};
 use crate::record::{Trigger, campaign, encode_row_prefix};
 use crate::reply::Reply;
 use crate::state::trigger_state::scheduled_receipt;
@@ -60,7 +60,7 @@ impl<'a> SimpleSchedule<'a> {
             let mut label = FieldParser(label);
             let key = label.text(1)?;
             let value = label.text(2).unwrap_or_default();
-            (label.0.is_empty() && key > last_key && check::is_label(key, value)).then_some(())?;
+            (label.0.is_empty() && key > last_key && check::is_valid_label(key, value)).then_some(())?;
             label_count += 1;
             last_key = key;
             if key == campaign::LABEL {
@@ -73,11 +73,11 @@ impl<'a> SimpleSchedule<'a> {
         let fingerprint = fields.fixed64(10).unwrap_or(0);
         let traceparent = fields.text(14).unwrap_or_default();
         let when = fields.varint(20).map(When::At).or_else(|| fields.varint(21).map(When::After))?;
-        let is_simple = outer.0.is_empty() && fields.0.is_empty() && !planted::is(Bug::UnstableOrder);
+        let is_simple = outer.0.is_empty() && fields.0.is_empty() && !injected_bugs::is_enabled(Bug::UnstableOrder);
         let is_valid = check::names(namespace, id, topic).is_ok()
             && check::sizes(shard_key, payload.len(), label_count).is_ok()
             && check::traceparent(traceparent).is_ok()
-            && retry.is_none_or(|policy| check::retry(&policy, true).is_ok());
+            && retry.is_none_or(|policy| check::retry_policy(&policy, true).is_ok());
         (is_simple && is_valid).then(|| {
             let hash = IdHash::of(namespace, id);
             SimpleSchedule {
@@ -115,8 +115,8 @@ impl<'a> SimpleSchedule<'a> {
 impl ApplyContext<'_, '_> {
     /// Creates the trigger. Returns `None` and writes nothing if the id may be taken, the topic is new, or the due time
     /// is too far in the future.
-    pub(crate) fn schedule_fast(&mut self, schedule: &SimpleSchedule<'_>) -> Option<Reply> {
-        if !self.partition.cache.ids.is_new(schedule.hash) {
+    pub(crate) fn try_schedule_fast(&mut self, schedule: &SimpleSchedule<'_>) -> Option<Reply> {
+        if !self.partition.cache.id_filter.is_certainly_unused(schedule.hash) {
             return None;
         }
         let topic = self.partition.topics.find(schedule.namespace, schedule.topic).filter(|topic| !topic.deleted)?;
@@ -125,18 +125,18 @@ impl ApplyContext<'_, '_> {
         let position = Position { due: due.time, generation: self.partition.generation() };
         let other_fields = Trigger {
             retry: schedule.retry,
-            requested_due_plus_one: due.requested_plus_one,
-            created: self.partition.now.as_millis(),
-            traceparent: if self.partition.level >= LEVEL_0_2 {
+            requested_due_plus_one: due.requested_due_plus_one,
+            created_ms: self.partition.now.as_millis(),
+            traceparent: if self.partition.feature_level >= LEVEL_0_2 {
                 schedule.traceparent.to_owned()
             } else {
                 String::new()
             },
-            in_campaign: self.partition.level >= LEVEL_0_4 && !schedule.campaign.is_empty(),
+            in_campaign: self.partition.feature_level >= LEVEL_0_4 && !schedule.campaign.is_empty(),
             ..Trigger::default()
         };
         if other_fields.in_campaign {
-            self.campaigns.move_in_campaign(
+            self.campaign_changes.move_in_campaign(
                 self.partition.cache,
                 lane.topic(),
                 schedule.campaign,
@@ -144,11 +144,15 @@ impl ApplyContext<'_, '_> {
                 Some(CampaignCount::Waiting),
             );
         }
-        self.partition.insert_encoded(lane, position, schedule.encode_row(&other_fields));
+        self.partition.insert_encoded_trigger_row(lane, position, schedule.encode_row(&other_fields));
         let record = new_id_record(self.partition.now, lane, position, schedule.fingerprint, None);
-        self.partition.put_id(schedule.hash, &record);
+        self.partition.put_id_record(schedule.hash, &record);
         self.partition.notify_watchers(schedule.namespace, schedule.id);
-        Some(Reply::Scheduled { receipt: scheduled_receipt(position, &other_fields), replayed: false, local: None })
+        Some(Reply::Scheduled {
+            receipt: scheduled_receipt(position, &other_fields),
+            replayed: false,
+            local_time: None,
+        })
     }
 }
 
@@ -205,7 +209,7 @@ mod tests {
     use super::*;
     use crate::command::{Command, Kind, Label, Schedule};
     use crate::machine::domain::NoDomain;
-    use crate::machine::{Applied, Framed, Halt, Machine};
+    use crate::machine::{Applied, Halt, Machine, RawEntry};
     use crate::memory::MemoryStore;
     use crate::overlay::Overlay;
     use crate::store::Write;
@@ -304,7 +308,7 @@ mod tests {
         let mut all = Vec::new();
         for (index, commands) in (1..).zip(entries) {
             let commands = commands.iter().map(|command| Bytes::from([prefix, command].concat())).collect();
-            let entry = Framed { time: NOW + index, commands, level }.encode_to_vec();
+            let entry = RawEntry { time: NOW + index, commands, feature_level: level }.encode_to_vec();
             let mut overlay = Overlay::new(&store);
             match machine.apply(index, entry.into(), &mut overlay) {
                 Ok(applied) => {

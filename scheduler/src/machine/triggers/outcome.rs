@@ -7,20 +7,20 @@
 use bytes::Bytes;
 
 use crate::command::{Complete, DeliveryRef, Fail, Retry, Skip, SkipLate, Token};
+use crate::injected_bugs::{self, Bug};
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, LaneId, Position};
 use crate::machine::campaigns::CampaignCount;
-use crate::machine::topics::settings::hold_lane_if_needed;
-use crate::machine::writer::{IdLookup, save_first_version};
+use crate::machine::topics::settings::hold_back_lane_if_needed;
+use crate::machine::writer::{IdLookup, remember_first_generation_and_due};
 use crate::machine::{ApplyContext, CommandError, PartitionWriter, SNOOZES_MAX, check, invalid, retry};
-use crate::planted::{self, Bug};
-use crate::record::{History, IdRecord, Progress, Stage, Trigger, corrupt};
-use crate::reply::{Fired, Outcome, Receipt, Refusal, Reply};
+use crate::record::{AttemptProgress, History, IdRecord, Stage, Trigger, corrupt};
+use crate::reply::{FiringEntry, Outcome, Receipt, Refusal, Reply};
 use crate::state::trigger_state::{self, TriggerState, first_fired};
 use crate::time::{Delay, Timestamp};
 use crate::upgrade::{LEVEL_0_3, LEVEL_0_4};
 
-use super::retry_now::earliest_retry;
+use super::retry_now::earliest_retry_time;
 use super::target::{Precheck, require_generation};
 
 /// The details of a failed attempt.
@@ -29,7 +29,7 @@ struct AttemptFailure {
     executor: String,
     token: Option<Token>,
     /// Number of failed attempts, including this one.
-    attempt: u32,
+    failed_attempts: u32,
     /// Whether neither this delivery nor an earlier one had an effect.
     no_effect: bool,
 }
@@ -37,7 +37,13 @@ struct AttemptFailure {
 impl AttemptFailure {
     /// Describes a trigger that is dead-lettered without an attempt.
     fn without_attempt(error: &str) -> AttemptFailure {
-        AttemptFailure { error: error.to_owned(), executor: String::new(), token: None, attempt: 0, no_effect: false }
+        AttemptFailure {
+            error: error.to_owned(),
+            executor: String::new(),
+            token: None,
+            failed_attempts: 0,
+            no_effect: false,
+        }
     }
 }
 
@@ -56,12 +62,12 @@ struct FiredTrigger {
 struct FirstAttempt {
     lane: LaneId,
     due: Timestamp,
-    fired: Fired,
+    fired: FiringEntry,
 }
 
 impl FirstAttempt {
     /// Describes the first attempt of a trigger that is still in that attempt's lane.
-    fn new(record: &IdRecord, fired: Fired) -> FirstAttempt {
+    fn new(record: &IdRecord, fired: FiringEntry) -> FirstAttempt {
         FirstAttempt { lane: record.lane, due: record.position.due, fired }
     }
 }
@@ -69,18 +75,18 @@ impl FirstAttempt {
 impl ApplyContext<'_, '_> {
     /// Completes one trigger. The first success of a generation wins, regardless of its token.
     pub(crate) fn complete(&mut self, command: Complete, hash: Option<IdHash>) -> Result<Reply, CommandError> {
-        let report = check::report(command.report)?;
-        let output = if self.partition.level >= LEVEL_0_4 { command.output } else { Bytes::new() };
+        let report = check::delivery_ref(command.delivery)?;
+        let output = if self.partition.feature_level >= LEVEL_0_4 { command.output } else { Bytes::new() };
         check::output(&output)?;
         let hash = hash.unwrap_or_else(|| IdHash::of(&report.namespace, &report.id));
-        let lookup = self.partition.look_up(hash)?.ok_or(Refusal::NotFound)?;
+        let lookup = self.partition.look_up_id(hash)?.ok_or(Refusal::NotFound)?;
         if lookup.record.position.generation.number() != report.generation {
             return Ok(Reply::Superseded);
         }
         match lookup.state {
             TriggerState::Scheduled => return Err(not_fired()),
-            TriggerState::Completed(_) | TriggerState::Dead | TriggerState::Ended => {
-                return Ok(Reply::AlreadyDecided(self.partition.receipt(&lookup)?));
+            TriggerState::Completed(_) | TriggerState::Dead | TriggerState::EndedIndividually => {
+                return Ok(Reply::AlreadyDecided(self.partition.current_receipt(&lookup)?));
             }
             TriggerState::Fired(_) | TriggerState::Retrying => {}
         }
@@ -91,17 +97,17 @@ impl ApplyContext<'_, '_> {
             _ => load_fired(self.partition, &lookup)?.first_attempt,
         };
         let receipt = Receipt {
-            log_index: self.partition.index,
+            log_index: self.partition.log_index,
             generation: lookup.record.position.generation,
             due: first_attempt.due,
             fired: Some(first_attempt.fired),
             outcome: Outcome::Completed,
-            decided: self.partition.now,
+            decided_at: self.partition.now,
             executor: report.executor,
             attempt: report.attempt,
             token: report.token,
         };
-        self.partition.overlay.add(&keys::completions_counter(first_attempt.lane), 1);
+        self.partition.overlay.add_to_counter(&keys::completions_counter(first_attempt.lane), 1);
         self.end_individually(
             lookup.hash,
             &report.id,
@@ -117,46 +123,50 @@ impl ApplyContext<'_, '_> {
     /// Records a failed attempt. The trigger moves to a retry lane, or to the dead letters after its last attempt. A
     /// snooze moves it to a retry lane without using an attempt.
     pub(crate) fn retry(&mut self, command: Retry) -> Result<Reply, CommandError> {
-        let report = check::report(command.report)?;
+        let report = check::delivery_ref(command.delivery)?;
         check::retry_after(command.retry_after_ms)?;
         let lookup = match find_current_attempt(self.partition, &report)? {
             Precheck::Proceed(lookup) => lookup,
-            Precheck::Answer(reply) => return Ok(reply),
+            Precheck::ReplyEarly(reply) => return Ok(reply),
         };
         let mut fired_trigger = load_fired(self.partition, &lookup)?;
-        let is_snooze = command.snooze && self.partition.level >= LEVEL_0_3 && fired_trigger.snoozes < SNOOZES_MAX;
+        let is_snooze =
+            command.snooze && self.partition.feature_level >= LEVEL_0_3 && fired_trigger.snoozes < SNOOZES_MAX;
         fired_trigger.snoozes += u32::from(is_snooze);
-        fired_trigger.expired_leases += u32::from(command.lease_expired && self.partition.level >= LEVEL_0_3);
+        fired_trigger.expired_leases += u32::from(command.lease_expired && self.partition.feature_level >= LEVEL_0_3);
         let topic = self.partition.topic_of(fired_trigger.first_attempt.lane)?;
         let policy = topic.settings.retry.as_ref().ok_or_else(|| corrupt("topic"))?;
-        let policy = retry::effective_policy(fired_trigger.trigger.retry.as_ref(), policy, self.partition.level);
+        let policy =
+            retry::effective_policy(fired_trigger.trigger.retry.as_ref(), policy, self.partition.feature_level);
         let error = match (command.error.is_empty(), command.lease_expired) {
             (true, true) => "lease expired".to_owned(),
             _ => check::truncate_error(command.error),
         };
-        let no_effect = command.no_effect && self.partition.level >= LEVEL_0_4;
-        let attempt = if is_snooze && !planted::is(Bug::SnoozeUsesAttempt) {
+        let no_effect = command.no_effect && self.partition.feature_level >= LEVEL_0_4;
+        let failed_attempts = if is_snooze && !injected_bugs::is_enabled(Bug::SnoozeUsesAttempt) {
             fired_trigger.failed_attempts
         } else {
             report.attempt
         };
-        let failure = AttemptFailure { error, executor: report.executor, token: report.token, attempt, no_effect };
+        let failure =
+            AttemptFailure { error, executor: report.executor, token: report.token, failed_attempts, no_effect };
         if !is_snooze && report.attempt >= policy.max_attempts {
             return self.move_to_dead_lane(&report.namespace, lookup, fired_trigger, failure).map(Reply::Decided);
         }
         let generation = lookup.record.position.generation;
         let requested_delay = Delay::from_millis(command.retry_after_ms);
         let delay = match command.retry_after_ms {
-            _ if command.at_least && self.partition.level >= LEVEL_0_4 => {
+            _ if command.retry_after_is_minimum && self.partition.feature_level >= LEVEL_0_4 => {
                 let throttles = if is_snooze { fired_trigger.snoozes } else { 0 };
-                retry::backoff(&policy, generation, retry::backoff_step(report.attempt, throttles)).max(requested_delay)
+                retry::backoff(&policy, generation, retry::backoff_attempt_after_throttles(report.attempt, throttles))
+                    .max(requested_delay)
             }
             0 => retry::backoff(&policy, generation, report.attempt),
             _ => requested_delay,
         };
-        let not_before = if command.at_once && is_snooze && self.partition.level >= LEVEL_0_4 {
+        let not_before = if command.retry_immediately && is_snooze && self.partition.feature_level >= LEVEL_0_4 {
             let lane = fired_trigger.first_attempt.lane;
-            earliest_retry(self.partition, LaneId::new(lane.topic(), lane.class().of_retries()), generation)
+            earliest_retry_time(self.partition, LaneId::new(lane.topic(), lane.class().retry_class()), generation)
         } else {
             self.partition.now.after(delay)
         };
@@ -166,10 +176,10 @@ impl ApplyContext<'_, '_> {
 
     /// Dead-letters a trigger after a permanent failure.
     pub(crate) fn fail(&mut self, command: Fail) -> Result<Reply, CommandError> {
-        let report = check::report(command.report)?;
+        let report = check::delivery_ref(command.delivery)?;
         let lookup = match find_current_attempt(self.partition, &report)? {
             Precheck::Proceed(lookup) => lookup,
-            Precheck::Answer(reply) => return Ok(reply),
+            Precheck::ReplyEarly(reply) => return Ok(reply),
         };
         let fired_trigger = load_fired(self.partition, &lookup)?;
         let error = check::truncate_error(command.error);
@@ -177,7 +187,7 @@ impl ApplyContext<'_, '_> {
             error,
             executor: report.executor,
             token: report.token,
-            attempt: report.attempt,
+            failed_attempts: report.attempt,
             no_effect: false,
         };
         self.move_to_dead_lane(&report.namespace, lookup, fired_trigger, failure).map(Reply::Decided)
@@ -190,8 +200,10 @@ impl ApplyContext<'_, '_> {
         match lookup.state {
             TriggerState::Fired(_) => {}
             TriggerState::Scheduled => return Err(not_fired()),
-            TriggerState::Retrying => return Err(Refusal::AlreadyFired(self.partition.receipt(&lookup)?).into()),
-            _ => return Err(Refusal::AlreadyEnded(self.partition.receipt(&lookup)?).into()),
+            TriggerState::Retrying => {
+                return Err(Refusal::AlreadyFired(self.partition.current_receipt(&lookup)?).into());
+            }
+            _ => return Err(Refusal::AlreadyEnded(self.partition.current_receipt(&lookup)?).into()),
         }
         let fired_trigger = load_fired(self.partition, &lookup)?;
         let lateness_max_ms = fired_trigger.trigger.skip_when_later_ms;
@@ -222,9 +234,10 @@ impl ApplyContext<'_, '_> {
                 return Err(not_fired());
             }
             TriggerState::Scheduled => {
-                lookup.state = TriggerState::Fired(Fired { time: self.partition.now, index: self.partition.index })
+                lookup.state =
+                    TriggerState::Fired(FiringEntry { time: self.partition.now, index: self.partition.log_index })
             }
-            _ => return Err(Refusal::AlreadyEnded(self.partition.receipt(&lookup)?).into()),
+            _ => return Err(Refusal::AlreadyEnded(self.partition.current_receipt(&lookup)?).into()),
         }
         if !self.partition.topic_of(lookup.record.lane)?.is_paused() {
             return Err(invalid("topic", "paused"));
@@ -257,12 +270,12 @@ impl ApplyContext<'_, '_> {
         let FiredTrigger { id, mut trigger, first_attempt, failed_attempts, snoozes, expired_leases } = fired_trigger;
         let FirstAttempt { lane, due: first_due, fired } = first_attempt;
         let mut record = lookup.record;
-        save_first_version(&mut record, first_due);
+        remember_first_generation_and_due(&mut record, first_due);
         if let Some(links) = &trigger.links {
             self.linker().record_failure(namespace, &id, links, stage)?;
         }
         if stage == Stage::Dead {
-            self.campaigns.move_trigger(
+            self.campaign_changes.move_trigger(
                 self.partition.cache,
                 lane,
                 &trigger,
@@ -270,35 +283,35 @@ impl ApplyContext<'_, '_> {
                 CampaignCount::Dead,
             );
         }
-        self.partition.remove_row(record.lane, record.position);
-        let progress = Progress {
-            class: lane.class() as u32,
-            due: first_due.as_millis(),
+        self.partition.remove_trigger_row(record.lane, record.position);
+        let progress = AttemptProgress {
+            first_attempt_class_number: lane.class() as u32,
+            first_due_ms: first_due.as_millis(),
             fired_time: fired.time.as_millis(),
             fired_index: fired.index,
-            attempt: failure.attempt.max(failed_attempts),
+            failed_attempts: failure.failed_attempts.max(failed_attempts),
             error: failure.error,
             executor: failure.executor,
             token: failure.token,
-            decided: self.partition.now.as_millis(),
-            log_index: self.partition.index,
+            decided_ms: self.partition.now.as_millis(),
+            log_index: self.partition.log_index,
             snoozes,
             expired_leases,
             no_effect: failure.no_effect,
         };
         let (class, outcome) = match stage {
             Stage::Dead => (Class::Dead, Outcome::DeadLettered),
-            _ if self.partition.level >= LEVEL_0_4 => (lane.class().of_retries(), Outcome::Retrying),
+            _ if self.partition.feature_level >= LEVEL_0_4 => (lane.class().retry_class(), Outcome::Retrying),
             _ => (Class::Retry, Outcome::Retrying),
         };
         record.stage = stage;
         record.lane = LaneId::new(lane.topic(), class);
         record.position = Position { due, generation: record.position.generation };
-        let receipt = trigger_state::progress_receipt(record.position, &progress, outcome);
+        let receipt = trigger_state::failed_attempt_receipt(record.position, &progress, outcome);
         trigger.progress = Some(progress);
-        hold_lane_if_needed(self.partition, record.lane)?;
-        self.partition.insert_row(record.lane, record.position, &id, &trigger);
-        self.partition.put_id(lookup.hash, &record);
+        hold_back_lane_if_needed(self.partition, record.lane)?;
+        self.partition.insert_trigger_row(record.lane, record.position, &id, &trigger);
+        self.partition.put_id_record(lookup.hash, &record);
         self.partition.notify_watchers(namespace, &id);
         Ok(receipt)
     }
@@ -312,34 +325,35 @@ fn find_current_attempt(
     let lookup = partition.require_trigger(&report.namespace, &report.id)?;
     let position = lookup.record.position;
     if position.generation.number() != report.generation {
-        return Ok(Precheck::Answer(Reply::Superseded));
+        return Ok(Precheck::ReplyEarly(Reply::Superseded));
     }
     let failed_attempts = match &lookup.state {
         TriggerState::Scheduled => return Err(not_fired()),
-        TriggerState::Completed(_) | TriggerState::Dead | TriggerState::Ended => {
-            return Ok(Precheck::Answer(Reply::AlreadyDecided(partition.receipt(&lookup)?)));
+        TriggerState::Completed(_) | TriggerState::Dead | TriggerState::EndedIndividually => {
+            return Ok(Precheck::ReplyEarly(Reply::AlreadyDecided(partition.current_receipt(&lookup)?)));
         }
         TriggerState::Fired(_) => 0,
         TriggerState::Retrying => {
             let (_, trigger) = partition.read_trigger(&lookup.record)?;
-            let progress = trigger_state::progress(&trigger)?;
+            let progress = trigger_state::attempt_progress(&trigger)?;
             // After a snooze, several deliveries have the same attempt number, and only the token distinguishes
             // them.
             let is_snoozed = progress.snoozes > 0;
-            if (is_snoozed || progress.attempt == report.attempt) && progress.token == report.token {
-                return Ok(Precheck::Answer(Reply::AlreadyDecided(partition.receipt(&lookup)?)));
+            if (is_snoozed || progress.failed_attempts == report.attempt) && progress.token == report.token {
+                return Ok(Precheck::ReplyEarly(Reply::AlreadyDecided(partition.current_receipt(&lookup)?)));
             }
             if is_snoozed && report.token < progress.token {
-                return Ok(Precheck::Answer(Reply::Superseded));
+                return Ok(Precheck::ReplyEarly(Reply::Superseded));
             }
-            if !partition.topics.lane(lookup.record.lane).has_fired(position, partition.now) {
-                return Ok(Precheck::Answer(Reply::Superseded));
+            if !partition.topics.lane_marks(lookup.record.lane).has_fired(position, partition.now) {
+                return Ok(Precheck::ReplyEarly(Reply::Superseded));
             }
-            progress.attempt
+            progress.failed_attempts
         }
     };
-    let is_current = report.attempt == failed_attempts.saturating_add(1) || planted::is(Bug::AcceptsOldAttempts);
-    Ok(if is_current { Precheck::Proceed(lookup) } else { Precheck::Answer(Reply::Superseded) })
+    let is_current =
+        report.attempt == failed_attempts.saturating_add(1) || injected_bugs::is_enabled(Bug::AcceptsOldAttempts);
+    Ok(if is_current { Precheck::Proceed(lookup) } else { Precheck::ReplyEarly(Reply::Superseded) })
 }
 
 /// Returns the lane in which a fired trigger had its first attempt.
@@ -363,14 +377,14 @@ fn load_fired(partition: &PartitionWriter<'_, '_>, lookup: &IdLookup) -> Result<
             expired_leases: 0,
         });
     }
-    let progress = trigger_state::progress(&trigger)?;
-    let class = Class::from_priority(progress.class).ok_or_else(|| corrupt("trigger"))?;
+    let progress = trigger_state::attempt_progress(&trigger)?;
+    let class = Class::from_priority(progress.first_attempt_class_number).ok_or_else(|| corrupt("trigger"))?;
     let first_attempt = FirstAttempt {
         lane: LaneId::new(record.lane.topic(), class),
-        due: Timestamp::from_millis(progress.due),
+        due: Timestamp::from_millis(progress.first_due_ms),
         fired: first_fired(progress),
     };
-    let Progress { attempt: failed_attempts, snoozes, expired_leases, .. } = *progress;
+    let AttemptProgress { failed_attempts, snoozes, expired_leases, .. } = *progress;
     Ok(FiredTrigger { id, trigger, first_attempt, failed_attempts, snoozes, expired_leases })
 }
 

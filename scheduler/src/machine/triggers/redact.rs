@@ -43,7 +43,7 @@ fn stored_row(
     namespace: &str,
     id: &str,
 ) -> Result<Option<(Vec<u8>, Trigger)>, StoreError> {
-    let Some(lookup) = partition.look_up(IdHash::of(namespace, id))? else { return Ok(None) };
+    let Some(lookup) = partition.look_up_id(IdHash::of(namespace, id))? else { return Ok(None) };
     let key = keys::trigger(lookup.record.lane, lookup.record.position).to_vec();
     let Some(value) = partition.overlay.get(&key)? else { return Ok(None) };
     Ok(Some((key, decode_trigger(&value)?.1)))

@@ -6,8 +6,8 @@ use crate::command::{Reschedule, RunNow, When};
 use crate::keys::IdHash;
 use crate::lane::{LaneId, Position};
 use crate::machine::idempotency::RequestKind;
-use crate::machine::links::{move_place_in_key, shift_place_in_key, unfired_lane};
-use crate::machine::writer::save_first_version;
+use crate::machine::links::{lane_when_unblocked, shift_queue_due, update_queue_due};
+use crate::machine::writer::remember_first_generation_and_due;
 use crate::machine::{ApplyContext, CommandError, check};
 use crate::record::{IdRecord, Stage, Trigger};
 use crate::reply::{Receipt, Reply};
@@ -20,41 +20,43 @@ impl ApplyContext<'_, '_> {
     /// Changes the due time of a trigger that has not fired.
     pub(crate) fn reschedule(&mut self, command: Reschedule) -> Result<Reply, CommandError> {
         let when = check::when(command.when)?;
-        check::local(command.local.as_ref())?;
+        check::local_time(command.local_time.as_ref())?;
         self.move_unfired(command, when, RequestKind::Reschedule)
     }
 
     /// Makes an unfired trigger due now. It fires with this entry, unless its lane is paused or rate-limited.
     pub(crate) fn run_now(&mut self, command: RunNow) -> Result<Reply, CommandError> {
-        let RunNow { namespace, id, expected_generation, request } = command;
-        let command = Reschedule { namespace, id, expected_generation, request, ..Reschedule::default() };
+        let RunNow { namespace, id, expected_generation, request_id } = command;
+        let command = Reschedule { namespace, id, expected_generation, request_id, ..Reschedule::default() };
         self.move_unfired(command, When::After(0), RequestKind::RunNow)
     }
 
     fn move_unfired(&mut self, command: Reschedule, when: When, kind: RequestKind) -> Result<Reply, CommandError> {
-        let Reschedule { ref namespace, ref id, expected_generation, ref request, local, is_shift, .. } = command;
-        let lookup = match self.find_target(namespace, id, expected_generation, request, kind)? {
+        let Reschedule {
+            ref namespace, ref id, expected_generation, ref request_id, local_time, is_bulk_shift, ..
+        } = command;
+        let lookup = match self.find_trigger_or_replay(namespace, id, expected_generation, request_id, kind)? {
             Precheck::Proceed(lookup) => require_unfired(self.partition, lookup)?,
-            Precheck::Answer(first_receipt) => return Ok(Reply::Moved(first_receipt)),
+            Precheck::ReplyEarly(original_receipt) => return Ok(Reply::Moved(original_receipt)),
         };
         let due = resolve_due(self.partition.now, when)?;
         let mut record = lookup.record;
         let (id, mut trigger) = self.partition.read_trigger(&record)?;
-        let lane = unfired_lane(self.partition, &record)?;
+        let lane = lane_when_unblocked(self.partition, &record)?;
         let position = record.position;
-        save_first_version(&mut record, position.due);
-        trigger.local = local;
+        remember_first_generation_and_due(&mut record, position.due);
+        trigger.local_time = local_time;
         if let Some(links) = &mut trigger.links {
-            self.linker().withdraw_generation(&record, links)?;
-            if is_shift && let When::At(new_due_ms) = when {
+            self.linker().unregister_old_generation(&record, links)?;
+            if is_bulk_shift && let When::At(new_due_ms) = when {
                 let old_due_ms = position.due.as_millis().saturating_sub(trigger.blocked_ms);
-                shift_place_in_key(self.partition, links, old_due_ms, new_due_ms);
+                shift_queue_due(self.partition, links, old_due_ms, new_due_ms);
             } else {
-                move_place_in_key(self.partition.now, links, due.time);
+                update_queue_due(self.partition.now, links, due.time);
             }
         }
-        self.partition.remove_row(record.lane, position);
-        let receipt = self.write_new_generation(lookup.hash, &id, record, trigger, lane, due, request, kind)?;
+        self.partition.remove_trigger_row(record.lane, position);
+        let receipt = self.write_new_generation(lookup.hash, &id, record, trigger, lane, due, request_id, kind)?;
         self.partition.notify_watchers(namespace, &id);
         Ok(Reply::Moved(receipt))
     }
@@ -69,21 +71,21 @@ impl ApplyContext<'_, '_> {
         mut trigger: Trigger,
         lane: LaneId,
         due: ResolvedDue,
-        request: &Bytes,
+        request_id: &Bytes,
         kind: RequestKind,
     ) -> Result<Receipt, CommandError> {
         let position = Position { due: due.time, generation: self.partition.generation() };
-        trigger.requested_due_plus_one = due.requested_plus_one;
-        trigger.moved_plus_one = self.partition.now.as_millis() + 1;
+        trigger.requested_due_plus_one = due.requested_due_plus_one;
+        trigger.changed_at_plus_one = self.partition.now.as_millis() + 1;
         trigger.progress = None;
         trigger.blocked_ms = 0;
         let receipt = scheduled_receipt(position, &trigger);
-        self.requests.remember(&mut record.extras, request, kind, &receipt);
+        self.request_window.remember(&mut record.extras, request_id, kind, &receipt);
         record.stage = Stage::Live;
         record.lane = lane;
         record.position = position;
         self.linker().insert_or_block(id, &mut record, &mut trigger)?;
-        self.partition.put_id(hash, &record);
+        self.partition.put_id_record(hash, &record);
         Ok(receipt)
     }
 }

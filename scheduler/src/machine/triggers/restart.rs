@@ -18,10 +18,10 @@ impl ApplyContext<'_, '_> {
         match state {
             TriggerState::Dead => {
                 self.linker().record_end(id, &record, Outcome::DeadLettered, &mut History::default())?;
-                self.campaigns.move_stored_trigger(self.partition, &record, Some(CampaignCount::Dropped))?;
-                self.partition.remove_row(lane, position);
+                self.campaign_changes.move_stored_trigger(self.partition, &record, Some(CampaignCount::Dropped))?;
+                self.partition.remove_trigger_row(lane, position);
             }
-            TriggerState::Ended => {
+            TriggerState::EndedIndividually => {
                 self.partition.overlay.delete(&keys::history(lane, position));
                 self.partition.overlay.delete(&keys::expiry(record.visible_until, hash));
             }
@@ -38,8 +38,8 @@ impl ApplyContext<'_, '_> {
             }
         }
         record.visible_until = Timestamp::MIN;
-        record.extras.ended = None;
-        record.extras.restarted = true;
+        record.extras.final_receipt = None;
+        record.extras.was_restarted = true;
         Ok(record)
     }
 }

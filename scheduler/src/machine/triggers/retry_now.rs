@@ -14,30 +14,36 @@ use super::target::Precheck;
 impl ApplyContext<'_, '_> {
     /// Makes the next attempt due now, unless it is due already. The generation stays.
     pub(crate) fn retry_now(&mut self, command: RetryNow) -> Result<Reply, CommandError> {
-        let RetryNow { namespace, id, expected_generation, request } = command;
-        let lookup = match self.find_target(&namespace, &id, expected_generation, &request, RequestKind::RetryNow)? {
+        let RetryNow { namespace, id, expected_generation, request_id } = command;
+        let lookup = match self.find_trigger_or_replay(
+            &namespace,
+            &id,
+            expected_generation,
+            &request_id,
+            RequestKind::RetryNow,
+        )? {
             Precheck::Proceed(lookup) => lookup,
-            Precheck::Answer(first_receipt) => return Ok(Reply::Moved(first_receipt)),
+            Precheck::ReplyEarly(original_receipt) => return Ok(Reply::Moved(original_receipt)),
         };
-        let receipt = self.partition.receipt(&lookup)?;
+        let receipt = self.partition.current_receipt(&lookup)?;
         match lookup.state {
             TriggerState::Retrying => {}
             TriggerState::Scheduled | TriggerState::Fired(_) => return Err(Refusal::NotRetrying(receipt).into()),
-            TriggerState::Completed(_) | TriggerState::Dead | TriggerState::Ended => {
+            TriggerState::Completed(_) | TriggerState::Dead | TriggerState::EndedIndividually => {
                 return Err(Refusal::AlreadyEnded(receipt).into());
             }
         }
         let mut record = lookup.record;
-        let due = earliest_retry(self.partition, record.lane, record.position.generation);
+        let due = earliest_retry_time(self.partition, record.lane, record.position.generation);
         if record.position.due > due {
             let (id, trigger) = self.partition.read_trigger(&record)?;
-            self.partition.remove_row(record.lane, record.position);
+            self.partition.remove_trigger_row(record.lane, record.position);
             record.position.due = due;
-            self.partition.insert_row(record.lane, record.position, &id, &trigger);
+            self.partition.insert_trigger_row(record.lane, record.position, &id, &trigger);
             self.partition.notify_watchers(&namespace, &id);
         }
-        self.requests.remember(&mut record.extras, &request, RequestKind::RetryNow, &receipt);
-        self.partition.put_id(lookup.hash, &record);
+        self.request_window.remember(&mut record.extras, &request_id, RequestKind::RetryNow, &receipt);
+        self.partition.put_id_record(lookup.hash, &record);
         Ok(Reply::Moved(receipt))
     }
 }
@@ -47,7 +53,11 @@ impl ApplyContext<'_, '_> {
 /// A retry keeps its old generation, so in this millisecond it could sort before the lane's floor and be lost. A leader
 /// never raises the floor that far. So from feature level 4 on the result is in practice now, and the retry is
 /// delivered even on a virtual clock that stands still.
-pub(crate) fn earliest_retry(partition: &PartitionWriter<'_, '_>, lane: LaneId, generation: Generation) -> Timestamp {
-    let is_above_floor = Position { due: partition.now, generation } >= partition.topics.lane(lane).floor;
-    if is_above_floor && partition.level >= LEVEL_0_4 { partition.now } else { partition.now.next() }
+pub(crate) fn earliest_retry_time(
+    partition: &PartitionWriter<'_, '_>,
+    lane: LaneId,
+    generation: Generation,
+) -> Timestamp {
+    let is_above_floor = Position { due: partition.now, generation } >= partition.topics.lane_marks(lane).floor;
+    if is_above_floor && partition.feature_level >= LEVEL_0_4 { partition.now } else { partition.now.next() }
 }

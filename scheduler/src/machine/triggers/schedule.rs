@@ -6,18 +6,18 @@
 use std::mem::take;
 
 use crate::command::{IfExists, LocalTime, Schedule, When};
+use crate::injected_bugs;
 use crate::keys::IdHash;
 use crate::lane::{LaneId, Position};
 use crate::machine::campaigns::CampaignCount;
-use crate::machine::idempotency::FirstReply;
+use crate::machine::idempotency::OriginalReply;
 use crate::machine::topics::limits::TopicLimits;
 use crate::machine::topics::numbers::find_or_create_topic;
 use crate::machine::writer::IdLookup;
-use crate::machine::{ApplyContext, CommandError, HORIZON, PartitionWriter, check};
-use crate::planted;
+use crate::machine::{ApplyContext, CommandError, PartitionWriter, SCHEDULING_HORIZON, check};
 use crate::record::{IdExtras, IdRecord, Stage, Trigger, campaign};
 use crate::reply::{Refusal, Reply};
-use crate::state::trigger_state::{first_receipt, scheduled_receipt};
+use crate::state::trigger_state::{creation_receipt, scheduled_receipt};
 use crate::time::{Delay, Timestamp};
 use crate::upgrade::{LEVEL_0_2, LEVEL_0_4, LEVEL_0_5};
 
@@ -26,17 +26,19 @@ pub(crate) struct ResolvedDue {
     /// Never before the entry's time.
     pub time: Timestamp,
     /// The requested time plus one if it was in the past, otherwise 0.
-    pub requested_plus_one: u64,
+    pub requested_due_plus_one: u64,
 }
 
 impl ApplyContext<'_, '_> {
     /// Creates a trigger. A duplicate request gets the reply of the first one.
     pub(crate) fn schedule(&mut self, command: Schedule, hash: IdHash) -> Result<Reply, CommandError> {
-        if self.partition.level >= LEVEL_0_5 && (command.links.is_some() || command.if_exists() == IfExists::Restart) {
+        if self.partition.feature_level >= LEVEL_0_5
+            && (command.links.is_some() || command.if_exists() == IfExists::Restart)
+        {
             self.pass_results_early()?;
         }
-        let lookup = self.partition.look_up(hash)?;
-        if command.if_exists != IfExists::Same as i32 && self.partition.level >= LEVEL_0_2 {
+        let lookup = self.partition.look_up_id(hash)?;
+        if command.if_exists != IfExists::Same as i32 && self.partition.feature_level >= LEVEL_0_2 {
             return self.schedule_with_condition(lookup, command, hash);
         }
         self.create_or_replay(lookup, command, hash, TopicLimits::Normal)
@@ -44,9 +46,9 @@ impl ApplyContext<'_, '_> {
 
     /// Like [`schedule`](Self::schedule), for an id that contains a generation of this entry, so that no older trigger
     /// can have it.
-    pub(crate) fn schedule_numbered(&mut self, command: Schedule, hash: IdHash) -> Result<Reply, CommandError> {
-        let lookup = self.partition.look_up_in_overlay(hash)?;
-        self.create_or_replay(lookup, command, hash, TopicLimits::Wide)
+    pub(crate) fn schedule_with_unique_id(&mut self, command: Schedule, hash: IdHash) -> Result<Reply, CommandError> {
+        let lookup = self.partition.look_up_id_in_overlay(hash)?;
+        self.create_or_replay(lookup, command, hash, TopicLimits::Relaxed)
     }
 
     /// Creates the trigger if its id is free. Otherwise repeats the reply to the request with the same content, or
@@ -58,32 +60,32 @@ impl ApplyContext<'_, '_> {
         hash: IdHash,
         limits: TopicLimits,
     ) -> Result<Reply, CommandError> {
-        let (class, when) = check::schedule(&command, self.partition.level)?;
+        let (class, when) = check::schedule(&command, self.partition.feature_level)?;
         if let Some(lookup) = lookup {
             if lookup.record.fingerprint != command.fingerprint {
-                return match &lookup.record.extras.replacement {
+                return match &lookup.record.extras.latest_replacement {
                     Some(replacement) if replacement.fingerprint == command.fingerprint => {
-                        Ok(FirstReply::from_request(replacement)?.into_schedule_reply(command.local))
+                        Ok(OriginalReply::from_request(replacement)?.into_schedule_reply(command.local_time))
                     }
-                    _ => Err(Refusal::AlreadyExists(self.partition.receipt(&lookup)?).into()),
+                    _ => Err(Refusal::AlreadyExists(self.partition.current_receipt(&lookup)?).into()),
                 };
             }
-            let receipt = first_receipt(&lookup.record);
-            return Ok(Reply::Scheduled { receipt, replayed: true, local: lookup.record.extras.local });
+            let receipt = creation_receipt(&lookup.record);
+            return Ok(Reply::Scheduled { receipt, replayed: true, local_time: lookup.record.extras.first_local_time });
         }
         let due = resolve_due(self.partition.now, when)?;
         let topic = find_or_create_topic(self.partition, &command.namespace, &command.topic, limits)?;
         let lane = LaneId::new(topic, class);
         let position = Position { due: due.time, generation: self.partition.generation() };
         let mut trigger = build_trigger(self.partition, &mut command, &due, self.partition.now);
-        trigger.links = self.linker().link(&mut command, &trigger.payload)?;
-        let mut record = new_id_record(self.partition.now, lane, position, command.fingerprint, command.local);
+        trigger.links = self.linker().link_new_trigger(&mut command, &trigger.payload)?;
+        let mut record = new_id_record(self.partition.now, lane, position, command.fingerprint, command.local_time);
         self.linker().insert_or_block(&command.id, &mut record, &mut trigger)?;
-        self.campaigns.move_trigger(self.partition.cache, lane, &trigger, None, CampaignCount::Waiting);
-        self.partition.put_id(hash, &record);
+        self.campaign_changes.move_trigger(self.partition.cache, lane, &trigger, None, CampaignCount::Waiting);
+        self.partition.put_id_record(hash, &record);
         self.partition.notify_watchers(&command.namespace, &command.id);
         let receipt = scheduled_receipt(position, &trigger);
-        Ok(Reply::Scheduled { receipt, replayed: false, local: record.extras.local })
+        Ok(Reply::Scheduled { receipt, replayed: false, local_time: record.extras.first_local_time })
     }
 }
 
@@ -93,9 +95,9 @@ pub(crate) fn new_id_record(
     lane: LaneId,
     position: Position,
     fingerprint: u64,
-    local: Option<LocalTime>,
+    local_time: Option<LocalTime>,
 ) -> IdRecord {
-    let extras = IdExtras { local, ..IdExtras::default() };
+    let extras = IdExtras { first_local_time: local_time, ..IdExtras::default() };
     IdRecord { stage: Stage::Live, lane, position, fingerprint, created: now, visible_until: Timestamp::MIN, extras }
 }
 
@@ -107,40 +109,40 @@ pub(crate) fn build_trigger(
     created: Timestamp,
 ) -> Trigger {
     let mut trigger = Trigger {
-        in_campaign: partition.level >= LEVEL_0_4 && campaign::named_by(&command.labels).is_some(),
+        in_campaign: partition.feature_level >= LEVEL_0_4 && campaign::name_from_labels(&command.labels).is_some(),
         shard_key: take(&mut command.shard_key),
         payload: take(&mut command.payload),
         labels: take(&mut command.labels),
         retry: command.retry,
         skip_when_later_ms: command.skip_when_later_ms,
-        local: command.local.clone(),
-        requested_due_plus_one: due.requested_plus_one,
-        created: created.as_millis(),
-        moved_plus_one: 0,
+        local_time: command.local_time.clone(),
+        requested_due_plus_one: due.requested_due_plus_one,
+        created_ms: created.as_millis(),
+        changed_at_plus_one: 0,
         progress: None,
-        key_generation: 0,
+        idempotency_generation: 0,
         links: None,
         blocked_ms: 0,
-        traceparent: if partition.level >= LEVEL_0_2 { take(&mut command.traceparent) } else { String::new() },
+        traceparent: if partition.feature_level >= LEVEL_0_2 { take(&mut command.traceparent) } else { String::new() },
     };
-    planted::shuffle(&mut trigger.labels);
+    injected_bugs::maybe_shuffle(&mut trigger.labels);
     trigger
 }
 
-/// Resolves a due time, and rejects one that is more than `HORIZON` ahead. A time in the past becomes the entry's time.
-/// The trigger then sorts after everything that has fired, so it fires at once and is never skipped.
+/// Resolves a due time, and rejects one that is more than `SCHEDULING_HORIZON` ahead. A time in the past becomes the
+/// entry's time. The trigger then sorts after everything that has fired, so it fires at once and is never skipped.
 pub(crate) fn resolve_due(now: Timestamp, when: When) -> Result<ResolvedDue, Refusal> {
     let requested_due = match when {
-        When::At(ms) => planted::requested_due(Timestamp::from_millis(ms)),
+        When::At(ms) => injected_bugs::maybe_truncate_to_seconds(Timestamp::from_millis(ms)),
         When::After(ms) => now.after(Delay::from_millis(ms)),
     };
-    let horizon = now.after(HORIZON);
+    let horizon = now.after(SCHEDULING_HORIZON);
     if requested_due > horizon {
         return Err(Refusal::BeyondHorizon { due: requested_due, horizon });
     }
     let is_past = requested_due < now;
     Ok(ResolvedDue {
         time: requested_due.max(now),
-        requested_plus_one: if is_past { requested_due.as_millis() + 1 } else { 0 },
+        requested_due_plus_one: if is_past { requested_due.as_millis() + 1 } else { 0 },
     })
 }

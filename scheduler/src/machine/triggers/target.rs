@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 
+use crate::injected_bugs::{self, Bug};
 use crate::machine::idempotency::RequestKind;
 use crate::machine::writer::IdLookup;
 use crate::machine::{ApplyContext, CommandError, PartitionWriter};
-use crate::planted::{self, Bug};
 use crate::record::IdRecord;
 use crate::reply::{Receipt, Refusal};
 use crate::state::trigger_state::TriggerState;
@@ -14,23 +14,23 @@ use crate::state::trigger_state::TriggerState;
 pub(crate) enum Precheck<T, A> {
     Proceed(T),
     /// The command is a duplicate or is outdated. It gets this answer, and changes nothing.
-    Answer(A),
+    ReplyEarly(A),
 }
 
 impl ApplyContext<'_, '_> {
     /// Finds the trigger of a request, and checks its generation. Answers a duplicate with its original receipt.
-    pub(crate) fn find_target(
+    pub(crate) fn find_trigger_or_replay(
         &self,
         namespace: &str,
         id: &str,
         expected_generation: u64,
-        request: &Bytes,
+        request_id: &Bytes,
         kind: RequestKind,
     ) -> Result<Precheck<IdLookup, Receipt>, CommandError> {
-        self.requests.validate(request)?;
+        self.request_window.validate(request_id)?;
         let lookup = self.partition.require_trigger(namespace, id)?;
-        if let Some(first_receipt) = self.requests.first_receipt(&lookup.record, request, kind)? {
-            return Ok(Precheck::Answer(first_receipt));
+        if let Some(original_receipt) = self.request_window.receipt_if_duplicate(&lookup.record, request_id, kind)? {
+            return Ok(Precheck::ReplyEarly(original_receipt));
         }
         require_generation(&lookup.record, expected_generation)?;
         Ok(Precheck::Proceed(lookup))
@@ -41,12 +41,12 @@ impl ApplyContext<'_, '_> {
 pub(crate) fn require_unfired(partition: &PartitionWriter<'_, '_>, lookup: IdLookup) -> Result<IdLookup, CommandError> {
     match lookup.state {
         TriggerState::Scheduled => Ok(lookup),
-        TriggerState::Fired(_) if planted::is(Bug::CancelsFired) => Ok(lookup),
+        TriggerState::Fired(_) if injected_bugs::is_enabled(Bug::CancelsFired) => Ok(lookup),
         TriggerState::Fired(_) | TriggerState::Retrying => {
-            Err(Refusal::AlreadyFired(partition.receipt(&lookup)?).into())
+            Err(Refusal::AlreadyFired(partition.current_receipt(&lookup)?).into())
         }
-        TriggerState::Completed(_) | TriggerState::Dead | TriggerState::Ended => {
-            Err(Refusal::AlreadyEnded(partition.receipt(&lookup)?).into())
+        TriggerState::Completed(_) | TriggerState::Dead | TriggerState::EndedIndividually => {
+            Err(Refusal::AlreadyEnded(partition.current_receipt(&lookup)?).into())
         }
     }
 }

@@ -7,7 +7,7 @@ use sha2::{Digest, Sha256};
 
 use crate::command::{Change, IfExists, Transact};
 use crate::keys::IdHash;
-use crate::machine::idempotency::{FirstReply, RequestKind, request_too_old};
+use crate::machine::idempotency::{OriginalReply, RequestKind, request_too_old};
 use crate::machine::{ApplyContext, CommandError, invalid};
 use crate::reply::{Refusal, Reply};
 
@@ -20,24 +20,24 @@ struct HashedOperation {
 impl ApplyContext<'_, '_> {
     /// Applies the operations in order. The first rejection rejects the whole command, and rolls back all of them.
     pub(crate) fn transact(&mut self, command: Transact) -> Result<Reply, CommandError> {
-        let request = command.request;
+        let request_id = command.request_id;
         let changes = command.operations.into_iter().map(|operation| operation.change).collect::<Option<Vec<_>>>();
         let changes =
             changes.ok_or_else(|| CommandError::Halt("an operation of a kind this build does not know".into()))?;
         let operations = hash_operations(changes)?;
-        self.requests.validate(&request)?;
+        self.request_window.validate(&request_id)?;
         let fingerprint = fingerprint(&operations);
-        if let Some(replies) = self.first_replies(&operations, &request, fingerprint)? {
+        if let Some(replies) = self.replies_if_duplicate(&operations, &request_id, fingerprint)? {
             return Ok(Reply::Transacted { replies, replayed: true });
         }
         let mut replies = Vec::with_capacity(operations.len());
         for (index, HashedOperation { change, hash }) in operations.into_iter().enumerate() {
             // The first operation uses the command's own generation.
-            if index > 0 && !self.partition.next_generation() {
+            if index > 0 && !self.partition.try_advance_generation() {
                 return Err(invalid("entry", "a place for each operation"));
             }
-            let reply = self.apply_operation(change, hash).map_err(|error| blame_operation(index, error))?;
-            self.remember_reply(hash, &request, RequestKind::Transact, fingerprint, &reply)?;
+            let reply = self.apply_operation(change, hash).map_err(|error| with_operation_index(index, error))?;
+            self.remember_reply(hash, &request_id, RequestKind::Transact, fingerprint, &reply)?;
             replies.push(reply);
         }
         Ok(Reply::Transacted { replies, replayed: false })
@@ -53,22 +53,26 @@ impl ApplyContext<'_, '_> {
     }
 
     /// Returns the original replies if the request is a duplicate.
-    fn first_replies(
+    fn replies_if_duplicate(
         &self,
         operations: &[HashedOperation],
-        request: &[u8],
+        request_id: &[u8],
         fingerprint: u64,
     ) -> Result<Option<Vec<Reply>>, CommandError> {
-        if request.is_empty() {
+        if request_id.is_empty() {
             return Ok(None);
         }
         let mut replies = Vec::new();
         for HashedOperation { change, hash } in operations {
-            if let Some(lookup) = self.partition.look_up(*hash)?
-                && let Some(first_reply) =
-                    self.requests.first_reply(&lookup.record, request, RequestKind::Transact, fingerprint)?
+            if let Some(lookup) = self.partition.look_up_id(*hash)?
+                && let Some(original_reply) = self.request_window.reply_if_duplicate(
+                    &lookup.record,
+                    request_id,
+                    RequestKind::Transact,
+                    fingerprint,
+                )?
             {
-                replies.push(replayed_reply(change, first_reply));
+                replies.push(replayed_reply(change, original_reply));
             }
         }
         match replies.len() {
@@ -88,15 +92,15 @@ fn hash_operations(changes: Vec<Change>) -> Result<Vec<HashedOperation>, Command
     }
     let mut operations: Vec<HashedOperation> = Vec::with_capacity(changes.len());
     for (index, change) in changes.into_iter().enumerate() {
-        let (namespace, id, request) = match &change {
-            Change::Schedule(command) => (&command.namespace, &command.id, &command.request),
-            Change::Cancel(command) => (&command.namespace, &command.id, &command.request),
-            Change::Reschedule(command) => (&command.namespace, &command.id, &command.request),
-            Change::RunNow(command) => (&command.namespace, &command.id, &command.request),
+        let (namespace, id, request_id) = match &change {
+            Change::Schedule(command) => (&command.namespace, &command.id, &command.request_id),
+            Change::Cancel(command) => (&command.namespace, &command.id, &command.request_id),
+            Change::Reschedule(command) => (&command.namespace, &command.id, &command.request_id),
+            Change::RunNow(command) => (&command.namespace, &command.id, &command.request_id),
         };
         let hash = IdHash::of(namespace, id);
-        let reject = |field, expected| blame_operation(index, invalid(field, expected));
-        if !request.is_empty() {
+        let reject = |field, expected| with_operation_index(index, invalid(field, expected));
+        if !request_id.is_empty() {
             return Err(reject("request_id", "none of its own"));
         }
         if operations.iter().any(|earlier| earlier.hash == hash) {
@@ -128,19 +132,19 @@ fn fingerprint(operations: &[HashedOperation]) -> u64 {
 }
 
 /// Rebuilds the reply to an operation of a duplicate request.
-fn replayed_reply(change: &Change, first_reply: FirstReply) -> Reply {
+fn replayed_reply(change: &Change, original_reply: OriginalReply) -> Reply {
     match change {
         Change::Schedule(command) => {
             // A trigger that was kept is not due at this request's local time.
-            let is_kept = first_reply.existed && command.if_exists() == IfExists::Keep;
-            first_reply.into_schedule_reply(command.local.clone().filter(|_| !is_kept))
+            let is_kept = original_reply.trigger_existed && command.if_exists() == IfExists::Keep;
+            original_reply.into_schedule_reply(command.local_time.clone().filter(|_| !is_kept))
         }
-        Change::Cancel(_) => Reply::Ended(first_reply.receipt),
-        Change::Reschedule(_) | Change::RunNow(_) => Reply::Moved(first_reply.receipt),
+        Change::Cancel(_) => Reply::Ended(original_reply.receipt),
+        Change::Reschedule(_) | Change::RunNow(_) => Reply::Moved(original_reply.receipt),
     }
 }
 
-fn blame_operation(index: usize, error: CommandError) -> CommandError {
+fn with_operation_index(index: usize, error: CommandError) -> CommandError {
     match error {
         CommandError::Refused(refusal) => Refusal::Operation { index, refusal }.into(),
         halt => halt,

@@ -43,8 +43,8 @@ pub(crate) struct IdFilter {
 struct FilterBuilder {
     filter: SizedFilter,
     /// The filter contains every id whose hash is below this.
-    read_to: IdHash,
-    rows: usize,
+    complete_below: IdHash,
+    rows_read: usize,
     /// Number of rows that may be read, earned by the commands applied since the last read.
     row_budget: usize,
 }
@@ -56,7 +56,7 @@ struct SizedFilter {
     /// Number of ids inserted, excluding those that were false positives at insertion.
     count: usize,
     /// The count at which building the next filter starts.
-    rebuild_at: usize,
+    rebuild_at_count: usize,
 }
 
 impl Default for IdFilter {
@@ -74,10 +74,10 @@ impl IdFilter {
         Ok(ids)
     }
 
-    pub fn is_new(&self, hash: IdHash) -> bool {
+    pub fn is_certainly_unused(&self, hash: IdHash) -> bool {
         let is_new = |filter: &SizedFilter| !filter.bits.contains_hash(filter_input(hash));
         self.current.as_ref().is_some_and(is_new)
-            || self.next.as_ref().is_some_and(|next| hash < next.read_to && is_new(&next.filter))
+            || self.next.as_ref().is_some_and(|next| hash < next.complete_below && is_new(&next.filter))
     }
 
     pub fn insert(&mut self, hash: IdHash) {
@@ -86,7 +86,7 @@ impl IdFilter {
         }
         if let Some(current) = &mut self.current {
             current.insert(hash);
-            if current.count >= current.rebuild_at && self.next.is_none() {
+            if current.count >= current.rebuild_at_count && self.next.is_none() {
                 self.next = Some(FilterBuilder::new(CAPACITY_MIN));
             }
         }
@@ -103,11 +103,11 @@ impl IdFilter {
         let Some(next) = &mut self.next else { return Ok(()) };
         next.row_budget = 0;
         let mut rows = 0;
-        try_scan(store, &keys::id(next.read_to), &[keys::ID + 1], |key, _| {
+        try_scan(store, &keys::id(next.complete_below), &[keys::ID + 1], |key, _| {
             let hash = keys::id_hash(key).ok_or_else(|| corrupt("key of an id"))?;
             next.filter.insert(hash);
-            next.read_to = hash;
-            next.rows += 1;
+            next.complete_below = hash;
+            next.rows_read += 1;
             rows += 1;
             Ok(break_if(rows >= ROWS_AT_ONCE))
         })?;
@@ -126,24 +126,24 @@ impl FilterBuilder {
     fn new(capacity: usize) -> Self {
         FilterBuilder {
             filter: SizedFilter::new(capacity.min(CAPACITY_MAX)),
-            read_to: IdHash([0; 16]),
-            rows: 0,
+            complete_below: IdHash([0; 16]),
+            rows_read: 0,
             row_budget: 0,
         }
     }
 
     /// Estimates the number of ids from the rows read so far. Hashes are spread evenly.
     fn estimated_ids(&self) -> usize {
-        let [a, b, c, d, ..] = self.read_to.0;
+        let [a, b, c, d, ..] = self.complete_below.0;
         let hashes_covered = u64::from(u32::from_be_bytes([a, b, c, d])) + 1;
-        usize::try_from((self.rows as u64).saturating_mul(1 << 32) / hashes_covered).unwrap_or(usize::MAX)
+        usize::try_from((self.rows_read as u64).saturating_mul(1 << 32) / hashes_covered).unwrap_or(usize::MAX)
     }
 }
 
 impl SizedFilter {
     fn new(capacity: usize) -> Self {
         let bits = BloomFilter::with_num_bits(capacity * BITS_PER_ID).hashes(HASHES);
-        SizedFilter { bits, capacity, count: 0, rebuild_at: capacity }
+        SizedFilter { bits, capacity, count: 0, rebuild_at_count: capacity }
     }
 
     fn insert(&mut self, hash: IdHash) {
@@ -153,7 +153,7 @@ impl SizedFilter {
     /// Marks the filter as complete. However full it is, it is kept until the number of ids doubles. Otherwise the
     /// largest filter would be rebuilt endlessly.
     fn finish(mut self) -> Self {
-        self.rebuild_at = self.capacity.max(2 * self.count);
+        self.rebuild_at_count = self.capacity.max(2 * self.count);
         self
     }
 }
@@ -189,8 +189,8 @@ mod tests {
     /// Fails if a used id counts as new, which would schedule it twice, or if new ids are not recognised, which would
     /// be slow.
     fn check(ids: &IdFilter, used: usize) {
-        assert_eq!((0..used).find(|&number| ids.is_new(id(number))), None, "{ids:?}");
-        let asked = (used..used + 1_000).filter(|&number| !ids.is_new(id(number))).count();
+        assert_eq!((0..used).find(|&number| ids.is_certainly_unused(id(number))), None, "{ids:?}");
+        let asked = (used..used + 1_000).filter(|&number| !ids.is_certainly_unused(id(number))).count();
         assert!(asked < 60, "{asked} of 1000 new ids are not recognised: {ids:?}");
     }
 
@@ -228,7 +228,7 @@ mod tests {
             ids.continue_rebuild(100, &store).unwrap();
             write(&mut store, &mut ids, number);
             number += 1;
-            assert_eq!((0..number).step_by(97).find(|&number| ids.is_new(id(number))), None, "{ids:?}");
+            assert_eq!((0..number).step_by(97).find(|&number| ids.is_certainly_unused(id(number))), None, "{ids:?}");
             assert!(number < used + 10_000, "the rows were not all read: {ids:?}");
         }
         check(&ids, number);
@@ -247,7 +247,7 @@ mod tests {
             ids.continue_rebuild(1, &store).unwrap();
             ids.insert(id(number));
         }
-        assert!(ids.is_new(id(0)), "the filter was not rebuilt");
+        assert!(ids.is_certainly_unused(id(0)), "the filter was not rebuilt");
         assert_eq!(ids.current.unwrap().capacity, CAPACITY_MIN);
     }
 
@@ -266,6 +266,6 @@ mod tests {
     fn the_largest_filter_is_not_read_anew_for_ever() {
         let mut full = SizedFilter::new(CAPACITY_MIN);
         full.count = 3 * full.capacity;
-        assert_eq!(full.finish().rebuild_at, 6 * CAPACITY_MIN);
+        assert_eq!(full.finish().rebuild_at_count, 6 * CAPACITY_MIN);
     }
 }

@@ -16,7 +16,7 @@ use crate::keys;
 use crate::lane::{LaneId, Position, TopicId};
 use crate::overlay::decode_counter;
 use crate::record::corrupt;
-use crate::reply::Fired;
+use crate::reply::FiringEntry;
 use crate::store::{Read, StoreError, first_row};
 use crate::time::Timestamp;
 
@@ -38,13 +38,13 @@ pub(crate) struct ApplyCache {
     /// Topics that may have unfinished triggers in campaigns. Other topics have none.
     topics_with_campaigns: BTreeSet<TopicId>,
     /// The latest entries that advanced the watermark, in order and without gaps.
-    fire_records: VecDeque<Fired>,
+    fire_records: VecDeque<FiringEntry>,
     /// For each lane, the first position from which no due row has been removed since the cache was loaded. Raising the
     /// floor does not count.
-    intact_from: BTreeMap<LaneId, Position>,
+    no_removals_from: BTreeMap<LaneId, Position>,
     /// Rows before this position were due when the cache was loaded, so any of them may have been removed.
-    tracked_from: Position,
-    pub ids: IdFilter,
+    removals_tracked_from: Position,
+    pub id_filter: IdFilter,
 }
 
 impl ApplyCache {
@@ -52,12 +52,12 @@ impl ApplyCache {
         Ok(ApplyCache {
             lanes_with_runs: lanes_with_rows(store, keys::RUN)?,
             lanes_with_releases: lanes_with_rows(store, keys::RELEASE)?,
-            topics_with_links: topics_with_count(store, keys::LINKED)?,
-            topics_with_campaigns: topics_with_count(store, keys::IN_CAMPAIGNS)?,
+            topics_with_links: topics_with_count(store, keys::LINKED_COUNT)?,
+            topics_with_campaigns: topics_with_count(store, keys::IN_CAMPAIGNS_COUNT)?,
             fire_records: VecDeque::new(),
-            intact_from: BTreeMap::new(),
-            tracked_from: Position::end_of(watermark).next(),
-            ids: IdFilter::load(store)?,
+            no_removals_from: BTreeMap::new(),
+            removals_tracked_from: Position::end_of(watermark).next(),
+            id_filter: IdFilter::load(store)?,
         })
     }
 
@@ -84,9 +84,10 @@ impl ApplyCache {
     /// Forgets the topics whose triggers with links, or in campaigns, have all ended. Call it before an entry's
     /// commands, when the counters are complete.
     pub fn refresh_topics(&mut self, store: &dyn Read) -> Result<(), StoreError> {
-        for (topics, tag) in
-            [(&mut self.topics_with_links, keys::LINKED), (&mut self.topics_with_campaigns, keys::IN_CAMPAIGNS)]
-        {
+        for (topics, tag) in [
+            (&mut self.topics_with_links, keys::LINKED_COUNT),
+            (&mut self.topics_with_campaigns, keys::IN_CAMPAIGNS_COUNT),
+        ] {
             if !topics.is_empty() {
                 *topics = topics_with_count(store, tag)?;
             }
@@ -106,17 +107,19 @@ impl ApplyCache {
 
     /// Records that due rows before this position were removed from the lane.
     pub fn record_removal(&mut self, lane: LaneId, before: Position) {
-        let from = self.intact_from.entry(lane).or_default();
+        let from = self.no_removals_from.entry(lane).or_default();
         *from = before.max(*from);
     }
 
     /// Returns the position from which every row that has fired in the lane still exists, unless it is below the floor.
-    pub fn intact_from(&self, lane: LaneId) -> Position {
-        self.intact_from.get(&lane).map_or(self.tracked_from, |from| self.tracked_from.max(*from))
+    pub fn no_removals_from(&self, lane: LaneId) -> Position {
+        self.no_removals_from
+            .get(&lane)
+            .map_or(self.removals_tracked_from, |from| self.removals_tracked_from.max(*from))
     }
 
     /// Records an entry that advanced the watermark.
-    pub fn record_firing(&mut self, fired: Fired) {
+    pub fn record_firing(&mut self, fired: FiringEntry) {
         if self.fire_records.len() == FIRE_RECORDS_MAX {
             self.fire_records.pop_front();
         }
@@ -134,7 +137,7 @@ impl ApplyCache {
     }
 
     /// Returns the first entry that advanced the watermark to `due` or beyond, if it is cached.
-    pub fn fired(&self, due: Timestamp) -> Option<Fired> {
+    pub fn fire_record_for(&self, due: Timestamp) -> Option<FiringEntry> {
         // Before the oldest cached entry, an evicted one may have been the first.
         self.fire_records.front().filter(|oldest| oldest.time <= due)?;
         self.fire_records.get(self.fire_records.partition_point(|fired| fired.time < due)).copied()
@@ -146,7 +149,7 @@ fn topics_with_count(store: &dyn Read, tag: u8) -> Result<BTreeSet<TopicId>, Sto
     let mut topics = Vec::new();
     store.scan(&[tag], &[tag + 1], &mut |key, value| {
         if decode_counter(value) != 0 {
-            topics.push(keys::counted_topic(key).ok_or_else(|| corrupt("counter of a topic")));
+            topics.push(keys::topic_of_counter(key).ok_or_else(|| corrupt("counter of a topic")));
         }
         ControlFlow::Continue(())
     })?;
@@ -172,14 +175,14 @@ mod tests {
     use crate::memory::MemoryStore;
     use crate::store::Write;
 
-    fn fired(time: u64) -> Fired {
-        Fired { time: Timestamp::from_millis(time), index: time / 2 }
+    fn fired(time: u64) -> FiringEntry {
+        FiringEntry { time: Timestamp::from_millis(time), index: time / 2 }
     }
 
     #[test]
     fn the_fire_record_is_the_first_entry_at_or_after_or_unknown() {
         let mut cache = ApplyCache::default();
-        let at = |cache: &ApplyCache, due| cache.fired(Timestamp::from_millis(due));
+        let at = |cache: &ApplyCache, due| cache.fire_record_for(Timestamp::from_millis(due));
         assert_eq!(at(&cache, 0), None);
         for time in [10, 20, 30] {
             cache.record_firing(fired(time));

@@ -15,7 +15,7 @@ fn wrong_counts_of_campaigns_are_reported() {
         of_campaign("waits", "open"),
         of_campaign("dead", "open"),
         of_campaign("ran", "over"),
-        Kind::Fail(Fail { report: report("dead", at(1_000, 1, 1)), error: "no".into() }),
+        Kind::Fail(Fail { delivery: report("dead", at(1_000, 1, 1)), error: "no".into() }),
         run(mail(Class::Normal), &[at(1_000, 1, 2)]),
     ];
     let whole = applied(FEATURE_LEVEL, vec![(1_000, commands)]);
@@ -47,6 +47,6 @@ fn wrong_counts_of_campaigns_are_reported() {
         let mut store = whole.clone();
         store.write(vec![write]);
         let found = problems(&store);
-        assert!(found.iter().any(|problem| problem.wrong.contains(expected)), "{expected}: {found:#?}");
+        assert!(found.iter().any(|problem| problem.message.contains(expected)), "{expected}: {found:#?}");
     }
 }

@@ -1,7 +1,7 @@
 //! Damages the rows of links.
 
 use super::*;
-use crate::record::links::{self, ConcurrencyKey, FollowUp, FollowUpMoves, Parent, Queued, TriggerLinks};
+use crate::record::links::{self, ConcurrencyKey, FollowUp, FollowUpMoves, Parent, QueuedTrigger, TriggerLinks};
 use crate::record::{decode_history, decode_trigger};
 
 fn hash(id: &str) -> IdHash {
@@ -33,8 +33,12 @@ fn partition() -> MemoryStore {
         linked("second", 2 * MINUTE, keyed()),
         linked("third", 3 * MINUTE, keyed()),
         run(mail(Class::Normal), &[at(1_000, 1, 1)]),
-        Kind::Fail(Fail { report: report("dead", at(1_000, 1, 2)), error: "no".into() }),
-        Kind::Complete(Complete { report: report("out", at(1_000, 1, 3)), output: "42".into(), ..Complete::default() }),
+        Kind::Fail(Fail { delivery: report("dead", at(1_000, 1, 2)), error: "no".into() }),
+        Kind::Complete(Complete {
+            delivery: report("out", at(1_000, 1, 3)),
+            output: "42".into(),
+            ..Complete::default()
+        }),
         Kind::CloseChildren(CloseChildren { namespace: "shop".into(), id: "p".into(), ..CloseChildren::default() }),
     ];
     applied(FEATURE_LEVEL, vec![(1_000, first)])
@@ -72,11 +76,18 @@ fn problems_after(store: &MemoryStore, writes: Vec<Write>) -> Vec<Problem> {
 #[test]
 fn missing_and_unreadable_rows_of_links_are_reported() {
     let mut whole = partition();
-    whole.write(vec![follow_ups(&whole, 4, 5), follow_up(4, Some(FollowUpMoves::Key("k".into())))]);
+    whole.write(vec![follow_ups(&whole, 4, 5), follow_up(4, Some(FollowUpMoves::FillConcurrencySlots("k".into())))]);
     assert_eq!(problems(&whole), []);
-    assert_eq!(rows(&whole, &mut |_| ()).unwrap().rows, whole.rows().len() as u64);
-    let new: Vec<_> = whole.rows().keys().filter(|key| key[0] >= keys::LINKED).collect();
-    let tags = [keys::LINKED, keys::CHILDREN, keys::KEY, keys::KEY_QUEUE, keys::KEY_QUEUE, keys::FOLLOW_UP];
+    assert_eq!(check_rows(&whole, &mut |_| ()).unwrap().rows, whole.rows().len() as u64);
+    let new: Vec<_> = whole.rows().keys().filter(|key| key[0] >= keys::LINKED_COUNT).collect();
+    let tags = [
+        keys::LINKED_COUNT,
+        keys::CHILDREN,
+        keys::CONCURRENCY_KEY,
+        keys::CONCURRENCY_QUEUE,
+        keys::CONCURRENCY_QUEUE,
+        keys::FOLLOW_UP,
+    ];
     assert_eq!(new.iter().map(|key| key[0]).collect::<Vec<_>>(), tags);
     for key in new {
         let damage = [&b""[..], b"\x07", b"\x01", b"\x01\xff\xff"].map(|value| put(key, value));
@@ -92,7 +103,7 @@ fn inconsistent_links_are_reported() {
     let links = |id, change: fn(&mut TriggerLinks)| trigger(&whole, id, |links| change(links.as_mut().unwrap()));
     let parent = |change: fn(&mut Parent)| changed(&whole, &keys::children(hash("p")), change);
     let key = |change: fn(&mut ConcurrencyKey)| changed(&whole, &keys::concurrency_key(hash("k")), change);
-    let third = keys::key_queue(hash("k"), at(3 * MINUTE, 1, 8));
+    let third = keys::concurrency_queue(hash("k"), at(3 * MINUTE, 1, 8));
     let copy = |from: &[u8], to: &[u8]| put(to, whole.rows()[from].to_vec());
     let history = keys::history(mail(Class::Normal), at(1_000, 1, 3));
     let output = &whole.rows()[&history[..]];
@@ -104,7 +115,7 @@ fn inconsistent_links_are_reported() {
         (put(&keys::lane(mail(Class::Blocked)), floor.encode()), "must not have a floor"),
         (put(&history, &output[..output.len() - 1]), "cannot be read"),
         (trigger(&whole, "after", |links| *links = None), "is blocked without links"),
-        (links("after", |links| links.class = 7), "cannot be read"),
+        (links("after", |links| links.first_attempt_class_number = 7), "cannot be read"),
         (links("after", |links| links.dependencies.clear()), "is blocked without an obstacle"),
         (links("after", |links| links.dependencies[0].outcome_number = 0), "\"ran\", which will not notify it"),
         (links("child", |links| links.dependents.clear()), "\"child\", which will not notify it"),
@@ -118,25 +129,28 @@ fn inconsistent_links_are_reported() {
         (parent(|row| row.first_generation -= 1), "does not wait for children"),
         (copy(&keys::children(hash("p")), &keys::children(hash("q"))), "does not wait for children"),
         (key(|row| row.holders.clear()), "has no slot of the key \"k\""),
-        (key(|row| row.holders.extend(row.head.clone())), "\"second\", which needs no slot"),
+        (key(|row| row.holders.extend(row.queue_head.clone())), "\"second\", which needs no slot"),
         (key(|row| row.holders.extend(row.holders.clone())), "out of order"),
         (key(|row| row.limit = 0), "above the limit"),
-        (key(|row| row.head.as_mut().unwrap().due = 5), "later than the queue"),
-        (key(|row| row.head = None), "wrong length or head"),
-        (key(|row| row.queued = 1), "its queue has 2 rows, and it counts 1"),
-        (key(|row| (row.holders, row.head) = (Vec::new(), None)), "is empty"),
+        (key(|row| row.queue_head.as_mut().unwrap().queue_due_ms = 5), "later than the queue"),
+        (key(|row| row.queue_head = None), "wrong length or head"),
+        (key(|row| row.queue_length = 1), "its queue has 2 rows, and it counts 1"),
+        (key(|row| (row.holders, row.queue_head) = (Vec::new(), None)), "is empty"),
         (copy(&keys::concurrency_key(hash("k")), &keys::concurrency_key(hash("j"))), "has the wrong name"),
-        (links("third", |links| links.key_due += 1), "not in the queue of the key"),
-        (changed(&whole, &third, |row: &mut Queued| row.member.id = "after".into()), "does not wait at this place"),
-        (copy(&third, &keys::key_queue(hash("j"), at(3 * MINUTE, 1, 8))), "does not wait at this place"),
+        (links("third", |links| links.queue_due_ms += 1), "not in the queue of the key"),
+        (
+            changed(&whole, &third, |row: &mut QueuedTrigger| row.member.id = "after".into()),
+            "does not wait at this place",
+        ),
+        (copy(&third, &keys::concurrency_queue(hash("j"), at(3 * MINUTE, 1, 8))), "does not wait at this place"),
         (follow_ups(&whole, 0, 1), "number 0 is missing"),
         (follow_ups(&whole, 3, 3), "number 3 is missing"),
-        (follow_up(0, Some(FollowUpMoves::Key("k".into()))), "is not in the sequence"),
+        (follow_up(0, Some(FollowUpMoves::FillConcurrencySlots("k".into()))), "is not in the sequence"),
         (follow_up(0, None), "no valid move"),
     ];
     for (number, (write, words)) in cases.into_iter().enumerate() {
         let reported = problems_after(&whole, vec![write]);
-        assert!(reported.iter().any(|it| it.wrong.contains(words)), "case {number}, {words:?}: {reported:#?}");
+        assert!(reported.iter().any(|it| it.message.contains(words)), "case {number}, {words:?}: {reported:#?}");
     }
 }
 
@@ -149,12 +163,12 @@ fn only_a_follow_up_excuses_a_trigger_without_an_obstacle() {
         trigger(&whole, "child", |links| links.as_mut().unwrap().parent.clear()),
     ];
     for (damage, right, wrong) in [
-        (free_slot, FollowUpMoves::Key("k".into()), FollowUpMoves::Parent("k".into())),
-        (no_child, FollowUpMoves::Parent("p".into()), FollowUpMoves::Parent("q".into())),
+        (free_slot, FollowUpMoves::FillConcurrencySlots("k".into()), FollowUpMoves::FinalizeChildCounts("k".into())),
+        (no_child, FollowUpMoves::FinalizeChildCounts("p".into()), FollowUpMoves::FinalizeChildCounts("q".into())),
     ] {
         let with = |moves| [damage.clone(), vec![follow_ups(&whole, 0, 1), follow_up(0, Some(moves))]].concat();
         assert_eq!(problems_after(&whole, with(right)), []);
         let reported = problems_after(&whole, with(wrong));
-        assert!(matches!(&reported[..], [only] if only.wrong.contains("without an obstacle")), "{reported:#?}");
+        assert!(matches!(&reported[..], [only] if only.message.contains("without an obstacle")), "{reported:#?}");
     }
 }

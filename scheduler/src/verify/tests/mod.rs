@@ -14,8 +14,10 @@ use crate::machine::domain::NoDomain;
 use crate::machine::{FEATURE_LEVEL, Machine};
 use crate::memory::MemoryStore;
 use crate::overlay::encode_counter;
-use crate::record::{History, IdRecord, Run, Stage, encode_fired, encode_history, encode_release, encode_trigger};
-use crate::reply::Fired;
+use crate::record::{
+    History, IdRecord, Run, Stage, encode_fire_record, encode_history, encode_release, encode_trigger,
+};
+use crate::reply::FiringEntry;
 use crate::store::Write;
 
 const MINUTE: u64 = 60_000;
@@ -61,7 +63,7 @@ fn report(id: &str, position: Position) -> Option<DeliveryRef> {
 fn run(lane: LaneId, positions: &[Position]) -> Kind {
     let successes: Vec<_> = positions
         .iter()
-        .map(|&position| crate::command::run_codec::Success { position, executor: "e1".into(), counter: 1 })
+        .map(|&position| crate::command::run_codec::Success { position, executor: "e1".into(), token_counter: 1 })
         .collect();
     Kind::CompleteRun(crate::command::run_codec::encode(lane, 1, 1, successes.iter()))
 }
@@ -73,7 +75,7 @@ fn run(lane: LaneId, positions: &[Position]) -> Kind {
 /// - `again` is in the retry lane, and `dead` is a dead letter;
 /// - `s0` was released in a rate-limited lane, and `s1` is held back there.
 fn partition() -> MemoryStore {
-    let limited = TopicSettings { rate_milli_per_second: 1_000, ..crate::record::default_settings() };
+    let limited = TopicSettings { rate_milli_per_second: 1_000, ..crate::record::default_topic_settings() };
     let limits = SetTopic { namespace: "shop".into(), topic: "slow".into(), version: 1, settings: Some(limited) };
     let mut first: Vec<Kind> = ["a", "b", "c", "gone", "alone", "again", "dead"]
         .into_iter()
@@ -81,7 +83,7 @@ fn partition() -> MemoryStore {
         .collect();
     first.extend([schedule("far", "mail", 9 * MINUTE), schedule("later", "mail", 9 * MINUTE + 5)]);
     first.extend([Kind::SetTopic(limits), schedule("s0", "slow", 1_500), schedule("s1", "slow", 1_600)]);
-    let failed = |id, place| Retry { report: report(id, at(1_000, 1, place)), ..Retry::default() };
+    let failed = |id, place| Retry { delivery: report(id, at(1_000, 1, place)), ..Retry::default() };
     let cancel = Cancel { namespace: "shop".into(), id: "gone".into(), ..Cancel::default() };
     let mark = |position: Position| (position.due.as_millis(), position.generation.number());
     let (floor, released) = (mark(at(1_000, 1, 1)), mark(at(1_500, 1, 10)));
@@ -93,12 +95,12 @@ fn partition() -> MemoryStore {
                 run(mail(Class::Normal), &[at(1_000, 1, 0), at(1_000, 1, 2)]),
                 Kind::Cancel(cancel),
                 Kind::Complete(Complete {
-                    report: report("alone", at(1_000, 1, 4)),
-                    business: Bytes::new(),
+                    delivery: report("alone", at(1_000, 1, 4)),
+                    business_command: Bytes::new(),
                     output: Default::default(),
                 }),
                 Kind::Retry(Retry { retry_after_ms: 3 * MINUTE, ..failed("again", 5) }),
-                Kind::Fail(Fail { report: report("dead", at(1_000, 1, 6)), error: "no".into() }),
+                Kind::Fail(Fail { delivery: report("dead", at(1_000, 1, 6)), error: "no".into() }),
                 Kind::Release(Release { lane: slow().number(), due: released.0, generation: released.1 }),
             ],
         ),
@@ -120,7 +122,7 @@ fn applied(level: u32, log: Vec<(u64, Vec<Kind>)>) -> MemoryStore {
     let mut machine = Machine::new(NoDomain);
     for (number, (time, commands)) in log.into_iter().enumerate() {
         let commands = commands.into_iter().map(|kind| Command { kind: Some(kind) }).collect();
-        let entry = Entry { time, commands, level }.encode_to_vec().into();
+        let entry = Entry { time, commands, feature_level: level }.encode_to_vec().into();
         let applied = store.apply(&mut machine, number as u64 + 1, entry).unwrap();
         let refused = |reply: &crate::reply::Reply| matches!(reply, crate::reply::Reply::Refused(_));
         assert!(!applied.replies.iter().any(refused), "{:?}", applied.replies);
@@ -130,7 +132,7 @@ fn applied(level: u32, log: Vec<(u64, Vec<Kind>)>) -> MemoryStore {
 
 fn problems(store: &MemoryStore) -> Vec<Problem> {
     let mut problems = Vec::new();
-    let summary = rows(store, &mut |problem| problems.push(problem)).unwrap();
+    let summary = check_rows(store, &mut |problem| problems.push(problem)).unwrap();
     assert_eq!(summary.problems, problems.len() as u64);
     problems
 }
@@ -159,20 +161,20 @@ fn a_partition_with_rows_of_every_kind_has_no_problem() {
         keys::TOPIC_NAME,
         keys::TOPIC,
         keys::LANE,
-        keys::DUE,
+        keys::TRIGGER,
         keys::ID,
         keys::RUN,
-        keys::FIRED,
+        keys::FIRE_RECORD,
         keys::RELEASE,
         keys::MINUTE_COUNT,
-        keys::UNFINISHED,
-        keys::ENDED,
+        keys::UNFINISHED_COUNT,
+        keys::EXPIRY,
         keys::HISTORY,
         keys::COMPLETIONS,
     ];
     assert_eq!(tags, all.into(), "the test means every kind");
-    let summary = rows(&store, &mut |_| ()).unwrap();
-    assert_eq!((summary.triggers, summary.completed_in_runs, summary.ended, summary.topics), (8, 2, 2, 2));
+    let summary = check_rows(&store, &mut |_| ()).unwrap();
+    assert_eq!((summary.triggers, summary.completed_in_runs, summary.ended_individually, summary.topics), (8, 2, 2, 2));
     assert_eq!(summary.rows, store.rows().len() as u64);
 }
 
@@ -187,7 +189,7 @@ fn missing_rows_are_reported() {
         let now = keys::fire_record(Timestamp::from_millis(3_000));
         let lost_for_good = match key[0] {
             keys::RELEASE => true,
-            keys::FIRED => key[..] != now,
+            keys::FIRE_RECORD => key[..] != now,
             keys::MINUTE_COUNT => keys::minute_counter_fields(key).is_some_and(|(minute, _)| minute == Timestamp::MIN),
             _ => false,
         };
@@ -246,13 +248,13 @@ fn inconsistent_rows_are_reported() {
     let far = minute(9);
     let cases: Vec<(Write, &str)> = vec![
         (meta(&|meta| meta.watermark_ms = 2_000), "newer than the last applied entry"),
-        (meta(&|meta| meta.applied = 2), "newer than the last applied entry"),
+        (meta(&|meta| meta.applied_index = 2), "newer than the last applied entry"),
         (meta(&|meta| meta.epoch = 0), "impossible applied index or epoch"),
         (put(&[keys::META, 7], ""), "longer than one byte"),
         (put(&[0x07, 1], ""), "unknown tag 0x07"),
         (put(&[0x25, 1], ""), "unknown tag 0x25"),
-        (put(&keys::erased(1), ""), "cannot be read"),
-        (put(&keys::deleted_version(), ""), "cannot be read"),
+        (put(&keys::erasure(1), ""), "cannot be read"),
+        (put(&keys::deleted_topic_version(), ""), "cannot be read"),
         (deleted(0), "triggers have not ended"),
         (deleted(1), "above the stored highest"),
         (put(&keys::namespace("shop"), ""), "namespace row cannot be read"),
@@ -274,19 +276,22 @@ fn inconsistent_rows_are_reported() {
             put(&keys::lane(LaneId::new(TopicId(5), Class::High)), LaneMarks::default().encode()),
             "unknown topic or lane",
         ),
-        (put(&keys::fire_record(Timestamp::from_millis(2_500)), encode_fired(1)), "the earlier record"),
-        (put(&keys::fire_record(Timestamp::from_millis(4_000)), encode_fired(4)), "newer than the last applied entry"),
+        (put(&keys::fire_record(Timestamp::from_millis(2_500)), encode_fire_record(1)), "the earlier record"),
+        (
+            put(&keys::fire_record(Timestamp::from_millis(4_000)), encode_fire_record(4)),
+            "newer than the last applied entry",
+        ),
         (
             put(
                 &keys::release(slow(), at(1_500, 1, 10)),
-                encode_release(at(1_600, 1, 0), Fired { time: minute(0), index: 2 }),
+                encode_release(at(1_600, 1, 0), FiringEntry { time: minute(0), index: 2 }),
             ),
             "has an empty range",
         ),
         (
             put(
                 &keys::release(mail(Class::Retry), at(1_500, 1, 10)),
-                encode_release(Position::MIN, Fired { time: minute(0), index: 2 }),
+                encode_release(Position::MIN, FiringEntry { time: minute(0), index: 2 }),
             ),
             "stores no releases",
         ),
@@ -297,7 +302,7 @@ fn inconsistent_rows_are_reported() {
         (put(&keys::trigger(normal, at(8 * MINUTE, 9, 0)), trigger("z")), "was created after the last applied entry"),
         (put(&keys::trigger(LaneId::new(TopicId(4), Class::High), at(1, 1, 0)), trigger("z")), "unknown topic or lane"),
         (put(&keys::trigger(mail(Class::Dead), at(2_000, 1, 6)), trigger("dead")), "no failed attempt"),
-        (put(&[keys::DUE, 0, 0, 0, 1, 9], trigger("z")), "has a malformed key"),
+        (put(&[keys::TRIGGER, 0, 0, 0, 1, 9], trigger("z")), "has a malformed key"),
         (id_row(&whole, "b", |record| record.position = at(1_000, 1, 20)), "refers to a missing trigger"),
         (id_row(&whole, "b", |record| record.position = at(1_000, 1, 2)), "refers to the trigger of another id"),
         (id_row(&whole, "far", |record| record.position = at(1_000, 1, 0)), "that no run has completed"),
@@ -309,7 +314,7 @@ fn inconsistent_rows_are_reported() {
             "a lane of an unknown topic",
         ),
         (id_row(&whole, "gone", |record| record.visible_until = far), "history row or expiry row is missing"),
-        (id_row(&whole, "gone", |record| record.extras.ended = None), "its final receipt"),
+        (id_row(&whole, "gone", |record| record.extras.final_receipt = None), "its final receipt"),
         (id_row(&whole, "gone", |record| record.position = at(5 * MINUTE, 1, 4)), "has a receipt that does not match"),
         (
             id_row(&whole, "dead", |record| (record.stage, record.lane) = (Stage::Live, normal)),
@@ -323,7 +328,7 @@ fn inconsistent_rows_are_reported() {
         (changed_run(&|run| run.groups[0].places[1] = 30), "has no row"),
         (changed_run(&|run| run.groups[0].fired_index = 3), "after it was completed"),
         (changed_run(&|run| run.groups[0].executor_counts[0] = 1), "has executors for 1"),
-        (changed_run(&|run| run.decided = far), "impossible time or entry index"),
+        (changed_run(&|run| run.decided_at = far), "impossible time or entry index"),
         (changed_run(&|run| run.visible_until = minute(0)), "visible until"),
         (put(&keys::run(normal, far, 1, 2), whole.rows()[&run_key[..]].to_vec()), "has not fired"),
         (
@@ -358,7 +363,7 @@ fn inconsistent_rows_are_reported() {
         store.write(vec![write.clone()]);
         let reported = problems(&store);
         assert!(
-            reported.iter().any(|problem| problem.wrong.contains(words)),
+            reported.iter().any(|problem| problem.message.contains(words)),
             "case {number}, {words:?}: {write:?}: {reported:#?}"
         );
     }
@@ -398,17 +403,17 @@ fn a_store_that_cannot_be_read_is_an_error() {
             self.0.scan(from, to, visit)
         }
     }
-    assert!(rows(&Broken(partition()), &mut |_| ()).is_err());
+    assert!(check_rows(&Broken(partition()), &mut |_| ()).is_err());
 }
 
 /// Fails if this build checks rows of a newer build. It would report false problems.
 #[test]
 fn rows_of_a_newer_level_are_not_checked() {
     let mut store = MemoryStore::default();
-    let meta = Meta { feature_level: FEATURE_LEVEL + 1, ..Meta::first() };
+    let meta = Meta { feature_level: FEATURE_LEVEL + 1, ..Meta::initial() };
     store.write(vec![Write::Put { key: keys::meta().to_vec(), value: meta.to_value() }]);
     let mut problems = 0;
-    let refused = rows(&store, &mut |_| problems += 1).unwrap_err();
+    let refused = check_rows(&store, &mut |_| problems += 1).unwrap_err();
     assert!(refused.to_string().contains("use a newer build"), "{refused}");
     assert_eq!(problems, 0);
 }

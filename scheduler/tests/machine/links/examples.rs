@@ -53,10 +53,15 @@ fn a_success_lets_the_others_go_on_also_in_a_run() {
 fn a_retry_or_a_snooze_keeps_the_others_waiting() {
     for snooze in [false, true] {
         let mut linked = around_x(false, false);
-        linked.all([Kind::Retry(Retry { report: linked.report("x"), snooze, retry_after_ms: 50, ..Retry::default() })]);
+        linked.all([Kind::Retry(Retry {
+            delivery: linked.report("x"),
+            snooze,
+            retry_after_ms: 50,
+            ..Retry::default()
+        })]);
         linked.pass(100);
         assert_eq!(neighbours(&linked), ("Blocked Blocked Blocked".into(), [1, 0, 0, 0]));
-        assert_eq!(linked.get("successor").blocked.unwrap().key_holders, ["x"]);
+        assert_eq!(linked.get("successor").blocked_by.unwrap().key_holders, ["x"]);
         linked.complete("x", "");
         assert_eq!(neighbours(&linked), ("Fired Fired Fired".into(), [0, 1, 0, 0]));
     }
@@ -109,9 +114,11 @@ fn a_requeue_keeps_a_strict_slot_and_runs_nothing_twice() {
 fn a_parent_accepts_children_until_its_counts_are_final() {
     let mut linked = Linked::with([new("p", parent(false)), new("a", child_of("p")), close("p")]);
     // The counts are checked after the commands of an entry.
-    linked
-        .all([Kind::Complete(Complete { report: linked.report("a"), ..Complete::default() }), new("b", child_of("p"))]);
-    assert!(linked.get("p").blocked.unwrap().children);
+    linked.all([
+        Kind::Complete(Complete { delivery: linked.report("a"), ..Complete::default() }),
+        new("b", child_of("p")),
+    ]);
+    assert!(linked.get("p").blocked_by.unwrap().waits_for_children);
     linked.fail("b");
     let counts = Some(ChildCounts { closed: true, completed: 1, failed: 1, ..ChildCounts::default() });
     linked.all([requeue("b")]);
@@ -141,7 +148,7 @@ fn a_duplicate_close_does_not_close_a_later_parent() {
     let mut linked = Linked::with([new("p", parent(false))]);
     linked.pass(2 * DAY);
     let Kind::CloseChildren(command) = close("p") else { unreachable!() };
-    let command = Kind::CloseChildren(CloseChildren { request: Bytes::from_static(&[1; 16]), ..command });
+    let command = Kind::CloseChildren(CloseChildren { request_id: Bytes::from_static(&[1; 16]), ..command });
     linked.all([command.clone()]);
     linked.complete("p", "");
     linked.all([with(IfExists::Restart, super::linked("p", 0, parent(false))), command]);
@@ -259,7 +266,7 @@ fn links_and_outputs_are_ignored_below_the_fourth_level() {
             new("a", links.clone()),
             Kind::Schedule(linked("b", DAY, links.clone())),
             with(IfExists::Replace, linked("b", DAY, links)),
-            Kind::Complete(Complete { report, output: output.into(), ..Complete::default() }),
+            Kind::Complete(Complete { delivery: report, output: output.into(), ..Complete::default() }),
         ];
         let replies = partition.apply_bytes(1, entry_at_level(3, 1_000, commands)).unwrap().replies;
         assert_eq!(partition.get("a").unwrap().state, Outcome::Completed);

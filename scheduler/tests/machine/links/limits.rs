@@ -65,8 +65,13 @@ fn a_parent_has_at_most_a_million_children() {
 #[test]
 fn outputs_that_do_not_fit_beside_the_payload_are_omitted() {
     const MAX: usize = 64 << 10;
-    let sealed =
-        |bytes: usize| [&sealed::MARK[..], &vec![7; bytes + sealed::OVERHEAD_BYTES - sealed::MARK.len()]].concat();
+    let sealed = |bytes: usize| {
+        [
+            &encrypted_payload::PREFIX[..],
+            &vec![7; bytes + encrypted_payload::OVERHEAD_BYTES - encrypted_payload::PREFIX.len()],
+        ]
+        .concat()
+    };
     let omitted = |linked: &Linked, id| -> Vec<_> {
         let dependencies = linked.dependencies(id);
         assert!(dependencies.iter().all(|it| it.output_omitted == it.output.is_empty()));
@@ -74,7 +79,7 @@ fn outputs_that_do_not_fit_beside_the_payload_are_omitted() {
     };
     let waits = || after("a b c never");
     let mut linked = Linked::with([plain("a"), plain("b"), plain("c"), plain("never"), new("x", waits())]);
-    let too_large = Complete { report: linked.report("a"), output: vec![7; MAX + 1].into(), ..Complete::default() };
+    let too_large = Complete { delivery: linked.report("a"), output: vec![7; MAX + 1].into(), ..Complete::default() };
     assert_eq!(invalid_field(linked.refused(Kind::Complete(too_large))), "output");
     // The payload has 5 bytes. The outputs of `b` and `c` fill the rest exactly.
     linked.complete("c", "1");
@@ -97,7 +102,7 @@ fn finish(store: MemoryStore) -> (Partition, usize) {
     let (mut partition, mut entries) = (Partition::of(store), 0);
     while read::meta(&partition.store).unwrap().follow_ups_end > 0 {
         assert_verified(&partition.store);
-        let (index, time) = (partition.machine.applied() + 1, partition.machine.watermark().as_millis());
+        let (index, time) = (partition.machine.applied_index() + 1, partition.machine.watermark().as_millis());
         let owed = partition.apply_bytes(index, entry(time, Vec::new())).unwrap().has_unfinished_work;
         assert_eq!(owed, read::meta(&partition.store).unwrap().follow_ups_end > 0);
         (partition, entries) = (Partition::of(partition.store), entries + 1);
@@ -130,7 +135,7 @@ fn a_long_cascade_spans_entries_restarts_and_a_split() {
     for tag in ["a", "b"] {
         for partition in [&whole, &children[split::child_of(&id(tag, 0))].0] {
             let parent = partition.get(&format!("{{{tag}}}parent")).unwrap();
-            assert_eq!((parent.blocked, parent.child_counts.unwrap().cancelled), (None, LENGTH as u32));
+            assert_eq!((parent.blocked_by, parent.child_counts.unwrap().cancelled), (None, LENGTH as u32));
         }
     }
 }
@@ -145,7 +150,7 @@ fn commands_do_not_pass_stored_follow_ups() {
     linked.all([new("{p}", parent(false))]);
     let firsts: Vec<_> = (0..KEYS).map(|key| linked.get(&format!("{{{key}}}first"))).collect();
     let positions: Vec<_> = firsts.iter().map(|view| view.position).collect();
-    let fail = Kind::Fail(Fail { report: linked.report("{d}a"), error: "no".into() });
+    let fail = Kind::Fail(Fail { delivery: linked.report("{d}a"), error: "no".into() });
     linked.entry(vec![run(firsts[0].lane.number(), &positions), fail, close("{p}")]);
     assert_eq!(linked.states("{1023}second {1024}second {d}c {p}"), "Scheduled Blocked Blocked Blocked");
     for child in split::divide(&linked.partition.store) {

@@ -11,7 +11,7 @@ use scheduler::command::*;
 use scheduler::keys;
 use scheduler::memory::MemoryStore;
 use scheduler::read::{ListQuery, TriggerView};
-use scheduler::record::default_settings;
+use scheduler::record::default_topic_settings;
 use scheduler::record::links::Dependency;
 use scheduler::reply::{LinkProblem, Outcome, Refusal, Reply};
 use scheduler::verify;
@@ -54,7 +54,7 @@ impl Linked {
     fn refused(&mut self, command: Kind) -> Refusal {
         let rows = |store: &MemoryStore| {
             let mut store = store.clone();
-            store.retain(|key, _| ![keys::META, keys::FIRED].contains(&key[0]));
+            store.retain(|key, _| ![keys::META, keys::FIRE_RECORD].contains(&key[0]));
             store
         };
         let before = rows(&self.partition.store);
@@ -70,7 +70,7 @@ impl Linked {
     /// Returns the state of a trigger as one word.
     fn state(&self, id: &str) -> String {
         let view = self.get(id);
-        if view.blocked.is_some() { "Blocked".into() } else { format!("{:?}", view.state) }
+        if view.blocked_by.is_some() { "Blocked".into() } else { format!("{:?}", view.state) }
     }
 
     fn states(&self, ids: &str) -> String {
@@ -83,15 +83,19 @@ impl Linked {
 
     fn report(&self, id: &str) -> Option<DeliveryRef> {
         let view = self.get(id);
-        report(id, view.generation, view.attempt + 1)
+        report(id, view.generation, view.failed_attempts + 1)
     }
 
     fn complete(&mut self, id: &str, output: impl Into<Bytes>) {
-        self.all([Kind::Complete(Complete { report: self.report(id), output: output.into(), ..Complete::default() })]);
+        self.all([Kind::Complete(Complete {
+            delivery: self.report(id),
+            output: output.into(),
+            ..Complete::default()
+        })]);
     }
 
     fn fail(&mut self, id: &str) {
-        self.all([Kind::Fail(Fail { report: self.report(id), error: "no".into() })]);
+        self.all([Kind::Fail(Fail { delivery: self.report(id), error: "no".into() })]);
     }
 }
 
@@ -105,14 +109,14 @@ fn list(partition: &Partition, query: ListQuery) -> Vec<String> {
 }
 
 fn assert_verified(store: &MemoryStore) {
-    verify::rows(store, &mut |problem| panic!("{problem:#?}")).unwrap();
+    verify::check_rows(store, &mut |problem| panic!("{problem:#?}")).unwrap();
 }
 
 /// Asserts that the tables of links are empty, and their counters are zero.
 fn assert_no_links(store: &MemoryStore) {
     let is_left = |(key, value): &(&Vec<u8>, &Bytes)| match key[0] {
-        keys::LINKED => value.iter().any(|byte| *byte != 0),
-        tag => [keys::CHILDREN, keys::KEY, keys::KEY_QUEUE, keys::FOLLOW_UP].contains(&tag),
+        keys::LINKED_COUNT => value.iter().any(|byte| *byte != 0),
+        tag => [keys::CHILDREN, keys::CONCURRENCY_KEY, keys::CONCURRENCY_QUEUE, keys::FOLLOW_UP].contains(&tag),
     };
     assert_eq!(store.rows().iter().find(is_left), None);
 }
@@ -177,7 +181,7 @@ fn reschedule(id: &str, due: u64) -> Kind {
 
 fn shift(id: &str, due: u64) -> Kind {
     let (namespace, id, when) = (NAMESPACE.into(), id.into(), Some(When::At(due)));
-    Kind::Reschedule(Reschedule { namespace, id, when, is_shift: true, ..Reschedule::default() })
+    Kind::Reschedule(Reschedule { namespace, id, when, is_bulk_shift: true, ..Reschedule::default() })
 }
 
 fn skip(id: &str) -> Kind {
@@ -189,7 +193,7 @@ fn set_topic(topic: &str, version: u64, settings: TopicSettings) -> Kind {
 }
 
 fn pause(version: u64, paused: bool) -> Kind {
-    set_topic("mail", version, TopicSettings { paused, ..default_settings() })
+    set_topic("mail", version, TopicSettings { paused, ..default_topic_settings() })
 }
 
 fn link_problem(id: &str, problem: LinkProblem) -> Refusal {

@@ -369,7 +369,7 @@ impl Model {
         let holders = others.filter(|other| job.in_key && other.state != State::Blocked);
         Some(Obstacles {
             dependencies: awaited.map(|(_, result)| result.id.clone()).collect(),
-            children: job.awaits_children(),
+            waits_for_children: job.awaits_children(),
             key_holders: holders.map(|holder| holder.id.clone()).collect(),
         })
     }

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use proptest::prelude::ProptestConfig;
+use scheduler::injected_bugs::{self, Bug};
 use scheduler::lane::{Class, Generation, LaneId, Position, TopicId};
-use scheduler::planted::{self, Bug};
 use scheduler::read::ListQuery;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_4};
@@ -66,7 +66,7 @@ impl World {
     }
 
     fn generation(&self) -> Generation {
-        Generation::new(self.partition.machine.applied() + 1, self.place)
+        Generation::new(self.partition.machine.applied_index() + 1, self.place)
     }
 
     fn due(&mut self) -> u64 {
@@ -227,7 +227,7 @@ impl World {
         let output = Bytes::from(self.next().to_string());
         self.model.jobs[at].output = output.clone();
         self.model.end(at, Outcome::Completed);
-        Some(Kind::Complete(Complete { report: self.report(&job), output, ..Complete::default() }))
+        Some(Kind::Complete(Complete { delivery: self.report(&job), output, ..Complete::default() }))
     }
 
     /// Returns a run that also has positions that must not count, because they have ended or have not fired.
@@ -258,8 +258,8 @@ impl World {
             self.model.jobs[at].state = State::Retrying(Some(self.model.now + 2));
         }
         Some(match is_permanent {
-            true => Kind::Fail(Fail { report, error: "no".into() }),
-            false => Kind::Retry(Retry { report, snooze, retry_after_ms: 2, ..Retry::default() }),
+            true => Kind::Fail(Fail { delivery: report, error: "no".into() }),
+            false => Kind::Retry(Retry { delivery: report, snooze, retry_after_ms: 2, ..Retry::default() }),
         })
     }
 
@@ -275,7 +275,7 @@ impl World {
 
     fn set_topic(&mut self, topic: usize, paused: bool, limited: bool) -> Kind {
         self.model.topics[topic] = model::Topic { paused, limited };
-        let mut settings = TopicSettings { paused, retention_ms: RETENTION_MS, ..default_settings() };
+        let mut settings = TopicSettings { paused, retention_ms: RETENTION_MS, ..default_topic_settings() };
         settings.rate_milli_per_second = if limited { 1_000 } else { 0 };
         settings.retry.as_mut().unwrap().max_attempts = ATTEMPTS_MAX;
         set_topic(TOPICS[topic], self.next(), settings)
@@ -350,12 +350,13 @@ impl World {
         self.model.settle();
         let level = if self.defect == Some(Defect::StaleLinks) { LEVEL_0_4 } else { FEATURE_LEVEL };
         let entry = entry_at_level(level, self.model.now, kinds.clone());
-        let index = self.partition.machine.applied() + 1;
+        let index = self.partition.machine.applied_index() + 1;
         let replies = self.partition.apply_bytes(index, entry.clone()).unwrap().replies;
-        let context = format!("seed {}, entry {}", self.seed, self.partition.machine.applied());
+        let context = format!("seed {}, entry {}", self.seed, self.partition.machine.applied_index());
         let accepted = replies.iter().map(|reply| !matches!(reply, Reply::Refused(_) | Reply::Superseded));
         assert_eq!(accepted.collect::<Vec<_>>(), expected, "{context}: {kinds:#?}: {replies:#?}");
-        verify::rows(&self.partition.store, &mut |problem| panic!("{context}: {kinds:#?}: {problem:#?}")).unwrap();
+        verify::check_rows(&self.partition.store, &mut |problem| panic!("{context}: {kinds:#?}: {problem:#?}"))
+            .unwrap();
         for id in ids() {
             self.compare(&id, &before, &context);
         }
@@ -393,7 +394,7 @@ impl World {
             "{context}: {job:#?}"
         );
         assert_eq!(
-            (view.blocked, view.child_counts),
+            (view.blocked_by, view.child_counts),
             (self.model.obstacles(at), self.model.counts(at)),
             "{context}: {job:#?}"
         );
@@ -471,10 +472,10 @@ fn the_machine_links_like_the_model() {
 fn the_comparison_finds_the_injected_bugs() {
     use Bug::*;
     let bugs = [WaitsForOneDependency, FinishesParentEarly, FreesSlotOnRetry, KeepsLaterHolder, ForgetsSuccessor];
-    for bug in bugs.into_iter().filter(|_| planted::AVAILABLE) {
-        planted::plant(Some(bug));
+    for bug in bugs.into_iter().filter(|_| injected_bugs::AVAILABLE) {
+        injected_bugs::set_enabled(Some(bug));
         let is_found = (0..64).any(|seed| std::panic::catch_unwind(|| run_seed(seed)).is_err());
-        planted::plant(None);
+        injected_bugs::set_enabled(None);
         assert!(is_found, "{bug:?}");
     }
 }

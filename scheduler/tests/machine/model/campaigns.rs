@@ -11,7 +11,7 @@ pub fn campaign_of(command: &Schedule) -> Option<String> {
 impl Model {
     /// Returns the campaign of a trigger that joins it or ends. Its retention begins again.
     pub(super) fn campaign(&mut self, trigger: &Trigger) -> Option<&mut Campaign> {
-        let new = Campaign { created: self.now, ..Campaign::default() };
+        let new = Campaign { created_ms: self.now, ..Campaign::default() };
         let campaign = self.campaigns.entry((trigger.topic, trigger.campaign.clone()?)).or_insert(new);
         campaign.visible_until = None;
         Some(campaign)

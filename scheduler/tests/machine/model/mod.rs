@@ -10,13 +10,13 @@ use scheduler::command::*;
 use scheduler::lane::{Class, Generation, Position};
 use scheduler::machine::retry;
 use scheduler::record::campaign::Campaign;
-use scheduler::reply::{Fired, Outcome, Receipt, Refusal, Reply};
+use scheduler::reply::{FiringEntry, Outcome, Receipt, Refusal, Reply};
 use scheduler::time::Timestamp;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum State {
     Scheduled,
-    Fired(Fired),
+    Fired(FiringEntry),
     /// An attempt failed. `ready` is set once the retry may be delivered.
     Retrying {
         failure: Receipt,
@@ -111,12 +111,12 @@ impl Topic {
 impl Trigger {
     pub fn receipt(&self) -> Receipt {
         let scheduled = Receipt {
-            log_index: self.generation.index(),
+            log_index: self.generation.log_index(),
             generation: self.generation,
             due: ms(self.due),
             fired: None,
             outcome: Outcome::Scheduled,
-            decided: ms(self.version_at),
+            decided_at: ms(self.version_at),
             executor: String::new(),
             attempt: 0,
             token: None,
@@ -127,7 +127,7 @@ impl Trigger {
                 log_index: fired.index,
                 fired: Some(*fired),
                 outcome: Outcome::Fired,
-                decided: fired.time,
+                decided_at: fired.time,
                 ..scheduled
             },
             State::Retrying { failure, .. } | State::Dead { failure } => failure.clone(),
@@ -135,7 +135,7 @@ impl Trigger {
         }
     }
 
-    fn fired(&self) -> Option<Fired> {
+    fn fired(&self) -> Option<FiringEntry> {
         match &self.state {
             State::Fired(fired) => Some(*fired),
             State::Retrying { failure, .. } | State::Dead { failure } => failure.fired,
@@ -173,7 +173,7 @@ impl Model {
 
     /// Fires everything that is due and not held.
     fn settle(&mut self) {
-        let fired = Fired { time: ms(self.now), index: self.index };
+        let fired = FiringEntry { time: ms(self.now), index: self.index };
         for trigger in self.ids.values_mut() {
             let topic = &self.topics[trigger.topic].1;
             let (class, position) = trigger.place;
@@ -236,20 +236,20 @@ impl Model {
                 let trigger = self.unfired(&command.id, command.expected_generation)?;
                 self.version(&command.id, trigger, self.now, generation)
             }
-            Kind::Complete(command) => self.complete(command.report.as_ref().unwrap()),
+            Kind::Complete(command) => self.complete(command.delivery.as_ref().unwrap()),
             Kind::Retry(command) => {
-                let report = command.report.as_ref().unwrap();
+                let report = command.delivery.as_ref().unwrap();
                 let Some(trigger) = self.awaiting(report)? else { return self.not_awaited(report) };
                 let policy = self.topics[trigger.topic].1.settings.retry.unwrap();
                 if report.attempt >= policy.max_attempts {
                     return self.fail(report, trigger, Class::Dead, self.now).map(Reply::Decided);
                 }
                 let delay = retry::backoff(&policy, trigger.generation, report.attempt).as_millis();
-                let class = trigger.class.of_retries();
+                let class = trigger.class.retry_class();
                 self.fail(report, trigger, class, self.now + delay).map(Reply::Decided)
             }
             Kind::Fail(command) => {
-                let report = command.report.as_ref().unwrap();
+                let report = command.delivery.as_ref().unwrap();
                 let Some(trigger) = self.awaiting(report)? else { return self.not_awaited(report) };
                 self.fail(report, trigger, Class::Dead, self.now).map(Reply::Decided)
             }
@@ -270,7 +270,7 @@ impl Model {
             }
             Kind::CompleteRun(command) => self.complete_run(command),
             Kind::RaiseFloor(command) => self.raise_floor(command, generation),
-            Kind::Clear(command) => {
+            Kind::ClearCompleted(command) => {
                 let (_, class) = self.lane(command.lane)?;
                 let to = Position { due: ms(command.due), generation: Generation::from_number(command.generation) };
                 let here = Position { due: ms(self.now), generation };
@@ -308,7 +308,15 @@ impl Model {
             Outcome::Completed | Outcome::DeadLettered => return Err(Refusal::AlreadyEnded(before)),
         };
         let (log_index, decided) = (self.index, ms(self.now));
-        let receipt = Receipt { log_index, outcome, decided, executor: String::new(), attempt, token: None, ..before };
+        let receipt = Receipt {
+            log_index,
+            outcome,
+            decided_at: decided,
+            executor: String::new(),
+            attempt,
+            token: None,
+            ..before
+        };
         let visible_until = self.now + self.topics[trigger.topic].1.settings.retention_ms;
         let place = (trigger.class, Position { due: ms(trigger.due), generation: trigger.generation });
         let state = State::Ended { receipt: receipt.clone(), visible_until };
@@ -387,16 +395,16 @@ impl Model {
         self.version(&command.id, trigger, due, generation)?;
         let trigger = self.ids.get_mut(&command.id).unwrap();
         trigger.replacement = Some((command.fingerprint, trigger.receipt()));
-        Ok(Reply::Existed { receipt: trigger.receipt(), replayed: false, local: None })
+        Ok(Reply::Existed { receipt: trigger.receipt(), replayed: false, local_time: None })
     }
 
     fn schedule(&mut self, command: &Schedule, generation: Generation) -> Answer {
         if let Some(trigger) = self.get(&command.id).cloned() {
             let is_first = trigger.fingerprint == command.fingerprint;
-            let again = |receipt| Ok(Reply::Scheduled { receipt, replayed: true, local: None });
+            let again = |receipt| Ok(Reply::Scheduled { receipt, replayed: true, local_time: None });
             return match (command.if_exists(), trigger.replacement.clone()) {
                 (IfExists::Keep, _) => {
-                    Ok(Reply::Existed { receipt: trigger.receipt(), replayed: is_first, local: None })
+                    Ok(Reply::Existed { receipt: trigger.receipt(), replayed: is_first, local_time: None })
                 }
                 (IfExists::Replace, _) => self.replace(command, generation),
                 (IfExists::Restart, _) => self.restart(command, generation),
@@ -419,7 +427,7 @@ impl Model {
                 due: ms(due),
                 fired: None,
                 outcome: Outcome::Scheduled,
-                decided: ms(0),
+                decided_at: ms(0),
                 executor: String::new(),
                 attempt: 0,
                 token: None,
@@ -435,7 +443,7 @@ impl Model {
         self.campaign(&trigger);
         let receipt = trigger.first.clone();
         self.ids.insert(command.id.clone(), trigger);
-        Ok(Reply::Scheduled { receipt, replayed: false, local: None })
+        Ok(Reply::Scheduled { receipt, replayed: false, local_time: None })
     }
 
     fn unfired(&self, id: &str, expected: u64) -> Result<Trigger, Refusal> {
@@ -480,7 +488,7 @@ impl Model {
             log_index: self.index,
             fired: trigger.fired(),
             outcome,
-            decided: ms(self.now),
+            decided_at: ms(self.now),
             executor: report.map_or_else(|| trigger.receipt().executor, |report| report.executor.clone()),
             attempt: report.map_or(trigger.failed(), |report| report.attempt),
             token: report.map_or(trigger.receipt().token, |report| report.token),
@@ -546,7 +554,7 @@ impl Model {
             due: ms(trigger.due),
             fired: trigger.fired(),
             outcome,
-            decided: ms(self.now),
+            decided_at: ms(self.now),
             executor: report.executor.clone(),
             attempt: report.attempt,
             token: report.token,

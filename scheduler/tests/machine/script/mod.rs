@@ -255,38 +255,48 @@ fn command(line: usize, text: &str, machine: &Machine<Stock>) -> Kind {
     let expected_generation = words.expected_generation();
     match words.bare[0] {
         "schedule" => Kind::Schedule(schedule(&words)),
-        "cancel" => Kind::Cancel(Cancel { namespace, id: words.id(), expected_generation, request }),
+        "cancel" => Kind::Cancel(Cancel { namespace, id: words.id(), expected_generation, request_id: request }),
         "reschedule" => Kind::Reschedule(Reschedule {
             namespace,
             id: words.id(),
             expected_generation,
-            request,
+            request_id: request,
             when: words.when(),
             ..Reschedule::default()
         }),
-        "run-now" => Kind::RunNow(RunNow { namespace, id: words.id(), expected_generation, request }),
-        "requeue" => Kind::Requeue(Requeue { namespace, id: words.id(), expected_generation, request }),
-        "drop" => Kind::Drop(Drop { namespace, id: words.id(), expected_generation, request }),
+        "run-now" => Kind::RunNow(RunNow { namespace, id: words.id(), expected_generation, request_id: request }),
+        "requeue" => Kind::Requeue(Requeue { namespace, id: words.id(), expected_generation, request_id: request }),
+        "drop" => Kind::Drop(Drop { namespace, id: words.id(), expected_generation, request_id: request }),
         "complete" => {
             let business = words.text("do", "").replace('_', " ").into();
-            Kind::Complete(Complete { report: words.report(), business, output: Default::default() })
+            Kind::Complete(Complete {
+                delivery: words.report(),
+                business_command: business,
+                output: Default::default(),
+            })
         }
         "retry" => Kind::Retry(Retry {
-            report: words.report(),
+            delivery: words.report(),
             error: words.text("error", ""),
             retry_after_ms: words.number("after", 0),
             lease_expired: words.bare.contains(&"expired"),
             snooze: words.bare.contains(&"snooze"),
-            at_least: words.bare.contains(&"at-least"),
+            retry_after_is_minimum: words.bare.contains(&"at-least"),
             no_effect: words.bare.contains(&"no-effect"),
-            at_once: words.bare.contains(&"at-once"),
+            retry_immediately: words.bare.contains(&"at-once"),
         }),
         "abort" => {
             let undelivered_generation = words.named.get("undelivered").map_or(0, |at| words.generation(at).number());
-            Kind::Abort(Abort { namespace, id: words.id(), expected_generation, request, undelivered_generation })
+            Kind::Abort(Abort {
+                namespace,
+                id: words.id(),
+                expected_generation,
+                request_id: request,
+                undelivered_generation,
+            })
         }
-        "retry-now" => Kind::RetryNow(RetryNow { namespace, id: words.id(), expected_generation, request }),
-        "fail" => Kind::Fail(Fail { report: words.report(), error: words.text("error", "") }),
+        "retry-now" => Kind::RetryNow(RetryNow { namespace, id: words.id(), expected_generation, request_id: request }),
+        "fail" => Kind::Fail(Fail { delivery: words.report(), error: words.text("error", "") }),
         "skip-late" => Kind::SkipLate(SkipLate { namespace, id: words.id(), generation: expected_generation }),
         "run" => {
             let positions: Vec<_> = words.bare[2..].iter().map(|value| words.position(value)).collect();
@@ -317,12 +327,12 @@ fn command(line: usize, text: &str, machine: &Machine<Stock>) -> Kind {
                     jitter_percent_plus_one: 1,
                 }),
                 rate_milli_per_second: words.number("rate", 0),
-                concurrency_max: 0,
+                concurrency_per_partition: 0,
                 retention_ms: words.number("retention", 604_800_000),
                 rate_per_second_total: 0,
                 concurrency_total: 0,
                 pause: None,
-                target_ms: 0,
+                lateness_target_ms: 0,
                 max_run_ms: words.number("max-run", 0),
                 pause_stamp: 0,
             }),
@@ -350,9 +360,9 @@ fn schedule(words: &Words<'_>) -> Schedule {
         retry,
         skip_when_later_ms: words.number("skip", 0),
         fingerprint: words.number("fp", 1),
-        local: words.named.get("zone").map(|&zone| LocalTime { zone: zone.into(), ..LocalTime::default() }),
+        local_time: words.named.get("zone").map(|&zone| LocalTime { zone: zone.into(), ..LocalTime::default() }),
         if_exists: if words.bare.contains(&"restart") { IfExists::Restart } else { IfExists::Same }.into(),
-        request: words.request(),
+        request_id: words.request(),
         ..Schedule::default()
     }
 }
@@ -371,10 +381,10 @@ fn show_receipt(receipt: &Receipt) -> String {
     let token = receipt.token.map_or("-".to_owned(), |token| token.counter.to_string());
     format!(
         "outcome={outcome} gen={}.{} due={} fired={fired} decided={}/{} by={} attempt={} token={token}",
-        receipt.generation.index(),
-        receipt.generation.place(),
+        receipt.generation.log_index(),
+        receipt.generation.place_in_entry(),
         receipt.due.as_millis(),
-        receipt.decided.as_millis(),
+        receipt.decided_at.as_millis(),
         receipt.log_index,
         if receipt.executor.is_empty() { "-" } else { &receipt.executor },
         receipt.attempt,
@@ -382,12 +392,12 @@ fn show_receipt(receipt: &Receipt) -> String {
 }
 
 fn show_position(position: Position) -> String {
-    format!("{}:{}.{}", position.due.as_millis(), position.generation.index(), position.generation.place())
+    format!("{}:{}.{}", position.due.as_millis(), position.generation.log_index(), position.generation.place_in_entry())
 }
 
 fn show(reply: &Reply) -> String {
     match reply {
-        Reply::Scheduled { receipt, replayed, local } => {
+        Reply::Scheduled { receipt, replayed, local_time: local } => {
             let again = if *replayed { "again" } else { "new" };
             let zone = local.as_ref().map_or("-", |local| &local.zone);
             format!("scheduled {again} zone={zone} {}", show_receipt(receipt))
@@ -420,7 +430,7 @@ fn show_refusal(refusal: &Refusal) -> String {
         Refusal::NotRetrying(receipt) => format!("not-retrying {}", show_receipt(receipt)),
         Refusal::VersionMismatch { found, .. } => {
             let found = Generation::from_number(*found);
-            format!("version-mismatch found={}.{}", found.index(), found.place())
+            format!("version-mismatch found={}.{}", found.log_index(), found.place_in_entry())
         }
         Refusal::RequestTooOld { window_ms } => format!("request-too-old window={window_ms}"),
         Refusal::BeyondHorizon { due, horizon } => {

@@ -22,7 +22,7 @@ pub(super) fn answer(line: usize, text: &str, store: &dyn Read, machine: &Machin
                 show_receipt(&view.receipt),
                 view.topic,
                 view.class,
-                view.attempt,
+                view.failed_attempts,
                 view.created.as_millis(),
                 view.requested_due.map_or("-".to_owned(), |due| due.as_millis().to_string()),
                 view.retry_at.map_or("-".to_owned(), |due| due.as_millis().to_string()),
@@ -62,7 +62,7 @@ pub(super) fn answer(line: usize, text: &str, store: &dyn Read, machine: &Machin
             let rows =
                 read::due_rows(store, words.lane(machine), after, up_to, words.number("limit", 100) as usize, 1 << 20)
                     .unwrap();
-            let mut shown: Vec<_> = rows.rows.iter().map(|row| format!("{}/{}", row.id, row.attempt)).collect();
+            let mut shown: Vec<_> = rows.rows.iter().map(|row| format!("{}/{}", row.id, row.failed_attempts)).collect();
             if let Some(next) = rows.next {
                 shown.push(format!("next={}", show_position(next)));
             }
@@ -79,12 +79,12 @@ pub(super) fn answer(line: usize, text: &str, store: &dyn Read, machine: &Machin
             positions.unwrap().into_iter().map(show_position).collect::<Vec<_>>().join(" ")
         }
         "ended" => {
-            let positions = read::ended_positions(store, words.lane(machine), Position::MIN, 100);
+            let positions = read::positions_completed_in_runs(store, words.lane(machine), Position::MIN, 100);
             positions.unwrap().into_iter().map(show_position).collect::<Vec<_>>().join(" ")
         }
         "lane" => {
             let lane = read::lane(store, words.lane(machine)).unwrap();
-            assert_eq!(lane, machine.topics().lane(words.lane(machine)), "line {line}: the mirror differs");
+            assert_eq!(lane, machine.topics().lane_marks(words.lane(machine)), "line {line}: the mirror differs");
             let released = lane.released.map_or("all".to_owned(), show_position);
             format!(
                 "floor={} forgotten={} released={released}",
@@ -110,7 +110,8 @@ pub(super) fn answer(line: usize, text: &str, store: &dyn Read, machine: &Machin
         }
         "dues" => {
             let (from, to) = (words.number("from", 0), words.number("to", u64::MAX));
-            let counts = read::count_dues(store, Timestamp::from_millis(from), Timestamp::from_millis(to)).unwrap();
+            let counts =
+                read::count_by_due_time(store, Timestamp::from_millis(from), Timestamp::from_millis(to)).unwrap();
             let shown: Vec<_> = counts
                 .iter()
                 .map(|(due, lane, count)| format!("{}/{:?}={count}", due.as_millis(), lane.class()))
@@ -147,7 +148,7 @@ fn list(words: &Words<'_>, store: &dyn Read) -> String {
         due_to: words.named.get("to").map(|value| Timestamp::from_millis(words.parse(value))),
         labels: label.map(|(key, value)| Label { key: key.into(), value: value.into() }).into_iter().collect(),
         limit: words.number("limit", 100) as usize,
-        bytes: words.number("bytes", 1 << 20) as usize,
+        page_bytes_max: words.number("bytes", 1 << 20) as usize,
         ..ListQuery::default()
     };
     let mut ids = Vec::new();

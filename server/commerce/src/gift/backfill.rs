@@ -4,21 +4,21 @@
 use std::time::Duration;
 
 use domain::Business;
-use domain::gift::{self, Backfill, Cleanup};
+use domain::gift::{self, IndexBackfill, Level4Cleanup};
 use node::error::Error;
 use node::partition::{Partition, Replica};
-use node::time::clock::sleep_until_beat;
+use node::time::clock::sleep_until_aligned_tick;
 use node::validate::DEFAULT_NAMESPACE;
 
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The pause after each command, which leaves the partition to other work.
 const COMMAND_PAUSE: Duration = Duration::from_millis(20);
 
 /// Runs the passes whenever this node leads the partition. The progress is replicated, so a new leader continues.
 pub(crate) async fn run(partition: Partition) {
     loop {
-        sleep_until_beat(LOOK_EVERY).await;
-        let Some(replica) = partition.led_replica() else { continue };
+        sleep_until_aligned_tick(CHECK_INTERVAL).await;
+        let Some(replica) = partition.replica_if_leader() else { continue };
         if let Err(error) = update_older_gifts(&replica).await {
             tracing::debug!(partition = partition.number(), %error, "updating older gifts failed, and will be retried");
         }
@@ -26,17 +26,19 @@ pub(crate) async fn run(partition: Partition) {
 }
 
 async fn update_older_gifts(replica: &Replica) -> Result<(), Error> {
-    let (is_indexed, is_cleaned) = replica.find_local(|rows| Ok((gift::is_indexed(rows)?, gift::is_cleaned(rows)?)))?;
+    let (is_indexed, is_cleaned) = replica.point_read_local(|rows| {
+        Ok((gift::is_index_backfill_complete(rows)?, gift::is_level_4_cleanup_complete(rows)?))
+    })?;
     // A cluster that is not used for gifts writes nothing.
-    if is_indexed && is_cleaned || !replica.find_local(gift::has_gifts)? {
+    if is_indexed && is_cleaned || !replica.point_read_local(gift::has_gifts)? {
         return Ok(());
     }
     if !is_indexed {
-        run_pass::<Backfill>(replica).await?;
+        run_pass::<IndexBackfill>(replica).await?;
         tracing::info!(partition = replica.number(), "all gifts are indexed by their send time and phone numbers");
     }
     if !is_cleaned {
-        run_pass::<Cleanup>(replica).await?;
+        run_pass::<Level4Cleanup>(replica).await?;
         tracing::info!(partition = replica.number(), "all earlier erasures of gifts are complete");
     }
     Ok(())
@@ -44,7 +46,7 @@ async fn update_older_gifts(replica: &Replica) -> Result<(), Error> {
 
 /// Repeats a command that updates one batch of gifts, until it responds with `true` because none are left.
 async fn run_pass<B: Business<Command = (), Answer = bool>>(replica: &Replica) -> Result<(), Error> {
-    while !replica.commit_as::<B>(DEFAULT_NAMESPACE, ()).await?.answer {
+    while !replica.commit_business_command::<B>(DEFAULT_NAMESPACE, ()).await?.answer {
         tokio::time::sleep(COMMAND_PAUSE).await;
     }
     Ok(())

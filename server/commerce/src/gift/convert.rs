@@ -5,7 +5,7 @@ use domain::gift::{Event, Gift, State};
 use domain::notification::Channel;
 use node::time::zones::TimeZones;
 use node::validate::Violations;
-use node::wire::{local_time, local_time_from_proto, timestamp_from_proto};
+use node::wire::{local_time_from_proto, local_time_to_proto, timestamp_from_proto};
 use proto::gift::v1;
 use scheduler::command::LocalTime;
 
@@ -14,7 +14,8 @@ use crate::times::{optional_proto_time, proto_time};
 
 /// Returns the sender's view of a gift.
 pub(crate) fn gift_to_proto(gift: Gift) -> v1::Gift {
-    let channel = gift.sending.as_ref().and_then(|sending| sending.sent.as_ref()).map(|sent| sent.channel());
+    let channel =
+        gift.send_progress.as_ref().and_then(|sending| sending.accepted_attempt.as_ref()).map(|sent| sent.channel());
     v1::Gift {
         ended: gift.has_ended(),
         trouble: gift.current_trouble().to_owned(),
@@ -22,7 +23,7 @@ pub(crate) fn gift_to_proto(gift: Gift) -> v1::Gift {
         recipient: Some(people::party_to_proto(gift.recipient().clone())),
         product: Some(crate::product::product_to_proto(gift.product().clone())),
         send_at: Some(proto_time(gift.send_at)),
-        send_at_local: gift.local.clone().map(local_time),
+        send_at_local: gift.send_at_local.clone().map(local_time_to_proto),
         state: state_to_proto(gift.state()).into(),
         expires_at: optional_proto_time(gift.expires_at),
         created: Some(proto_time(gift.created)),
@@ -44,7 +45,7 @@ pub(crate) fn recipient_view(gift: Gift) -> v1::Gift {
     view.sender = Some(v1::Party { name, ..v1::Party::default() });
     view.recipient = Some(v1::Party {
         name: recipient.name,
-        time_zone: recipient.zone,
+        time_zone: recipient.time_zone,
         language: recipient.language,
         ..v1::Party::default()
     });
@@ -84,7 +85,7 @@ pub(crate) fn channel_to_proto(channel: Channel) -> v1::Channel {
 }
 
 /// Returns the API's receipt: the partition, log index and time of the entry that produced `reply`.
-pub(crate) fn receipt(partition: u32, reply: &Reply) -> v1::GiftReceipt {
+pub(crate) fn commit_receipt(partition: u32, reply: &Reply) -> v1::GiftReceipt {
     let decided = Some(proto_time(reply.time));
     v1::GiftReceipt { partition, log_index: reply.log_index, decided }
 }
@@ -110,7 +111,8 @@ pub(crate) fn resolve_send_time(
         // The recipient's zone has already been reported as invalid.
         Some(When::Local(local)) if local.time_zone.is_empty() && zone.is_empty() => (0, None),
         Some(When::Local(mut local)) => {
-            local.date_time = input::time::day(&local.date_time).map_or(local.date_time, |day| format!("{day}T00:00"));
+            local.date_time =
+                input::time::parse_date(&local.date_time).map_or(local.date_time, |day| format!("{day}T00:00"));
             if local.time_zone.is_empty() {
                 zone.clone_into(&mut local.time_zone);
             }

@@ -16,10 +16,10 @@ pub(super) fn first_secrets(
     vault: &Vault,
     namespace: &str,
     gift: &Gift,
-    level: u32,
+    feature_level: u32,
     attempt_number: usize,
 ) -> GiftSecrets {
-    derive_secrets(vault, namespace, gift, fingerprint_in_seed(gift, level), attempt_number)
+    derive_secrets(vault, namespace, gift, fingerprint_in_seed(gift, feature_level), attempt_number)
 }
 
 /// Returns the fingerprint (the hash of the reservation request) that goes into the seed of a gift's link.
@@ -27,9 +27,9 @@ pub(super) fn first_secrets(
 /// Erasing personal data sets the stored fingerprint to 0, which would change the derived link. So from feature level 4
 /// on, the seed always has 0. The exception is a gift that was restored from a backup below that level, whose link may
 /// already have been sent.
-pub(super) fn fingerprint_in_seed(gift: &Gift, level: u32) -> u64 {
-    let was_marked_earlier = gift.restored_at != 0 && gift.restored.is_none();
-    if level < LEVEL_0_4 || was_marked_earlier { gift.fingerprint } else { 0 }
+pub(super) fn fingerprint_in_seed(gift: &Gift, feature_level: u32) -> u64 {
+    let was_restored_below_level_4 = gift.restored_at != 0 && gift.restore_marks.is_none();
+    if feature_level < LEVEL_0_4 || was_restored_below_level_4 { gift.reservation_fingerprint } else { 0 }
 }
 
 pub(super) fn derive_secrets(
@@ -39,12 +39,12 @@ pub(super) fn derive_secrets(
     fingerprint: u64,
     attempt_number: usize,
 ) -> GiftSecrets {
-    let slot = routing::slot(namespace, &gift.id);
+    let slot = routing::hash_slot(namespace, &gift.id);
     let seed =
-        format!("{namespace} {} {} {} {fingerprint} {attempt_number}", gift.id, send_edition(gift), gift.created);
-    let token = link::generate_with(slot, keyed_bytes(vault, "link", &seed));
-    let mut bytes = keyed_bytes(vault, "code", &seed);
-    let code = codes::generate_with(gift.product().code_form(), slot, || u64::from_be_bytes(bytes()));
+        format!("{namespace} {} {} {} {fingerprint} {attempt_number}", gift.id, send_generation(gift), gift.created);
+    let token = link::generate_token_with(slot, derived_byte_source(vault, "link", &seed));
+    let mut bytes = derived_byte_source(vault, "code", &seed);
+    let code = codes::generate_with_rng(gift.product().code_form(), slot, || u64::from_be_bytes(bytes()));
     GiftSecrets {
         link: Some(link::encrypt_token(vault, namespace, &gift.id, &token)),
         code: Some(link::encrypt_code(vault, namespace, &gift.id, &code)),
@@ -53,14 +53,14 @@ pub(super) fn derive_secrets(
 
 /// Returns the part of seeds and idempotency keys that changes when a gift is sent with a new link after a restore from
 /// a backup. Its message then does not count as a duplicate.
-fn send_edition(gift: &Gift) -> String {
-    match gift.restored.as_ref().map_or(0, |restored| restored.sent_anew_at) {
+fn send_generation(gift: &Gift) -> String {
+    match gift.restore_marks.as_ref().map_or(0, |restored| restored.sent_anew_at) {
         0 => gift.created_generation.to_string(),
         sent_anew_at => format!("{}-{sent_anew_at}", gift.created_generation),
     }
 }
 
-fn keyed_bytes<const N: usize>(vault: &Vault, purpose: &str, seed: &str) -> impl FnMut() -> [u8; N] {
+fn derived_byte_source<const N: usize>(vault: &Vault, purpose: &str, seed: &str) -> impl FnMut() -> [u8; N] {
     let mut counter = 0_u32;
     move || {
         counter += 1;
@@ -70,8 +70,8 @@ fn keyed_bytes<const N: usize>(vault: &Vault, purpose: &str, seed: &str) -> impl
 }
 
 /// Returns the idempotency key of a message, without its retry round.
-pub(super) fn key_prefix(namespace: &str, gift: &Gift, channel: &str) -> String {
-    format!("{namespace}/{}/{}/send/{channel}/", gift.id, send_edition(gift))
+pub(super) fn idempotency_key_prefix(namespace: &str, gift: &Gift, channel: &str) -> String {
+    format!("{namespace}/{}/{}/send/{channel}/", gift.id, send_generation(gift))
 }
 
 #[cfg(test)]
@@ -83,11 +83,11 @@ mod tests {
     fn token(gift: &Gift, level: u32, attempt_number: usize) -> String {
         let vault = Vault::new([0x77; 32]);
         let draw = first_secrets(&vault, "shop", gift, level, attempt_number);
-        link::decrypt(&vault, "link", "shop", "g", draw.link.as_ref()).unwrap()
+        link::decrypt_secret(&vault, "link", "shop", "g", draw.link.as_ref()).unwrap()
     }
 
     fn reserved() -> Gift {
-        Gift { id: "g".into(), created_generation: 1, created: 2, fingerprint: 3, ..Gift::default() }
+        Gift { id: "g".into(), created_generation: 1, created: 2, reservation_fingerprint: 3, ..Gift::default() }
     }
 
     /// Later builds must derive the same values. Otherwise a restore would break the links that were sent before it.
@@ -97,15 +97,15 @@ mod tests {
         assert!(token(&reserved(), LEVEL_0_4, 1).ends_with("kCyctJbgqj2u3HJsIkZHS"));
         assert_ne!(token(&reserved(), LEVEL_0_4, 1), token(&reserved(), LEVEL_0_4, 2));
         assert_eq!(
-            hex::encode(keyed_bytes::<8>(&Vault::new([0x77; 32]), "code", "shop g 1 2 3 1")()),
+            hex::encode(derived_byte_source::<8>(&Vault::new([0x77; 32]), "code", "shop g 1 2 3 1")()),
             "f1e050e8db29873d"
         );
     }
 
     #[test]
     fn an_erasure_changes_no_link() {
-        let erased = Gift { fingerprint: 0, ..reserved() };
-        let marked = Gift { restored_at: 1, restored: Some(Box::default()), ..reserved() };
+        let erased = Gift { reservation_fingerprint: 0, ..reserved() };
+        let marked = Gift { restored_at: 1, restore_marks: Some(Box::default()), ..reserved() };
         for gift in [&erased, &marked, &reserved()] {
             assert_eq!(token(gift, LEVEL_0_4, 1), token(&erased, LEVEL_0_3, 1));
         }
@@ -114,9 +114,9 @@ mod tests {
     #[test]
     fn a_gift_that_is_sent_anew_has_another_link_and_other_keys() {
         let restored = Some(Box::new(domain::gift::RestoreMarks { sent_anew_at: 9, ..Default::default() }));
-        let anew = Gift { restored, ..reserved() };
+        let anew = Gift { restore_marks: restored, ..reserved() };
         assert_ne!(token(&anew, LEVEL_0_4, 1), token(&reserved(), LEVEL_0_4, 1));
-        let keys = [&reserved(), &anew].map(|gift| key_prefix("shop", gift, "SMS"));
+        let keys = [&reserved(), &anew].map(|gift| idempotency_key_prefix("shop", gift, "SMS"));
         assert_eq!(keys, ["shop/g/1/send/SMS/", "shop/g/1-9/send/SMS/"]);
     }
 

@@ -6,7 +6,7 @@ use std::fmt;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
-use domain::gift::{self, Gift, Person};
+use domain::gift::{self, Gift, PersonToErase};
 use node::call::Call;
 use node::cluster::queries::Query;
 use node::error::Error;
@@ -16,7 +16,7 @@ use rpc::calls::AnyNodeHandler;
 use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::StoreError;
 
-use super::privacy::person::{parse_address, phone_to_search};
+use super::privacy::person::{parse_address, parse_search_phone};
 use super::{GiftHandler, convert, link};
 
 impl AnyNodeHandler<v1::FindGiftsRequest> for GiftHandler {
@@ -32,11 +32,11 @@ impl AnyNodeHandler<v1::FindGiftsRequest> for GiftHandler {
         let (gifts, next_page_token) = match [&phone, &email, &code, &link].map(|text| !text.is_empty()) {
             [true, false, false, false] => {
                 let expected = "expected a Korean number, or one with + and its country code";
-                let phone = phone_to_search(&phone).ok_or_else(|| Error::invalid("phone", expected))?;
+                let phone = parse_search_phone(&phone).ok_or_else(|| Error::invalid("phone", expected))?;
                 pagination::list(node, GiftsByPhone { namespace, phone }, None, call, page_size, &page_token).await?
             }
             [false, true, false, false] => {
-                let Some(Person::Email(email)) = parse_address(&input::text::normalize_ascii(&email)) else {
+                let Some(PersonToErase::Email(email)) = parse_address(&input::text::normalize_ascii(&email)) else {
                     return Err(Error::invalid("email", "expected one e-mail address"));
                 };
                 let list = GiftsByEmail { namespace: namespace.clone(), email };
@@ -45,12 +45,14 @@ impl AnyNodeHandler<v1::FindGiftsRequest> for GiftHandler {
                 (gifts, self.encrypt_page_token(&namespace, &next)?)
             }
             [false, false, true, false] => {
-                let code = rpc::codes::parse_field(&code)?;
-                let hash = link::code_hash(node.gift_vault()?, &namespace, &code.text);
-                return self.find_by_hash(code.slot, GiftByHashQuery { namespace, hash, is_link: false }, call).await;
+                let code = rpc::codes::parse_code_field(&code)?;
+                let hash = link::code_hash(node.commerce_vault()?, &namespace, &code.text);
+                return self
+                    .find_by_hash(code.hash_slot, GiftByHashQuery { namespace, hash, is_link: false }, call)
+                    .await;
             }
-            [false, false, false, true] => match link::parse_token(node.gift_vault()?, &namespace, &link) {
-                Ok(link::LinkToken { slot, hash }) => {
+            [false, false, false, true] => match link::parse_token(node.commerce_vault()?, &namespace, &link) {
+                Ok(link::LinkToken { hash_slot: slot, hash }) => {
                     return self.find_by_hash(slot, GiftByHashQuery { namespace, hash, is_link: true }, call).await;
                 }
                 // A malformed link is like an unknown one.
@@ -68,27 +70,27 @@ impl GiftHandler {
         if token.is_empty() {
             return Ok(String::new());
         }
-        Ok(URL_SAFE_NO_PAD.encode(self.node.gift_vault()?.seal(&[GiftsByEmail::NAME, namespace], token)))
+        Ok(URL_SAFE_NO_PAD.encode(self.node.commerce_vault()?.encrypt_text(&[GiftsByEmail::NAME, namespace], token)))
     }
 
     fn decrypt_page_token(&self, namespace: &str, token: &str) -> Result<String, Error> {
         if token.is_empty() {
             return Ok(String::new());
         }
-        let vault = self.node.gift_vault()?;
+        let vault = self.node.commerce_vault()?;
         let ciphertext = URL_SAFE_NO_PAD.decode(token).unwrap_or_default();
         let invalid_token = |_| Error::invalid("page_token", "expected the next_page_token of the previous page");
-        vault.open_sealed(&[GiftsByEmail::NAME, namespace], &ciphertext).map_err(invalid_token)
+        vault.decrypt_text(&[GiftsByEmail::NAME, namespace], &ciphertext).map_err(invalid_token)
     }
 
     async fn find_by_hash(
         &self,
-        slot: u16,
+        hash_slot: u16,
         query: GiftByHashQuery,
         call: Call,
     ) -> Result<v1::FindGiftsResponse, Error> {
-        node::peers::read_index::catch_up(&self.node, call).await;
-        self.node.query_partition(self.node.partition_of_slot(slot), &query, call).await
+        node::peers::read_index::wait_for_acknowledged_writes(&self.node, call).await;
+        self.node.query_partition(self.node.partition_of_hash_slot(hash_slot), &query, call).await
     }
 }
 
@@ -114,7 +116,7 @@ impl PagedList for GiftsByPhone {
     type Item = v1::Gift;
 
     fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Gift>, StoreError> {
-        let gifts = gift::list_of_phone(source.rows, &self.namespace, &self.phone, after, limit)?;
+        let gifts = gift::list_by_phone(source.rows, &self.namespace, &self.phone, after, limit)?;
         Ok(gifts.into_iter().map(|(id, gift)| (id, gift.map(convert::gift_to_proto))).collect())
     }
 }
@@ -140,7 +142,7 @@ impl PagedList for GiftsByEmail {
     type Item = v1::Gift;
 
     fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Gift>, StoreError> {
-        let person = Person::Email(self.email.clone());
+        let person = PersonToErase::Email(self.email.clone());
         let has_person = |gift: &Gift| person.matches(gift.sender()) || person.matches(gift.recipient());
         let row = |gift: Gift| (gift.id.clone(), Some(gift).filter(has_person).map(convert::gift_to_proto));
         Ok(gift::list(source.rows, &self.namespace, after, limit)?.into_iter().map(row).collect())
@@ -163,8 +165,8 @@ impl Query for GiftByHashQuery {
     type Response = v1::FindGiftsResponse;
 
     async fn run(&self, replica: &Replica) -> Result<v1::FindGiftsResponse, Error> {
-        let find = if self.is_link { gift::by_link } else { gift::by_code };
-        let gift = replica.find_local(|rows| find(rows, &self.namespace, &self.hash))?;
+        let find = if self.is_link { gift::get_by_link_hash } else { gift::get_by_code_hash };
+        let gift = replica.point_read_local(|rows| find(rows, &self.namespace, &self.hash))?;
         Ok(v1::FindGiftsResponse {
             gifts: gift.map(convert::gift_to_proto).into_iter().collect(),
             ..Default::default()

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use domain::gift::Secret;
 use node::error::Error;
-use node::replica::routing::SLOTS;
+use node::replica::routing::HASH_SLOT_COUNT;
 use node::security::vault::Vault;
 use node::validate::DEFAULT_NAMESPACE;
 
@@ -21,18 +21,18 @@ const NAMESPACE_SEPARATOR: char = '_';
 /// A parsed token: the hash slot of its gift, and the keyed hash that identifies the link.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LinkToken {
-    pub slot: u16,
+    pub hash_slot: u16,
     pub hash: Bytes,
 }
 
 /// Generates a random token. It ends in a letter or digit, because chat apps treat a final hyphen or underscore as text
 /// outside the link.
-pub(crate) fn generate(slot: u16) -> String {
-    generate_with(slot, rand::random)
+pub(crate) fn generate_token(slot: u16) -> String {
+    generate_token_with(slot, rand::random)
 }
 
 /// Generates a token like [`generate_token`], with bytes from `source`.
-pub(crate) fn generate_with(slot: u16, mut source: impl FnMut() -> [u8; RANDOM_BYTES]) -> String {
+pub(crate) fn generate_token_with(slot: u16, mut source: impl FnMut() -> [u8; RANDOM_BYTES]) -> String {
     loop {
         let random_bytes = source();
         let token = URL_SAFE_NO_PAD.encode([&slot.to_be_bytes()[..], &random_bytes].concat());
@@ -45,7 +45,7 @@ pub(crate) fn generate_with(slot: u16, mut source: impl FnMut() -> [u8; RANDOM_B
 /// Parses the token field of a request. It may hold a whole link, the link's last path segment, or a bare token of
 /// `namespace`. Anything else is NOT_FOUND.
 pub(crate) fn parse_token(vault: &Vault, namespace: &str, given: &str) -> Result<LinkToken, Error> {
-    let given = &input::link::token(given);
+    let given = &input::link::token_from_url(given);
     let (link_namespace, bare) = split_namespace(given);
     parse_bare_token(vault, namespace, if link_namespace == namespace { bare } else { given })
 }
@@ -55,11 +55,11 @@ pub(crate) fn parse_bare_token(vault: &Vault, namespace: &str, text: &str) -> Re
     let slot = URL_SAFE_NO_PAD.decode(text).ok().and_then(|bytes| {
         let (slot, random_bytes) = bytes.split_first_chunk::<2>()?;
         let slot = u16::from_be_bytes(*slot);
-        (random_bytes.len() == RANDOM_BYTES && slot < SLOTS).then_some(slot)
+        (random_bytes.len() == RANDOM_BYTES && slot < HASH_SLOT_COUNT).then_some(slot)
     });
     // A malformed token has no partition, so the error names partition 0.
     let slot = slot.ok_or_else(|| node::error::not_found(0, "link"))?;
-    Ok(LinkToken { slot, hash: token_hash(vault, namespace, text) })
+    Ok(LinkToken { hash_slot: slot, hash: token_hash(vault, namespace, text) })
 }
 
 /// Returns the last path segment of a link: the token, prefixed with its namespace unless that is the default. The page
@@ -77,37 +77,43 @@ pub(crate) fn split_namespace(segment: &str) -> (&str, &str) {
 }
 
 fn token_hash(vault: &Vault, namespace: &str, text: &str) -> Bytes {
-    vault.hash(&["link", namespace], text)
+    vault.keyed_hash(&["link", namespace], text)
 }
 
 /// Returns the keyed hash by which a code is looked up.
 pub(crate) fn code_hash(vault: &Vault, namespace: &str, code: &str) -> Bytes {
-    vault.hash(&["code", namespace], code)
+    vault.keyed_hash(&["code", namespace], code)
 }
 
 /// Returns the stored form of a token: its keyed hash and its ciphertext.
-pub(crate) fn encrypt_token(vault: &Vault, namespace: &str, gift: &str, token: &str) -> Secret {
-    Secret { hash: token_hash(vault, namespace, token), sealed: vault.seal(&["link", namespace, gift], token) }
+pub(crate) fn encrypt_token(vault: &Vault, namespace: &str, gift_id: &str, token: &str) -> Secret {
+    Secret {
+        hash: token_hash(vault, namespace, token),
+        ciphertext: vault.encrypt_text(&["link", namespace, gift_id], token),
+    }
 }
 
 /// Returns the stored form of a code: its keyed hash and its ciphertext.
-pub(crate) fn encrypt_code(vault: &Vault, namespace: &str, gift: &str, code: &str) -> Secret {
-    Secret { hash: code_hash(vault, namespace, code), sealed: vault.seal(&["code", namespace, gift], code) }
+pub(crate) fn encrypt_code(vault: &Vault, namespace: &str, gift_id: &str, code: &str) -> Secret {
+    Secret {
+        hash: code_hash(vault, namespace, code),
+        ciphertext: vault.encrypt_text(&["code", namespace, gift_id], code),
+    }
 }
 
 /// Decrypts a gift's token (`purpose` is "link") or code (`purpose` is "code"). Fails with [`Error::Internal`] if it
 /// was encrypted with a key other than this node's.
-pub(crate) fn decrypt(
+pub(crate) fn decrypt_secret(
     vault: &Vault,
     purpose: &str,
     namespace: &str,
-    gift: &str,
+    gift_id: &str,
     secret: Option<&Secret>,
 ) -> Result<String, Error> {
-    let sealed = secret.map(|secret| &secret.sealed[..]).unwrap_or_default();
+    let ciphertext = secret.map(|secret| &secret.ciphertext[..]).unwrap_or_default();
     vault
-        .open_sealed(&[purpose, namespace, gift], sealed)
-        .map_err(|error| Error::Internal(format!("gift {gift}: {error}")))
+        .decrypt_text(&[purpose, namespace, gift_id], ciphertext)
+        .map_err(|error| Error::Internal(format!("gift {gift_id}: {error}")))
 }
 
 #[cfg(test)]
@@ -132,7 +138,7 @@ mod tests {
     #[test]
     fn links_end_in_a_letter_or_digit() {
         for slot in 0..1_000 {
-            let token = generate(slot);
+            let token = generate_token(slot);
             assert!(token.ends_with(|last: char| last.is_ascii_alphanumeric()), "{token}");
         }
     }
@@ -140,11 +146,11 @@ mod tests {
     #[test]
     fn tokens_carry_their_slot_and_malformed_ones_are_rejected() {
         let dir = tempfile::tempdir().expect("a directory");
-        let vault = Vault::open(&dir.path().join("key"), true).expect("a key");
-        let token = generate(4_095);
+        let vault = Vault::from_key_file(&dir.path().join("key"), true).expect("a key");
+        let token = generate_token(4_095);
         assert_eq!(token.len(), TOKEN_CHARS);
         let read_back = parse_bare_token(&vault, "shop", &token).expect("a token");
-        assert_eq!(read_back.slot, 4_095);
+        assert_eq!(read_back.hash_slot, 4_095);
         assert_eq!(encrypt_token(&vault, "shop", "g", &token).hash, read_back.hash);
         assert_ne!(parse_bare_token(&vault, "other", &token).expect("a token").hash, read_back.hash);
         let beyond = URL_SAFE_NO_PAD.encode([&4_096_u16.to_be_bytes()[..], &[0; 16]].concat());

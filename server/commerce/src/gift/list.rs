@@ -22,7 +22,7 @@ impl AnyNodeHandler<v1::ListGiftsRequest> for GiftHandler {
         let v1::ListGiftsRequest { sender_id, page_size, page_token, .. } = message;
         let mut v = Violations::new();
         // Require the sender, so that a caller that omits its user's id by mistake does not show every user's gifts.
-        v.id("sender_id", &sender_id);
+        v.check_trigger_id("sender_id", &sender_id);
         let search = v.finish(v1::SearchGiftsRequest { sender_id, page_size, page_token, ..Default::default() })?;
         let v1::SearchGiftsResponse { gifts, next_page_token } =
             self.handle_on_any_node(namespace, search, call).await?;
@@ -38,17 +38,17 @@ impl AnyNodeHandler<v1::SearchGiftsRequest> for GiftHandler {
         call: Call,
     ) -> Result<v1::SearchGiftsResponse, Error> {
         let mut v = Violations::new();
-        let sender = &message.sender_id;
-        let shop = v.name("shop", &message.shop, 0..=64);
+        let sender_id = &message.sender_id;
+        let shop = v.check_name("shop", &message.shop, 0..=64);
         let from = message.send_from.map(|at| timestamp_from_proto(&mut v, "send_from", &at).as_millis());
         let to = message.send_to.map(|at| timestamp_from_proto(&mut v, "send_to", &at).as_millis());
-        if !sender.is_empty() {
-            v.id("sender_id", sender);
+        if !sender_id.is_empty() {
+            v.check_trigger_id("sender_id", sender_id);
         }
         v.finish(())?;
         let from_ms = from.unwrap_or(0);
         let to_ms = to.unwrap_or(u64::MAX);
-        let list = GiftSearch { namespace: namespace.to_owned(), sender: sender.clone(), shop, from_ms, to_ms };
+        let list = GiftSearch { namespace: namespace.to_owned(), sender_id: sender_id.clone(), shop, from_ms, to_ms };
         let (gifts, next_page_token) =
             pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::SearchGiftsResponse { gifts, next_page_token })
@@ -61,7 +61,7 @@ pub(super) struct GiftSearch {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
-    sender: String,
+    sender_id: String,
     #[prost(string, tag = "3")]
     shop: String,
     #[prost(uint64, tag = "4")]
@@ -75,12 +75,12 @@ impl PagedList for GiftSearch {
     type Item = v1::Gift;
 
     fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Gift>, StoreError> {
-        let GiftSearch { namespace, sender, shop, from_ms, to_ms } = self;
+        let GiftSearch { namespace, sender_id: sender, shop, from_ms, to_ms } = self;
         let period = *from_ms..*to_ms;
         let candidates = if sender.is_empty() {
             gift::list_in_period(source.rows, namespace, &period, after, limit)?
         } else {
-            let gifts = gift::list_of_sender(source.rows, namespace, sender, after.parse().unwrap_or_default(), limit)?;
+            let gifts = gift::list_by_sender(source.rows, namespace, sender, after.parse().unwrap_or_default(), limit)?;
             let row =
                 |gift: Gift| (gift.created_generation.to_string(), period.contains(&gift.send_at).then_some(gift));
             gifts.into_iter().map(row).collect()
@@ -100,7 +100,7 @@ impl AnyNodeHandler<v1::ListAttentionRequest> for GiftHandler {
         message: v1::ListAttentionRequest,
         call: Call,
     ) -> Result<v1::ListAttentionResponse, Error> {
-        let list = GiftsInReview { namespace: namespace.to_owned() };
+        let list = GiftsNeedingReview { namespace: namespace.to_owned() };
         let (gifts, next_page_token) =
             pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListAttentionResponse { gifts, next_page_token })
@@ -109,17 +109,17 @@ impl AnyNodeHandler<v1::ListAttentionRequest> for GiftHandler {
 
 /// The gifts that need manual review.
 #[derive(Clone, prost::Message)]
-pub(super) struct GiftsInReview {
+pub(super) struct GiftsNeedingReview {
     #[prost(string, tag = "1")]
     namespace: String,
 }
 
-impl PagedList for GiftsInReview {
+impl PagedList for GiftsNeedingReview {
     const NAME: &'static str = "gifts.attention";
     type Item = v1::Gift;
 
     fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Gift>, StoreError> {
-        let candidates = gift::list_attention(source.rows, &self.namespace, after, limit)?.into_iter();
+        let candidates = gift::list_needing_review(source.rows, &self.namespace, after, limit)?.into_iter();
         Ok(candidates.map(|gift| (gift.id.clone(), Some(convert::gift_to_proto(gift)))).collect())
     }
 }

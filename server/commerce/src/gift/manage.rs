@@ -6,7 +6,7 @@ use node::error::{Error, not_found};
 use node::partition::Partition;
 use node::security::vault::Vault;
 use node::validate::Violations;
-use node::wire::local_time;
+use node::wire::local_time_to_proto;
 use prost::Message;
 use proto::gift::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
@@ -51,19 +51,20 @@ impl GiftHandler {
         leader: LeaderContext<'_>,
         message: v1::EditGiftRequest,
     ) -> Result<v1::EditGiftResponse, Error> {
-        let vault = self.node.gift_vault()?;
+        let vault = self.node.commerce_vault()?;
         let stored = find_gift(leader, &message.gift_id, &message.sender_id).await?;
-        let payment = leader.partition.find_local(|rows| payment::get(rows, leader.namespace, &message.gift_id))?;
+        let payment = leader.replica.point_read_local(|rows| payment::get(rows, leader.namespace, &message.gift_id))?;
         let mut v = Violations::new();
-        let request = v.request_id("request_id", &message.request_id);
+        let request_id = v.parse_request_id("request_id", &message.request_id);
         let checksum = edit_checksum(vault, leader.namespace, &message);
-        let zones = self.node.zones();
+        let zones = self.node.time_zones();
         let recipient = message.recipient.map(|given| {
-            people::apply_changes(&mut v, "recipient", given, stored.recipient().clone(), zones, &self.directory)
+            people::apply_changes(&mut v, "recipient", given, stored.recipient().clone(), zones, &self.kakao_directory)
         });
-        let greeting = message.message.map(|given| v.message("message", &given, gift::MESSAGE_CHARS_MAX));
-        let zone = recipient.as_ref().map_or(stored.recipient().zone.clone(), |recipient| recipient.zone.clone());
-        let (send_at, local) = match message.send.or_else(|| same_local_time(&stored, &zone)) {
+        let greeting = message.message.map(|given| v.check_multiline_text("message", &given, gift::MESSAGE_CHARS_MAX));
+        let zone =
+            recipient.as_ref().map_or(stored.recipient().time_zone.clone(), |recipient| recipient.time_zone.clone());
+        let (send_at, local) = match message.send.or_else(|| same_local_time_in_new_zone(&stored, &zone)) {
             Some(send) => convert::resolve_send_time(&mut v, Some(send), &zone, zones),
             // 0 leaves the send time unchanged.
             None => (0, None),
@@ -71,22 +72,23 @@ impl GiftHandler {
         v.finish(())?;
         // The new link (the recipient's secret URL) and code are used only if the current link has not reached the
         // recipient.
-        let secrets = stored.state().is_held().then(|| random_secrets(vault, leader.namespace, &stored));
+        let secrets = stored.state().is_held_by_recipient().then(|| random_secrets(vault, leader.namespace, &stored));
         let command = Kind::Edit(gift::Edit {
             secrets,
-            gift: message.gift_id,
-            request,
+            gift_id: message.gift_id,
+            request_id,
             expected_version: if message.expected_version == 0 { stored.version } else { message.expected_version },
             recipient,
             message: greeting,
             send_at,
-            local,
-            sender: message.sender_id,
-            checksum,
+            send_at_local: local,
+            expected_sender_id: message.sender_id,
+            request_checksum: checksum,
         });
-        let reply = leader.partition.commit(leader.namespace, command).await?;
-        let receipt = Some(convert::receipt(leader.partition.number(), &reply));
-        let warning = reply.gift.as_ref().and_then(|gift| warnings::refund_warning(zones, gift, payment.as_ref()));
+        let reply = leader.replica.commit(leader.namespace, command).await?;
+        let receipt = Some(convert::commit_receipt(leader.replica.number(), &reply));
+        let warning =
+            reply.gift.as_ref().and_then(|gift| warnings::refund_deadline_warning(zones, gift, payment.as_ref()));
         Ok(v1::EditGiftResponse {
             gift: reply.gift.map(convert::gift_to_proto),
             receipt,
@@ -100,15 +102,16 @@ impl GiftHandler {
 fn edit_checksum(vault: &Vault, namespace: &str, request: &v1::EditGiftRequest) -> u32 {
     let v1::EditGiftRequest { recipient, message, send, .. } = request.clone();
     let changes = v1::EditGiftRequest { recipient, message, send, ..Default::default() }.encode_to_vec();
-    let hash = vault.hash(&["edit", namespace, &request.gift_id], &hex::encode(&changes));
+    let hash = vault.keyed_hash(&["edit", namespace, &request.gift_id], &hex::encode(&changes));
     u16::from_be_bytes([hash[0], hash[1]]).into()
 }
 
 /// Returns the new send time if the recipient of a reserved gift moves to another zone. A gift that was scheduled for
 /// the recipient's midnight is still sent at their midnight.
-fn same_local_time(gift: &Gift, zone: &str) -> Option<v1::SendTime> {
-    let local = gift.local.clone().filter(|local| local.zone == gift.recipient().zone && local.zone != zone)?;
-    let local = proto::v1::LocalTime { time_zone: zone.to_owned(), ..local_time(local) };
+fn same_local_time_in_new_zone(gift: &Gift, zone: &str) -> Option<v1::SendTime> {
+    let local =
+        gift.send_at_local.clone().filter(|local| local.zone == gift.recipient().time_zone && local.zone != zone)?;
+    let local = proto::v1::LocalTime { time_zone: zone.to_owned(), ..local_time_to_proto(local) };
     (gift.state() == gift::State::Reserved).then_some(v1::SendTime { when: Some(v1::send_time::When::Local(local)) })
 }
 
@@ -118,19 +121,19 @@ impl LeaderHandler<v1::CancelGiftRequest> for GiftHandler {
         leader: LeaderContext<'_>,
         message: v1::CancelGiftRequest,
     ) -> Result<v1::CancelGiftResponse, Error> {
-        check_id(&message.gift_id)?;
-        let request = Violations::check(|v| v.request_id("request_id", &message.request_id))?;
+        require_valid_gift_id(&message.gift_id)?;
+        let request_id = Violations::collect(|v| v.parse_request_id("request_id", &message.request_id))?;
         let command = Kind::Cancel(gift::Cancel {
-            gift: message.gift_id,
-            request,
+            gift_id: message.gift_id,
+            request_id,
             expected_version: message.expected_version,
             // An application may omit the sender's id too, but only staff give a reason for the audit log.
             by_seller: message.sender_id.is_empty() && !message.reason.is_empty(),
-            sender: message.sender_id,
+            expected_sender_id: message.sender_id,
         });
-        let reply = leader.partition.commit(leader.namespace, command).await?;
+        let reply = leader.replica.commit(leader.namespace, command).await?;
         Ok(v1::CancelGiftResponse {
-            receipt: Some(convert::receipt(leader.partition.number(), &reply)),
+            receipt: Some(convert::commit_receipt(leader.replica.number(), &reply)),
             replayed: reply.replayed,
             gift: reply.gift.map(convert::gift_to_proto),
         })
@@ -143,54 +146,58 @@ impl LeaderHandler<v1::ResolveGiftRequest> for GiftHandler {
         leader: LeaderContext<'_>,
         message: v1::ResolveGiftRequest,
     ) -> Result<v1::ResolveGiftResponse, Error> {
-        check_id(&message.gift_id)?;
+        require_valid_gift_id(&message.gift_id)?;
         let mut v = Violations::new();
-        let operator = v.name("operator", &message.operator, 1..=64);
+        let operator = v.check_name("operator", &message.operator, 1..=64);
         v.require(operator != "provider", "operator", || "expected the operator's name; `provider` is reserved".into());
         // With a shop, the operator reports a redemption that was lost in a restore from a backup.
         if !message.shop.is_empty() {
-            return super::restored::record_lost_use(leader, v, operator, message).await;
+            return super::after_restore::record_lost_redemption(leader, v, operator, message).await;
         }
         v.finish(())?;
         let result = if message.was_sent { SendCheckResult::Sent } else { SendCheckResult::NotSent };
         let command = Kind::ResolveSend(gift::ResolveSend {
             gift: message.gift_id,
-            found: result.into(),
+            check_result: result.into(),
             provider_id: String::new(),
-            by: operator,
+            reported_by: operator,
             ..Default::default()
         });
-        let reply = leader.partition.commit(leader.namespace, command).await?;
+        let reply = leader.replica.commit(leader.namespace, command).await?;
         Ok(v1::ResolveGiftResponse { gift: reply.gift.map(convert::gift_to_proto) })
     }
 }
 
 impl GiftHandler {
     /// Validates a gift's namespace and id, and returns the namespace and the gift's partition.
-    pub(crate) fn locate(&self, namespace: &str, gift: &str) -> Result<(String, &Partition), Error> {
+    pub(crate) fn validate_and_find_partition(
+        &self,
+        namespace: &str,
+        gift_id: &str,
+    ) -> Result<(String, &Partition), Error> {
         let mut v = Violations::new();
-        let namespace = v.namespace("namespace", namespace.to_owned());
-        check_gift_id(&mut v, gift);
+        let namespace = v.check_namespace("namespace", namespace.to_owned());
+        check_gift_id(&mut v, gift_id);
         v.finish(())?;
-        let partition = self.node.partition_of(&namespace, gift);
+        let partition = self.node.partition_of(&namespace, gift_id);
         Ok((namespace, partition))
     }
 }
 
-pub(super) fn check_id(gift: &str) -> Result<(), Error> {
-    Violations::check(|v| check_gift_id(v, gift))
+pub(super) fn require_valid_gift_id(gift_id: &str) -> Result<(), Error> {
+    Violations::collect(|v| check_gift_id(v, gift_id))
 }
 
 /// Validates the id, and returns the gift with a linearizable read. An empty `sender_id` matches every gift.
-pub(super) async fn find_gift(leader: LeaderContext<'_>, id: &str, sender: &str) -> Result<Gift, Error> {
-    check_id(id)?;
-    let stored = leader.partition.find(|rows| gift::get(rows, leader.namespace, id)).await?;
-    require_sender(leader.partition, stored, sender)
+pub(super) async fn find_gift(leader: LeaderContext<'_>, id: &str, sender_id: &str) -> Result<Gift, Error> {
+    require_valid_gift_id(id)?;
+    let stored = leader.replica.point_read_linearizable(|rows| gift::get(rows, leader.namespace, id)).await?;
+    require_sender(leader.replica, stored, sender_id)
 }
 
 /// Returns the gift, or NOT_FOUND if it is missing or belongs to another sender. An empty `sender_id` matches every
 /// gift.
-pub(super) fn require_sender(partition: &Partition, gift: Option<Gift>, sender: &str) -> Result<Gift, Error> {
-    gift.filter(|gift| sender.is_empty() || gift.sender().id == sender)
+pub(super) fn require_sender(partition: &Partition, gift: Option<Gift>, sender_id: &str) -> Result<Gift, Error> {
+    gift.filter(|gift| sender_id.is_empty() || gift.sender().id == sender_id)
         .ok_or_else(|| not_found(partition.number(), "gift"))
 }

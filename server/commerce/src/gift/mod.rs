@@ -7,10 +7,11 @@
 //! - The *holder* is the current recipient. A transfer changes the holder, the link and the code.
 //! - A *nonce* of a page is a keyed hash that ties its forms to the current holder.
 
+mod after_restore;
 mod backfill;
-mod calendar;
 mod convert;
 mod derivation;
+mod expiry;
 mod find;
 pub(crate) mod http;
 mod link;
@@ -21,7 +22,6 @@ mod people;
 mod privacy;
 mod receive;
 mod reserve;
-mod restored;
 mod sending;
 mod summary;
 mod support;
@@ -33,14 +33,14 @@ use node::Node;
 use node::error::Error;
 use node::partition::Partition;
 
+pub use after_restore::pre_restore_secrets;
 pub(crate) use backfill::run as complete_index;
 pub(crate) use convert::channel_to_proto;
 pub(crate) use link::{code_hash, split_namespace};
 pub use people::KakaoDirectory;
-pub(crate) use people::{Contact, contact};
+pub(crate) use people::{Contact, parse_contact};
 pub(crate) use privacy::retention::run as delete_ended;
 pub(crate) use reserve::check_gift_id;
-pub use restored::former_secrets;
 pub(crate) use sending::prepare::run as prepare_bursts;
 pub(crate) use sending::settle::run as settle_sent;
 pub use summary::write_gauges;
@@ -52,7 +52,7 @@ use crate::product::ProductHandler;
 pub(crate) struct GiftHandler {
     pub node: Node,
     /// Resolves the ids of KakaoTalk users to their message addresses. It is empty without `gift.key_file`.
-    pub(crate) directory: KakaoDirectory,
+    pub(crate) kakao_directory: KakaoDirectory,
     pub(crate) products: ProductHandler,
     pub(crate) settlement_pacer: sending::settle::SettlementPacer,
 }
@@ -60,17 +60,17 @@ pub(crate) struct GiftHandler {
 rpc::handler! {
     GiftHandler: GiftService, GiftDeliveryService;
 
-    fn partition_of_link(&self, namespace: &str, token: &str) -> Result<&Partition, Error> {
-        Ok(self.node.partition_of_slot(link::parse_token(self.node.gift_vault()?, namespace, token)?.slot))
+    fn partition_of_gift_token(&self, namespace: &str, token: &str) -> Result<&Partition, Error> {
+        Ok(self.node.partition_of_hash_slot(link::parse_token(self.node.commerce_vault()?, namespace, token)?.hash_slot))
     }
 }
 
 /// Lets the other nodes send the queries of this module.
-pub(crate) fn serve(node: &Node) {
-    rpc::pagination::serve::<list::GiftSearch>(node);
-    rpc::pagination::serve::<list::GiftsInReview>(node);
-    rpc::pagination::serve::<find::GiftsByPhone>(node);
-    rpc::pagination::serve::<find::GiftsByEmail>(node);
+pub(crate) fn register_queries(node: &Node) {
+    rpc::pagination::register_list::<list::GiftSearch>(node);
+    rpc::pagination::register_list::<list::GiftsNeedingReview>(node);
+    rpc::pagination::register_list::<find::GiftsByPhone>(node);
+    rpc::pagination::register_list::<find::GiftsByEmail>(node);
     node.queries().serve::<find::GiftByHashQuery>();
     node.queries().serve::<summary::CountGiftsQuery>();
 }

@@ -37,8 +37,8 @@ impl KakaoDirectory {
     pub(crate) fn reload(&self) -> anyhow::Result<()> {
         let Some(DirectoryFile { path, entries }) = self.0.as_deref() else { return Ok(()) };
         let with_path = |error: String| anyhow::anyhow!("gift.kakao_directory = {}: {error}", path.display());
-        let text = input::file::read(path).map_err(|error| with_path(error.to_string()))?;
-        let parsed = input::file::parse_pasted(&text, |text| toml::from_str(text))
+        let text = input::file::read_text(path).map_err(|error| with_path(error.to_string()))?;
+        let parsed = input::file::parse_tolerating_unicode_spaces(&text, |text| toml::from_str(text))
             .map_err(|error| with_path(error.to_string()))?;
         *entries.write() = parsed;
         Ok(())
@@ -85,25 +85,25 @@ pub(crate) fn check_party(
         "expected at most 512 characters of printable ASCII, or none".into()
     });
     let zone = if normalize_ascii(&given.time_zone).is_empty() { DEFAULT_ZONE } else { &given.time_zone };
-    let zone = match zones.zone(zone) {
+    let zone = match zones.find_zone(zone) {
         Ok((name, _)) => name,
         Err(error) => {
             v.push(&path("time_zone"), error.to_string());
             String::new()
         }
     };
-    let language = Some(input::contact::language(&given.language))
+    let language = Some(input::contact::language_code(&given.language))
         .filter(|tag| !tag.is_empty())
         .unwrap_or_else(|| DEFAULT_LANGUAGE.into());
     v.require(matches!(language.as_str(), "ko" | "en"), &path("language"), || "expected ko or en".into());
     let party = Party {
         id: given.id,
-        name: v.name(&path("name"), &given.name, 0..=NAME_CHARS_MAX),
+        name: v.check_name(&path("name"), &given.name, 0..=NAME_CHARS_MAX),
         phone,
         kakao,
         email,
         push_token: given.push_token,
-        zone,
+        time_zone: zone,
         language,
     };
     if let Err(refusal) = domain::gift::check_party(field, &party) {
@@ -129,15 +129,15 @@ pub(crate) fn apply_changes(
         .all(|address| normalize_ascii(address).is_empty());
     // A caller may send back the value from a response. That is a resolved address and not an id, so do not resolve it
     // again.
-    let kakao = if keeps_addresses || given.kakao == stored.kakao { stored.kakao } else { String::new() };
+    let kept_kakao = if keeps_addresses || given.kakao == stored.kakao { stored.kakao } else { String::new() };
     let given = v1::Party {
         id: or_stored(given.id, stored.id),
         name: or_stored(given.name, stored.name),
         phone: given.phone,
-        kakao: if kakao.is_empty() { given.kakao } else { String::new() },
+        kakao: if kept_kakao.is_empty() { given.kakao } else { String::new() },
         email: given.email,
         push_token: if keeps_addresses { String::new() } else { given.push_token },
-        time_zone: or_stored(given.time_zone, stored.zone),
+        time_zone: or_stored(given.time_zone, stored.time_zone),
         language: or_stored(given.language, stored.language),
     };
     let party = check_party(v, field, given, zones, directory);
@@ -147,18 +147,18 @@ pub(crate) fn apply_changes(
     } else {
         party
     };
-    if kakao.is_empty() { party } else { Party { kakao, ..party } }
+    if kept_kakao.is_empty() { party } else { Party { kakao: kept_kakao, ..party } }
 }
 
 /// Normalizes a phone number to E.164, or returns `None` if it is invalid. The default country is Korea. Empty input
 /// stays empty.
 fn normalize_phone(given: &str) -> Option<String> {
-    input::contact::phone(given).filter(|phone| phone.is_empty() || is_phone(phone))
+    input::contact::normalize_phone(given).filter(|phone| phone.is_empty() || is_phone(phone))
 }
 
 /// Normalizes an e-mail address, or returns `None` if it is invalid. Empty input stays empty.
 fn normalize_email(given: &str) -> Option<String> {
-    input::contact::email(given).filter(|email| email.is_empty() || is_email(email))
+    input::contact::normalize_email(given).filter(|email| email.is_empty() || is_email(email))
 }
 
 /// An address from a form field that accepts a phone number or an e-mail address.
@@ -171,7 +171,7 @@ pub(crate) enum Contact {
 }
 
 /// Parses a phone number or an e-mail address. Returns `None` if the input is neither.
-pub(crate) fn contact(text: &str) -> Option<Contact> {
+pub(crate) fn parse_contact(text: &str) -> Option<Contact> {
     let email = normalize_email(text).filter(|email| !email.is_empty()).map(Contact::Email);
     email.or_else(|| normalize_phone(text).filter(|phone| !phone.is_empty()).map(Contact::Phone))
 }
@@ -185,7 +185,7 @@ pub(crate) fn party_to_proto(party: Party) -> v1::Party {
         kakao: party.kakao,
         email: party.email,
         push_token: party.push_token,
-        time_zone: party.zone,
+        time_zone: party.time_zone,
         language: party.language,
     }
 }
@@ -224,10 +224,10 @@ mod tests {
 
     #[test]
     fn one_line_is_a_phone_number_or_an_address() {
-        assert_eq!(contact("010-5555-6666"), Some(Contact::Phone("+821055556666".into())));
-        assert_eq!(contact("kim@example.com"), Some(Contact::Email("kim@example.com".into())));
+        assert_eq!(parse_contact("010-5555-6666"), Some(Contact::Phone("+821055556666".into())));
+        assert_eq!(parse_contact("kim@example.com"), Some(Contact::Email("kim@example.com".into())));
         for neither in ["", "12", "kim", "@", "010-1234-5678@", "+"] {
-            assert_eq!(contact(neither), None, "{neither}");
+            assert_eq!(parse_contact(neither), None, "{neither}");
         }
     }
 
@@ -261,7 +261,7 @@ mod tests {
             phone: "+821012345678".into(),
             kakao: "kakao-uid-1".into(),
             email: "kim@example.com".into(),
-            zone: "America/New_York".into(),
+            time_zone: "America/New_York".into(),
             language: "en".into(),
             ..Party::default()
         };

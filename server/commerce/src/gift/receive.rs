@@ -32,16 +32,19 @@ impl LeaderHandler<v1::OpenGiftRequest> for GiftHandler {
         leader: LeaderContext<'_>,
         message: v1::OpenGiftRequest,
     ) -> Result<v1::OpenGiftResponse, Error> {
-        let LeaderContext { partition, namespace, .. } = leader;
-        let vault = self.node.gift_vault()?;
+        let LeaderContext { replica: partition, namespace, .. } = leader;
+        let vault = self.node.commerce_vault()?;
         let token = link::parse_token(vault, namespace, &message.token)?;
-        let stored = partition.read(|rows| {
-            let gift = gift::by_link(rows, namespace, &token.hash)?;
+        let stored = partition.read_linearizable(|rows| {
+            let gift = gift::get_by_link_hash(rows, namespace, &token.hash)?;
             Ok((gift, scheduler::read::meta(rows)?.watermark()))
         });
         let (Some(mut gift), now) = stored.await? else { return Err(not_found(partition.number(), "link")) };
         // The caller has the link, so it was sent. Accepting or transferring the gift records that.
-        if gift.state() == State::SendUnknown && gift.is_valid_at(now) && partition.write_level() >= LEVEL_0_5 {
+        if gift.state() == State::SendUnknown
+            && gift.is_valid_at(now)
+            && partition.feature_level_for_writes() >= LEVEL_0_5
+        {
             gift.state = State::Sent.into();
         }
         let was_transferred = !gift.is_current_link(&token.hash);
@@ -64,15 +67,15 @@ impl LeaderHandler<v1::AcceptGiftRequest> for GiftHandler {
         leader: LeaderContext<'_>,
         message: v1::AcceptGiftRequest,
     ) -> Result<v1::AcceptGiftResponse, Error> {
-        let LeaderContext { partition, namespace, .. } = leader;
-        let vault = self.node.gift_vault()?;
+        let LeaderContext { replica: partition, namespace, .. } = leader;
+        let vault = self.node.commerce_vault()?;
         let token = link::parse_token(vault, namespace, &message.token)?;
         let gift = self.read_as_holder(partition, namespace, &token, &message.nonce).await?;
         let accepted = match gift.state() {
             // A duplicate request, such as a double click.
             State::Accepted => gift,
             _ => {
-                let command = Kind::Accept(gift::Accept { link: token.hash, request: Bytes::new() });
+                let command = Kind::Accept(gift::Accept { link_hash: token.hash, request_id: Bytes::new() });
                 partition.commit(namespace, command).await?.gift.unwrap_or_default()
             }
         };
@@ -88,21 +91,21 @@ impl LeaderHandler<v1::TransferGiftRequest> for GiftHandler {
         leader: LeaderContext<'_>,
         message: v1::TransferGiftRequest,
     ) -> Result<v1::TransferGiftResponse, Error> {
-        let LeaderContext { partition, namespace, .. } = leader;
-        let vault = self.node.gift_vault()?;
+        let LeaderContext { replica: partition, namespace, .. } = leader;
+        let vault = self.node.commerce_vault()?;
         let token = link::parse_token(vault, namespace, &message.token)?;
-        let to = Violations::check(|v| {
-            people::check_party(v, "to", message.to.unwrap_or_default(), self.node.zones(), &self.directory)
+        let to = Violations::collect(|v| {
+            people::check_party(v, "to", message.to.unwrap_or_default(), self.node.time_zones(), &self.kakao_directory)
         })?;
         let gift = self.read_as_holder(partition, namespace, &token, &message.nonce).await?;
-        if share_address(&to, gift.recipient()) {
+        if have_common_address(&to, gift.recipient()) {
             // The error names the whole person and not an address field. The page recognizes this case by that name.
             return Err(Error::invalid("to", "expected a person other than the gift's current holder"));
         }
         let attempt = |_| {
             let command = Kind::Transfer(gift::Transfer {
-                link: token.hash.clone(),
-                request: Bytes::new(),
+                link_hash: token.hash.clone(),
+                request_id: Bytes::new(),
                 to: Some(to.clone()),
                 secrets: Some(random_secrets(vault, namespace, &gift)),
             });
@@ -122,11 +125,11 @@ impl AnyNodeHandler<v1::RedeemGiftRequest> for GiftHandler {
         message: v1::RedeemGiftRequest,
         call: Call,
     ) -> Result<v1::RedeemGiftResponse, Error> {
-        let vault = self.node.gift_vault()?;
+        let vault = self.node.commerce_vault()?;
         let mut v = Violations::new();
-        let request = v.request_id("request_id", &message.request_id);
-        let shop = shop_of_call(self.node.api_keys().shop_key(call.key_id())?.as_ref(), &message.shop)?;
-        let shop = v.name("shop", &shop, 1..=SHOP_CHARS_MAX);
+        let request_id = v.parse_request_id("request_id", &message.request_id);
+        let shop = shop_of_call(self.node.api_keys().key_if_shop_role(call.api_key_id())?.as_ref(), &message.shop)?;
+        let shop = v.check_name("shop", &shop, 1..=SHOP_CHARS_MAX);
         let terminal_secret = input::text::normalize_ascii(&message.terminal_secret);
         let code = match rpc::codes::parse(&message.code) {
             Ok(code) => code,
@@ -142,17 +145,17 @@ impl AnyNodeHandler<v1::RedeemGiftRequest> for GiftHandler {
             terminal_secret,
             ..message
         };
-        let is_counted = terminal::check_fields(&mut v, vault, &message, &code);
+        let is_terminal_authenticated = terminal::check_fields_and_proof(&mut v, vault, &message, &code);
         v.finish(())?;
         let at_terminal = !message.terminal.is_empty();
         // A code of digits is short enough to guess, so it needs a terminal, whose attempts are limited.
         if !at_terminal && code.form == CodeForm::Digits {
-            let partition = self.node.partition_of_slot(code.slot).number();
-            return Err(Error::Domain { partition, refusal: domain::Refusal::not_authenticated() });
+            let partition = self.node.partition_of_hash_slot(code.hash_slot).number();
+            return Err(Error::Domain { partition, refusal: domain::Refusal::terminal_not_authenticated() });
         }
-        match at_terminal && !is_counted {
-            true => self.redeem_at_terminal(message, namespace, request, code, call).await,
-            false => self.redeem_code(message, namespace, request, code, call).await,
+        match at_terminal && !is_terminal_authenticated {
+            true => self.redeem_at_terminal(message, namespace, request_id, code, call).await,
+            false => self.redeem_code(message, namespace, request_id, code, call).await,
         }
     }
 }
@@ -163,23 +166,23 @@ impl GiftHandler {
         &self,
         message: v1::RedeemGiftRequest,
         namespace: &str,
-        request: Bytes,
+        request_id: Bytes,
         code: Code,
         call: Call,
     ) -> Result<v1::RedeemGiftResponse, Error> {
-        let vault = self.node.gift_vault()?;
-        let partition = self.node.partition_of_slot(code.slot);
-        if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+        let vault = self.node.commerce_vault()?;
+        let partition = self.node.partition_of_hash_slot(code.hash_slot);
+        if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);
         }
         let hash = link::code_hash(vault, namespace, &code.text);
         let shop = message.shop;
         let terminal = message.terminal;
-        let shop_key = self.node.api_keys().shop_key(call.key_id())?;
-        let command = gift::Redeem { code: hash, request, shop, terminal, shop_key };
-        let reply = super::restored::redeem(partition, namespace, command).await?;
+        let shop_key = self.node.api_keys().key_if_shop_role(call.api_key_id())?;
+        let command = gift::Redeem { code_hash: hash, request_id, shop, terminal, shop_key };
+        let reply = super::after_restore::redeem_accepting_if_restored(partition, namespace, command).await?;
         Ok(v1::RedeemGiftResponse {
-            receipt: Some(convert::receipt(partition.number(), &reply)),
+            receipt: Some(convert::commit_receipt(partition.number(), &reply)),
             replayed: reply.replayed,
             gift: reply.gift.map(convert::shop_view),
         })
@@ -193,16 +196,16 @@ impl GiftHandler {
         token: &LinkToken,
         nonce: &str,
     ) -> Result<Gift, Error> {
-        let stored = partition.read(|rows| gift::by_link(rows, namespace, &token.hash)).await?;
+        let stored = partition.read_linearizable(|rows| gift::get_by_link_hash(rows, namespace, &token.hash)).await?;
         let gift = stored.ok_or_else(|| not_found(partition.number(), "link"))?;
-        let stale = |what| Error::Domain { partition: partition.number(), refusal: domain::Refusal::stale(what) };
+        let stale = |what| Error::Domain { partition: partition.number(), refusal: domain::Refusal::stale_link(what) };
         if !gift.is_current_link(&token.hash) {
             return Err(stale("link"));
         }
         if !self
             .node
-            .gift_vault()?
-            .is_nonce(&nonce_context(namespace, &gift.id, gift.holder.to_string().as_str()), nonce)
+            .commerce_vault()?
+            .is_valid_token(&nonce_context(namespace, &gift.id, gift.holder_number.to_string().as_str()), nonce)
         {
             return Err(stale("nonce"));
         }
@@ -210,7 +213,7 @@ impl GiftHandler {
     }
 }
 
-fn share_address(one: &Party, other: &Party) -> bool {
+fn have_common_address(one: &Party, other: &Party) -> bool {
     let same = |one: &str, other: &str| !one.is_empty() && one.eq_ignore_ascii_case(other);
     same(&one.phone, &other.phone) || same(&one.kakao, &other.kakao) || same(&one.email, &other.email)
 }
@@ -218,7 +221,7 @@ fn share_address(one: &Party, other: &Party) -> bool {
 /// Returns the recipient's view at `now`. A gift past its expiry is shown as expired even if its expiry trigger has not
 /// fired yet.
 fn recipient_view_at(gift: Gift, now: Timestamp) -> v1::Gift {
-    let expired = gift.state().is_held() && !gift.is_valid_at(now);
+    let expired = gift.state().is_held_by_recipient() && !gift.is_valid_at(now);
     let mut view = convert::recipient_view(gift);
     if expired {
         view.state = v1::GiftState::Expired.into();
@@ -228,26 +231,26 @@ fn recipient_view_at(gift: Gift, now: Timestamp) -> v1::Gift {
 
 fn decrypt_code(vault: &Vault, namespace: &str, gift: &Gift) -> Result<String, Error> {
     let code = gift.secrets.as_ref().and_then(|secrets| secrets.code.as_ref());
-    link::decrypt(vault, "code", namespace, &gift.id, code)
+    link::decrypt_secret(vault, "code", namespace, &gift.id, code)
 }
 
-fn nonce_context<'a>(namespace: &'a str, gift: &'a str, holder: &'a str) -> [&'a str; 3] {
-    [namespace, gift, holder]
+fn nonce_context<'a>(namespace: &'a str, gift_id: &'a str, holder_number: &'a str) -> [&'a str; 3] {
+    [namespace, gift_id, holder_number]
 }
 
 /// Returns the nonce of the gift's current holder. A transfer changes it, so the pages of an earlier holder stop
 /// working.
 fn holder_nonce(vault: &Vault, namespace: &str, gift: &Gift) -> String {
-    vault.nonce(&nonce_context(namespace, &gift.id, &gift.holder.to_string()))
+    vault.signed_token(&nonce_context(namespace, &gift.id, &gift.holder_number.to_string()))
 }
 
 /// Generates a random link and code for a gift. Both contain the gift's hash slot.
 pub(super) fn random_secrets(vault: &Vault, namespace: &str, gift: &Gift) -> GiftSecrets {
-    let slot = routing::slot(namespace, &gift.id);
+    let slot = routing::hash_slot(namespace, &gift.id);
     let form = gift.product.as_ref().map_or(CodeForm::Base32, |product| product.code_form());
     let code = rpc::codes::generate(form, slot);
     GiftSecrets {
-        link: Some(link::encrypt_token(vault, namespace, &gift.id, &link::generate(slot))),
+        link: Some(link::encrypt_token(vault, namespace, &gift.id, &link::generate_token(slot))),
         code: Some(link::encrypt_code(vault, namespace, &gift.id, &code)),
     }
 }

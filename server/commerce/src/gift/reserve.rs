@@ -13,7 +13,7 @@ use rpc::calls::{LeaderContext, LeaderHandler};
 use sha2::{Digest, Sha256};
 
 use super::{GiftHandler, convert, people, warnings};
-use crate::payment::{PROVIDER, await_payment};
+use crate::payment::{TOSS_PROVIDER, await_payment};
 
 impl LeaderHandler<v1::ReserveRequest> for GiftHandler {
     async fn handle_on_leader(
@@ -21,61 +21,68 @@ impl LeaderHandler<v1::ReserveRequest> for GiftHandler {
         leader: LeaderContext<'_>,
         message: v1::ReserveRequest,
     ) -> Result<v1::ReserveResponse, Error> {
-        let LeaderContext { partition, namespace, call } = leader;
+        let LeaderContext { replica: partition, namespace, call } = leader;
         // Without the gift key, the gift could never be sent, so fail before it is paid.
-        self.node.gift_vault()?;
+        self.node.commerce_vault()?;
         let mut v = Violations::new();
         check_id_with_min_length(&mut v, &message.gift_id, self.node.config().gift_id_length_min);
-        v.id("product_id", &message.product_id);
+        v.check_trigger_id("product_id", &message.product_id);
         let sender = message.sender.clone().unwrap_or_default();
-        v.id("sender.id", &sender.id);
-        let sender = people::check_party(&mut v, "sender", sender, self.node.zones(), &self.directory);
+        v.check_trigger_id("sender.id", &sender.id);
+        let sender = people::check_party(&mut v, "sender", sender, self.node.time_zones(), &self.kakao_directory);
         let recipient = message.recipient.clone().unwrap_or_default();
-        let recipient = people::check_party(&mut v, "recipient", recipient, self.node.zones(), &self.directory);
-        let greeting = v.message("message", &message.message, gift::MESSAGE_CHARS_MAX);
+        let recipient =
+            people::check_party(&mut v, "recipient", recipient, self.node.time_zones(), &self.kakao_directory);
+        let greeting = v.check_multiline_text("message", &message.message, gift::MESSAGE_CHARS_MAX);
         let (send_at, local) =
-            convert::resolve_send_time(&mut v, message.send.clone(), &recipient.zone, self.node.zones());
+            convert::resolve_send_time(&mut v, message.send.clone(), &recipient.time_zone, self.node.time_zones());
         let authorization = message.payment.clone().unwrap_or_default();
         v.require(!authorization.payment_key.is_empty(), "payment.payment_key", || {
             "expected the payment key that the provider returned".into()
         });
-        v.require(authorization.provider.is_empty() || authorization.provider == PROVIDER, "payment.provider", || {
-            format!("expected {PROVIDER}, or none")
-        });
+        v.require(
+            authorization.provider.is_empty() || authorization.provider == TOSS_PROVIDER,
+            "payment.provider",
+            || format!("expected {TOSS_PROVIDER}, or none"),
+        );
         if let Err(error) = v.finish(()) {
             // This may be a retry of a request that was accepted, and paid, before a validation rule was added.
-            let stored = partition.find_local(|rows| gift::get(rows, namespace, &message.gift_id))?;
-            stored.filter(|gift| gift.fingerprint == fingerprint(&message)).ok_or(error)?;
+            let stored = partition.point_read_local(|rows| gift::get(rows, namespace, &message.gift_id))?;
+            stored.filter(|gift| gift.reservation_fingerprint == request_fingerprint(&message)).ok_or(error)?;
         }
         let product = self.products.product_for_gift(namespace, &message.product_id, call).await?;
         let payment = payment::PaymentAuthorization {
-            provider: PROVIDER.to_owned(),
+            provider: TOSS_PROVIDER.to_owned(),
             order_id: if authorization.order_id.is_empty() { message.gift_id.clone() } else { authorization.order_id },
             payment_key: authorization.payment_key,
             amount_won: authorization.amount_won,
         };
         let command = gift::Reserve {
-            gift: message.gift_id.clone(),
+            gift_id: message.gift_id.clone(),
             sender: Some(sender),
             recipient: Some(recipient),
             message: greeting,
             product: Some(product),
             send_at,
-            local,
-            fingerprint: fingerprint(&message),
+            send_at_local: local,
+            reservation_fingerprint: request_fingerprint(&message),
             payment: Some(payment),
         };
         // Subscribe before proposing, so that no change is missed.
-        let changes = partition.feed().record_watchers().watch(namespace, &gift::watch_id(&message.gift_id));
-        let reply = self.reserve_once(leader, command).await?;
-        let receipt = convert::receipt(partition.number(), &reply);
+        let changes = partition.published_state().record_watchers().watch(namespace, &gift::watch_id(&message.gift_id));
+        let reply = self.commit_reservation(leader, command).await?;
+        let receipt = convert::commit_receipt(partition.number(), &reply);
         let read = || read_gift_and_payment(partition, namespace, &message.gift_id);
         let is_unpaid = |gift: &Option<Gift>| gift.as_ref().is_some_and(|gift| gift.state() == State::PendingPayment);
         let (Some(gift), payment) = await_payment(partition, call, changes, read, is_unpaid).await? else {
             return Err(Error::PaymentNotReached { partition: partition.number() });
         };
         Ok(v1::ReserveResponse {
-            warnings: Vec::from_iter(warnings::refund_warning(self.node.zones(), &gift, payment.as_ref())),
+            warnings: Vec::from_iter(warnings::refund_deadline_warning(
+                self.node.time_zones(),
+                &gift,
+                payment.as_ref(),
+            )),
             gift: Some(convert::gift_to_proto(gift)),
             payment: payment.map(crate::payment::payment_to_proto),
             receipt: Some(receipt),
@@ -87,19 +94,20 @@ impl LeaderHandler<v1::ReserveRequest> for GiftHandler {
 impl GiftHandler {
     /// Proposes the reservation. Apply recognizes a retry by the hash of the request as it was sent. A retry that is
     /// written differently is recognized here, by comparing it with the stored gift.
-    async fn reserve_once(&self, leader: LeaderContext<'_>, mut command: gift::Reserve) -> Result<Reply, Error> {
-        let intake = TriggerIntake::for_namespace(&self.node, leader.partition, leader.namespace).await?;
+    async fn commit_reservation(&self, leader: LeaderContext<'_>, mut command: gift::Reserve) -> Result<Reply, Error> {
+        let intake = TriggerIntake::for_namespace(&self.node, leader.replica, leader.namespace).await?;
         // A new gift counts as one trigger against the namespace's quota, and a retry as none.
-        let _admission =
-            intake.admit(|rows| Ok(gift::get(rows, leader.namespace, &command.gift)?.is_none().into())).await?;
-        let result = leader.partition.commit(leader.namespace, Kind::Reserve(command.clone())).await;
+        let _admission = intake
+            .reserve_quota(|rows| Ok(gift::get(rows, leader.namespace, &command.gift_id)?.is_none().into()))
+            .await?;
+        let result = leader.replica.commit(leader.namespace, Kind::Reserve(command.clone())).await;
         if matches!(&result, Err(Error::Domain { refusal, .. }) if refusal.reason() == Reason::AlreadyExists)
             && let (Some(gift), Some(payment)) =
-                read_gift_and_payment(leader.partition, leader.namespace, &command.gift)?
+                read_gift_and_payment(leader.replica, leader.namespace, &command.gift_id)?
             && matches_stored(&command, &gift, &payment)
         {
-            command.fingerprint = gift.fingerprint;
-            return leader.partition.commit(leader.namespace, Kind::Reserve(command)).await;
+            command.reservation_fingerprint = gift.reservation_fingerprint;
+            return leader.replica.commit(leader.namespace, Kind::Reserve(command)).await;
         }
         result
     }
@@ -121,11 +129,11 @@ fn read_gift_and_payment(
     namespace: &str,
     id: &str,
 ) -> Result<(Option<Gift>, Option<Payment>), Error> {
-    partition.find_local(|rows| Ok((gift::get(rows, namespace, id)?, payment::get(rows, namespace, id)?)))
+    partition.point_read_local(|rows| Ok((gift::get(rows, namespace, id)?, payment::get(rows, namespace, id)?)))
 }
 
 /// Returns the hash of a request as it was sent, by which retries are recognized.
-fn fingerprint(request: &v1::ReserveRequest) -> u64 {
+fn request_fingerprint(request: &v1::ReserveRequest) -> u64 {
     let digest = Sha256::digest(request.encode_to_vec());
     u64::from_le_bytes(digest[..8].try_into().expect("8 of 32 bytes"))
 }

@@ -1,7 +1,7 @@
 //! Counts gifts by state, for operators and for metrics.
 
 use domain::gift::{self, Gift, State};
-use domain::triggers::GIFT_SEND;
+use domain::triggers::GIFT_SEND_TOPIC;
 use node::Node;
 use node::call::Call;
 use node::cluster::queries::Query;
@@ -30,9 +30,9 @@ impl AnyNodeHandler<v1::SummarizeGiftsRequest> for GiftHandler {
         let mut v = Violations::new();
         let from_ms = message.send_from.map_or(0, |time| timestamp_from_proto(&mut v, "send_from", &time).as_millis());
         let to_ms = message.send_to.map_or(u64::MAX, |time| timestamp_from_proto(&mut v, "send_to", &time).as_millis());
-        let mut page = PageStart::read(&mut v, "page_token", &message.page_token, self.node.partitions().len());
+        let mut page = PageStart::parse_token(&mut v, "page_token", &message.page_token, self.node.partitions().len());
         v.finish(())?;
-        node::peers::read_index::catch_up(&self.node, call).await;
+        node::peers::read_index::wait_for_acknowledged_writes(&self.node, call).await;
         let mut summary = v1::SummarizeGiftsResponse::default();
         let time_reserve = call.time_left() / 2;
         while let Some(partition) = self.node.partitions().get(page.partition as usize) {
@@ -84,7 +84,7 @@ impl Query for CountGiftsQuery {
     type Response = v1::SummarizeGiftsResponse;
 
     async fn run(&self, replica: &Replica) -> Result<v1::SummarizeGiftsResponse, Error> {
-        let now = replica.log_time();
+        let now = replica.time_for_expiry_checks();
         let namespace = &self.namespace;
         let period = self.from_ms..self.to_ms;
         let gifts =
@@ -102,7 +102,7 @@ fn add_to_summary(summary: &mut v1::SummarizeGiftsResponse, gift: &Gift, now: Ti
     let states = || gift.events.iter().rev().map(gift::Event::state);
     // REFUNDED can follow several final states and does not show which, so use the state before it.
     let state = states().find(|state| *state != State::Refunded).unwrap_or(gift.state());
-    let was_paid = gift.sending.is_some() || states().any(|state| state == State::Reserved);
+    let was_paid = gift.send_progress.is_some() || states().any(|state| state == State::Reserved);
     // In the API, `due` counts gifts whose send time is still to come, and `waiting` those whose time has come.
     let counter = match state {
         State::PendingPayment if !gift.is_cancel_requested => &mut summary.pending_payment,
@@ -110,7 +110,7 @@ fn add_to_summary(summary: &mut v1::SummarizeGiftsResponse, gift: &Gift, now: Ti
         State::Reserved | State::Sending => &mut summary.waiting,
         State::Sent | State::Accepted | State::Used | State::Expired => &mut summary.sent,
         // Only RefundGift cancels a gift after its sending has begun.
-        State::Cancelled if gift.sending.is_some() => &mut summary.sent,
+        State::Cancelled if gift.send_progress.is_some() => &mut summary.sent,
         State::SendUnknown => &mut summary.unknown,
         State::Failed if was_paid => &mut summary.failed,
         State::Unspecified | State::PendingPayment | State::Cancelled | State::Failed | State::Refunded => {
@@ -121,18 +121,18 @@ fn add_to_summary(summary: &mut v1::SummarizeGiftsResponse, gift: &Gift, now: Ti
 }
 
 pub fn write_gauges(page: &mut gauges::MetricsPage, node: &Node) {
-    page.counter(
+    page.begin_counter(
         "bosingak_gifts_total",
         "Gifts by the final state of their sending, on every replica. Labels: namespace, partition, state.",
     );
     for partition in node.partitions().iter().filter_map(Partition::complete_replica) {
-        for topic in partition.feed().topics().iter().filter(|topic| topic.name == GIFT_SEND) {
+        for topic in partition.published_state().topics().iter().filter(|topic| topic.name == GIFT_SEND_TOPIC) {
             for (state, count) in
-                partition.find_local(|rows| gift::send_outcomes(rows, &topic.namespace)).unwrap_or_default()
+                partition.point_read_local(|rows| gift::send_outcome_counts(rows, &topic.namespace)).unwrap_or_default()
             {
                 let number = partition.number().to_string();
                 let namespace = topic.namespace.clone();
-                page.value(
+                page.add_sample(
                     &[("namespace", namespace), ("partition", number), ("state", state.name().into())],
                     count as f64,
                 );

@@ -2,13 +2,13 @@
 //! number, and refund a gift.
 
 use domain::CommandOutcome;
-use domain::gift::{self, Correction, Support, SupportCommand, SupportKind};
+use domain::gift::{self, PhoneCorrection, Support, SupportAction, SupportCommand};
 use node::error::Error;
 use node::validate::Violations;
 use proto::gift::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
-use super::manage::{check_id, find_gift};
+use super::manage::{find_gift, require_valid_gift_id};
 use super::receive::random_secrets;
 use super::{GiftHandler, convert, people};
 use crate::collisions;
@@ -21,12 +21,12 @@ impl LeaderHandler<v1::ResendGiftRequest> for GiftHandler {
         message: v1::ResendGiftRequest,
     ) -> Result<v1::ResendGiftResponse, Error> {
         // The number is checked first, so that a client can detect an older node, which would ignore it.
-        let phone = match people::contact(&message.phone) {
+        let phone = match people::parse_contact(&message.phone) {
             _ if message.phone.is_empty() => None,
             Some(people::Contact::Phone(phone)) => Some(phone),
             _ => return Err(Error::invalid("phone", "expected a Korean number, or one with + and its country code")),
         };
-        let command = support_command(SupportKind::Resend(()), message.gift_id, &message.request_id)?;
+        let command = support_command(SupportAction::Resend(()), message.gift_id, &message.request_id)?;
         let corrected = phone.is_some();
         let SupportResult { gift, receipt, replayed } = match phone {
             Some(phone) => self.correct_phone(leader, command, phone).await?,
@@ -39,9 +39,10 @@ impl LeaderHandler<v1::ResendGiftRequest> for GiftHandler {
 impl GiftHandler {
     /// Commits a resend. The gift gets a new link and code if the key that encrypted its old ones was lost.
     async fn resend(&self, leader: LeaderContext<'_>, mut command: SupportCommand) -> Result<SupportResult, Error> {
-        let stored = leader.partition.find(|rows| gift::get(rows, leader.namespace, &command.gift)).await?;
-        if let Some(gift) = stored.filter(gift::Gift::has_lost_link) {
-            command.secrets = Some(random_secrets(self.node.gift_vault()?, leader.namespace, &gift));
+        let stored =
+            leader.replica.point_read_linearizable(|rows| gift::get(rows, leader.namespace, &command.gift_id)).await?;
+        if let Some(gift) = stored.filter(gift::Gift::is_link_lost_in_restore) {
+            command.secrets = Some(random_secrets(self.node.commerce_vault()?, leader.namespace, &gift));
         }
         commit(leader, command).await
     }
@@ -53,19 +54,19 @@ impl GiftHandler {
         command: SupportCommand,
         phone: String,
     ) -> Result<SupportResult, Error> {
-        let vault = self.node.gift_vault()?;
+        let vault = self.node.commerce_vault()?;
         // The empty sender id matches every gift.
-        let gift = find_gift(leader, &command.gift, "").await?;
-        let hash = vault.hash(&["correct", leader.namespace, &gift.id], &phone);
+        let gift = find_gift(leader, &command.gift_id, "").await?;
+        let hash = vault.keyed_hash(&["correct", leader.namespace, &gift.id], &phone);
         // 16 bits are enough to detect a reused request id, and too few to reveal the number.
         let checksum = u16::from_be_bytes([hash[0], hash[1]]).into();
         let attempt = |_| {
-            let correction = Correction {
+            let correction = PhoneCorrection {
                 phone: phone.clone(),
                 secrets: Some(random_secrets(vault, leader.namespace, &gift)),
                 checksum,
             };
-            commit(leader, SupportCommand { kind: Some(SupportKind::Correct(correction)), ..command.clone() })
+            commit(leader, SupportCommand { kind: Some(SupportAction::CorrectPhone(correction)), ..command.clone() })
         };
         collisions::retry(attempt).await
     }
@@ -77,17 +78,17 @@ impl LeaderHandler<v1::RefundGiftRequest> for GiftHandler {
         leader: LeaderContext<'_>,
         message: v1::RefundGiftRequest,
     ) -> Result<v1::RefundGiftResponse, Error> {
-        let command = support_command(SupportKind::Refund(()), message.gift_id, &message.request_id)?;
+        let command = support_command(SupportAction::Refund(()), message.gift_id, &message.request_id)?;
         let command = SupportCommand { expected_version: message.expected_version, ..command };
         let SupportResult { gift, receipt, replayed } = commit(leader, command).await?;
         Ok(v1::RefundGiftResponse { gift: Some(gift), receipt: Some(receipt), replayed })
     }
 }
 
-fn support_command(kind: SupportKind, gift: String, request_id: &str) -> Result<SupportCommand, Error> {
-    check_id(&gift)?;
-    let request = Violations::check(|v| v.request_id("request_id", request_id))?;
-    Ok(SupportCommand { gift, request, expected_version: 0, kind: Some(kind), secrets: None })
+fn support_command(kind: SupportAction, gift_id: String, request_id: &str) -> Result<SupportCommand, Error> {
+    require_valid_gift_id(&gift_id)?;
+    let request = Violations::collect(|v| v.parse_request_id("request_id", request_id))?;
+    Ok(SupportCommand { gift_id, request_id: request, expected_version: 0, kind: Some(kind), secrets: None })
 }
 
 struct SupportResult {
@@ -99,8 +100,8 @@ struct SupportResult {
 
 async fn commit(leader: LeaderContext<'_>, command: SupportCommand) -> Result<SupportResult, Error> {
     let CommandOutcome { answer, replayed, log_index, time } =
-        leader.partition.commit_as::<Support>(leader.namespace, command).await?;
+        leader.replica.commit_business_command::<Support>(leader.namespace, command).await?;
     let decided = Some(proto_time(time));
-    let receipt = v1::GiftReceipt { partition: leader.partition.number(), log_index, decided };
+    let receipt = v1::GiftReceipt { partition: leader.replica.number(), log_index, decided };
     Ok(SupportResult { gift: convert::gift_to_proto(answer), receipt, replayed })
 }

@@ -12,7 +12,7 @@
 use bytes::Bytes;
 use domain::gifticon::Code;
 use domain::product::CodeForm;
-use domain::shop::{self, CountAttempt, ForgetAttempt, VerdictKind};
+use domain::shop::{self, AttemptDecisionKind, CountAttempt, ForgetAttempt};
 use domain::{Kind, Reason, Refusal};
 use node::call::Call;
 use node::error::Error;
@@ -30,7 +30,12 @@ const SECRET_BYTES_MAX: usize = 64;
 
 /// Validates the terminal fields of a request. Returns whether its field `counted` has a node's proof (a keyed hash)
 /// that the terminal was authenticated and the attempt counted.
-pub(crate) fn check_fields(v: &mut Violations, vault: &Vault, message: &v1::RedeemGiftRequest, code: &Code) -> bool {
+pub(crate) fn check_fields_and_proof(
+    v: &mut Violations,
+    vault: &Vault,
+    message: &v1::RedeemGiftRequest,
+    code: &Code,
+) -> bool {
     if message.terminal.is_empty() {
         let expected = || "expected no value unless terminal is set".to_owned();
         v.require(message.terminal_secret.is_empty(), "terminal_secret", expected);
@@ -45,11 +50,12 @@ pub(crate) fn check_fields(v: &mut Violations, vault: &Vault, message: &v1::Rede
     let has_credentials =
         (1..=SECRET_BYTES_MAX).contains(&message.terminal_secret.len()) || !message.counted.is_empty();
     v.require(has_credentials, "terminal_secret", || "expected the secret that AddTerminal returned".to_owned());
-    let is_counted = !message.counted.is_empty() && vault.is_nonce(&proof_inputs(message, code), &message.counted);
-    v.require(is_counted || message.counted.is_empty(), "counted", || {
+    let has_valid_proof =
+        !message.counted.is_empty() && vault.is_valid_token(&proof_inputs(message, code), &message.counted);
+    v.require(has_valid_proof || message.counted.is_empty(), "counted", || {
         "expected no value: only nodes set this field".to_owned()
     });
-    is_counted
+    has_valid_proof
 }
 
 /// Returns the inputs of the proof that an attempt was counted. None of them contains a zero byte.
@@ -64,22 +70,22 @@ impl GiftHandler {
         &self,
         message: v1::RedeemGiftRequest,
         namespace: &str,
-        request: Bytes,
+        request_id: Bytes,
         code: Code,
         call: Call,
     ) -> Result<v1::RedeemGiftResponse, Error> {
-        let vault = self.node.gift_vault()?;
+        let vault = self.node.commerce_vault()?;
         let partition = self.node.partition_of(namespace, &message.shop);
-        if let Some(result) = self.node.forward_to_leader(partition, &message, call).await? {
+        if let Some(result) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(result);
         }
         let attempt_number =
-            self.authenticate_and_count(partition, vault, namespace, &message, &request, &code).await?;
+            self.authenticate_and_count(partition, vault, namespace, &message, &request_id, &code).await?;
         // The gift's leader gets the proof instead of the secret.
         let shop = message.shop.clone();
         let terminal = message.terminal.clone();
         let with_proof = v1::RedeemGiftRequest {
-            counted: vault.nonce(&proof_inputs(&message, &code)),
+            counted: vault.signed_token(&proof_inputs(&message, &code)),
             terminal_secret: String::new(),
             ..message
         };
@@ -88,16 +94,19 @@ impl GiftHandler {
             .redeem_code(
                 with_proof,
                 namespace,
-                request,
+                request_id,
                 code,
-                Call::with_timeout(call.time_left()).with_key_id(call.key_id()),
+                Call::with_timeout(call.time_left()).with_api_key_id(call.api_key_id()),
             )
             .await;
         let is_wrong_code = result.as_ref().is_err_and(is_no_such_code);
         metrics::record_redeem_attempt(if is_wrong_code { RedeemAttempt::WrongCode } else { RedeemAttempt::Right });
         if let Some(attempt_number) = attempt_number.filter(|_| !is_wrong_code) {
-            let forget =
-                Kind::Forget(ForgetAttempt { shop: shop.clone(), terminal: terminal.clone(), number: attempt_number });
+            let forget = Kind::ForgetTerminalAttempt(ForgetAttempt {
+                shop: shop.clone(),
+                terminal: terminal.clone(),
+                attempt_number,
+            });
             if let Err(error) = partition.commit(namespace, forget).await {
                 tracing::warn!(shop, terminal, %error, "a valid attempt stays counted as a failure for an hour");
             }
@@ -113,7 +122,7 @@ impl GiftHandler {
         vault: &Vault,
         namespace: &str,
         message: &v1::RedeemGiftRequest,
-        request: &Bytes,
+        request_id: &Bytes,
         code: &Code,
     ) -> Result<Option<u64>, Error> {
         let shop = &message.shop;
@@ -122,45 +131,45 @@ impl GiftHandler {
         let reject = |refusal| Err(Error::Domain { partition: partition.number(), refusal });
         if code.form != CodeForm::Digits {
             let (stored, now) = partition
-                .read(|rows| {
-                    let stored = shop::terminal(rows, namespace, shop, terminal)?;
+                .read_linearizable(|rows| {
+                    let stored = shop::get_terminal(rows, namespace, shop, terminal)?;
                     Ok((stored, scheduler::read::meta(rows)?.watermark()))
                 })
                 .await?;
-            if let Some(stored) = stored.filter(|stored| stored.is_proven_by(&secret)) {
+            if let Some(stored) = stored.filter(|stored| stored.is_authenticated_by(&secret)) {
                 let Some(until) = stored.locked_until(now) else { return Ok(None) };
                 metrics::record_redeem_attempt(RedeemAttempt::Locked);
-                return reject(Refusal::locked(until, now));
+                return reject(Refusal::terminal_locked(until, now));
             }
             // The secret is wrong. Fall through, so that the attempt counts towards locking the terminal.
         }
         let count = CountAttempt {
             shop: shop.clone(),
             terminal: terminal.clone(),
-            secret,
-            code: code_hash(vault, namespace, &code.text),
-            request: request.clone(),
+            secret_hash: secret,
+            code_hash: code_hash(vault, namespace, &code.text),
+            request_id: request_id.clone(),
         };
-        let result = partition.commit(namespace, Kind::Count(count)).await;
+        let result = partition.commit(namespace, Kind::CountTerminalAttempt(count)).await;
         let result = result.inspect_err(|error| match error {
-            Error::Domain { refusal, .. } if refusal.reason() == Reason::Locked => {
+            Error::Domain { refusal, .. } if refusal.reason() == Reason::TerminalLocked => {
                 metrics::record_redeem_attempt(RedeemAttempt::Locked)
             }
-            Error::Domain { refusal, .. } if refusal.reason() == Reason::NotAuthenticated => {
+            Error::Domain { refusal, .. } if refusal.reason() == Reason::TerminalNotAuthenticated => {
                 metrics::record_redeem_attempt(RedeemAttempt::WrongSecret);
             }
             _ => {}
         });
-        let verdict = result?.verdict.unwrap_or_default();
-        if verdict.locks {
+        let decision = result?.terminal_verdict.unwrap_or_default();
+        if decision.locks_terminal {
             metrics::increment(metrics::TERMINALS_LOCKED);
             tracing::warn!(namespace, shop, terminal, "a terminal is locked after ten failed attempts within an hour");
         }
-        match verdict.kind() {
-            VerdictKind::Admitted => Ok(Some(verdict.number)),
-            VerdictKind::Wrong => {
+        match decision.kind() {
+            AttemptDecisionKind::Admitted => Ok(Some(decision.attempt_number)),
+            AttemptDecisionKind::WrongSecret => {
                 metrics::record_redeem_attempt(RedeemAttempt::WrongSecret);
-                reject(Refusal::not_authenticated())
+                reject(Refusal::terminal_not_authenticated())
             }
         }
     }

@@ -5,15 +5,15 @@ use domain::payment::Payment;
 use node::time::zones::TimeZones;
 use scheduler::time::Timestamp;
 
-use super::calendar;
-use crate::payment::with_deadline;
+use super::expiry;
+use crate::payment::with_refund_deadline;
 use crate::times::proto_time;
 
 /// Returns the warning for a gift that waits to be sent, if it can outlive its provider's deadline for refunds.
-pub(super) fn refund_warning(zones: &TimeZones, gift: &Gift, payment: Option<&Payment>) -> Option<String> {
-    let Payment { refundable_until, method, .. } = with_deadline(payment?.clone());
+pub(super) fn refund_deadline_warning(zones: &TimeZones, gift: &Gift, payment: Option<&Payment>) -> Option<String> {
+    let Payment { refundable_until, method, .. } = with_refund_deadline(payment?.clone());
     let sent = Timestamp::from_millis(gift.send_at);
-    let expires_at = calendar::expiry_times(zones, &gift.recipient().zone, gift.product(), sent).ok()?.expires_at;
+    let expires_at = expiry::expiry_times(zones, &gift.recipient().time_zone, gift.product(), sent).ok()?.expires_at;
     // A `refundable_until` of 0 means that no deadline is known.
     if gift.state() != State::Reserved || !(1..=expires_at).contains(&refundable_until) {
         return None;

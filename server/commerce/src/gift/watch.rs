@@ -15,7 +15,7 @@ use rpc::grpc::watch_router;
 
 use super::manage::require_sender;
 use super::{GiftHandler, convert};
-use crate::subscription::Subscription;
+use crate::subscription::RecordSubscription;
 use crate::watch::{WatchedRecord, stream_changes};
 
 impl WatchedRecord for v1::Gift {
@@ -24,7 +24,7 @@ impl WatchedRecord for v1::Gift {
         self.version > previous.version
     }
 
-    fn is_last(&self) -> bool {
+    fn is_final(&self) -> bool {
         self.ended
     }
 }
@@ -48,11 +48,11 @@ impl GiftHandler {
         &self,
         message: v1::WatchGiftRequest,
     ) -> Result<impl Stream<Item = Result<v1::Gift, Error>> + use<>, Error> {
-        let (namespace, partition) = self.locate(&message.namespace, &message.gift_id)?;
-        let record = gift::watch_id(&message.gift_id);
-        let key = keys::gift(&namespace, &message.gift_id);
-        let subscription = Subscription::new(&self.node, partition, &namespace, record, key)
-            .with_row(keys::prepared(&namespace, &message.gift_id));
+        let (namespace, partition) = self.validate_and_find_partition(&message.namespace, &message.gift_id)?;
+        let watch_id = gift::watch_id(&message.gift_id);
+        let row_key = keys::gift(&namespace, &message.gift_id);
+        let subscription = RecordSubscription::new(&self.node, partition, &namespace, watch_id, row_key)
+            .with_second_row(keys::prepared_gift(&namespace, &message.gift_id));
         let request = v1::GetGiftRequest { namespace, gift_id: message.gift_id, sender_id: message.sender_id };
         let partition = partition.number();
         let reason = "this node does not have the gift, and the leader does not answer";

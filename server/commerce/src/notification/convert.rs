@@ -14,16 +14,16 @@ use super::NotificationWithTrigger;
 use crate::gift::channel_to_proto;
 use crate::times::proto_time;
 
-pub(super) fn notification_to_proto(gift: &str, stored: NotificationWithTrigger) -> v1::Notification {
+pub(super) fn notification_to_proto(gift_id: &str, stored: NotificationWithTrigger) -> v1::Notification {
     let NotificationWithTrigger { notification, trigger } = stored;
     let (state, ended) = state_and_end(&notification, trigger.as_ref());
 
     v1::Notification {
-        id: triggers::id(gift, Purpose::Notify, notification.number),
-        gift_id: gift.to_owned(),
+        id: triggers::id(gift_id, Purpose::Notify, notification.trigger_number),
+        gift_id: gift_id.to_owned(),
         news: kind_to_proto(notification.news()).into(),
         state: state.into(),
-        created: Some(proto_time(notification.at)),
+        created: Some(proto_time(notification.created_at)),
         ended: ended.map(proto_time),
         channel: channel_to_proto(notification.channel()).into(),
         ways: notification
@@ -33,7 +33,7 @@ pub(super) fn notification_to_proto(gift: &str, stored: NotificationWithTrigger)
             .collect(),
         to: notification.to,
         provider_id: notification.provider_id,
-        failures: trigger.as_ref().map_or(0, |trigger| trigger.attempt),
+        failures: trigger.as_ref().map_or(0, |trigger| trigger.failed_attempts),
         next_attempt: trigger.as_ref().and_then(|trigger| trigger.retry_at).map(timestamp_to_proto),
         last_error: trigger.map(|trigger| trigger.last_error).unwrap_or_default(),
     }
@@ -44,23 +44,23 @@ pub(super) fn notification_to_proto(gift: &str, stored: NotificationWithTrigger)
 /// executors report no result.
 fn state_and_end(notification: &Notification, trigger: Option<&TriggerView>) -> (v1::NotificationState, Option<u64>) {
     use v1::NotificationState as State;
-    let since = Some(notification.since);
+    let ended_at = Some(notification.ended_at);
     match notification.status() {
-        NotificationStatus::Sent => return (State::Told, since),
-        NotificationStatus::Obsolete => return (State::Moot, since),
-        NotificationStatus::Open | NotificationStatus::Dead => {}
+        NotificationStatus::Sent => return (State::Told, ended_at),
+        NotificationStatus::Obsolete => return (State::Moot, ended_at),
+        NotificationStatus::Pending | NotificationStatus::Dead => {}
     }
     match trigger.map(|trigger| (trigger.state, trigger)) {
         Some((Outcome::Scheduled | Outcome::Fired, _)) => (State::Waiting, None),
         Some((Outcome::Retrying, _)) => (State::Retrying, None),
-        Some((Outcome::Completed, trigger)) => (State::Told, Some(trigger.receipt.decided.as_millis())),
+        Some((Outcome::Completed, trigger)) => (State::Told, Some(trigger.receipt.decided_at.as_millis())),
         Some((Outcome::DeadLettered | Outcome::Cancelled | Outcome::Aborted, trigger)) => {
-            (State::Dead, Some(trigger.receipt.decided.as_millis()))
+            (State::Dead, Some(trigger.receipt.decided_at.as_millis()))
         }
         // The trigger's retention is over. A dead letter would have been recorded, so an executor delivered the
         // notification without reporting a result.
-        None if notification.status() == NotificationStatus::Open => (State::Told, None),
-        None => (State::Dead, since),
+        None if notification.status() == NotificationStatus::Pending => (State::Told, None),
+        None => (State::Dead, ended_at),
     }
 }
 
@@ -77,8 +77,14 @@ mod tests {
     use scheduler::time::Timestamp;
 
     fn kept(fate: NotificationStatus) -> NotificationWithTrigger {
-        let since = if fate == NotificationStatus::Open { 0 } else { 7 };
-        let notification = Notification { number: 9, at: 3, status: fate.into(), since, ..Notification::default() };
+        let since = if fate == NotificationStatus::Pending { 0 } else { 7 };
+        let notification = Notification {
+            trigger_number: 9,
+            created_at: 3,
+            status: fate.into(),
+            ended_at: since,
+            ..Notification::default()
+        };
         NotificationWithTrigger { notification, trigger: None }
     }
 
@@ -88,7 +94,7 @@ mod tests {
         use v1::NotificationState as State;
         let at = |millis| Some(timestamp_to_proto(Timestamp::from_millis(millis)));
         for (fate, state, ended) in [
-            (NotificationStatus::Open, State::Told, None),
+            (NotificationStatus::Pending, State::Told, None),
             (NotificationStatus::Sent, State::Told, at(7)),
             (NotificationStatus::Obsolete, State::Moot, at(7)),
             (NotificationStatus::Dead, State::Dead, at(7)),

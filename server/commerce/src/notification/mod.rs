@@ -38,18 +38,18 @@ impl LeaderHandler<v1::ListNotificationsRequest> for NotificationHandler {
         message: v1::ListNotificationsRequest,
     ) -> Result<v1::ListNotificationsResponse, Error> {
         let id = &message.gift_id;
-        let sender = &message.sender_id;
-        Violations::check(|v| check_gift_id(v, id))?;
-        let stored = leader.partition.read(|rows| {
+        let sender_id = &message.sender_id;
+        Violations::collect(|v| check_gift_id(v, id))?;
+        let stored = leader.replica.read_linearizable(|rows| {
             let gift = gift::get(rows, leader.namespace, id)?;
-            if gift.is_none_or(|gift| !sender.is_empty() && gift.sender().id != *sender) {
+            if gift.is_none_or(|gift| !sender_id.is_empty() && gift.sender().id != *sender_id) {
                 return Ok(None);
             }
             let all = notification::list(rows, leader.namespace, id)?.into_iter();
             let add_trigger = |notification| with_trigger(rows, leader.namespace, id, notification);
             all.map(add_trigger).collect::<Result<Vec<NotificationWithTrigger>, StoreError>>().map(Some)
         });
-        let stored = stored.await?.ok_or_else(|| not_found(leader.partition.number(), "gift"))?;
+        let stored = stored.await?.ok_or_else(|| not_found(leader.replica.number(), "gift"))?;
         let notifications = stored.into_iter().map(|entry| convert::notification_to_proto(id, entry)).collect();
         Ok(v1::ListNotificationsResponse { notifications })
     }
@@ -77,10 +77,11 @@ impl LeaderHandler<v1::RetryNotificationRequest> for NotificationHandler {
         v.require(domain::subject::parse_order(&parsed_id.subject).is_none(), "id", || {
             "expected a notification of a gift; use `dead-letter requeue` for the event of an order".into()
         });
-        let request = v.request_id("request_id", &message.request_id);
+        let request_id = v.parse_request_id("request_id", &message.request_id);
         v.finish(())?;
-        let requeue = Requeue { namespace: leader.namespace.to_owned(), id: message.id, request, ..Requeue::default() };
-        match leader.partition.commit_scheduler_command(Kind::Requeue(requeue)).await {
+        let requeue =
+            Requeue { namespace: leader.namespace.to_owned(), id: message.id, request_id, ..Requeue::default() };
+        match leader.replica.commit_scheduler_command(Kind::Requeue(requeue)).await {
             Ok(Reply::Moved(_)) => {}
             Ok(other) => return Err(unexpected_reply("Requeue", other)),
             Err(Error::Refused { partition, refusal: Refused::NotFound }) => {
@@ -95,31 +96,31 @@ impl LeaderHandler<v1::RetryNotificationRequest> for NotificationHandler {
 
 /// Parses the id of a notification, which is also the id of its trigger. Its `subject` is the id of the gift or order.
 fn parse_id(id: &str) -> Result<ParsedTriggerId, Error> {
-    let parsed_id = triggers::parse(id).filter(|parsed_id| parsed_id.purpose == Purpose::Notify);
+    let parsed_id = triggers::parse_id(id).filter(|parsed_id| parsed_id.purpose == Purpose::Notify);
     parsed_id.ok_or_else(|| Error::invalid("id", "expected the id of a notification, as ListNotifications returns it"))
 }
 
 /// Reads the current state of one notification.
 async fn read_notification(leader: LeaderContext<'_>, parsed_id: &ParsedTriggerId) -> Result<v1::Notification, Error> {
     let stored = leader
-        .partition
-        .read(|rows| {
+        .replica
+        .read_linearizable(|rows| {
             let all = notification::list(rows, leader.namespace, &parsed_id.subject)?.into_iter();
-            let candidate = all.into_iter().find(|candidate| candidate.number == parsed_id.number);
+            let candidate = all.into_iter().find(|candidate| candidate.trigger_number == parsed_id.number);
             candidate.map(|candidate| with_trigger(rows, leader.namespace, &parsed_id.subject, candidate)).transpose()
         })
         .await?;
-    let stored = stored.ok_or_else(|| not_found(leader.partition.number(), "notification"))?;
+    let stored = stored.ok_or_else(|| not_found(leader.replica.number(), "notification"))?;
     Ok(convert::notification_to_proto(&parsed_id.subject, stored))
 }
 
 fn with_trigger(
     rows: &dyn Read,
     namespace: &str,
-    gift: &str,
+    gift_id: &str,
     notification: Notification,
 ) -> Result<NotificationWithTrigger, StoreError> {
-    let id = triggers::id(gift, Purpose::Notify, notification.number);
+    let id = triggers::id(gift_id, Purpose::Notify, notification.trigger_number);
     let trigger = read::get(rows, namespace, &id)?;
     Ok(NotificationWithTrigger { notification, trigger })
 }

@@ -4,11 +4,11 @@ use domain::ledger::{DayReport, Report};
 use domain::payment::{Payment, PaymentState, RefundState};
 use proto::payment::v1;
 
-use super::deadline::with_deadline;
+use super::deadline::with_refund_deadline;
 use crate::times::optional_proto_time;
 
 pub(crate) fn payment_to_proto(payment: Payment) -> v1::Payment {
-    let payment = with_deadline(payment);
+    let payment = with_refund_deadline(payment);
     let state = same_variant!(payment.state(), PaymentState => v1::PaymentState, [
         Ready, InProgress, Done, Fail, Unknown,
     ]);
@@ -24,9 +24,9 @@ pub(crate) fn payment_to_proto(payment: Payment) -> v1::Payment {
         captured_at: optional_proto_time(payment.captured_at),
         refunded_at: optional_proto_time(payment.refunded_at),
         refunded_won: payment.refunded_won(),
-        owed_won: payment.refunding_won().saturating_sub(payment.next_part_won),
-        owed_next_won: payment.next_part_won,
-        whole_refund_only: payment.rejects_parts(),
+        owed_won: payment.owed_refund_won().saturating_sub(payment.queued_refund_won),
+        owed_next_won: payment.queued_refund_won,
+        whole_refund_only: payment.rejects_partial_refunds(),
         refundable_until: optional_proto_time(payment.refundable_until),
         refunded_manually: payment.refunded_manually,
         id: payment.id,
@@ -56,7 +56,7 @@ pub(crate) fn report_to_proto(as_of: prost_types::Timestamp, report: Report) -> 
     };
     v1::ReconcileResponse {
         as_of: Some(as_of),
-        difference_won: report.difference(),
+        difference_won: report.imbalance(),
         total: Some(v1::Balance {
             captured_won: report.captured,
             held_won: report.held,

@@ -4,13 +4,13 @@ use domain::payment::Payment;
 use jiff::tz::{Offset, TimeZone};
 use jiff::{SignedDuration, Timestamp};
 
-use super::PROVIDER;
+use super::TOSS_PROVIDER;
 
 /// The end of the year 9999, after which a timestamp has no JSON form. An executor may report any deadline.
 const DEADLINE_MS_MAX: u64 = 253_402_300_799_999;
 
 /// Returns the payment with its `refundable_until`, if that is known.
-pub(crate) fn with_deadline(payment: Payment) -> Payment {
+pub(crate) fn with_refund_deadline(payment: Payment) -> Payment {
     let refundable_until = match payment.refundable_until {
         0 => deadline_from_method(&payment).unwrap_or_default(),
         stored => stored.min(DEADLINE_MS_MAX),
@@ -25,11 +25,11 @@ fn deadline_from_method(payment: &Payment) -> Option<u64> {
     let paid = paid.to_zoned(TimeZone::fixed(Offset::constant(9)));
     let until = match (payment.provider.as_str(), payment.method.as_str()) {
         // Mobile phone billing.
-        (PROVIDER, "휴대폰") => {
+        (TOSS_PROVIDER, "휴대폰") => {
             paid.last_of_month().and_then(|day| day.tomorrow()).and_then(|day| day.start_of_day())
         }
         // Bank transfer.
-        (PROVIDER, "계좌이체") => paid.checked_add(SignedDuration::from_hours(180 * 24)),
+        (TOSS_PROVIDER, "계좌이체") => paid.checked_add(SignedDuration::from_hours(180 * 24)),
         _ => return None,
     };
     until.ok()?.timestamp().as_millisecond().try_into().ok()
@@ -51,10 +51,10 @@ mod tests {
             ("휴대폰", 7, 7),
             ("카드", u64::MAX, DEADLINE_MS_MAX),
         ] {
-            let provider = PROVIDER.into();
+            let provider = TOSS_PROVIDER.into();
             let method = method.into();
             let payment = Payment { provider, method, captured_at, refundable_until, ..Payment::default() };
-            assert_eq!(with_deadline(payment).refundable_until, expected);
+            assert_eq!(with_refund_deadline(payment).refundable_until, expected);
         }
     }
 }

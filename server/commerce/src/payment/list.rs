@@ -2,7 +2,7 @@
 
 use domain::{payment, sale};
 use node::call::Call;
-use node::error::{Error, invalid};
+use node::error::{Error, invalid_field_from_refusal};
 use proto::payment::v1;
 use rpc::calls::AnyNodeHandler;
 use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
@@ -20,9 +20,9 @@ impl AnyNodeHandler<v1::ListPaymentsRequest> for PaymentHandler {
         v1::PaymentState::try_from(message.state)
             .map_err(|_| Error::invalid("state", format!("expected a payment state, got {}", message.state)))?;
         if !message.sale_id.is_empty() {
-            sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
+            sale::check_id("sale_id", &message.sale_id).map_err(invalid_field_from_refusal)?;
         }
-        let list = PaymentList { namespace: namespace.to_owned(), sale: message.sale_id, state: message.state };
+        let list = PaymentList { namespace: namespace.to_owned(), sale_id: message.sale_id, state: message.state };
         let (payments, next_page_token) =
             pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListPaymentsResponse { payments, next_page_token })
@@ -36,7 +36,7 @@ pub(super) struct PaymentList {
     namespace: String,
     /// Empty for the payments of all gifts and sales.
     #[prost(string, tag = "2")]
-    sale: String,
+    sale_id: String,
     /// A `PaymentState` of the API, or 0 for all states.
     #[prost(int32, tag = "3")]
     state: i32,
@@ -47,7 +47,7 @@ impl PagedList for PaymentList {
     type Item = v1::Payment;
 
     fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Payment>, StoreError> {
-        let sale = Some(self.sale.as_str()).filter(|sale| !sale.is_empty());
+        let sale = Some(self.sale_id.as_str()).filter(|sale| !sale.is_empty());
         let list = match v1::PaymentState::try_from(self.state) {
             Ok(v1::PaymentState::Unknown) => payment::list_possibly_unknown,
             _ => payment::list,

@@ -8,17 +8,17 @@ use domain::review::ReviewList;
 use domain::{Kind, sale};
 use node::error::Error;
 use node::partition::{Partition, Replica};
-use node::time::clock::sleep_until_beat;
+use node::time::clock::sleep_until_aligned_tick;
 
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const ORDERS_PER_READ: usize = 100;
 
 /// Makes one pass over the orders that need manual review, once this node leads the partition.
 pub(crate) async fn run(partition: Partition) {
     loop {
-        sleep_until_beat(LOOK_EVERY).await;
-        let Some(replica) = partition.led_replica() else { continue };
-        match pass(&replica).await {
+        sleep_until_aligned_tick(CHECK_INTERVAL).await;
+        let Some(replica) = partition.replica_if_leader() else { continue };
+        match merge_in_all_orders(&replica).await {
             // One successful pass is enough, so the task stays idle from now on.
             Ok(()) => return std::future::pending().await,
             Err(error) => {
@@ -28,28 +28,32 @@ pub(crate) async fn run(partition: Partition) {
     }
 }
 
-async fn pass(replica: &Replica) -> Result<(), Error> {
-    let namespaces = replica.find(|rows| ReviewList::Orders.count(rows, usize::MAX)).await?;
+async fn merge_in_all_orders(replica: &Replica) -> Result<(), Error> {
+    let namespaces =
+        replica.point_read_linearizable(|rows| ReviewList::Orders.count_by_namespace(rows, usize::MAX)).await?;
     for namespace in namespaces.keys() {
         let mut after = String::new();
         loop {
-            let orders = replica.find(|rows| sale::orders_in_review(rows, namespace, &after, ORDERS_PER_READ)).await?;
+            let orders = replica
+                .point_read_linearizable(|rows| sale::orders_in_review(rows, namespace, &after, ORDERS_PER_READ))
+                .await?;
             let Some(last) = orders.last() else { break };
-            after = last.subject();
+            after = last.qualified_id();
             for order in &orders {
-                merge_refunds_of(replica, namespace, order.subject()).await?;
+                merge_refunds_of(replica, namespace, order.qualified_id()).await?;
             }
         }
     }
     Ok(())
 }
 
-async fn merge_refunds_of(replica: &Replica, namespace: &str, id: String) -> Result<(), Error> {
-    let stored = replica.find_local(|rows| payment::get(rows, namespace, &id))?;
+async fn merge_refunds_of(replica: &Replica, namespace: &str, payment_id: String) -> Result<(), Error> {
+    let stored = replica.point_read_local(|rows| payment::get(rows, namespace, &payment_id))?;
     if stored.is_some_and(|payment| payment.can_merge_refunds()) {
-        let command = RetryRefund { payment: id.clone(), by: "the cluster".to_owned(), ..RetryRefund::default() };
+        let command =
+            RetryRefund { payment: payment_id.clone(), operator: "the cluster".to_owned(), ..RetryRefund::default() };
         replica.commit(namespace, Kind::RetryRefund(command)).await?;
-        tracing::info!(namespace, payment = id, "one full refund replaces a partial refund that failed");
+        tracing::info!(namespace, payment = payment_id, "one full refund replaces a partial refund that failed");
     }
     Ok(())
 }

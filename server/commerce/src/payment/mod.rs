@@ -17,12 +17,12 @@ use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::store::Read;
 
 pub(crate) use convert::payment_to_proto;
-pub(crate) use deadline::with_deadline;
+pub(crate) use deadline::with_refund_deadline;
 pub(crate) use merge::run as merge_refunds;
 pub(crate) use wait::await_payment;
 
 /// Toss Payments, the only external payment provider that executors support.
-pub(crate) const PROVIDER: &str = "toss";
+pub(crate) const TOSS_PROVIDER: &str = "toss";
 
 /// The handler of the calls about payments.
 #[derive(Clone)]
@@ -33,8 +33,8 @@ pub(crate) struct PaymentHandler {
 rpc::handler!(PaymentHandler: PaymentService);
 
 /// Lets the other nodes send the queries of this module.
-pub(crate) fn serve(node: &Node) {
-    rpc::pagination::serve::<list::PaymentList>(node);
+pub(crate) fn register_queries(node: &Node) {
+    rpc::pagination::register_list::<list::PaymentList>(node);
     node.queries().serve::<reconcile::WatermarkQuery>();
     node.queries().serve::<reconcile::LedgerQuery>();
 }
@@ -45,13 +45,13 @@ impl LeaderHandler<v1::GetPaymentRequest> for PaymentHandler {
         leader: LeaderContext<'_>,
         message: v1::GetPaymentRequest,
     ) -> Result<v1::GetPaymentResponse, Error> {
-        Violations::check(|v| v.id("id", &message.id))?;
+        Violations::collect(|v| v.check_trigger_id("id", &message.id))?;
         let read = |rows: &dyn Read| match payment::get(rows, leader.namespace, &message.id)? {
-            None => payment::archived(rows, leader.namespace, &message.id),
+            None => payment::get_archived(rows, leader.namespace, &message.id),
             stored => Ok(stored),
         };
-        let stored = leader.partition.find(read).await?;
-        let stored = stored.ok_or_else(|| not_found(leader.partition.number(), "payment"))?;
+        let stored = leader.replica.point_read_linearizable(read).await?;
+        let stored = stored.ok_or_else(|| not_found(leader.replica.number(), "payment"))?;
         Ok(v1::GetPaymentResponse { payment: Some(payment_to_proto(stored)) })
     }
 }

@@ -26,19 +26,19 @@ impl AnyNodeHandler<v1::ReconcileRequest> for PaymentHandler {
         call: Call,
     ) -> Result<v1::ReconcileResponse, Error> {
         let requested_ms =
-            Violations::check(|v| message.as_of.map(|as_of| timestamp_from_proto(v, "as_of", &as_of).as_millis()))?;
-        node::peers::read_index::catch_up(&self.node, call).await;
-        let reached =
+            Violations::collect(|v| message.as_of.map(|as_of| timestamp_from_proto(v, "as_of", &as_of).as_millis()))?;
+        node::peers::read_index::wait_for_acknowledged_writes(&self.node, call).await;
+        let min_watermark_ms =
             self.node.query_all_partitions(&WatermarkQuery {}, call).await?.into_iter().min().unwrap_or_default();
-        if requested_ms.is_some_and(|requested_ms| requested_ms > reached) {
-            let reached = proto_time(reached);
+        if requested_ms.is_some_and(|requested_ms| requested_ms > min_watermark_ms) {
+            let reached = proto_time(min_watermark_ms);
             return Err(Error::invalid(
                 "as_of",
                 format!("expected a time that every partition has reached, at most {reached}"),
             ));
         }
         // More entries may still arrive in the watermark's own millisecond.
-        let as_of_ms = requested_ms.unwrap_or(reached.saturating_sub(1));
+        let as_of_ms = requested_ms.unwrap_or(min_watermark_ms.saturating_sub(1));
         let mut total = Report::default();
         for part in
             self.node.query_all_partitions(&LedgerQuery { namespace: namespace.to_owned(), as_of_ms }, call).await?
@@ -58,7 +58,7 @@ impl Query for WatermarkQuery {
     type Response = u64;
 
     async fn run(&self, replica: &Replica) -> Result<u64, Error> {
-        Ok(replica.feed().watermark().as_millis())
+        Ok(replica.published_state().watermark().as_millis())
     }
 }
 
@@ -78,7 +78,7 @@ impl Query for LedgerQuery {
     async fn run(&self, replica: &Replica) -> Result<LedgerDays, Error> {
         let as_of = Timestamp::from_millis(self.as_of_ms);
         // The watermark from which `as_of` was chosen may come from another replica, which is ahead of this one.
-        if replica.feed().watermark() < as_of {
+        if replica.published_state().watermark() < as_of {
             let reason = "its replica has not yet reached the time of the report".into();
             return Err(Error::NoQuorum { partition: replica.number(), reason });
         }

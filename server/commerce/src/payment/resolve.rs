@@ -15,20 +15,20 @@ impl LeaderHandler<v1::ResolvePaymentRequest> for PaymentHandler {
         message: v1::ResolvePaymentRequest,
     ) -> Result<v1::ResolvePaymentResponse, Error> {
         let mut v = Violations::new();
-        v.id("id", &message.id);
+        v.check_trigger_id("id", &message.id);
         check_finding(&mut v, &message);
         let operator = check_operator(&mut v, &message.operator);
-        let request = v.request_id("request_id", &message.request_id);
+        let request_id = v.parse_request_id("request_id", &message.request_id);
         v.finish(())?;
-        let command = Kind::ResolvePayment(payment::Resolve {
+        let command = Kind::ResolvePayment(payment::ResolvePayment {
             payment: message.id,
-            captured: message.was_captured,
+            was_captured: message.was_captured,
             payment_key: message.payment_key,
             captured_won: message.captured_won,
-            by: operator,
-            request,
+            operator,
+            request_id,
         });
-        Ok(v1::ResolvePaymentResponse { payment: self.decide_payment(leader, command).await? })
+        Ok(v1::ResolvePaymentResponse { payment: self.commit_operator_decision(leader, command).await? })
     }
 }
 
@@ -39,13 +39,13 @@ impl LeaderHandler<v1::ResolveRefundRequest> for PaymentHandler {
         message: v1::ResolveRefundRequest,
     ) -> Result<v1::ResolveRefundResponse, Error> {
         let mut v = Violations::new();
-        v.id("id", &message.id);
-        let note = v.name("note", &message.note, 1..=payment::NOTE_CHARS_MAX);
+        v.check_trigger_id("id", &message.id);
+        let note = v.check_name("note", &message.note, 1..=payment::NOTE_CHARS_MAX);
         let operator = check_operator(&mut v, &message.operator);
-        let request = v.request_id("request_id", &message.request_id);
+        let request_id = v.parse_request_id("request_id", &message.request_id);
         v.finish(())?;
-        let command = Kind::ResolveRefund(payment::ResolveRefund { payment: message.id, note, by: operator, request });
-        Ok(v1::ResolveRefundResponse { payment: self.decide_payment(leader, command).await? })
+        let command = Kind::ResolveRefund(payment::ResolveRefund { payment: message.id, note, operator, request_id });
+        Ok(v1::ResolveRefundResponse { payment: self.commit_operator_decision(leader, command).await? })
     }
 }
 
@@ -56,18 +56,22 @@ impl LeaderHandler<v1::RetryRefundRequest> for PaymentHandler {
         message: v1::RetryRefundRequest,
     ) -> Result<v1::RetryRefundResponse, Error> {
         let mut v = Violations::new();
-        v.id("id", &message.id);
+        v.check_trigger_id("id", &message.id);
         let operator = check_operator(&mut v, &message.operator);
-        let request = v.request_id("request_id", &message.request_id);
+        let request_id = v.parse_request_id("request_id", &message.request_id);
         v.finish(())?;
-        let command = Kind::RetryRefund(payment::RetryRefund { payment: message.id, by: operator, request });
-        Ok(v1::RetryRefundResponse { payment: self.decide_payment(leader, command).await? })
+        let command = Kind::RetryRefund(payment::RetryRefund { payment: message.id, operator, request_id });
+        Ok(v1::RetryRefundResponse { payment: self.commit_operator_decision(leader, command).await? })
     }
 }
 
 impl PaymentHandler {
-    async fn decide_payment(&self, leader: LeaderContext<'_>, command: Kind) -> Result<Option<v1::Payment>, Error> {
-        Ok(leader.partition.commit(leader.namespace, command).await?.payment.map(payment_to_proto))
+    async fn commit_operator_decision(
+        &self,
+        leader: LeaderContext<'_>,
+        command: Kind,
+    ) -> Result<Option<v1::Payment>, Error> {
+        Ok(leader.replica.commit(leader.namespace, command).await?.payment.map(payment_to_proto))
     }
 }
 
@@ -80,12 +84,12 @@ fn check_finding(v: &mut Violations, message: &v1::ResolvePaymentRequest) {
             if has_key { "no key, because the payment was not captured" } else { "the provider's key for the payment" };
         format!("expected {expected}")
     });
-    let won_max = if message.was_captured { payment::WON_MAX } else { 0 };
+    let won_max = if message.was_captured { payment::PAYMENT_WON_MAX } else { 0 };
     v.require(message.captured_won <= won_max, "captured_won", || format!("expected at most {won_max} won"));
 }
 
 fn check_operator(v: &mut Violations, name: &str) -> String {
-    v.name("operator", name, 1..=payment::NAME_CHARS_MAX)
+    v.check_name("operator", name, 1..=payment::OPERATOR_NAME_CHARS_MAX)
 }
 
 #[cfg(test)]
@@ -106,9 +110,9 @@ mod tests {
 
     #[test]
     fn only_a_capture_has_a_key_and_an_amount() {
-        assert!(fields(true, "key", 0).is_empty() && fields(true, "key", payment::WON_MAX).is_empty());
+        assert!(fields(true, "key", 0).is_empty() && fields(true, "key", payment::PAYMENT_WON_MAX).is_empty());
         assert!(fields(false, "", 0).is_empty());
-        assert_eq!(fields(true, "", payment::WON_MAX + 1), ["payment_key", "captured_won"]);
+        assert_eq!(fields(true, "", payment::PAYMENT_WON_MAX + 1), ["payment_key", "captured_won"]);
         assert_eq!(fields(false, "key", 1), ["payment_key", "captured_won"]);
     }
 }

@@ -5,7 +5,7 @@ mod convert;
 use domain::{Kind, product};
 use node::Node;
 use node::call::Call;
-use node::error::{Error, invalid, not_found};
+use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::validate::Violations;
 use proto::product::v1;
 use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
@@ -30,18 +30,18 @@ impl LeaderHandler<v1::PutProductRequest> for ProductHandler {
     ) -> Result<v1::PutProductResponse, Error> {
         let mut product = product_from_proto(message.product.unwrap_or_default());
         let mut v = Violations::new();
-        product.name = v.name("product.name", &product.name, 1..=product::NAME_CHARS_MAX);
-        product.brand = v.name("product.brand", &product.brand, 1..=product::BRAND_CHARS_MAX);
+        product.name = v.check_name("product.name", &product.name, 1..=product::NAME_CHARS_MAX);
+        product.brand = v.check_name("product.brand", &product.brand, 1..=product::BRAND_CHARS_MAX);
         product.image_url = product.image_url.trim().to_owned();
         v.finish(())?;
-        product::check(&product).map_err(invalid)?;
+        product::check(&product).map_err(invalid_field_from_refusal)?;
         // Reject an image URL that the gift's page could not show.
         if !product.image_url.is_empty() {
             pages::check_image(&product.image_url)
                 .map_err(|error| Error::invalid("product.image_url", format!("expected {}", error.expected)))?;
         }
         let command = product::PutProduct { product: Some(product), expected_version: message.expected_version };
-        let reply = leader.partition.commit(leader.namespace, Kind::PutProduct(command)).await?;
+        let reply = leader.replica.commit(leader.namespace, Kind::PutProduct(command)).await?;
         Ok(v1::PutProductResponse { product: reply.product.map(product_to_proto) })
     }
 }
@@ -52,9 +52,10 @@ impl LeaderHandler<v1::GetProductRequest> for ProductHandler {
         leader: LeaderContext<'_>,
         message: v1::GetProductRequest,
     ) -> Result<v1::GetProductResponse, Error> {
-        Violations::check(|v| v.id("id", &message.id))?;
-        let stored = leader.partition.find(|rows| product::get(rows, leader.namespace, &message.id)).await?;
-        let stored = stored.ok_or_else(|| not_found(leader.partition.number(), "product"))?;
+        Violations::collect(|v| v.check_trigger_id("id", &message.id))?;
+        let stored =
+            leader.replica.point_read_linearizable(|rows| product::get(rows, leader.namespace, &message.id)).await?;
+        let stored = stored.ok_or_else(|| not_found(leader.replica.number(), "product"))?;
         Ok(v1::GetProductResponse { product: Some(product_to_proto(stored)) })
     }
 }
@@ -100,7 +101,7 @@ impl ProductHandler {
         call: Call,
     ) -> Result<product::Product, Error> {
         if let Some(replica) = self.node.partition_of(namespace, id).complete_replica()
-            && let Ok(Some(stored)) = replica.find_local(|rows| product::get(rows, namespace, id))
+            && let Ok(Some(stored)) = replica.point_read_local(|rows| product::get(rows, namespace, id))
             && stored.on_sale
         {
             return Ok(stored);

@@ -13,30 +13,31 @@ use crate::times::{optional_proto_time, proto_time};
 /// Converts an order for a list, which shows no codes.
 pub(super) fn order_without_codes(order: Order, source: ListSource<'_>) -> v1::Order {
     // The namespace and the vault are needed only to decrypt codes. The conversion cannot fail without them.
-    order_to_proto(order, source.now, source.replica.level_here(), "", None).unwrap_or_default()
+    order_to_proto(order, source.now, source.replica.local_feature_level(), "", None).unwrap_or_default()
 }
 
 /// Converts an order as of `now` and this feature level. Voucher codes are included if `vault` is given.
 pub(super) fn order_to_proto(
     order: Order,
     now: Timestamp,
-    level: u32,
+    feature_level: u32,
     namespace: &str,
     vault: Option<&Vault>,
 ) -> Result<v1::Order, Error> {
     // An order that is being paid already has codes, but its vouchers exist only once the payment succeeds.
-    let vouchers = (0..order.vouchers.len()).filter(|_| order.has_vouchers());
+    let vouchers = (0..order.vouchers.len()).filter(|_| order.may_show_vouchers());
     let vouchers = vouchers.map(|index| {
         // The buyer reads the order, and must not learn the code of a voucher that was transferred to another user.
-        let holder_id = order.vouchers[index].holder.clone();
-        let converted = voucher_to_proto(&order, index, now, level, namespace, vault.filter(|_| holder_id.is_empty()));
+        let holder_id = order.vouchers[index].transferred_to.clone();
+        let converted =
+            voucher_to_proto(&order, index, now, feature_level, namespace, vault.filter(|_| holder_id.is_empty()));
         converted.map(|converted| v1::Voucher { holder_id, ..converted })
     });
     Ok(v1::Order {
         vouchers: vouchers.collect::<Result<_, _>>()?,
         state: order_state(order.state_at(now)).into(),
         price_won: order.price_won,
-        payment_order_id: if order.price_won == 0 { String::new() } else { order.subject() },
+        payment_order_id: if order.price_won == 0 { String::new() } else { order.qualified_id() },
         expires_at: optional_proto_time(order.expires_at),
         events: order.events.iter().map(event_to_proto).collect(),
         attention: order.attention,
@@ -76,7 +77,7 @@ pub(super) fn voucher_to_proto(
     order: &Order,
     index: usize,
     now: Timestamp,
-    level: u32,
+    feature_level: u32,
     namespace: &str,
     vault: Option<&Vault>,
 ) -> Result<v1::Voucher, Error> {
@@ -84,25 +85,25 @@ pub(super) fn voucher_to_proto(
         .vouchers
         .get(index)
         .ok_or_else(|| Error::Internal(format!("order {} has no voucher {index}", order.id)))?;
-    let state = order.voucher_state(voucher, now, level);
-    let has_no_expiry = state == VoucherState::Issued && order.is_postponed(level);
+    let state = order.voucher_state(voucher, now, feature_level);
+    let has_no_expiry = state == VoucherState::Issued && order.is_postponed(feature_level);
     let state = same_variant!(state, VoucherState => v1::VoucherState, [Issued, Used, Expired, Revoked]);
-    let ciphertext = voucher.code.as_ref().map(|code| &code.sealed[..]).unwrap_or_default();
+    let ciphertext = voucher.code.as_ref().map(|code| &code.ciphertext[..]).unwrap_or_default();
     let code = vault.map(|vault| decrypt_code(vault, namespace, &order.sale, &order.id, ciphertext));
     // Refunds before feature level 3 were recorded for the order only.
     let are_refunds_known = order.vouchers.iter().map(|other| other.refunded_won).sum::<u64>() == order.refund_won;
     Ok(v1::Voucher {
         spent_won: voucher.spent_won,
         refunded_won: voucher.refunded_won,
-        forfeited_won: if voucher.revoked != 0 && are_refunds_known { voucher.balance_won() } else { 0 },
+        forfeited_won: if voucher.revoked_at != 0 && are_refunds_known { voucher.balance_won() } else { 0 },
         code: code.unwrap_or_default(),
         state: state.into(),
         expires_at: (!has_no_expiry).then(|| proto_time(voucher.expires_at)),
         seat: order.seats.get(index).cloned().unwrap_or_default(),
         value_won: voucher.value_won,
-        balance_won: if voucher.revoked == 0 { voucher.balance_won() } else { 0 },
-        used_at: voucher.used().map(|used| proto_time(used.at)),
-        shop: voucher.used().map(|used| used.shop.clone()).unwrap_or_default(),
+        balance_won: if voucher.revoked_at == 0 { voucher.balance_won() } else { 0 },
+        used_at: voucher.last_unreturned_use().map(|used| proto_time(used.at)),
+        shop: voucher.last_unreturned_use().map(|used| used.shop.clone()).unwrap_or_default(),
         // Shops read vouchers too, and get no user ids.
         holder_id: String::new(),
     })
@@ -111,19 +112,19 @@ pub(super) fn voucher_to_proto(
 /// Decrypts a voucher's code. Returns an empty code if the encryption key was lost, so that the order can still be
 /// read, refunded or reissued.
 pub(super) fn decrypt_code(vault: &Vault, namespace: &str, sale: &str, order: &str, ciphertext: &[u8]) -> String {
-    vault.open_sealed(&code_context(namespace, sale, order), ciphertext).unwrap_or_else(|error| {
+    vault.decrypt_text(&code_encryption_context(namespace, sale, order), ciphertext).unwrap_or_else(|error| {
         tracing::error!(namespace, sale, order, %error, "cannot decrypt the code of a voucher; reissue the voucher");
         String::new()
     })
 }
 
 /// Returns the context under which the codes of an order are encrypted.
-pub fn code_context<'a>(namespace: &'a str, sale: &'a str, order: &'a str) -> [&'a str; 4] {
+pub fn code_encryption_context<'a>(namespace: &'a str, sale: &'a str, order: &'a str) -> [&'a str; 4] {
     ["voucher", namespace, sale, order]
 }
 
 /// Returns the API's receipt: the partition, log index and time of the entry that produced `outcome`.
-pub(super) fn receipt<A>(partition: u32, outcome: &CommandOutcome<A>) -> v1::Receipt {
+pub(super) fn commit_receipt<A>(partition: u32, outcome: &CommandOutcome<A>) -> v1::Receipt {
     v1::Receipt { partition, log_index: outcome.log_index, decided: Some(proto_time(outcome.time)) }
 }
 

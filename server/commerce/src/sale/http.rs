@@ -10,10 +10,10 @@ use futures::{FutureExt, StreamExt, stream};
 use node::error::Error;
 use proto::sale::v1;
 use rpc::auth::caller::Caller;
-use rpc::authenticate::streams::end_with;
+use rpc::authenticate::streams::interrupt_with;
 use rpc::http::json::{Path, Query};
 use rpc::http::sse::StartedWatch;
-use rpc::http::{Api, Problem, WaitingLineToken, origins, socket, sse};
+use rpc::http::{HttpState, Problem, WaitingLineToken, origins, socket, sse};
 use rpc::routes::queries::WatchPlaceQuery;
 use serde_json::json;
 
@@ -25,11 +25,11 @@ const LAST_EVENT_ID: &str = "last";
 /// The limit for incoming WebSocket messages. Clients do not need to send any.
 const INCOMING_BYTES_MAX: usize = 1_024;
 /// The number of a node's watches that places cannot use, so that back ends can still watch while a line is full.
-const STREAMS_RESERVED: usize = 100;
+const WATCHES_RESERVED_FOR_BACK_ENDS: usize = 100;
 
 /// Watches an order.
 pub(crate) async fn watch_order(
-    State(api): State<Api<SaleHandler>>,
+    State(api): State<HttpState<SaleHandler>>,
     Path((namespace, sale_id, order_id)): Path<(String, String, String)>,
     caller: Caller,
     uri: Uri,
@@ -37,13 +37,13 @@ pub(crate) async fn watch_order(
 ) -> Result<Response, Problem> {
     api.handler.check_buyer(&caller, &sale_id, &order_id).await?;
     let orders = api.handler.watch_order(v1::WatchOrderRequest { namespace, sale_id, order_id })?;
-    let started = api.watch_permit()?.start(orders).await?;
+    let started = api.try_acquire_watch_permit()?.await_first_item(orders).await?;
     Ok(event_response(&api, "order", &uri, &headers, started))
 }
 
 /// Watches a place in a line.
 pub(crate) async fn watch_place(
-    State(api): State<Api<SaleHandler>>,
+    State(api): State<HttpState<SaleHandler>>,
     Path(sale): Path<(String, String)>,
     Query(query): Query<WatchPlaceQuery>,
     caller: Caller,
@@ -54,8 +54,8 @@ pub(crate) async fn watch_place(
     Ok(event_response(&api, "place", &uri, &headers, started))
 }
 
-pub(crate) async fn place_socket(
-    State(api): State<Api<SaleHandler>>,
+pub(crate) async fn watch_place_over_websocket(
+    State(api): State<HttpState<SaleHandler>>,
     Path(sale): Path<(String, String)>,
     Query(query): Query<WatchPlaceQuery>,
     uri: Uri,
@@ -64,15 +64,16 @@ pub(crate) async fn place_socket(
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response, Problem> {
     let config = api.gateway.node.config();
-    let upgrade = upgrade
-        .map_err(|rejection| Problem::field("Upgrade", format!("expected a WebSocket handshake: {rejection}")))?;
+    let upgrade = upgrade.map_err(|rejection| {
+        Problem::invalid_field("Upgrade", format!("expected a WebSocket handshake: {rejection}"))
+    })?;
     if !origins::is_allowed(&headers, &config.allowed_origins) {
-        return Err(Problem::field("Origin", "expected a site that is listed in api.allowed_origins"));
+        return Err(Problem::invalid_field("Origin", "expected a site that is listed in api.allowed_origins"));
     }
     let (first, rest) = start_place_watch(&api, &caller, sale, query, &uri, &headers).await?;
     let mut changes = stream::iter(first.map(Ok)).chain(rest).boxed();
-    if let Some(revoked) = api.gateway.revocation(&caller) {
-        changes = end_with(changes, revoked.map(Err)).boxed();
+    if let Some(revoked) = api.gateway.watch_revocation(&caller) {
+        changes = interrupt_with(changes, revoked.map(Err)).boxed();
     }
     let messages = changes.flat_map(move |change| stream::iter(to_messages(change, &uri))).boxed();
     let upgrade = upgrade
@@ -80,7 +81,7 @@ pub(crate) async fn place_socket(
         .max_frame_size(INCOMING_BYTES_MAX)
         .max_message_size(INCOMING_BYTES_MAX);
     let heartbeat = config.event_heartbeat;
-    let socket_guard = api.sockets.token();
+    let socket_guard = api.websocket_tasks.token();
     Ok(upgrade.on_upgrade(move |upgraded| async move {
         socket::serve(upgraded, messages, heartbeat).await;
         drop(socket_guard);
@@ -88,29 +89,30 @@ pub(crate) async fn place_socket(
 }
 
 async fn start_place_watch(
-    api: &Api<SaleHandler>,
+    api: &HttpState<SaleHandler>,
     caller: &Caller,
     (namespace, sale_id): (String, String),
     query: WatchPlaceQuery,
     uri: &Uri,
     headers: &HeaderMap,
 ) -> Result<StartedWatch<v1::Place>, Problem> {
-    if api.watches.available_permits() <= STREAMS_RESERVED {
+    if api.watch_permits.available_permits() <= WATCHES_RESERVED_FOR_BACK_ENDS {
         return Err(sse::too_many_watches());
     }
-    let token = WaitingLineToken::of(headers, uri).0.or(query.token).unwrap_or_default();
+    let token = WaitingLineToken::from_header_or_query(headers, uri).0.or(query.token).unwrap_or_default();
     let mut user_id = query.user_id.unwrap_or_default();
-    let seen = query.seen;
+    let seen_position = query.seen;
     caller.bind_user_id(&mut user_id)?;
-    let places = api.handler.watch_place(v1::WatchPlaceRequest { namespace, sale_id, token, user_id, seen })?;
-    api.watch_permit()?.start(places).await
+    let places =
+        api.handler.watch_place(v1::WatchPlaceRequest { namespace, sale_id, token, user_id, seen: seen_position })?;
+    api.try_acquire_watch_permit()?.await_first_item(places).await
 }
 
 /// Returns the WebSocket messages for one change. A problem is followed by a close frame.
 fn to_messages(change: Result<v1::Place, Error>, uri: &Uri) -> Vec<Message> {
     match change {
         Ok(place) => {
-            vec![Message::text(json!({ "place": protojson::response(&place).unwrap_or_default() }).to_string())]
+            vec![Message::text(json!({ "place": protojson::to_http_json(&place).unwrap_or_default() }).to_string())]
         }
         Err(error) => {
             let close = socket::close_frame_for(&error);
@@ -124,7 +126,7 @@ fn to_messages(change: Result<v1::Place, Error>, uri: &Uri) -> Vec<Message> {
 
 /// Responds with events called `name`, or with 204 if the client has already received the last one.
 fn event_response<T: WatchedRecord + prost::Name>(
-    api: &Api<SaleHandler>,
+    api: &HttpState<SaleHandler>,
     name: &'static str,
     uri: &Uri,
     headers: &HeaderMap,
@@ -133,8 +135,8 @@ fn event_response<T: WatchedRecord + prost::Name>(
     if headers.get("last-event-id").is_some_and(|id| id == LAST_EVENT_ID) {
         return StatusCode::NO_CONTENT.into_response();
     }
-    api.events(uri.path().to_owned(), first, rest, move |record| {
-        let event = sse::event(name, &protojson::response(&record).unwrap_or_default());
-        if record.is_last() { event.id(LAST_EVENT_ID) } else { event }
+    api.event_stream_response(uri.path().to_owned(), first, rest, move |record| {
+        let event = sse::event(name, &protojson::to_http_json(&record).unwrap_or_default());
+        if record.is_final() { event.id(LAST_EVENT_ID) } else { event }
     })
 }

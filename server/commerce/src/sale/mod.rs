@@ -7,7 +7,7 @@ pub(crate) mod line;
 pub mod metrics;
 mod order;
 pub mod readiness;
-mod recent;
+mod recent_cache;
 mod settings;
 mod shows;
 mod stock;
@@ -23,7 +23,7 @@ use domain::CommandOutcome;
 use domain::sale::{self, CloseSale, Command, Kind, OpenSale, PutSale, Sales};
 use node::Node;
 use node::call::Call;
-use node::error::{Error, invalid, not_found};
+use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::partition::Replica;
 use node::security::vault::Vault;
 use node::validate::Violations;
@@ -33,10 +33,10 @@ use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::StoreError;
 use scheduler::time::Timestamp;
 
-pub use convert::code_context;
+pub use convert::code_encryption_context;
 pub use metrics::{write_gauges, write_payment_metrics};
 pub use readiness::write_readiness_metrics;
-pub(crate) use settings::normalized;
+pub(crate) use settings::normalized_settings;
 pub(crate) use watch::routes as watch_routes;
 
 /// The handler of the calls about sales, orders, vouchers and waiting lines.
@@ -49,12 +49,12 @@ pub(crate) struct SaleHandler {
 rpc::handler!(SaleHandler: SaleService);
 
 /// Lets the other nodes send the queries of this module.
-pub(crate) fn serve(node: &Node) {
-    pagination::serve::<SaleList>(node);
-    pagination::serve::<order::OrderList>(node);
-    pagination::serve::<order::OrdersInReview>(node);
-    pagination::serve::<order::OrdersById>(node);
-    pagination::serve::<voucher::lists::UsableVouchers>(node);
+pub(crate) fn register_queries(node: &Node) {
+    pagination::register_list::<SaleList>(node);
+    pagination::register_list::<order::OrderList>(node);
+    pagination::register_list::<order::OrdersNeedingReview>(node);
+    pagination::register_list::<order::OrdersById>(node);
+    pagination::register_list::<voucher::lists::UsableVouchers>(node);
     node.queries().serve::<line::PlaceQuery>();
     node.queries().serve::<shows::ShowsQuery>();
     node.queries().serve::<stock::RemainingStockQuery>();
@@ -65,22 +65,22 @@ pub(crate) fn serve(node: &Node) {
 /// A node's in-memory state for sales: counters, caches and rate limits.
 #[derive(Default)]
 pub(crate) struct SaleMemory {
-    tallies: tally::Tallies,
+    request_tallies: tally::PendingTallies,
     stock: stock::StockCaches,
-    place_limit: line::PlaceRateLimit,
-    shows: recent::RecentCache<v1::ListShowsResponse>,
+    place_rate_limit: line::PlaceRateLimit,
+    shows: recent_cache::RecentCache<v1::ListShowsResponse>,
     /// Whether the line of a sale restricts reads.
-    restricted: recent::RecentCache<bool>,
+    restricts_reads: recent_cache::RecentCache<bool>,
 }
 
 impl SaleHandler {
     async fn commit_sale(&self, leader: LeaderContext<'_>, kind: Kind) -> Result<CommandOutcome<sale::Answer>, Error> {
-        leader.partition.commit_as::<Sales>(leader.namespace, Command { kind: Some(kind) }).await
+        leader.replica.commit_business_command::<Sales>(leader.namespace, Command { kind: Some(kind) }).await
     }
 
     /// Proposes a command about an order, and returns the order with its codes.
     async fn change_order(&self, leader: LeaderContext<'_>, kind: Kind) -> Result<v1::Order, Error> {
-        let vault = self.node.gift_vault()?;
+        let vault = self.node.commerce_vault()?;
         let order = self.commit_sale(leader, kind).await?.answer.order.unwrap_or_default();
         order_with_codes(leader, order, vault)
     }
@@ -88,16 +88,17 @@ impl SaleHandler {
 
 /// Returns an order, with a linearizable read.
 async fn find_order(leader: LeaderContext<'_>, sale_id: &str, order_id: &str) -> Result<sale::Order, Error> {
-    let stored = leader.partition.find(|rows| sale::order(rows, leader.namespace, sale_id, order_id)).await?;
-    stored.ok_or_else(|| not_found(leader.partition.number(), "order"))
+    let stored =
+        leader.replica.point_read_linearizable(|rows| sale::order(rows, leader.namespace, sale_id, order_id)).await?;
+    stored.ok_or_else(|| not_found(leader.replica.number(), "order"))
 }
 
 /// Converts an order as the leader sees it now, with the codes of its vouchers.
 fn order_with_codes(leader: LeaderContext<'_>, order: sale::Order, vault: &Vault) -> Result<v1::Order, Error> {
     convert::order_to_proto(
         order,
-        leader.partition.current_time(),
-        leader.partition.level_here(),
+        leader.replica.current_time(),
+        leader.replica.local_feature_level(),
         leader.namespace,
         Some(vault),
     )
@@ -109,14 +110,15 @@ impl LeaderHandler<v1::PutSaleRequest> for SaleHandler {
         leader: LeaderContext<'_>,
         message: v1::PutSaleRequest,
     ) -> Result<v1::PutSaleResponse, Error> {
-        let (sale, items) =
-            Violations::check(|v| settings::sale_from_proto(v, message.sale.unwrap_or_default(), self.node.zones()))?;
-        sale::check_sale(&sale, &items).map_err(invalid)?;
+        let (sale, items) = Violations::collect(|v| {
+            settings::sale_from_proto(v, message.sale.unwrap_or_default(), self.node.time_zones())
+        })?;
+        sale::check_sale(&sale, &items).map_err(invalid_field_from_refusal)?;
         let v1::PutSaleRequest { expected_version, create_only, .. } = message;
         let command = PutSale { sale: Some(sale), items, expected_version, create_only };
         let outcome = self.commit_sale(leader, Kind::Put(command)).await?;
         let warnings = warnings::change_warnings(&outcome.answer);
-        let sale = settings::sale_to_proto(outcome.answer, leader.partition.current_time());
+        let sale = settings::sale_to_proto(outcome.answer, leader.replica.current_time());
         Ok(v1::PutSaleResponse { sale: sale.map(|sale| v1::Sale { warnings, ..sale }) })
     }
 }
@@ -129,11 +131,11 @@ impl LeaderHandler<v1::OpenSaleRequest> for SaleHandler {
     ) -> Result<v1::OpenSaleResponse, Error> {
         let mut v = Violations::new();
         let closes = (message.closes_at, message.closes_at_local);
-        let (closes_at, closes_local) = settings::resolve_time(&mut v, "closes_at", closes, self.node.zones());
+        let (closes_at, closes_local) = settings::resolve_time(&mut v, "closes_at", closes, self.node.time_zones());
         v.finish(())?;
-        let command = OpenSale { sale: message.sale_id, closes_at, closes_local };
+        let command = OpenSale { sale: message.sale_id, closes_at, closes_at_local: closes_local };
         let outcome = self.commit_sale(leader, Kind::Open(command)).await?;
-        Ok(v1::OpenSaleResponse { sale: settings::sale_to_proto(outcome.answer, leader.partition.current_time()) })
+        Ok(v1::OpenSaleResponse { sale: settings::sale_to_proto(outcome.answer, leader.replica.current_time()) })
     }
 }
 
@@ -144,7 +146,7 @@ impl LeaderHandler<v1::CloseSaleRequest> for SaleHandler {
         message: v1::CloseSaleRequest,
     ) -> Result<v1::CloseSaleResponse, Error> {
         let outcome = self.commit_sale(leader, Kind::Close(CloseSale { sale: message.sale_id })).await?;
-        Ok(v1::CloseSaleResponse { sale: settings::sale_to_proto(outcome.answer, leader.partition.current_time()) })
+        Ok(v1::CloseSaleResponse { sale: settings::sale_to_proto(outcome.answer, leader.replica.current_time()) })
     }
 }
 
@@ -154,20 +156,21 @@ impl LeaderHandler<v1::GetSaleRequest> for SaleHandler {
         leader: LeaderContext<'_>,
         message: v1::GetSaleRequest,
     ) -> Result<v1::GetSaleResponse, Error> {
-        sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
-        let stored = leader.partition.read(|rows| sale::get(rows, leader.namespace, &message.sale_id)).await?;
-        let stored = stored.ok_or_else(|| not_found(leader.partition.number(), "sale"))?;
-        let reader = line::readers::SaleReader { user: &message.user_id, token: &message.token };
+        sale::check_id("sale_id", &message.sale_id).map_err(invalid_field_from_refusal)?;
+        let stored =
+            leader.replica.read_linearizable(|rows| sale::get(rows, leader.namespace, &message.sale_id)).await?;
+        let stored = stored.ok_or_else(|| not_found(leader.replica.number(), "sale"))?;
+        let reader = line::read_access::SaleReader { user: &message.user_id, line_token: &message.token };
         // A waiting line can hide the items from users who have not been let in. A user who has completed a purchase
         // still sees them, for the date and the description of the show.
-        let state = self.blocking_place_state(leader.namespace, &message.sale_id, reader, leader.call).await?;
+        let state = self.place_state_if_denied(leader.namespace, &message.sale_id, reader, leader.call).await?;
         let is_hidden = state.is_some_and(|state| state != sale::PlaceState::Completed);
         let unknown = leader
-            .partition
+            .replica
             .read_local(|rows| sale::unknown_payments(rows, Some((leader.namespace, &message.sale_id))))?;
         let unknown_payments = convert::saturating_u32(unknown.count);
-        let unknown_since = unknown.since.map(crate::times::proto_time);
-        let sale = settings::sale_to_proto(stored, leader.partition.current_time()).map(|sale| v1::Sale {
+        let unknown_since = unknown.oldest_started_at.map(crate::times::proto_time);
+        let sale = settings::sale_to_proto(stored, leader.replica.current_time()).map(|sale| v1::Sale {
             unknown_payments,
             unknown_since,
             items: if is_hidden { Vec::new() } else { sale.items },
@@ -204,13 +207,13 @@ impl PagedList for SaleList {
 
     fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Sale>, StoreError> {
         let to_row = |sale: sale::Sale| {
-            let now = time_of_list(source.replica, source.now, &sale);
+            let now = time_for_sale_state(source.replica, source.now, &sale);
             let items = match sale.state(now) {
                 sale::State::Closed => Vec::new(),
                 _ => sale::item_stocks(source.rows, &self.namespace, &sale.id)?,
             };
             let availability = settings::availability_of_sale(&sale, &items, now).into();
-            Ok((sale.id.clone(), Some(v1::Sale { availability, ..settings::without_items(sale, now) })))
+            Ok((sale.id.clone(), Some(v1::Sale { availability, ..settings::sale_to_proto_without_items(sale, now) })))
         };
         sale::list(source.rows, &self.namespace, after, limit)?.into_iter().map(to_row).collect()
     }
@@ -220,6 +223,6 @@ impl PagedList for SaleList {
 ///
 /// No log entry is written when a sale opens, so the log's time may still be before the opening. The node's own clock
 /// may therefore advance the result, but only up to the opening: only the log's time closes a sale.
-fn time_of_list(replica: &Replica, log_time: Timestamp, sale: &sale::Sale) -> Timestamp {
+fn time_for_sale_state(replica: &Replica, log_time: Timestamp, sale: &sale::Sale) -> Timestamp {
     log_time.max(replica.estimated_time().min(Timestamp::from_millis(sale.opens_at)))
 }

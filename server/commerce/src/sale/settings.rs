@@ -2,28 +2,28 @@
 
 use std::cmp::Reverse;
 
-use domain::payment::WALLET;
+use domain::payment::WALLET_PROVIDER;
 use domain::sale::{
-    Answer, Availability, Block, CancelTerms, CardTerms, Counts, Item, ItemStock, KEEP_DAYS, Line, LineTerms,
-    RefundStep, Sale, State,
+    Answer, Availability, CancelTerms, DEFAULT_ORDER_RETENTION_DAYS, GiftCardTerms, Item, ItemCounts, ItemStock,
+    LineCounters, LineSettings, RefundStep, Sale, SeatBlock, State,
 };
 use node::time::zones::TimeZones;
 use node::validate::Violations;
 use node::wire::{
-    MillisRange, delay_from_proto, delay_to_proto, local_time, local_time_from_proto, timestamp_from_proto,
+    MillisRange, delay_from_proto, delay_to_proto, local_time_from_proto, local_time_to_proto, timestamp_from_proto,
 };
 use proto::sale::v1;
 use scheduler::command::LocalTime;
 use scheduler::time::{Delay, Timestamp};
 
 use super::convert::saturating_u32;
-use crate::payment::PROVIDER;
+use crate::payment::TOSS_PROVIDER;
 use crate::times::{optional_proto_time, proto_time};
 
 /// The allowed range of `pay_within`, `approve_within` and a line's `active_for`, in milliseconds.
 const TIME_LIMIT_RANGE: MillisRange = MillisRange(10_000, 86_400_000);
 /// The allowed running time of a show, in milliseconds.
-const DURATION_RANGE: MillisRange = MillisRange(60_000, 30 * 86_400_000);
+const SHOW_DURATION_RANGE: MillisRange = MillisRange(60_000, 30 * 86_400_000);
 /// The default time for which an unpaid order holds its units.
 const DEFAULT_PAY_WITHIN: Delay = Delay::from_secs(300);
 /// The default time that an order without a price waits for approval.
@@ -31,9 +31,10 @@ const DEFAULT_APPROVE_WITHIN: Delay = Delay::from_secs(60);
 /// The default number of days for which a voucher is valid.
 const DEFAULT_VALID_DAYS: u32 = 30;
 /// The default number of days for which a gift card is valid.
-const DEFAULT_CARD_VALID_DAYS: u32 = 365;
+const DEFAULT_GIFT_CARD_VALID_DAYS: u32 = 365;
 /// The default refund terms of gift cards.
-const DEFAULT_CARD_TERMS: CardTerms = CardTerms { full_within_days: 7, spent_percent: 60, expired_percent: 90 };
+const DEFAULT_GIFT_CARD_TERMS: GiftCardTerms =
+    GiftCardTerms { full_within_days: 7, spent_percent: 60, expired_percent: 90 };
 /// The default number of seats in a block without a section or rows.
 const DEFAULT_SEATS: u32 = 50;
 
@@ -47,21 +48,31 @@ pub(super) fn sale_from_proto(v: &mut Violations, given: v1::Sale, zones: &TimeZ
     let item = |(index, item)| item_from_proto(v, &format!("sale.items[{index}]"), item, zones);
     let items = given.items.into_iter().enumerate().map(item).collect();
     // The default retention of orders is stored as 0.
-    let keep_days = if given.keep_days == KEEP_DAYS { 0 } else { given.keep_days };
+    let keep_days = if given.keep_days == DEFAULT_ORDER_RETENTION_DAYS { 0 } else { given.keep_days };
     let id = given.id;
-    let title = v.name("sale.title", &given.title, 0..=100);
-    let sale = Sale { id, title, opens_at, opens_local, closes_at, closes_local, line, keep_days, ..Sale::default() };
+    let title = v.check_name("sale.title", &given.title, 0..=100);
+    let sale = Sale {
+        id,
+        title,
+        opens_at,
+        opens_at_local: opens_local,
+        closes_at,
+        closes_at_local: closes_local,
+        line,
+        keep_days,
+        ..Sale::default()
+    };
     (Sale { close_when_sold_out: given.close_when_sold_out, rejection_topic: given.rejection_topic, ..sale }, items)
 }
 
-fn line_from_proto(v: &mut Violations, given: v1::Line, zones: &TimeZones) -> LineTerms {
+fn line_from_proto(v: &mut Violations, given: v1::Line, zones: &TimeZones) -> LineSettings {
     let (opens_at, opens_local) = resolve_time(v, "sale.line.opens_at", (given.opens_at, given.opens_at_local), zones);
     let active_for =
         given.active_for.map(|given| delay_from_proto(v, "sale.line.active_for", &given, TIME_LIMIT_RANGE).as_millis());
-    let default = LineTerms::USUAL;
-    LineTerms {
+    let default = LineSettings::DEFAULT;
+    LineSettings {
         opens_at,
-        opens_local,
+        opens_at_local: opens_local,
         active_max: nonzero_or(given.active_max, default.active_max),
         active_for: active_for.unwrap_or(default.active_for),
         waiting_max: nonzero_or(given.waiting_max, default.waiting_max),
@@ -85,55 +96,58 @@ fn item_from_proto(v: &mut Violations, field: &str, item: v1::Item, zones: &Time
         None if item.price_won == 0 && !item.approval_topic.is_empty() => DEFAULT_APPROVE_WITHIN.as_millis(),
         None => 0,
     };
-    let duration = item.duration.map(|given| delay_from_proto(v, &format!("{field}.duration"), &given, DURATION_RANGE));
+    let duration =
+        item.duration.map(|given| delay_from_proto(v, &format!("{field}.duration"), &given, SHOW_DURATION_RANGE));
     let mut providers = item.providers;
     providers.sort();
     providers.dedup();
-    v.require(providers.iter().all(|name| name == PROVIDER || name == WALLET), &format!("{field}.providers"), || {
-        format!("expected {PROVIDER}, {WALLET} or both")
-    });
+    v.require(
+        providers.iter().all(|name| name == TOSS_PROVIDER || name == WALLET_PROVIDER),
+        &format!("{field}.providers"),
+        || format!("expected {TOSS_PROVIDER}, {WALLET_PROVIDER} or both"),
+    );
     let cancel = item.cancel_terms.filter(|terms| *terms != v1::CancelTerms::default());
-    let default_days = if item.gift_card.is_some() { DEFAULT_CARD_VALID_DAYS } else { DEFAULT_VALID_DAYS };
-    let seats: Vec<Block> = item.seats.into_iter().map(block_from_proto).collect();
+    let default_days = if item.gift_card.is_some() { DEFAULT_GIFT_CARD_VALID_DAYS } else { DEFAULT_VALID_DAYS };
+    let seats: Vec<SeatBlock> = item.seats.into_iter().map(block_from_proto).collect();
     let steps =
         item.refund_steps.iter().map(|step| RefundStep { days_before: step.days_before, percent: step.percent });
     let mut refund_steps: Vec<RefundStep> = steps.collect();
     refund_steps.sort_by_key(|step| Reverse(step.days_before));
     Item {
         id: item.id,
-        name: v.name(&format!("{field}.name"), &item.name, 0..=100),
+        name: v.check_name(&format!("{field}.name"), &item.name, 0..=100),
         stock: if seats.is_empty() {
             item.stock
         } else {
-            saturating_u32(seats.iter().map(Block::count).fold(0, u64::saturating_add))
+            saturating_u32(seats.iter().map(SeatBlock::seat_count).fold(0, u64::saturating_add))
         },
         user_limit: item.user_limit.max(1),
         on_sale: item.on_sale.unwrap_or(true),
         valid_days: if valid_until == 0 { nonzero_or(item.valid_days, default_days) } else { item.valid_days },
         valid_until,
-        valid_local,
+        valid_until_local: valid_local,
         price_won: item.price_won,
         pay_within,
         topic: item.topic,
         seats,
         starts_at,
-        starts_local,
+        starts_at_local: starts_local,
         refund_steps,
-        card: item.gift_card.map(|card| CardTerms {
-            full_within_days: card.full_within_days.unwrap_or(DEFAULT_CARD_TERMS.full_within_days),
-            spent_percent: card.spent_percent.unwrap_or(DEFAULT_CARD_TERMS.spent_percent),
-            expired_percent: card.expired_percent.unwrap_or(DEFAULT_CARD_TERMS.expired_percent),
+        gift_card: item.gift_card.map(|card| GiftCardTerms {
+            full_within_days: card.full_within_days.unwrap_or(DEFAULT_GIFT_CARD_TERMS.full_within_days),
+            spent_percent: card.spent_percent.unwrap_or(DEFAULT_GIFT_CARD_TERMS.spent_percent),
+            expired_percent: card.expired_percent.unwrap_or(DEFAULT_GIFT_CARD_TERMS.expired_percent),
         }),
         show: item.show,
         providers,
         approval_topic: item.approval_topic,
         approve_within,
-        cancel: cancel.map(|v1::CancelTerms { free_days, fee_won, not_cancellable }| CancelTerms {
+        cancel_terms: cancel.map(|v1::CancelTerms { free_days, fee_won, not_cancellable }| CancelTerms {
             free_days,
             fee_won,
             not_cancellable,
         }),
-        description: v.message(&format!("{field}.description"), &item.description, 1_000),
+        description: v.check_multiline_text(&format!("{field}.description"), &item.description, 1_000),
         duration_ms: duration.map_or(0, |duration| duration.as_millis()),
         // Apply sets the rest.
         ..Item::default()
@@ -149,12 +163,12 @@ fn normalize_section(given: &str) -> String {
         .join("-")
 }
 
-fn block_from_proto(given: v1::SeatBlock) -> Block {
-    let is_plain = given.section.is_empty() && given.rows == 0;
-    Block {
+fn block_from_proto(given: v1::SeatBlock) -> SeatBlock {
+    let has_only_seat_numbers = given.section.is_empty() && given.rows == 0;
+    SeatBlock {
         section: normalize_section(&given.section),
         rows: given.rows,
-        seats_per_row: nonzero_or(given.seats_per_row, if is_plain { DEFAULT_SEATS } else { 0 }),
+        seats_per_row: nonzero_or(given.seats_per_row, if has_only_seat_numbers { DEFAULT_SEATS } else { 0 }),
         first_row: nonzero_or(given.first_row, given.rows.min(1)),
     }
 }
@@ -185,15 +199,15 @@ pub(super) fn resolve_time(
 }
 
 /// Returns only the settings of a sale, as they would be stored, or `None` if they are invalid.
-pub(crate) fn normalized(given: v1::Sale, zones: &TimeZones) -> Option<v1::Sale> {
-    let (sale, items) = Violations::check(|v| sale_from_proto(v, given, zones)).ok()?;
+pub(crate) fn normalized_settings(given: v1::Sale, zones: &TimeZones) -> Option<v1::Sale> {
+    let (sale, items) = Violations::collect(|v| sale_from_proto(v, given, zones)).ok()?;
     let item = |stored| v1::Item {
         free: 0,
         results: None,
         ..item_to_proto(ItemStock { item: Some(stored), ..ItemStock::default() })
     };
     let items = items.into_iter().map(item).collect();
-    Some(v1::Sale { items, state: 0, ..without_items(sale, Timestamp::from_millis(0)) })
+    Some(v1::Sale { items, state: 0, ..sale_to_proto_without_items(sale, Timestamp::from_millis(0)) })
 }
 
 /// Converts a sale and its items as of `now`.
@@ -206,7 +220,7 @@ pub(super) fn sale_to_proto(answer: Answer, now: Timestamp) -> Option<v1::Sale> 
     };
     let items = answer.items.into_iter().map(item).collect();
     let line = sale.line.clone().map(|terms| line_to_proto(terms, &answer.line.unwrap_or_default()));
-    Some(v1::Sale { items, line, availability: sale_availability, ..without_items(sale, now) })
+    Some(v1::Sale { items, line, availability: sale_availability, ..sale_to_proto_without_items(sale, now) })
 }
 
 /// Returns the availability of a sale's most available item. A closed sale needs no `items`.
@@ -219,39 +233,39 @@ pub(super) fn availability_to_proto(availability: Availability) -> v1::Availabil
 }
 
 /// Converts the running time of a show, for which 0 means none.
-pub(super) fn duration(ms: u64) -> Option<prost_types::Duration> {
+pub(super) fn show_duration_to_proto(ms: u64) -> Option<prost_types::Duration> {
     (ms != 0).then(|| delay_to_proto(Delay::from_millis(ms)))
 }
 
 /// Converts a sale for a list, which shows no items.
-pub(super) fn without_items(sale: Sale, now: Timestamp) -> v1::Sale {
+pub(super) fn sale_to_proto_without_items(sale: Sale, now: Timestamp) -> v1::Sale {
     let state = same_variant!(sale.state(now), State => v1::SaleState, [Scheduled, Open, Closed]);
     v1::Sale {
         id: sale.id,
         title: sale.title,
         state: state.into(),
         opens_at: Some(proto_time(sale.opens_at)),
-        opens_at_local: sale.opens_local.map(local_time),
+        opens_at_local: sale.opens_at_local.map(local_time_to_proto),
         closes_at: Some(proto_time(sale.closes_at)),
-        closes_at_local: sale.closes_local.map(local_time),
+        closes_at_local: sale.closes_at_local.map(local_time_to_proto),
         version: sale.version,
-        line: sale.line.map(|terms| line_to_proto(terms, &Line::default())),
-        keep_days: nonzero_or(sale.keep_days, KEEP_DAYS),
+        line: sale.line.map(|terms| line_to_proto(terms, &LineCounters::default())),
+        keep_days: nonzero_or(sale.keep_days, DEFAULT_ORDER_RETENTION_DAYS),
         close_when_sold_out: sale.close_when_sold_out,
         rejection_topic: sale.rejection_topic,
         ..v1::Sale::default()
     }
 }
 
-fn line_to_proto(terms: LineTerms, line: &Line) -> v1::Line {
+fn line_to_proto(terms: LineSettings, line: &LineCounters) -> v1::Line {
     v1::Line {
         opens_at: optional_proto_time(terms.opens_at),
-        opens_at_local: terms.opens_local.map(local_time),
+        opens_at_local: terms.opens_at_local.map(local_time_to_proto),
         active_max: terms.active_max,
         active_for: Some(delay_to_proto(Delay::from_millis(terms.active_for))),
         waiting_max: terms.waiting_max,
-        waiting: saturating_u32(line.waiting()),
-        offered: saturating_u32(line.offers()),
+        waiting: saturating_u32(line.waiting_count()),
+        offered: saturating_u32(line.open_offer_count()),
         active: saturating_u32(line.active),
         entered: line.entered,
         rejoin_max: terms.rejoin_max,
@@ -259,13 +273,13 @@ fn line_to_proto(terms: LineTerms, line: &Line) -> v1::Line {
     }
 }
 
-pub(super) fn block_to_proto(block: Block) -> v1::SeatBlock {
-    let Block { section, rows, seats_per_row, first_row } = block;
+pub(super) fn block_to_proto(block: SeatBlock) -> v1::SeatBlock {
+    let SeatBlock { section, rows, seats_per_row, first_row } = block;
     v1::SeatBlock { section, rows, seats_per_row, first_row }
 }
 
 fn item_to_proto(item_stock: ItemStock) -> v1::Item {
-    let free = item_stock.free();
+    let free = item_stock.free_units();
     let item = item_stock.item.unwrap_or_default();
     let counts = item_stock.counts.unwrap_or_default();
     v1::Item {
@@ -278,26 +292,26 @@ fn item_to_proto(item_stock: ItemStock) -> v1::Item {
         id: item.id,
         name: item.name,
         description: item.description,
-        duration: duration(item.duration_ms),
+        duration: show_duration_to_proto(item.duration_ms),
         availability: v1::Availability::Unspecified.into(),
         stock: item.stock,
         user_limit: item.user_limit,
         on_sale: Some(item.on_sale),
         valid_days: item.valid_days,
         valid_until: optional_proto_time(item.valid_until),
-        valid_until_local: item.valid_local.map(local_time),
+        valid_until_local: item.valid_until_local.map(local_time_to_proto),
         price_won: item.price_won,
         pay_within: (item.price_won != 0).then(|| delay_to_proto(Delay::from_millis(item.pay_within))),
         topic: item.topic,
         seats: item.seats.into_iter().map(block_to_proto).collect(),
         starts_at: optional_proto_time(item.starts_at),
-        starts_at_local: item.starts_local.map(local_time),
+        starts_at_local: item.starts_at_local.map(local_time_to_proto),
         refund_steps: item
             .refund_steps
             .iter()
             .map(|step| v1::RefundStep { days_before: step.days_before, percent: step.percent })
             .collect(),
-        gift_card: item.card.map(|card| v1::GiftCardTerms {
+        gift_card: item.gift_card.map(|card| v1::GiftCardTerms {
             full_within_days: Some(card.full_within_days),
             spent_percent: Some(card.spent_percent),
             expired_percent: Some(card.expired_percent),
@@ -306,7 +320,7 @@ fn item_to_proto(item_stock: ItemStock) -> v1::Item {
         providers: item.providers,
         approval_topic: item.approval_topic,
         approve_within: (item.approve_within != 0).then(|| delay_to_proto(Delay::from_millis(item.approve_within))),
-        cancel_terms: item.cancel.map(|CancelTerms { free_days, fee_won, not_cancellable }| v1::CancelTerms {
+        cancel_terms: item.cancel_terms.map(|CancelTerms { free_days, fee_won, not_cancellable }| v1::CancelTerms {
             free_days,
             fee_won,
             not_cancellable,
@@ -314,11 +328,11 @@ fn item_to_proto(item_stock: ItemStock) -> v1::Item {
     }
 }
 
-fn counts_to_proto(counts: Counts) -> v1::Results {
+fn counts_to_proto(counts: ItemCounts) -> v1::Results {
     let refusals: u64 = counts.refused.iter().map(|refused| refused.count).sum();
     v1::Results {
         requests: counts.orders + counts.repeated + refusals,
-        completed: counts.completed(),
+        completed: counts.completed_orders(),
         pending: counts.pending,
         failed: counts.failed,
         paying: counts.paying,

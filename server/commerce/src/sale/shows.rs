@@ -6,15 +6,15 @@ use std::collections::BTreeMap;
 use domain::sale::{self, Answer, Availability, Item, ItemStock, Sale};
 use node::call::Call;
 use node::cluster::queries::Query;
-use node::error::{Error, invalid, not_found};
+use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::partition::Replica;
-use node::wire::local_time;
+use node::wire::local_time_to_proto;
 use proto::sale::v1;
 use rpc::calls::AnyNodeHandler;
 use scheduler::time::Timestamp;
 
-use super::line::readers::SaleReader;
-use super::{SaleHandler, settings, time_of_list};
+use super::line::read_access::SaleReader;
+use super::{SaleHandler, settings, time_for_sale_state};
 use crate::times::optional_proto_time;
 
 impl AnyNodeHandler<v1::ListShowsRequest> for SaleHandler {
@@ -25,21 +25,26 @@ impl AnyNodeHandler<v1::ListShowsRequest> for SaleHandler {
         call: Call,
     ) -> Result<v1::ListShowsResponse, Error> {
         let id = message.sale_id.as_str();
-        sale::check_id("sale_id", id).map_err(invalid)?;
-        self.check_reader(namespace, id, SaleReader { user: &message.user_id, token: &message.token }, call).await?;
+        sale::check_id("sale_id", id).map_err(invalid_field_from_refusal)?;
+        self.check_read_access(namespace, id, SaleReader { user: &message.user_id, line_token: &message.token }, call)
+            .await?;
         let partition = self.node.partition_of(namespace, id);
         let read = || async move {
             self.node
-                .query_partition(partition, &ShowsQuery { namespace: namespace.to_owned(), sale: id.to_owned() }, call)
+                .query_partition(
+                    partition,
+                    &ShowsQuery { namespace: namespace.to_owned(), sale_id: id.to_owned() },
+                    call,
+                )
                 .await
         };
-        let mut listed = match self.memory.shows.get(&[namespace, id], read).await {
+        let mut listed = match self.memory.shows.get_or_read(&[namespace, id], read).await {
             Ok(listed) => listed,
             // This replica may not have a new sale yet.
-            Err(_) => match self.node.forward_to_leader(partition, &message, call).await? {
+            Err(_) => match self.node.forward_unless_leader(partition, &message, call).await? {
                 Some(listed) => listed,
                 None => {
-                    partition.replica()?.read_barrier().await?;
+                    partition.require_local_replica()?.read_barrier().await?;
                     Box::pin(read()).await?
                 }
             },
@@ -55,7 +60,7 @@ pub(super) struct ShowsQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
-    sale: String,
+    sale_id: String,
 }
 
 impl Query for ShowsQuery {
@@ -63,12 +68,12 @@ impl Query for ShowsQuery {
     type Response = v1::ListShowsResponse;
 
     async fn run(&self, replica: &Replica) -> Result<v1::ListShowsResponse, Error> {
-        let now = replica.log_time();
-        let stored = replica.read_local(|rows| sale::get(rows, &self.namespace, &self.sale))?;
+        let now = replica.time_for_expiry_checks();
+        let stored = replica.read_local(|rows| sale::get(rows, &self.namespace, &self.sale_id))?;
         let Some(Answer { sale: Some(sale), items, .. }) = stored else {
             return Err(not_found(replica.number(), "sale"));
         };
-        Ok(group_into_shows(&sale, &items, time_of_list(replica, now, &sale)))
+        Ok(group_into_shows(&sale, &items, time_for_sale_state(replica, now, &sale)))
     }
 }
 
@@ -93,7 +98,7 @@ fn show_to_proto(sale: &Sale, id: &str, classes: &[(&Item, &ItemStock)], now: Ti
         item_id: item.id.clone(),
         name: item.name.clone(),
         price_won: item.price_won,
-        free: item_stock.free(),
+        free: item_stock.free_units(),
         on_sale: item_stock.availability(sale, now) == Availability::OnSale,
         availability: settings::availability_to_proto(item_stock.availability(sale, now)).into(),
     };
@@ -101,12 +106,12 @@ fn show_to_proto(sale: &Sale, id: &str, classes: &[(&Item, &ItemStock)], now: Ti
     v1::Show {
         id: id.to_owned(),
         starts_at: first.and_then(|item| optional_proto_time(item.starts_at)),
-        starts_at_local: first.and_then(|item| item.starts_local.clone()).map(local_time),
-        free: sale::free_units(&offered),
+        starts_at_local: first.and_then(|item| item.starts_at_local.clone()).map(local_time_to_proto),
+        free: sale::distinct_free_units(&offered),
         held: offered.iter().filter_map(|stock| stock.counts.as_ref()).map(|counts| counts.held).sum(),
         classes: classes.iter().map(class).collect(),
         // All classes that set a description or a duration have the same one, so any non-empty value will do.
         description: classes.iter().map(|(item, _)| &item.description).max().cloned().unwrap_or_default(),
-        duration: classes.iter().find_map(|(item, _)| settings::duration(item.duration_ms)),
+        duration: classes.iter().find_map(|(item, _)| settings::show_duration_to_proto(item.duration_ms)),
     }
 }

@@ -8,7 +8,7 @@ use std::future::ready;
 use domain::{Detail, sale};
 use node::call::Call;
 use node::cluster::queries::Query;
-use node::error::{Error, invalid, not_found};
+use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::partition::Replica;
 use node::validate::Violations;
 use prost::Message;
@@ -18,15 +18,15 @@ use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 use sha2::{Digest, Sha256};
 
-use super::line::readers::SaleReader;
-use super::recent::RecentCache;
-use super::{SaleHandler, settings, time_of_list};
+use super::line::read_access::SaleReader;
+use super::recent_cache::RecentCache;
+use super::{SaleHandler, settings, time_for_sale_state};
 
 /// The caches of recent stock reads.
 #[derive(Debug, Default)]
 pub(super) struct StockCaches {
-    earliest_returns: RecentCache<Option<Timestamp>>,
-    left: RecentCache<RemainingStock>,
+    earliest_hold_ends: RecentCache<Option<Timestamp>>,
+    remaining_stock: RecentCache<RemainingStock>,
     seat_plans: RecentCache<v1::ListSeatsResponse>,
 }
 
@@ -38,7 +38,7 @@ pub(super) struct RemainingStock {
     #[prost(uint32, tag = "2")]
     pub held: u32,
     #[prost(uint64, optional, tag = "3")]
-    pub earliest_return_ms: Option<u64>,
+    pub earliest_hold_end_ms: Option<u64>,
     /// The availability of the sale. A node before release 0.4.0 gives none.
     #[prost(enumeration = "v1::Availability", tag = "4")]
     pub availability: i32,
@@ -46,18 +46,27 @@ pub(super) struct RemainingStock {
 
 impl StockCaches {
     /// Adds `earliestReturn` to a SOLD_OUT rejection if some units are only held, and so may become free.
-    pub async fn add_return_time(&self, at: LeaderContext<'_>, sale: &str, item: &str, mut error: Error) -> Error {
+    pub async fn add_earliest_hold_end(
+        &self,
+        leader: LeaderContext<'_>,
+        sale: &str,
+        item: &str,
+        mut error: Error,
+    ) -> Error {
         if let Error::Domain { refusal, .. } = &mut error
-            && refusal.name == "SOLD_OUT"
+            && refusal.reason_name == "SOLD_OUT"
             && refusal.details.iter().any(|detail| detail.name == "held" && detail.text != "0")
         {
             let read = || {
-                let now = at.partition.current_time();
-                ready(at.partition.read_local(|rows| sale::earliest_hold_end(rows, at.namespace, sale, item, now)))
+                let now = leader.replica.current_time();
+                ready(
+                    leader.replica.read_local(|rows| sale::earliest_hold_end(rows, leader.namespace, sale, item, now)),
+                )
             };
             // If this read fails, still return the rejection.
-            let earliest = self.earliest_returns.get(&[at.namespace, sale, item], read).await.unwrap_or_default();
-            refusal.details.extend(earliest.map(|at| Detail::at("earliestReturn", at.as_millis())));
+            let earliest =
+                self.earliest_hold_ends.get_or_read(&[leader.namespace, sale, item], read).await.unwrap_or_default();
+            refusal.details.extend(earliest.map(|at| Detail::timestamp("earliestReturn", at.as_millis())));
         }
         error
     }
@@ -73,11 +82,14 @@ impl SaleHandler {
         call: Call,
     ) -> Result<RemainingStock, Error> {
         let read = || async move {
-            let query =
-                RemainingStockQuery { namespace: namespace.to_owned(), sale: sale.to_owned(), now_ms: now.as_millis() };
+            let query = RemainingStockQuery {
+                namespace: namespace.to_owned(),
+                sale_id: sale.to_owned(),
+                now_ms: now.as_millis(),
+            };
             self.node.query_partition(self.node.partition_of(namespace, sale), &query, call).await
         };
-        self.memory.stock.left.get(&[namespace, sale], read).await
+        self.memory.stock.remaining_stock.get_or_read(&[namespace, sale], read).await
     }
 }
 
@@ -87,7 +99,7 @@ pub(super) struct RemainingStockQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
-    sale: String,
+    sale_id: String,
     #[prost(uint64, tag = "3")]
     now_ms: u64,
 }
@@ -97,8 +109,9 @@ impl Query for RemainingStockQuery {
     type Response = RemainingStock;
 
     async fn run(&self, replica: &Replica) -> Result<RemainingStock, Error> {
-        replica
-            .read_local(|rows| count_remaining(rows, &self.namespace, &self.sale, Timestamp::from_millis(self.now_ms)))
+        replica.read_local(|rows| {
+            count_remaining(rows, &self.namespace, &self.sale_id, Timestamp::from_millis(self.now_ms))
+        })
     }
 }
 
@@ -109,16 +122,16 @@ fn count_remaining(rows: &dyn Read, namespace: &str, id: &str, now: Timestamp) -
     if let Some(sale) = &stored.sale {
         remaining.availability = settings::availability_of_sale(sale, &items, now).into();
     }
-    items.retain(|item_stock| item_stock.item.as_ref().is_some_and(|item| item.on_sale && !item.has_begun(now)));
-    remaining.free = sale::free_units(&items.iter().collect::<Vec<_>>());
+    items.retain(|item_stock| item_stock.item.as_ref().is_some_and(|item| item.on_sale && !item.has_show_begun(now)));
+    remaining.free = sale::distinct_free_units(&items.iter().collect::<Vec<_>>());
     for item_stock in items {
         let item = item_stock.item.unwrap_or_default();
         let counts = item_stock.counts.unwrap_or_default();
         remaining.held += counts.held;
         if counts.held > 0 {
             let earliest = sale::earliest_hold_end(rows, namespace, id, &item.id, now)?;
-            remaining.earliest_return_ms =
-                remaining.earliest_return_ms.into_iter().chain(earliest.map(|at| at.as_millis())).min();
+            remaining.earliest_hold_end_ms =
+                remaining.earliest_hold_end_ms.into_iter().chain(earliest.map(|at| at.as_millis())).min();
         }
     }
     Ok(remaining)
@@ -132,25 +145,34 @@ impl AnyNodeHandler<v1::ListSeatsRequest> for SaleHandler {
         call: Call,
     ) -> Result<v1::ListSeatsResponse, Error> {
         let v1::ListSeatsRequest { sale_id, item_id, .. } = &message;
-        sale::check_id("sale_id", sale_id).map_err(invalid)?;
-        Violations::check(|v| v.id("item_id", item_id))?;
-        self.check_reader(namespace, sale_id, SaleReader { user: &message.user_id, token: &message.token }, call)
-            .await?;
+        sale::check_id("sale_id", sale_id).map_err(invalid_field_from_refusal)?;
+        Violations::collect(|v| v.check_trigger_id("item_id", item_id))?;
+        self.check_read_access(
+            namespace,
+            sale_id,
+            SaleReader { user: &message.user_id, line_token: &message.token },
+            call,
+        )
+        .await?;
         let partition = self.node.partition_of(namespace, sale_id);
-        let names = message.names;
+        let with_seat_names = message.names;
         let read = || async move {
-            let query =
-                SeatPlanQuery { namespace: namespace.to_owned(), sale: sale_id.clone(), item: item_id.clone(), names };
+            let query = SeatPlanQuery {
+                namespace: namespace.to_owned(),
+                sale_id: sale_id.clone(),
+                item_id: item_id.clone(),
+                with_seat_names,
+            };
             self.node.query_partition(partition, &query, call).await
         };
-        let form = if names { "names" } else { "plan" };
-        match self.memory.stock.seat_plans.get(&[namespace, sale_id, form, item_id], read).await {
+        let form = if with_seat_names { "names" } else { "plan" };
+        match self.memory.stock.seat_plans.get_or_read(&[namespace, sale_id, form, item_id], read).await {
             Ok(plan) => Ok(plan),
             // This replica may not have a new item yet.
-            Err(_) => match self.node.forward_to_leader(partition, &message, call).await? {
+            Err(_) => match self.node.forward_unless_leader(partition, &message, call).await? {
                 Some(plan) => Ok(plan),
                 None => {
-                    partition.replica()?.read_barrier().await?;
+                    partition.require_local_replica()?.read_barrier().await?;
                     Box::pin(read()).await
                 }
             },
@@ -164,12 +186,12 @@ pub(super) struct SeatPlanQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
-    sale: String,
+    sale_id: String,
     #[prost(string, tag = "3")]
-    item: String,
+    item_id: String,
     /// Whether to list the seats by name too.
     #[prost(bool, tag = "4")]
-    names: bool,
+    with_seat_names: bool,
 }
 
 impl Query for SeatPlanQuery {
@@ -177,25 +199,25 @@ impl Query for SeatPlanQuery {
     type Response = v1::ListSeatsResponse;
 
     async fn run(&self, replica: &Replica) -> Result<v1::ListSeatsResponse, Error> {
-        let now = replica.log_time();
+        let now = replica.time_for_expiry_checks();
         let (plan, stored) = replica.read_local(|rows| {
-            let plan = sale::seat_occupancy(rows, &self.namespace, &self.sale, &self.item, now)?;
-            Ok((plan, sale::get(rows, &self.namespace, &self.sale)?.unwrap_or_default()))
+            let plan = sale::seat_occupancy(rows, &self.namespace, &self.sale_id, &self.item_id, now)?;
+            Ok((plan, sale::get(rows, &self.namespace, &self.sale_id)?.unwrap_or_default()))
         })?;
-        let item = stored.items.iter().find(|stock| stock.item.as_ref().is_some_and(|item| item.id == self.item));
+        let item = stored.items.iter().find(|stock| stock.item.as_ref().is_some_and(|item| item.id == self.item_id));
         let (Some(plan), Some(sale), Some(item)) = (plan, &stored.sale, item) else {
             return Err(not_found(replica.number(), "item"));
         };
         let availability =
-            settings::availability_to_proto(item.availability(sale, time_of_list(replica, now, sale))).into();
-        Ok(v1::ListSeatsResponse { availability, ..seats_to_proto(plan, self.names) })
+            settings::availability_to_proto(item.availability(sale, time_for_sale_state(replica, now, sale))).into();
+        Ok(v1::ListSeatsResponse { availability, ..seats_to_proto(plan, self.with_seat_names) })
     }
 }
 
 fn seats_to_proto(plan: sale::SeatOccupancy, with_names: bool) -> v1::ListSeatsResponse {
     let mut response = v1::ListSeatsResponse::default();
     if with_names {
-        for (name, state) in plan.blocks.iter().flat_map(sale::Block::names).zip(plan.seats.chars()) {
+        for (name, state) in plan.blocks.iter().flat_map(sale::SeatBlock::seat_names).zip(plan.seats.chars()) {
             match state {
                 '.' => response.free_seats.push(name),
                 'h' => response.held_seats.push(name),

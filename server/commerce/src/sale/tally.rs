@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use domain::sale::{
-    self, Command, Kind, PlaceOrder, REJECTIONS_MAX, Rejection, RejectionCount, Sales, Tally, TallyOfItem,
+    self, Command, Kind, PlaceOrder, REJECTIONS_PER_EVENT_MAX, RejectedOrder, RejectionCount, Sales, Tally, TallyOfItem,
 };
 use node::error::Error;
 use node::partition::Replica;
@@ -18,7 +18,7 @@ use rpc::calls::LeaderContext;
 /// The interval between two commits of a sale's counts.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of attempts to commit a tally after an unknown outcome or an overload.
-const TRIES_MAX: u32 = 5;
+const COMMIT_ATTEMPTS_MAX: u32 = 5;
 
 /// A namespace and a sale id.
 type SaleKey = (String, String);
@@ -29,40 +29,40 @@ type ResultCounts = BTreeMap<(String, String), u64>;
 #[derive(Debug, Default, PartialEq)]
 struct PendingTally {
     counts: ResultCounts,
-    rejections: Vec<Rejection>,
+    rejections: Vec<RejectedOrder>,
     /// The number of `CLOSED` rejections by a sale that closed early because it sold out.
     closed_as_sold_out: u64,
 }
 
 /// The counts that have not been committed yet. It is cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Tallies(Arc<Mutex<BTreeMap<SaleKey, PendingTally>>>);
+pub(crate) struct PendingTallies(Arc<Mutex<BTreeMap<SaleKey, PendingTally>>>);
 
-impl Tallies {
+impl PendingTallies {
     /// Counts one response. `result` is `repeated` for a duplicate request, or else the reason of the rejection.
-    pub fn count(&self, leader: LeaderContext<'_>, order: &PlaceOrder, result: &str) {
+    pub fn record_response(&self, leader: LeaderContext<'_>, order: &PlaceOrder, result: &str) {
         let key = (leader.namespace.to_owned(), order.sale.clone());
         let is_sold_out = result == "CLOSED" && is_closed_as_sold_out(leader, &order.sale);
         let reason = if is_sold_out { "SOLD_OUT" } else { result };
         let mut by_sale = self.0.lock();
         let is_first = !by_sale.contains_key(&key);
-        let counted = by_sale.entry(key.clone()).or_default();
-        *counted.counts.entry((order.item.clone(), result.to_owned())).or_default() += 1;
-        counted.closed_as_sold_out += u64::from(is_sold_out);
-        if counted.rejections.len() < REJECTIONS_MAX && sale::is_announced(reason) {
-            counted.rejections.push(Rejection {
+        let pending = by_sale.entry(key.clone()).or_default();
+        *pending.counts.entry((order.item.clone(), result.to_owned())).or_default() += 1;
+        pending.closed_as_sold_out += u64::from(is_sold_out);
+        if pending.rejections.len() < REJECTIONS_PER_EVENT_MAX && sale::is_reported_to_seller(reason) {
+            pending.rejections.push(RejectedOrder {
                 order: order.id.clone(),
                 item: order.item.clone(),
                 user: order.user.clone(),
                 units: order.units,
                 reason: reason.to_owned(),
-                at: leader.partition.current_time().as_millis(),
+                at: leader.replica.current_time().as_millis(),
             });
         }
         drop(by_sale);
         if is_first {
             // The first count starts the task that commits it and all later counts.
-            tokio::spawn(commit_counts(self.clone(), leader.partition.clone(), key));
+            tokio::spawn(commit_counts(self.clone(), leader.replica.clone(), key));
         }
     }
 
@@ -70,25 +70,26 @@ impl Tallies {
     /// a new task.
     fn take(&self, key: &SaleKey) -> Option<PendingTally> {
         let mut by_sale = self.0.lock();
-        let counted = by_sale.get_mut(key).map(std::mem::take).filter(|counted| !counted.counts.is_empty());
-        if counted.is_none() {
+        let pending = by_sale.get_mut(key).map(std::mem::take).filter(|counted| !counted.counts.is_empty());
+        if pending.is_none() {
             by_sale.remove(key);
         }
-        counted
+        pending
     }
 }
 
 /// Returns whether a sale would still be open if it had not sold out.
 fn is_closed_as_sold_out(leader: LeaderContext<'_>, id: &str) -> bool {
     // Only the sale's own row is needed, so the user id is empty.
-    let status = leader.partition.find_local(|rows| sale::line_status(rows, leader.namespace, id, "")).ok().flatten();
+    let status =
+        leader.replica.point_read_local(|rows| sale::line_status(rows, leader.namespace, id, "")).ok().flatten();
     status.is_some_and(|status| {
-        status.sale.sold_out_at != 0 && leader.partition.current_time().as_millis() < status.sale.closes_at
+        status.sale.sold_out_at != 0 && leader.replica.current_time().as_millis() < status.sale.closes_at
     })
 }
 
 /// Commits a sale's counts until a second passes without any. Uncommitted counts are lost if the node stops.
-async fn commit_counts(tallies: Tallies, partition: Replica, key: SaleKey) {
+async fn commit_counts(tallies: PendingTallies, partition: Replica, key: SaleKey) {
     let (namespace, sale_id) = &key;
     loop {
         tokio::time::sleep(COMMIT_INTERVAL).await;
@@ -97,13 +98,13 @@ async fn commit_counts(tallies: Tallies, partition: Replica, key: SaleKey) {
         if status.is_none_or(|status| status.sale.rejection_topic.is_empty()) {
             rejections.clear();
         }
-        let term = partition.group().leadership().borrow().term;
-        let number = next_number(partition.current_time().as_millis());
+        let term = partition.raft_group().leadership().borrow().term;
+        let number = next_tally_number(partition.current_time().as_millis());
         let tally =
-            Tally { sale: sale_id.clone(), term, number, items: by_item(counts), rejections, closed_as_sold_out };
-        for _ in 0..TRIES_MAX {
+            Tally { sale: sale_id.clone(), term, number, items: group_by_item(counts), rejections, closed_as_sold_out };
+        for _ in 0..COMMIT_ATTEMPTS_MAX {
             let command = Command { kind: Some(Kind::Tally(tally.clone())) };
-            match partition.commit_as::<Sales>(namespace, command).await {
+            match partition.commit_business_command::<Sales>(namespace, command).await {
                 Err(Error::OutcomeUnknown { .. } | Error::Overloaded { .. }) => {
                     tokio::time::sleep(COMMIT_INTERVAL).await
                 }
@@ -119,15 +120,15 @@ async fn commit_counts(tallies: Tallies, partition: Replica, key: SaleKey) {
 
 /// Returns the number of a tally. It follows the time, so that it also grows across a restart within one term, and it
 /// grows while the clock stands still.
-fn next_number(now_ms: u64) -> u64 {
+fn next_tally_number(now_ms: u64) -> u64 {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     NEXT.fetch_max(now_ms, Ordering::Relaxed);
     NEXT.fetch_add(1, Ordering::Relaxed)
 }
 
-fn by_item(counted: ResultCounts) -> Vec<TallyOfItem> {
+fn group_by_item(counts: ResultCounts) -> Vec<TallyOfItem> {
     let mut items: Vec<TallyOfItem> = Vec::new();
-    for ((item, result), count) in counted {
+    for ((item, result), count) in counts {
         if items.last().is_none_or(|last| last.item != item) {
             items.push(TallyOfItem { item, ..TallyOfItem::default() });
         }
@@ -147,7 +148,7 @@ mod tests {
     /// Fails if a quiet second after a rejection blocks all later counts.
     #[test]
     fn a_sale_is_forgotten_after_a_quiet_second() {
-        let tallies = Tallies::default();
+        let tallies = PendingTallies::default();
         let key = ("shop".to_owned(), "spring".to_owned());
         let counts = ResultCounts::from([(("a".to_owned(), "SOLD_OUT".to_owned()), 3)]);
         let counted = || PendingTally { counts: counts.clone(), ..PendingTally::default() };
@@ -158,7 +159,7 @@ mod tests {
 
     #[test]
     fn numbers_grow_while_the_clock_stands_still() {
-        let numbers = [7, 7, 7].map(next_number);
+        let numbers = [7, 7, 7].map(next_tally_number);
         assert!(numbers[0] >= 7 && numbers.is_sorted_by(|one, next| one < next), "{numbers:?}");
     }
 
@@ -171,6 +172,6 @@ mod tests {
             TallyOfItem { item: "a".into(), repeated: 2, refused: refused("SOLD_OUT", 3) },
             TallyOfItem { item: "b".into(), repeated: 0, refused: refused("CLOSED", 1) },
         ];
-        assert_eq!(by_item(counted.into()), expected);
+        assert_eq!(group_by_item(counted.into()), expected);
     }
 }

@@ -5,20 +5,23 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use pages::trial::{FILES, POLICY, QR_BYTES_MAX, QR_PATH};
+use pages::trial::{CONTENT_SECURITY_POLICY, FILES, QR_BYTES_MAX, QR_PATH};
 use serde_json::json;
 
 pub(crate) fn router() -> Router {
-    let router = Router::new().route(QR_PATH, post(draw_qr).layer(DefaultBodyLimit::max(QR_BYTES_MAX)));
+    let router = Router::new().route(QR_PATH, post(render_qr_code).layer(DefaultBodyLimit::max(QR_BYTES_MAX)));
     FILES.iter().fold(router, |router, file| {
-        let headers =
-            [("content-type", file.content_type), ("content-security-policy", POLICY), ("cache-control", "no-cache")];
+        let headers = [
+            ("content-type", file.content_type),
+            ("content-security-policy", CONTENT_SECURITY_POLICY),
+            ("cache-control", "no-cache"),
+        ];
         router.route(file.path, get((headers, file.text)))
     })
 }
 
-async fn draw_qr(code: String) -> Response {
-    match pages::trial::qr(&code) {
+async fn render_qr_code(code: String) -> Response {
+    match pages::trial::draw_qr(&code) {
         Some((size, path)) => {
             ([("cache-control", "no-store")], Json(json!({ "size": size, "path": path }))).into_response()
         }

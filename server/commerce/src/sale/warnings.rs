@@ -8,7 +8,7 @@ pub(super) fn change_warnings(details: &Answer) -> Vec<String> {
     let version = details.sale.as_ref().map_or(0, |sale| sale.version);
     let items = details.items.iter().filter_map(|item_stock| item_stock.item.as_ref());
     let item_warnings = items.filter_map(|item| Some(item_warning(item, item.dates_replaced_by(version)?)));
-    let sold_out = details.sale.iter().filter(|sale| sale.ends_at() < sale.closes_at);
+    let sold_out = details.sale.iter().filter(|sale| sale.effective_closes_at() < sale.closes_at);
     item_warnings
         .chain(sold_out.map(|_| "the sale has sold out, and stays closed until you open it".to_owned()))
         .collect()

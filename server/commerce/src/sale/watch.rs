@@ -7,7 +7,7 @@ use axum::Router;
 use domain::{keys, sale, subject};
 use futures::{FutureExt, Stream, TryStreamExt};
 use node::call::Call;
-use node::error::{Error, invalid};
+use node::error::{Error, invalid_field_from_refusal};
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::calls::LeaderHandler;
@@ -15,7 +15,7 @@ use rpc::grpc::watch_router;
 
 use super::line::LineCall;
 use super::{SaleHandler, convert};
-use crate::subscription::Subscription;
+use crate::subscription::RecordSubscription;
 use crate::watch::{WatchedRecord, stream_changes};
 
 /// One user must not take all streams of a node.
@@ -27,7 +27,7 @@ impl WatchedRecord for v1::Order {
         self.version > previous.version
     }
 
-    fn is_last(&self) -> bool {
+    fn is_final(&self) -> bool {
         match self.state() {
             v1::OrderState::Failed | v1::OrderState::Refunded => true,
             v1::OrderState::Cancelled => self.refund_won == 0,
@@ -38,11 +38,11 @@ impl WatchedRecord for v1::Order {
 
 impl WatchedRecord for v1::Place {
     fn supersedes(&self, previous: &Self) -> bool {
-        let is_not_older = self.is_last() || (self.rejoins, self.state()) >= (previous.rejoins, previous.state());
+        let is_not_older = self.is_final() || (self.rejoins, self.state()) >= (previous.rejoins, previous.state());
         is_not_older && *previous != v1::Place { poll_after_ms: previous.poll_after_ms, ..self.clone() }
     }
 
-    fn is_last(&self) -> bool {
+    fn is_final(&self) -> bool {
         matches!(self.state(), v1::PlaceState::Completed | v1::PlaceState::Expired)
     }
 
@@ -58,14 +58,14 @@ impl SaleHandler {
         message: v1::WatchOrderRequest,
     ) -> Result<impl Stream<Item = Result<v1::Order, Error>> + use<>, Error> {
         let v1::WatchOrderRequest { namespace, sale_id, order_id } = message;
-        let namespace = Violations::check(|v| v.namespace("namespace", namespace))?;
-        sale::check_id("sale_id", &sale_id).map_err(invalid)?;
+        let namespace = Violations::collect(|v| v.check_namespace("namespace", namespace))?;
+        sale::check_id("sale_id", &sale_id).map_err(invalid_field_from_refusal)?;
         let partition = self.node.partition_of(&namespace, &sale_id);
-        let record = sale::watch_id(&subject::of_order(&sale_id, &order_id));
-        let key = keys::order(&namespace, &sale_id, &order_id);
-        let subscription = Subscription::new(&self.node, partition, &namespace, record, key);
+        let watch_id = sale::order_watch_id(&subject::of_order(&sale_id, &order_id));
+        let row_key = keys::order(&namespace, &sale_id, &order_id);
+        let subscription = RecordSubscription::new(&self.node, partition, &namespace, watch_id, row_key);
         let request = v1::GetOrderRequest { namespace, sale_id, order_id };
-        Ok(stream_changes(self.clone(), subscription, timed_out, move |handler, call, _| {
+        Ok(stream_changes(self.clone(), subscription, timeout_error, move |handler, call, _| {
             handler.read_order(request.clone(), call)
         }))
     }
@@ -75,14 +75,14 @@ impl SaleHandler {
         if let Some(replica) = self.node.partition_of(namespace, sale_id).complete_replica() {
             // Use log time, and read it before the rows. With a time that is ahead of the rows, an order that was paid
             // in time could appear to have failed.
-            let now = replica.feed().watermark();
-            if let Some(order) = replica.find_local(|rows| sale::order(rows, namespace, sale_id, order_id))? {
+            let now = replica.published_state().watermark();
+            if let Some(order) = replica.point_read_local(|rows| sale::order(rows, namespace, sale_id, order_id))? {
                 return convert::order_to_proto(
                     order,
                     now,
-                    replica.level_here(),
+                    replica.local_feature_level(),
                     namespace,
-                    Some(self.node.gift_vault()?),
+                    Some(self.node.commerce_vault()?),
                 );
             }
         }
@@ -95,32 +95,37 @@ impl SaleHandler {
         message: v1::WatchPlaceRequest,
     ) -> Result<impl Stream<Item = Result<v1::Place, Error>> + use<>, Error> {
         let v1::WatchPlaceRequest { namespace, sale_id, token, user_id, seen } = message;
-        let namespace = Violations::check(|v| v.namespace("namespace", namespace))?;
+        let namespace = Violations::collect(|v| v.check_namespace("namespace", namespace))?;
         let place_ref = self.identify_place(&namespace, &sale_id, &token, &user_id)?;
-        self.memory.place_limit.take(LineCall::Position, &sale_id, &place_ref)?;
+        self.memory.place_rate_limit.count_call(LineCall::GetPosition, &sale_id, &place_ref)?;
         // A line may have a million streams. They poll anyway, so they keep no queries open at the sale's leader.
         let partition = self.node.partition_of(&namespace, &sale_id);
-        let record = sale::place_watch_id(&sale_id, &place_ref.user);
-        let subscription = Subscription::local(&self.node, partition, &namespace, &record);
-        if subscription.other_subscribers() >= STREAMS_PER_PLACE_MAX {
+        let watch_id = sale::place_watch_id(&sale_id, &place_ref.user);
+        let subscription = RecordSubscription::local_only(&self.node, partition, &namespace, &watch_id);
+        if subscription.other_subscriber_count() >= STREAMS_PER_PLACE_MAX {
             return Err(Error::Overloaded {
                 what: "the number of streams of this place",
                 retry_after: Duration::from_secs(1),
             });
         }
         let request = v1::GetPlaceRequest { namespace, sale_id, token, user_id, seen };
-        Ok(stream_changes(self.clone(), subscription, timed_out, move |handler, call, previous: Option<v1::Place>| {
-            let place_ref = place_ref.clone();
-            let request = v1::GetPlaceRequest {
-                seen: previous.map_or(seen, |previous| Some(previous.position)),
-                ..request.clone()
-            };
-            async move { handler.read_place(&request.namespace, &place_ref, &request, call).await }
-        }))
+        Ok(stream_changes(
+            self.clone(),
+            subscription,
+            timeout_error,
+            move |handler, call, previous: Option<v1::Place>| {
+                let place_ref = place_ref.clone();
+                let request = v1::GetPlaceRequest {
+                    seen: previous.map_or(seen, |previous| Some(previous.position)),
+                    ..request.clone()
+                };
+                async move { handler.read_place(&request.namespace, &place_ref, &request, call).await }
+            },
+        ))
     }
 }
 
-fn timed_out() -> Error {
+fn timeout_error() -> Error {
     Error::OutcomeUnknown { reason: "the leader does not answer".into() }
 }
 

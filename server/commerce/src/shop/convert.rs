@@ -7,17 +7,17 @@ use scheduler::time::Timestamp;
 
 use crate::times::{optional_proto_time, proto_time};
 
-pub(super) fn shop(shop: Shop) -> v1::Shop {
+pub(super) fn shop_to_proto(shop: Shop) -> v1::Shop {
     v1::Shop { id: shop.id, name: shop.name, version: shop.version }
 }
 
 /// Converts a terminal as of `now`.
-pub(super) fn terminal(terminal: Terminal, now: Timestamp) -> v1::Terminal {
+pub(super) fn terminal_to_proto(terminal: Terminal, now: Timestamp) -> v1::Terminal {
     v1::Terminal {
-        added: Some(proto_time(terminal.added)),
-        revoked: optional_proto_time(terminal.revoked),
+        added: Some(proto_time(terminal.added_at)),
+        revoked: optional_proto_time(terminal.revoked_at),
         // The number always fits, because ten failed attempts lock a terminal.
-        failures: u32::try_from(terminal.failures(now)).unwrap_or(u32::MAX),
+        failures: u32::try_from(terminal.failure_count(now)).unwrap_or(u32::MAX),
         locked_until: terminal.locked_until(now).map(timestamp_to_proto),
         id: terminal.id,
     }

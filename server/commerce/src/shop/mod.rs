@@ -8,7 +8,7 @@ use domain::shop::{self, AddTerminal, PutShop, RevokeTerminal, UnlockTerminal};
 use domain::{Kind, Reply};
 use node::Node;
 use node::call::Call;
-use node::error::{Error, invalid, not_found};
+use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::validate::Violations;
 use proto::shop::v1;
 use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
@@ -31,11 +31,11 @@ impl LeaderHandler<v1::PutShopRequest> for ShopHandler {
         message: v1::PutShopRequest,
     ) -> Result<v1::PutShopResponse, Error> {
         let v1::Shop { id, name, .. } = message.shop.unwrap_or_default();
-        let name = Violations::check(|v| v.name("shop.name", &name, 1..=shop::NAME_CHARS_MAX))?;
-        shop::check(&id, &name).map_err(invalid)?;
+        let name = Violations::collect(|v| v.check_name("shop.name", &name, 1..=shop::NAME_CHARS_MAX))?;
+        shop::check_id_and_name(&id, &name).map_err(invalid_field_from_refusal)?;
         let command = PutShop { id, name, expected_version: message.expected_version };
-        let reply = leader.partition.commit(leader.namespace, Kind::PutShop(command)).await?;
-        Ok(v1::PutShopResponse { shop: reply.shop.map(convert::shop) })
+        let reply = leader.replica.commit(leader.namespace, Kind::PutShop(command)).await?;
+        Ok(v1::PutShopResponse { shop: reply.shop.map(convert::shop_to_proto) })
     }
 }
 
@@ -45,16 +45,16 @@ impl LeaderHandler<v1::GetShopRequest> for ShopHandler {
         leader: LeaderContext<'_>,
         message: v1::GetShopRequest,
     ) -> Result<v1::GetShopResponse, Error> {
-        shop::check_id("id", &message.id).map_err(invalid)?;
-        let stored = leader.partition.read(|rows| {
+        shop::check_id("id", &message.id).map_err(invalid_field_from_refusal)?;
+        let stored = leader.replica.read_linearizable(|rows| {
             let stored = shop::get(rows, leader.namespace, &message.id)?;
-            let terminals = shop::terminals(rows, leader.namespace, &message.id)?;
+            let terminals = shop::list_terminals(rows, leader.namespace, &message.id)?;
             Ok((stored, terminals, scheduler::read::meta(rows)?.watermark()))
         });
         let (stored, terminals, now) = stored.await?;
-        let stored = stored.ok_or_else(|| not_found(leader.partition.number(), "shop"))?;
-        let terminals = terminals.into_iter().map(|terminal| convert::terminal(terminal, now)).collect();
-        Ok(v1::GetShopResponse { shop: Some(convert::shop(stored)), terminals })
+        let stored = stored.ok_or_else(|| not_found(leader.replica.number(), "shop"))?;
+        let terminals = terminals.into_iter().map(|terminal| convert::terminal_to_proto(terminal, now)).collect();
+        Ok(v1::GetShopResponse { shop: Some(convert::shop_to_proto(stored)), terminals })
     }
 }
 
@@ -85,7 +85,7 @@ impl PagedList for ShopList {
 
     fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Shop>, StoreError> {
         let shops = shop::list(source.rows, &self.namespace, after, limit)?.into_iter();
-        Ok(shops.map(|shop| (shop.id.clone(), Some(convert::shop(shop)))).collect())
+        Ok(shops.map(|shop| (shop.id.clone(), Some(convert::shop_to_proto(shop)))).collect())
     }
 }
 
@@ -95,15 +95,15 @@ impl LeaderHandler<v1::AddTerminalRequest> for ShopHandler {
         leader: LeaderContext<'_>,
         message: v1::AddTerminalRequest,
     ) -> Result<v1::AddTerminalResponse, Error> {
-        let vault = self.node.gift_vault()?;
+        let vault = self.node.commerce_vault()?;
         check_ids(&message.shop_id, &message.terminal_id)?;
-        let request = Violations::check(|v| v.request_id("request_id", &message.request_id))?;
+        let request_id = Violations::collect(|v| v.parse_request_id("request_id", &message.request_id))?;
         let plain_secret = secret::generate();
         let v1::AddTerminalRequest { shop_id: shop, terminal_id: terminal, .. } = message;
-        let secret = secret::secret_hash(vault, leader.namespace, &shop, &terminal, &plain_secret);
+        let secret_hash = secret::secret_hash(vault, leader.namespace, &shop, &terminal, &plain_secret);
         let reply = leader
-            .partition
-            .commit(leader.namespace, Kind::AddTerminal(AddTerminal { shop, terminal, secret, request }))
+            .replica
+            .commit(leader.namespace, Kind::AddTerminal(AddTerminal { shop, terminal, secret_hash, request_id }))
             .await?;
         Ok(v1::AddTerminalResponse { terminal: terminal_in_reply(&reply), secret: plain_secret })
     }
@@ -118,7 +118,7 @@ impl LeaderHandler<v1::RevokeTerminalRequest> for ShopHandler {
         let v1::RevokeTerminalRequest { shop_id: shop, terminal_id: terminal, .. } = message;
         check_ids(&shop, &terminal)?;
         let reply =
-            leader.partition.commit(leader.namespace, Kind::RevokeTerminal(RevokeTerminal { shop, terminal })).await?;
+            leader.replica.commit(leader.namespace, Kind::RevokeTerminal(RevokeTerminal { shop, terminal })).await?;
         Ok(v1::RevokeTerminalResponse { terminal: terminal_in_reply(&reply), replayed: reply.replayed })
     }
 }
@@ -131,16 +131,19 @@ impl LeaderHandler<v1::UnlockTerminalRequest> for ShopHandler {
     ) -> Result<v1::UnlockTerminalResponse, Error> {
         let v1::UnlockTerminalRequest { shop_id: shop, terminal_id: terminal, .. } = message;
         check_ids(&shop, &terminal)?;
-        let reply = leader.partition.commit(leader.namespace, Kind::Unlock(UnlockTerminal { shop, terminal })).await?;
+        let reply =
+            leader.replica.commit(leader.namespace, Kind::UnlockTerminal(UnlockTerminal { shop, terminal })).await?;
         Ok(v1::UnlockTerminalResponse { terminal: terminal_in_reply(&reply), replayed: reply.replayed })
     }
 }
 
 fn check_ids(shop: &str, terminal: &str) -> Result<(), Error> {
-    shop::check_id("shop_id", shop).and_then(|()| shop::check_id("terminal_id", terminal)).map_err(invalid)
+    shop::check_id("shop_id", shop)
+        .and_then(|()| shop::check_id("terminal_id", terminal))
+        .map_err(invalid_field_from_refusal)
 }
 
 /// Returns the terminal's state after the command.
 fn terminal_in_reply(reply: &Reply) -> Option<v1::Terminal> {
-    reply.terminal.clone().map(|terminal| convert::terminal(terminal, Timestamp::from_millis(reply.time)))
+    reply.terminal.clone().map(|terminal| convert::terminal_to_proto(terminal, Timestamp::from_millis(reply.time)))
 }

@@ -13,7 +13,7 @@ pub(super) fn generate() -> String {
 
 /// Returns the keyed hash that is stored instead of the secret.
 pub(crate) fn secret_hash(vault: &Vault, namespace: &str, shop: &str, terminal: &str, secret: &str) -> Bytes {
-    vault.hash(&["terminal", namespace, shop, terminal], secret)
+    vault.keyed_hash(&["terminal", namespace, shop, terminal], secret)
 }
 
 #[cfg(test)]

@@ -12,45 +12,45 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
 
 /// The time after which a hold expires, in case the node that takes the backup dies.
-pub const HOLD_MAX: Duration = Duration::from_secs(20);
+pub const BACKUP_HOLD_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A read-write lock for each partition. Steps share it, and a backup takes it exclusively.
 #[derive(Default)]
-pub struct Fences(Mutex<HashMap<u32, Fence>>);
+pub struct StepFences(Mutex<HashMap<u32, Fence>>);
 
 #[derive(Default)]
 struct Fence {
     lock: Arc<RwLock<()>>,
-    hold: Option<Hold>,
+    backup_hold: Option<BackupHold>,
 }
 
-struct Hold {
+struct BackupHold {
     id: u64,
     term: u64,
     _guard: OwnedRwLockWriteGuard<()>,
 }
 
-impl Fences {
+impl StepFences {
     /// Waits until steps may change the partition. No backup can block steps while the returned guard lives.
-    pub async fn pass(&self, partition: u32) -> OwnedRwLockReadGuard<()> {
+    pub async fn acquire_for_step(&self, partition: u32) -> OwnedRwLockReadGuard<()> {
         self.lock_of(partition).read_owned().await
     }
 
     /// Blocks the incoming steps of a partition until `release` is called or the hold expires.
-    pub async fn hold(self: Arc<Self>, partition: u32, id: u64, term: u64) {
+    pub async fn hold_for_backup(self: Arc<Self>, partition: u32, id: u64, term: u64) {
         // Drop a hold from an earlier term: its backup has failed, and sent the release to another leader.
-        self.0.lock().entry(partition).or_default().hold.take_if(|hold| hold.term < term);
+        self.0.lock().entry(partition).or_default().backup_hold.take_if(|hold| hold.term < term);
         let guard = self.lock_of(partition).write_owned().await;
-        self.0.lock().entry(partition).or_default().hold = Some(Hold { id, term, _guard: guard });
+        self.0.lock().entry(partition).or_default().backup_hold = Some(BackupHold { id, term, _guard: guard });
         tokio::spawn(async move {
-            tokio::time::sleep(HOLD_MAX).await;
+            tokio::time::sleep(BACKUP_HOLD_TIMEOUT).await;
             self.release(partition, id);
         });
     }
 
     /// Ends a hold, and returns the term in which it began. Returns `None` if it has already ended.
     pub fn release(&self, partition: u32, id: u64) -> Option<u64> {
-        self.0.lock().get_mut(&partition)?.hold.take_if(|hold| hold.id == id).map(|hold| hold.term)
+        self.0.lock().get_mut(&partition)?.backup_hold.take_if(|hold| hold.id == id).map(|hold| hold.term)
     }
 
     fn lock_of(&self, partition: u32) -> Arc<RwLock<()>> {
@@ -66,10 +66,10 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_hold_of_a_later_term_replaces_another() {
-        let fences = Arc::new(Fences::default());
-        fences.clone().hold(0, 1, 5).await;
-        assert!(fences.clone().hold(0, 2, 5).now_or_never().is_none());
-        assert!(fences.clone().hold(0, 3, 7).now_or_never().is_some());
+        let fences = Arc::new(StepFences::default());
+        fences.clone().hold_for_backup(0, 1, 5).await;
+        assert!(fences.clone().hold_for_backup(0, 2, 5).now_or_never().is_none());
+        assert!(fences.clone().hold_for_backup(0, 3, 7).now_or_never().is_some());
         assert_eq!((fences.release(0, 1), fences.release(0, 3)), (None, Some(7)));
     }
 }

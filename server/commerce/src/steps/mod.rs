@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use domain::Reply;
 use domain::remote::Step;
-use domain::triggers::REMOTE;
+use domain::triggers::REMOTE_STEP_TOPIC;
 use node::Node;
 use node::call::Call;
 use node::error::Error;
@@ -24,19 +24,19 @@ use scheduler::dispatcher::WorkResult;
 use scheduler::read;
 use scheduler::store::Read;
 
-use fences::Fences;
+use fences::StepFences;
 
 /// The handler of the steps that other partitions send.
 #[derive(Clone)]
 pub struct StepHandler {
     pub node: Node,
-    pub fences: Arc<Fences>,
+    pub fences: Arc<StepFences>,
 }
 
 rpc::handler!(StepHandler: StepService);
 
 /// Steps that have no reply yet, by `partition`.
-const BACKLOG: &str = "bosingak_remote_steps";
+const BACKLOG_METRIC: &str = "bosingak_remote_steps";
 /// The timeout of one attempt. It is longer than an election, and much shorter than the attempt's lease.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause between two calls of an attempt.
@@ -45,22 +45,26 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// Sends the steps of a partition whenever this node leads it. Runs until it is dropped.
 pub async fn run(handler: StepHandler, partition: Partition) {
     let work = |namespace, id, payload| send_step(handler.clone(), namespace, id, payload);
-    partition.run_built_in_executor(REMOTE, work).await;
+    partition.run_built_in_executor(REMOTE_STEP_TOPIC, work).await;
 }
 
 async fn send_step(handler: StepHandler, namespace: Arc<str>, trigger_id: String, payload: Bytes) -> WorkResult {
-    let Some(step) = Step::of(&trigger_id, &payload) else {
+    let Some(step) = Step::from_trigger(&trigger_id, &payload) else {
         return WorkResult::Fail { error: "it is no step".to_owned() };
     };
-    let request =
-        RunStepRequest { namespace: namespace.to_string(), record: step.record().to_owned(), trigger_id, payload };
+    let request = RunStepRequest {
+        namespace: namespace.to_string(),
+        record: step.target_record_id().to_owned(),
+        trigger_id,
+        payload,
+    };
     let call = Call::with_timeout(ATTEMPT_TIMEOUT);
     let mut error = "the other partition does not answer".to_owned();
     let call_until_success = async {
         loop {
             match handler.call_leader(request.clone(), call).await {
                 Ok(answer) => return answer.reply,
-                Err(failed) => error = failed.to_string(),
+                Err(call_error) => error = call_error.to_string(),
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
@@ -68,8 +72,8 @@ async fn send_step(handler: StepHandler, namespace: Arc<str>, trigger_id: String
     let Ok(reply) = tokio::time::timeout(ATTEMPT_TIMEOUT, call_until_success).await else {
         return WorkResult::retry(node::validate::truncate_error(error));
     };
-    match Reply::decode(reply).and_then(|reply| step.result(reply)) {
-        Ok(result) => WorkResult::success(commands::encode(result)),
+    match Reply::decode(reply).and_then(|reply| step.completion_command(reply)) {
+        Ok(result) => WorkResult::success(commands::encode_business_command(result)),
         Err(error) => WorkResult::Fail { error: error.to_string() },
     }
 }
@@ -82,28 +86,31 @@ impl LeaderHandler<RunStepRequest> for StepHandler {
     ) -> Result<RunStepResponse, Error> {
         // Build the command here instead of accepting it from the caller: bytes that replicas cannot decode would halt
         // the partition.
-        let step = Step::of(&message.trigger_id, &message.payload).filter(|step| step.record() == message.record);
+        let step = Step::from_trigger(&message.trigger_id, &message.payload)
+            .filter(|step| step.target_record_id() == message.record);
         let step = step.ok_or_else(|| Error::invalid("payload", "expected a step about this record"))?;
-        let _fence_guard = self.fences.pass(leader.partition.number()).await;
-        let reply = leader.partition.commit(leader.namespace, step.command()).await?;
+        let _fence_guard = self.fences.acquire_for_step(leader.replica.number()).await;
+        let reply = leader.replica.commit(leader.namespace, step.target_command()).await?;
         Ok(RunStepResponse { reply: reply.encode_to_vec().into() })
     }
 }
 
 /// Writes the backlog of each partition.
 pub fn write_gauges(page: &mut MetricsPage, led_replicas: &[Replica]) {
-    page.gauge(BACKLOG, "Unfinished cross-partition steps, such as wallet debits. Labels: partition.");
-    for partition in led_replicas {
-        let topics = partition.feed().topics();
+    page.begin_gauge(BACKLOG_METRIC, "Unfinished cross-partition steps, such as wallet debits. Labels: partition.");
+    for replica in led_replicas {
+        let topics = replica.published_state().topics();
         let count = |rows: &dyn Read| {
-            let counts =
-                topics.iter().filter(|topic| topic.name == REMOTE).map(|topic| read::topic_counts(rows, topic.id));
+            let counts = topics
+                .iter()
+                .filter(|topic| topic.name == REMOTE_STEP_TOPIC)
+                .map(|topic| read::topic_counts(rows, topic.id));
             counts
                 .map(|counts| counts.map(|counts| counts.scheduled + counts.fired + counts.retrying))
                 .sum::<Result<u64, _>>()
         };
-        if let Ok(count) = partition.read_local(count) {
-            page.value(&[("partition", partition.number().to_string())], count as f64);
+        if let Ok(count) = replica.read_local(count) {
+            page.add_sample(&[("partition", replica.number().to_string())], count as f64);
         }
     }
 }

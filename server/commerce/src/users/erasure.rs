@@ -3,28 +3,29 @@
 
 use std::time::Duration;
 
-use domain::gift::{self, Person, Privacy, PrivacyCommand, PrivacyKind};
+use domain::gift::{self, PersonToErase, Privacy, PrivacyAction, PrivacyCommand};
 use domain::users::{self, Kind};
 use node::call::Call;
-use node::error::{Error, invalid};
+use node::error::{Error, invalid_field_from_refusal};
 use node::partition::Partition;
-use node::time::clock::sleep_until_beat;
+use node::time::clock::sleep_until_aligned_tick;
 use proto::user::v1;
 use rpc::calls::AnyNodeHandler;
 use scheduler::store::Read;
 
 use super::UserHandler;
 
-const LOOK_EVERY: Duration = Duration::from_secs(2);
-const STEP_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const BATCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(handler: &UserHandler, partition: &Partition) {
     loop {
-        sleep_until_beat(LOOK_EVERY).await;
-        while let Some(replica) = partition.led_replica()
-            && let Ok(Some(erasure)) = replica.find_local(|rows| users::due_erasure(rows, replica.current_time()))
+        sleep_until_aligned_tick(POLL_INTERVAL).await;
+        while let Some(replica) = partition.replica_if_leader()
+            && let Ok(Some(erasure)) =
+                replica.point_read_local(|rows| users::oldest_due_erasure(rows, replica.current_time()))
         {
-            if let Err(error) = erase_everywhere(handler, partition, &erasure).await {
+            if let Err(error) = erase_in_all_partitions(handler, partition, &erasure).await {
                 tracing::warn!(user = erasure.user, %error, "erasing a user's gifts failed, and will be retried");
                 break;
             }
@@ -32,7 +33,7 @@ pub(super) async fn run(handler: &UserHandler, partition: &Partition) {
     }
 }
 
-async fn erase_everywhere(
+async fn erase_in_all_partitions(
     handler: &UserHandler,
     user_partition: &Partition,
     erasure: &users::Erasure,
@@ -40,17 +41,17 @@ async fn erase_everywhere(
     let users::Erasure { namespace, user, due, .. } = erasure;
     for partition in 0..handler.node.partitions().len() as u32 {
         // `before` is a cursor over the gifts that the user sent. It starts at 0, and is 0 again after the last batch.
-        let mut step =
+        let mut request =
             v1::EraseGiftsRequest { namespace: namespace.clone(), partition, user_id: user.clone(), before: 0 };
         loop {
-            step.before =
-                handler.handle_on_any_node(namespace, step.clone(), Call::with_timeout(STEP_TIMEOUT)).await?.next;
-            if step.before == 0 {
+            request.before =
+                handler.handle_on_any_node(namespace, request.clone(), Call::with_timeout(BATCH_TIMEOUT)).await?.next;
+            if request.before == 0 {
                 break;
             }
         }
     }
-    handler.change_user(user_partition, namespace, user, Kind::EndPass(*due)).await.map(drop)
+    handler.commit_user_command(user_partition, namespace, user, Kind::EndPass(*due)).await.map(drop)
 }
 
 impl AnyNodeHandler<v1::EraseGiftsRequest> for UserHandler {
@@ -60,38 +61,43 @@ impl AnyNodeHandler<v1::EraseGiftsRequest> for UserHandler {
         message: v1::EraseGiftsRequest,
         call: Call,
     ) -> Result<v1::EraseGiftsResponse, Error> {
-        domain::check_user("user_id", &message.user_id).map_err(invalid)?;
+        domain::check_user_id("user_id", &message.user_id).map_err(invalid_field_from_refusal)?;
         let partition = self.node.partition(message.partition)?;
-        if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+        if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);
         }
         let v1::EraseGiftsRequest { user_id, before, .. } = message;
         if before == 0 {
-            erase_received(partition, namespace, &user_id).await?;
+            erase_from_received_gifts(partition, namespace, &user_id).await?;
         }
-        if partition.read(|rows| gift::list_of_sender(rows, namespace, &user_id, before, 1)).await?.is_empty() {
+        if partition
+            .read_linearizable(|rows| gift::list_by_sender(rows, namespace, &user_id, before, 1))
+            .await?
+            .is_empty()
+        {
             return Ok(v1::EraseGiftsResponse { next: 0 });
         }
-        let answer = self.change_user(partition, namespace, &user_id, Kind::EraseGifts(before)).await?;
-        Ok(v1::EraseGiftsResponse { next: answer.next })
+        let answer = self.commit_user_command(partition, namespace, &user_id, Kind::EraseGifts(before)).await?;
+        Ok(v1::EraseGiftsResponse { next: answer.erase_gifts_cursor })
     }
 }
 
 /// Erases a user from the gifts whose recipient has the user's id.
-async fn erase_received(partition: &Partition, namespace: &str, user: &str) -> Result<(), Error> {
-    let person = Person::RecipientId(user.to_owned());
-    let mut position = Some(String::new());
-    while let Some(after) = position {
+async fn erase_from_received_gifts(partition: &Partition, namespace: &str, user: &str) -> Result<(), Error> {
+    let person = PersonToErase::RecipientId(user.to_owned());
+    let mut cursor = Some(String::new());
+    while let Some(after) = cursor {
         let search = |rows: &dyn Read| {
-            let (gifts, next) = person.gifts(rows, namespace, &after)?;
+            let (gifts, next) = person.find_gifts(rows, namespace, &after)?;
             // `true` erases the person as the recipient, not as the sender.
-            Ok((person.erasure(rows, namespace, &gifts, true)?, next))
+            Ok((person.erase_command(rows, namespace, &gifts, true)?, next))
         };
-        let (erase, next) = partition.read(search).await?;
+        let (erase, next) = partition.read_linearizable(search).await?;
         let has_gifts = !erase.gifts.is_empty();
-        let command = PrivacyCommand { kind: Some(PrivacyKind::Erase(erase)) };
-        let is_done = !has_gifts || partition.commit_as::<Privacy>(namespace, command).await?.answer;
-        position = if is_done { next } else { Some(after) };
+        let command = PrivacyCommand { kind: Some(PrivacyAction::Erase(erase)) };
+        let is_batch_complete =
+            !has_gifts || partition.commit_business_command::<Privacy>(namespace, command).await?.answer;
+        cursor = if is_batch_complete { next } else { Some(after) };
     }
     Ok(())
 }

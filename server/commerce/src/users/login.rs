@@ -9,7 +9,7 @@ use proto::user::v1;
 use rpc::auth::session_token::SessionToken;
 use rpc::calls::AnyNodeHandler;
 
-use super::{UserHandler, epoch, names, passwords};
+use super::{UserHandler, cluster_epoch, passwords, user_ref};
 use crate::times::proto_time;
 
 impl AnyNodeHandler<v1::SignUpRequest> for UserHandler {
@@ -19,23 +19,28 @@ impl AnyNodeHandler<v1::SignUpRequest> for UserHandler {
         message: v1::SignUpRequest,
         call: Call,
     ) -> Result<v1::SignUpResponse, Error> {
-        let (login, partition) = self.parse_login(namespace, "login", &message.login)?;
-        let password =
-            optional_password(&message.password, message.without_password)?.map(passwords::check_new).transpose()?;
-        if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+        let (login_hash, partition) = self.parse_login(namespace, "login", &message.login)?;
+        let password = optional_password(&message.password, message.without_password)?
+            .map(passwords::validate_new_password)
+            .transpose()?;
+        if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);
         }
         // This check only saves the cost of hashing. Apply decides between concurrent sign-ups.
-        if partition.find(|rows| users::by_login(rows, namespace, &login)).await?.is_some() {
-            return Err(Error::Domain { partition: partition.number(), refusal: users::login_taken() });
+        if partition
+            .point_read_linearizable(|rows| users::get_by_login_hash(rows, namespace, &login_hash))
+            .await?
+            .is_some()
+        {
+            return Err(Error::Domain { partition: partition.number(), refusal: users::login_taken_refusal() });
         }
         let password = match password {
             Some(password) => Some(self.memory.hasher.acquire(call).await?.hash(password).await?),
             None => None,
         };
-        let sign_up = |session| Kind::SignUp(SignUp { login: login.clone(), password, session });
-        let session = self.open_session(partition, namespace, names::new_id(&login), sign_up).await?;
-        self.memory.throttle.reset(&login);
+        let sign_up = |session| Kind::SignUp(SignUp { login_hash: login_hash.clone(), password, session });
+        let session = self.open_session(partition, namespace, user_ref::generate_user_id(&login_hash), sign_up).await?;
+        self.memory.login_throttle.reset(&login_hash);
         Ok(v1::SignUpResponse { session: Some(session) })
     }
 }
@@ -47,20 +52,21 @@ impl AnyNodeHandler<v1::LogInRequest> for UserHandler {
         message: v1::LogInRequest,
         call: Call,
     ) -> Result<v1::LogInResponse, Error> {
-        let (login, partition) = self.parse_login(namespace, "login", &message.login)?;
+        let (login_hash, partition) = self.parse_login(namespace, "login", &message.login)?;
         let password =
             optional_password(&message.password, message.without_password)?.map(passwords::normalize).transpose()?;
-        if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+        if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);
         }
-        let stored = partition.find(|rows| users::by_login(rows, namespace, &login)).await?;
-        let (id, verified) = match password {
+        let stored =
+            partition.point_read_linearizable(|rows| users::get_by_login_hash(rows, namespace, &login_hash)).await?;
+        let (id, verified_password) = match password {
             Some(password) => {
-                self.verify_password(&login, stored, password, call).await.map(|user| (user.id, user.password))?
+                self.verify_password(&login_hash, stored, password, call).await.map(|user| (user.id, user.password))?
             }
             None => (stored.ok_or_else(|| not_found(partition.number(), "user"))?.id, None),
         };
-        let log_in = |session| Kind::LogIn(LogIn { session, verified });
+        let log_in = |session| Kind::LogIn(LogIn { session, verified_password });
         Ok(v1::LogInResponse { session: Some(self.open_session(partition, namespace, id, log_in).await?) })
     }
 }
@@ -68,20 +74,20 @@ impl AnyNodeHandler<v1::LogInRequest> for UserHandler {
 impl UserHandler {
     async fn verify_password(
         &self,
-        login: &Bytes,
+        login_hash: &Bytes,
         user: Option<User>,
         password: String,
         call: Call,
     ) -> Result<User, Error> {
-        let throttle = &self.memory.throttle;
+        let throttle = &self.memory.login_throttle;
         let clock = self.node.clock();
-        throttle.check(login, clock.mono())?;
+        throttle.check(login_hash, clock.monotonic_time())?;
         let permit = self.memory.hasher.acquire(call).await?;
-        throttle.count(login, clock.mono())?;
+        throttle.check_and_record_attempt(login_hash, clock.monotonic_time())?;
         let is_correct = permit.verify(password, user.as_ref().and_then(|user| user.password.clone())).await?;
         let user =
             user.filter(|_| is_correct).ok_or(Error::Unauthenticated { why: "the login or the password is wrong" })?;
-        throttle.reset(login);
+        throttle.reset(login_hash);
         Ok(user)
     }
 
@@ -90,11 +96,15 @@ impl UserHandler {
         partition: &Partition,
         namespace: &str,
         user_id: String,
-        command: impl FnOnce(Session) -> Kind,
+        build_command: impl FnOnce(Session) -> Kind,
     ) -> Result<v1::Session, Error> {
         let token = SessionToken::generate(namespace, &user_id);
-        let session = Session { hash: SessionToken::hash(&token), epoch: epoch(&partition.replica()?)?, expires_at: 0 };
-        let user = self.change_user(partition, namespace, &user_id, command(session)).await?.user;
+        let session = Session {
+            token_hash: SessionToken::hash(&token),
+            epoch: cluster_epoch(&partition.require_local_replica()?)?,
+            expires_at: 0,
+        };
+        let user = self.commit_user_command(partition, namespace, &user_id, build_command(session)).await?.user;
         let expires_at = user.sessions.last().map(|session| proto_time(session.expires_at));
         Ok(v1::Session { user_id, token, expires_at })
     }

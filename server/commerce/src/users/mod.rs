@@ -5,12 +5,12 @@
 mod customers;
 mod erasure;
 mod login;
+mod login_throttle;
 mod manage;
-mod names;
 mod passwords;
 mod rights;
 mod sessions;
-mod tries;
+mod user_ref;
 
 use std::sync::Arc;
 
@@ -32,16 +32,16 @@ pub(crate) struct UserHandler {
 rpc::handler!(UserHandler: UserService);
 
 /// Lets the other nodes send the queries of this module.
-pub(crate) fn serve(node: &Node) {
-    node.queries().serve::<names::UserIdQuery>();
+pub(crate) fn register_queries(node: &Node) {
+    node.queries().serve::<user_ref::UserIdQuery>();
 }
 
 /// A node's in-memory state for users.
 pub(crate) struct UserMemory {
     hasher: passwords::PasswordHasher,
-    throttle: tries::LoginThrottle,
+    login_throttle: login_throttle::LoginThrottle,
     /// One queue of session checks per partition.
-    session_checks: Vec<sessions::CheckQueue>,
+    session_check_queues: Vec<sessions::SessionCheckQueue>,
 }
 
 impl UserMemory {
@@ -49,8 +49,8 @@ impl UserMemory {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         UserMemory {
             hasher: passwords::PasswordHasher::new((processors / 2).max(1)),
-            throttle: tries::LoginThrottle::default(),
-            session_checks: (0..partitions).map(|_| sessions::CheckQueue::default()).collect(),
+            login_throttle: login_throttle::LoginThrottle::default(),
+            session_check_queues: (0..partitions).map(|_| sessions::SessionCheckQueue::default()).collect(),
         }
     }
 }
@@ -61,7 +61,7 @@ pub(crate) async fn run(handler: UserHandler, partition: Partition) {
 }
 
 impl UserHandler {
-    async fn change_user(
+    async fn commit_user_command(
         &self,
         partition: &Partition,
         namespace: &str,
@@ -71,14 +71,14 @@ impl UserHandler {
         let ends_sessions = matches!(kind, Kind::LogOut(_) | Kind::SetPassword(_) | Kind::Block(_));
         let command = Command { user: user.to_owned(), kind: Some(kind) };
         let outcome = match ends_sessions {
-            true => partition.commit_despite_disk::<Users>(namespace, command).await?,
-            false => partition.commit_as::<Users>(namespace, command).await?,
+            true => partition.commit_even_if_disk_low::<Users>(namespace, command).await?,
+            false => partition.commit_business_command::<Users>(namespace, command).await?,
         };
         Ok(outcome.answer)
     }
 }
 
 /// Returns the cluster epoch, which a restore from backup raises.
-fn epoch(partition: &Replica) -> Result<u64, Error> {
-    Ok(partition.find_local(scheduler::read::meta)?.epoch)
+fn cluster_epoch(replica: &Replica) -> Result<u64, Error> {
+    Ok(replica.point_read_local(scheduler::read::meta)?.epoch)
 }

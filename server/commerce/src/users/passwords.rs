@@ -13,12 +13,12 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 const MEMORY_KIB: u32 = 19 * 1_024;
 const PASSES: u32 = 2;
-const WAITING_MAX: usize = 100;
+const QUEUED_HASHES_MAX: usize = 100;
 const LENGTH_CHARS: std::ops::RangeInclusive<usize> = 8..=128;
 
 pub(super) struct PasswordHasher {
-    waiting: Semaphore,
-    running: Arc<Semaphore>,
+    queue_permits: Semaphore,
+    hash_permits: Arc<Semaphore>,
 }
 
 /// A permit to compute one hash.
@@ -26,7 +26,10 @@ pub(super) struct HashPermit(OwnedSemaphorePermit);
 
 impl PasswordHasher {
     pub fn new(threads: usize) -> PasswordHasher {
-        PasswordHasher { waiting: Semaphore::new(WAITING_MAX), running: Arc::new(Semaphore::new(threads)) }
+        PasswordHasher {
+            queue_permits: Semaphore::new(QUEUED_HASHES_MAX),
+            hash_permits: Arc::new(Semaphore::new(threads)),
+        }
     }
 
     /// Waits for a permit for at most half of the call's remaining time, so that no hash is computed for a caller that
@@ -34,21 +37,21 @@ impl PasswordHasher {
     pub async fn acquire(&self, call: Call) -> Result<HashPermit, Error> {
         let overloaded =
             || Error::Overloaded { what: "the queue of passwords to hash", retry_after: Duration::from_secs(2) };
-        let _waiting = self.waiting.try_acquire().map_err(|_| overloaded())?;
-        let permit = tokio::time::timeout(call.time_left() / 2, self.running.clone().acquire_owned()).await;
+        let _waiting = self.queue_permits.try_acquire().map_err(|_| overloaded())?;
+        let permit = tokio::time::timeout(call.time_left() / 2, self.hash_permits.clone().acquire_owned()).await;
         permit.ok().and_then(Result::ok).map(HashPermit).ok_or_else(overloaded)
     }
 }
 
 impl HashPermit {
     pub async fn hash(self, password: String) -> Result<Password, Error> {
-        self.compute(password, fresh_settings()).await
+        self.compute(password, new_salt_and_costs()).await
     }
 
     /// Verifies a password. It takes the same time without a stored hash, so that timing does not reveal whether a
     /// login exists.
     pub async fn verify(self, password: String, stored: Option<Password>) -> Result<bool, Error> {
-        let stored = stored.unwrap_or_else(fresh_settings);
+        let stored = stored.unwrap_or_else(new_salt_and_costs);
         Ok(self.compute(password, stored.clone()).await?.hash.ct_eq(&stored.hash).into())
     }
 
@@ -67,13 +70,14 @@ impl HashPermit {
             )?;
             Ok::<_, argon2::Error>(Password { hash: hash.into(), ..settings })
         });
-        let failed = |error: &dyn std::fmt::Display| Error::Internal(format!("a password cannot be hashed: {error}"));
-        computed.await.map_err(|error| failed(&error))?.map_err(|error| failed(&error))
+        let internal_error =
+            |error: &dyn std::fmt::Display| Error::Internal(format!("a password cannot be hashed: {error}"));
+        computed.await.map_err(|error| internal_error(&error))?.map_err(|error| internal_error(&error))
     }
 }
 
 /// Returns a random salt and the current costs, without a hash.
-fn fresh_settings() -> Password {
+fn new_salt_and_costs() -> Password {
     Password {
         salt: Bytes::copy_from_slice(&rand::random::<[u8; 16]>()),
         hash: Bytes::new(),
@@ -83,8 +87,10 @@ fn fresh_settings() -> Password {
 }
 
 /// Validates a new password, and normalizes it to NFC.
-pub(super) fn check_new(given: &str) -> Result<String, Error> {
-    Some(normalize(given)?).filter(|password| LENGTH_CHARS.contains(&password.chars().count())).ok_or_else(wrong_length)
+pub(super) fn validate_new_password(given: &str) -> Result<String, Error> {
+    Some(normalize(given)?)
+        .filter(|password| LENGTH_CHARS.contains(&password.chars().count()))
+        .ok_or_else(wrong_length_error)
 }
 
 /// Normalizes a password from a login attempt to NFC. A password that is too short passes here, and then fails to
@@ -94,10 +100,10 @@ pub(super) fn normalize(given: &str) -> Result<String, Error> {
     (1..=16 * LENGTH_CHARS.end())
         .contains(&given.len())
         .then(|| input::text::to_nfc(given).into_owned())
-        .ok_or_else(wrong_length)
+        .ok_or_else(wrong_length_error)
 }
 
-fn wrong_length() -> Error {
+fn wrong_length_error() -> Error {
     Error::invalid("password", format!("expected {} to {} characters", LENGTH_CHARS.start(), LENGTH_CHARS.end()))
 }
 

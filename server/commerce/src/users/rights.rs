@@ -14,13 +14,18 @@ use rpc::auth::caller::Caller;
 use rpc::calls::decode_request;
 
 use super::UserHandler;
-use crate::sale::line::readers;
+use crate::sale::line::read_access;
 
 impl UserHandler {
     /// Authorizes the request of a signed-in user, or of an anonymous caller in a public namespace. Returns the request
     /// with the user's id filled in where needed.
-    pub(crate) async fn confine(&self, caller: &Caller, method: &str, message: Bytes) -> Result<Bytes, Error> {
-        let Caller::User(token) = caller else { return confine_anonymous(caller, method, message) };
+    pub(crate) async fn restrict_to_own_records(
+        &self,
+        caller: &Caller,
+        method: &str,
+        message: Bytes,
+    ) -> Result<Bytes, Error> {
+        let Caller::User(token) = caller else { return authorize_anonymous_call(caller, method, message) };
         let (sale_id, order_id) = match method {
             sale::GetOrderRequest::METHOD => decode_request(message.clone())
                 .map(|request: sale::GetOrderRequest| (request.sale_id, request.order_id))?,
@@ -36,7 +41,7 @@ impl UserHandler {
                 reject_service_only(request.in_full, "in_full")?;
                 (request.sale_id, request.order_id)
             }
-            _ => return confine_user(caller, &token.text, method, message),
+            _ => return bind_request_to_user(caller, &token.text, method, message),
         };
         self.sales.check_buyer(caller, &sale_id, &order_id).await?;
         Ok(message)
@@ -45,7 +50,7 @@ impl UserHandler {
 
 /// Authorizes a call that names its user. `Caller::bind_user_id` fills in the caller's id, and rejects that of another
 /// user.
-fn confine_user(caller: &Caller, token: &str, method: &str, message: Bytes) -> Result<Bytes, Error> {
+fn bind_request_to_user(caller: &Caller, token: &str, method: &str, message: Bytes) -> Result<Bytes, Error> {
     let mut rules = RuleMatcher { method, message: &message, result: None };
     rules.apply(|request: &mut gift::ReserveRequest| {
         // Otherwise one payment could be presented for many gifts.
@@ -81,11 +86,11 @@ fn confine_user(caller: &Caller, token: &str, method: &str, message: Bytes) -> R
         token.clone_into(&mut request.token);
         Ok(())
     });
-    rules.result.unwrap_or_else(|| confine_anonymous(caller, method, message))
+    rules.result.unwrap_or_else(|| authorize_anonymous_call(caller, method, message))
 }
 
 /// Authorizes the calls that need no sign-in. Signed-in users may make them too.
-fn confine_anonymous(caller: &Caller, method: &str, message: Bytes) -> Result<Bytes, Error> {
+fn authorize_anonymous_call(caller: &Caller, method: &str, message: Bytes) -> Result<Bytes, Error> {
     if matches!(
         method,
         product::GetProductRequest::METHOD | product::ListProductsRequest::METHOD | sale::ListSalesRequest::METHOD
@@ -93,9 +98,9 @@ fn confine_anonymous(caller: &Caller, method: &str, message: Bytes) -> Result<By
         return Ok(message);
     }
     let mut rules = RuleMatcher { method, message: &message, result: None };
-    rules.apply(|request: &mut sale::GetSaleRequest| readers::claim(caller, &mut request.user_id));
-    rules.apply(|request: &mut sale::ListSeatsRequest| readers::claim(caller, &mut request.user_id));
-    rules.apply(|request: &mut sale::ListShowsRequest| readers::claim(caller, &mut request.user_id));
+    rules.apply(|request: &mut sale::GetSaleRequest| read_access::bind_reader_id(caller, &mut request.user_id));
+    rules.apply(|request: &mut sale::ListSeatsRequest| read_access::bind_reader_id(caller, &mut request.user_id));
+    rules.apply(|request: &mut sale::ListShowsRequest| read_access::bind_reader_id(caller, &mut request.user_id));
     rules.apply(|request: &mut user::SignUpRequest| {
         // Reserve logins such as `kakao:4711` for services, so that another user cannot claim one before its owner
         // does.

@@ -20,16 +20,16 @@ use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 use tokio::sync::{Mutex, mpsc, oneshot};
 
-use super::{UserHandler, epoch};
-use crate::subscription::Subscription;
+use super::{UserHandler, cluster_epoch};
+use crate::subscription::RecordSubscription;
 
-const BATCH_MAX: usize = 256;
-const WAITING_MAX: usize = 16_384;
+const TOKENS_PER_BATCH_MAX: usize = 256;
+const QUEUED_CHECKS_MAX: usize = 16_384;
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The session of an open stream is checked this often, and whenever the user's row changes.
 const RECHECK_EVERY: Duration = Duration::from_secs(5);
 /// A stream ends when its session could not be checked for this long.
-const UNCHECKED_MAX: Duration = Duration::from_secs(15);
+const UNCHECKED_TIME_MAX: Duration = Duration::from_secs(15);
 /// One user must not take all streams of a node.
 pub(super) const STREAMS_PER_USER_MAX: usize = 16;
 const SESSION_ENDED: Error = Error::Unauthenticated { why: "the session has ended: log in again" };
@@ -39,23 +39,23 @@ const SESSION_ENDED: Error = Error::Unauthenticated { why: "the session has ende
 type SessionCheck = (String, oneshot::Sender<Result<u64, String>>);
 
 /// The pending checks of one partition.
-pub(super) struct CheckQueue {
+pub(super) struct SessionCheckQueue {
     sender: mpsc::Sender<SessionCheck>,
     receiver: Mutex<mpsc::Receiver<SessionCheck>>,
 }
 
-impl Default for CheckQueue {
-    fn default() -> CheckQueue {
-        let (sender, receiver) = mpsc::channel(WAITING_MAX);
-        CheckQueue { sender, receiver: Mutex::new(receiver) }
+impl Default for SessionCheckQueue {
+    fn default() -> SessionCheckQueue {
+        let (sender, receiver) = mpsc::channel(QUEUED_CHECKS_MAX);
+        SessionCheckQueue { sender, receiver: Mutex::new(receiver) }
     }
 }
 
 /// Sends the queued checks of a partition to its leader, one batch at a time.
 pub(super) async fn run(handler: &UserHandler, partition: u32) {
-    let mut queue = handler.memory.session_checks[partition as usize].receiver.lock().await;
+    let mut queue = handler.memory.session_check_queues[partition as usize].receiver.lock().await;
     let mut batch = Vec::new();
-    while queue.recv_many(&mut batch, BATCH_MAX).await > 0 {
+    while queue.recv_many(&mut batch, TOKENS_PER_BATCH_MAX).await > 0 {
         let (tokens, callers): (_, Vec<_>) = batch.drain(..).unzip();
         // The call's namespace is empty, because each token contains its own.
         let answer = handler.handle_on_any_node(
@@ -75,9 +75,9 @@ pub(super) async fn run(handler: &UserHandler, partition: u32) {
 impl UserHandler {
     /// Returns the expiry of a token's session, or UNAUTHENTICATED if the session has ended.
     pub(crate) async fn check_session(&self, token: &SessionToken) -> Result<Timestamp, Error> {
-        let partition = self.node.partition_of_slot(token.slot).number();
+        let partition = self.node.partition_of_hash_slot(token.hash_slot).number();
         let (reply, answer) = oneshot::channel();
-        let queued = self.memory.session_checks[partition as usize].sender.try_send((token.text.clone(), reply));
+        let queued = self.memory.session_check_queues[partition as usize].sender.try_send((token.text.clone(), reply));
         queued.map_err(|_| Error::Overloaded {
             what: "the queue of sessions to check",
             retry_after: Duration::from_secs(1),
@@ -93,7 +93,7 @@ impl UserHandler {
     }
 
     /// Resolves when a session has ended, or can no longer be checked.
-    pub(crate) fn session_end(self, token: Arc<SessionToken>) -> impl Future<Output = Error> {
+    pub(crate) fn wait_for_session_end(self, token: Arc<SessionToken>) -> impl Future<Output = Error> {
         let mut subscription = self.subscribe_to_user(&token);
         let mut last_checked = Instant::now();
         async move {
@@ -101,17 +101,25 @@ impl UserHandler {
                 let _ = tokio::time::timeout(RECHECK_EVERY, subscription.changed()).await;
                 match self.check_session(&token).await {
                     Ok(_) => last_checked = Instant::now(),
-                    Err(error) if error.may_retry(RetryHorizon::Later) && last_checked.elapsed() < UNCHECKED_MAX => {}
+                    Err(error)
+                        if error.may_retry(RetryHorizon::Indefinitely)
+                            && last_checked.elapsed() < UNCHECKED_TIME_MAX => {}
                     Err(error) => return error,
                 }
             }
         }
     }
 
-    pub(super) fn subscribe_to_user(&self, token: &SessionToken) -> Subscription {
-        let record = users::watch_id(&token.user);
-        let key = keys::user(&token.namespace, &token.user);
-        Subscription::new(&self.node, self.node.partition_of_slot(token.slot), &token.namespace, record, key)
+    pub(super) fn subscribe_to_user(&self, token: &SessionToken) -> RecordSubscription {
+        let watch_id = users::watch_id(&token.user_id);
+        let row_key = keys::user(&token.namespace, &token.user_id);
+        RecordSubscription::new(
+            &self.node,
+            self.node.partition_of_hash_slot(token.hash_slot),
+            &token.namespace,
+            watch_id,
+            row_key,
+        )
     }
 }
 
@@ -123,15 +131,16 @@ impl AnyNodeHandler<v1::CheckSessionsRequest> for UserHandler {
         call: Call,
     ) -> Result<v1::CheckSessionsResponse, Error> {
         let partition = self.node.partition(message.partition)?;
-        if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+        if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);
         }
         partition.read_barrier().await?;
-        let partition = &partition.replica()?;
-        let epoch = epoch(partition)?;
-        let now = partition.current_time();
-        let expires_ms = partition
-            .find_local(|rows| message.tokens.iter().map(|text| session_expiry_ms(rows, text, epoch, now)).collect())?;
+        let replica = &partition.require_local_replica()?;
+        let epoch = cluster_epoch(replica)?;
+        let now = replica.current_time();
+        let expires_ms = replica.point_read_local(|rows| {
+            message.tokens.iter().map(|text| session_expiry_ms(rows, text, epoch, now)).collect()
+        })?;
         Ok(v1::CheckSessionsResponse { expires_ms })
     }
 }
@@ -146,7 +155,7 @@ impl AnyNodeHandler<v1::CheckSessionRequest> for UserHandler {
         let token = parse_token(namespace, &message.token)?;
         let expires_at = Some(timestamp_to_proto(self.check_session(&token).await?));
         Ok(v1::CheckSessionResponse {
-            session: Some(v1::Session { user_id: token.user, token: String::new(), expires_at }),
+            session: Some(v1::Session { user_id: token.user_id, token: String::new(), expires_at }),
         })
     }
 }
@@ -159,12 +168,18 @@ impl AnyNodeHandler<v1::LogOutRequest> for UserHandler {
         call: Call,
     ) -> Result<v1::LogOutResponse, Error> {
         let token = parse_token(namespace, &message.token)?;
-        let partition = self.node.partition_of_slot(token.slot);
-        if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+        let partition = self.node.partition_of_hash_slot(token.hash_slot);
+        if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);
         }
-        if partition.find(|rows| users::get(rows, namespace, &token.user)).await?.is_some() {
-            self.change_user(partition, namespace, &token.user, Kind::LogOut(SessionToken::hash(&token.text))).await?;
+        if partition.point_read_linearizable(|rows| users::get(rows, namespace, &token.user_id)).await?.is_some() {
+            self.commit_user_command(
+                partition,
+                namespace,
+                &token.user_id,
+                Kind::LogOut(SessionToken::hash(&token.text)),
+            )
+            .await?;
         }
         Ok(v1::LogOutResponse {})
     }
@@ -178,7 +193,10 @@ fn parse_token(namespace: &str, text: &str) -> Result<SessionToken, Error> {
 /// Returns the expiry of a token's session in milliseconds, or 0 if the session has ended.
 fn session_expiry_ms(rows: &dyn Read, text: &str, epoch: u64, now: Timestamp) -> Result<u64, StoreError> {
     let Ok(token) = SessionToken::parse(text) else { return Ok(0) };
-    let user = users::get(rows, &token.namespace, &token.user)?.unwrap_or_default();
+    let user = users::get(rows, &token.namespace, &token.user_id)?.unwrap_or_default();
     let hash = SessionToken::hash(text);
-    Ok(user.open_sessions(epoch, now).find(|session| session.hash == hash).map_or(0, |session| session.expires_at))
+    Ok(user
+        .valid_sessions(epoch, now)
+        .find(|session| session.token_hash == hash)
+        .map_or(0, |session| session.expires_at))
 }

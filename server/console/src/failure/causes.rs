@@ -11,9 +11,10 @@ use crate::format::to_proto_time;
 
 impl Cx {
     /// Returns the cause of an error and what to do about it, if more is known than its title says.
-    pub(super) fn cause(&self, error: &Error, problem: &Problem) -> Option<String> {
+    pub(super) fn cause_text(&self, error: &Error, problem: &Problem) -> Option<String> {
         let metadata = |name| problem.metadata_value(name);
-        let time = |name| metadata(name).and_then(input::time::timestamp).map(|at| self.format_time(to_proto_time(at)));
+        let time =
+            |name| metadata(name).and_then(input::time::parse_timestamp).map(|at| self.format_time(to_proto_time(at)));
         let t = |korean, english| Some(self.t(korean, english).to_owned());
         match problem.reason() {
             "NOT_FOUND" => {
@@ -28,9 +29,9 @@ impl Cx {
             "ALREADY_EXISTS" => {
                 t("같은 ID가 다른 내용으로 이미 등록되어 있습니다.", "This id exists with other content.")
             }
-            "PERMISSION_DENIED" => self.denial_text(error),
+            "PERMISSION_DENIED" => self.permission_denied_text(error),
             "WRONG_STATE" => self.wrong_state_text(problem),
-            "TOO_LATE" => match (time("startsAt"), self.state_name_in(problem)) {
+            "TOO_LATE" => match (time("startsAt"), self.state_name_in_error(problem)) {
                 (Some(start), _) => Some(tr!(
                     self,
                     "취소할 수 있는 기간이 지났습니다. 공연 시작: {start}.",
@@ -85,9 +86,9 @@ impl Cx {
         }
     }
 
-    fn denial_text(&self, error: &Error) -> Option<String> {
-        let caller = self.person.as_ref()?;
-        let topics = caller.scope().map(|scope| scope.topics.join(", ")).unwrap_or_default();
+    fn permission_denied_text(&self, error: &Error) -> Option<String> {
+        let caller = self.signed_in_caller.as_ref()?;
+        let topics = caller.key_scope().map(|scope| scope.topics.join(", ")).unwrap_or_default();
         let text = match error {
             Error::RightDenied { right, .. } if *right == Right::FullData.name() => {
                 tr!(
@@ -135,7 +136,7 @@ impl Cx {
                 "{taken} are already sold or held, so the stock cannot be smaller."
             ));
         }
-        let state = self.state_name_in(problem)?;
+        let state = self.state_name_in_error(problem)?;
         Some(match problem.metadata_value("voucher") {
             Some(_) => tr!(self, "이용권의 현재 상태: {state}.", "The voucher's current state is: {state}."),
             None => tr!(self, "현재 상태: {state}.", "The current state is: {state}."),
@@ -143,7 +144,7 @@ impl Cx {
     }
 
     /// Returns the name of the state of the gift, order or voucher that an error is about.
-    fn state_name_in(&self, problem: &Problem) -> Option<&'static str> {
+    fn state_name_in_error(&self, problem: &Problem) -> Option<&'static str> {
         let state = problem.metadata_value("state")?;
         let voucher =
             VoucherState::from_str_name(&format!("VOUCHER_STATE_{state}")).map(|parsed| self.state_name(parsed));

@@ -23,12 +23,12 @@ impl Cx {
                 .iter()
                 .map(|field_error| self.labelled_violation(&field_error.field, &field_error.expected));
             return Notice::new(Tone::Bad, title, lines);
-        } else if violations::is_console_text(&detail) {
+        } else if violations::is_already_translated(&detail) {
             return Notice::new(Tone::Bad, title, [detail]);
         }
         // `command` is displayed as code. Here it holds the API's untranslated text.
-        let line = match self.cause(error, &problem) {
-            Some(text) if self.is_staff() => NoticeLine::from(text),
+        let line = match self.cause_text(error, &problem) {
+            Some(text) if self.is_marketer_or_support() => NoticeLine::from(text),
             Some(text) => NoticeLine { command: detail, ..text.into() },
             None => NoticeLine { command: detail, ..tr!(self, "서버의 응답:", "The node's answer:").into() },
         };
@@ -45,12 +45,13 @@ impl Cx {
     /// Returns the message that the rejection of a form has for the field `name`, or an empty text.
     pub fn field_error(&self, name: &str) -> String {
         let Some(problem) = self.form_error.clone().map(Problem::from) else { return String::new() };
-        let found = problem.errors().iter().find(|field_error| violations::is_form_field(&field_error.field, name));
+        let found =
+            problem.errors().iter().find(|field_error| violations::matches_form_field(&field_error.field, name));
         found.map(|field_error| self.violation_text(&field_error.field, &field_error.expected)).unwrap_or_default()
     }
 
-    fn is_staff(&self) -> bool {
-        self.person.as_ref().is_some_and(Caller::is_staff)
+    fn is_marketer_or_support(&self) -> bool {
+        self.signed_in_caller.as_ref().is_some_and(Caller::is_staff)
     }
 
     /// Returns a section with the blocks, or with the error. If a section of a live page fails during a refresh, the
@@ -103,6 +104,6 @@ impl Cx {
 }
 
 /// Returns the error for a page, form or action that does not exist.
-pub fn no_such(what: &str) -> Error {
+pub fn no_such_error(what: &str) -> Error {
     Error::NoSuchCall { what: format!("such {what}") }
 }

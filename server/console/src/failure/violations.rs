@@ -44,7 +44,7 @@ fn normalized_name(path: &str) -> String {
 }
 
 /// Returns whether the path of an invalid field means the form field `name`.
-pub fn is_form_field(path: &str, name: &str) -> bool {
+pub fn matches_form_field(path: &str, name: &str) -> bool {
     let api_name = normalized_name(path);
     api_name == normalized_name(name)
         || FIELDS.iter().any(|(names, field, ..)| *field == name && names.contains(&api_name.as_str()))
@@ -52,25 +52,27 @@ pub fn is_form_field(path: &str, name: &str) -> bool {
 
 /// Returns whether an error text comes from the console, and so is in the person's language already. The console's
 /// texts end with a period, and the API's texts do not.
-pub fn is_console_text(text: &str) -> bool {
+pub fn is_already_translated(text: &str) -> bool {
     text.ends_with('.')
 }
 
 impl Cx {
     /// Returns what the API expects of a field, in the person's language.
     pub fn violation_text(&self, field: &str, description: &str) -> String {
-        if is_console_text(description) {
+        if is_already_translated(description) {
             return description.to_owned();
         }
         let expectation = Expectation::parse(description);
         if let Some(Expectation::Range { min, max, unit }) = expectation {
             return self.range_text(min, max, unit);
         }
-        if let Some(text) = self.rule_text(&normalized_name(field), expectation) {
+        if let Some(text) = self.valid_values_text(&normalized_name(field), expectation) {
             return text.to_owned();
         }
         match self.language {
-            Language::Korean if self.is_staff() => "사용할 수 없는 값입니다. 확인한 뒤 다시 입력하세요.".to_owned(),
+            Language::Korean if self.is_marketer_or_support() => {
+                "사용할 수 없는 값입니다. 확인한 뒤 다시 입력하세요.".to_owned()
+            }
             Language::Korean => format!("사용할 수 없는 값입니다. ({description})"),
             Language::English => format!("This value cannot be used: {description}."),
         }
@@ -80,7 +82,10 @@ impl Cx {
     pub(super) fn labelled_violation(&self, field: &str, description: &str) -> String {
         let text = self.violation_text(field, description);
         let name = normalized_name(field);
-        match FIELDS.iter().find(|(names, ..)| names.contains(&name.as_str())).filter(|_| !is_console_text(description))
+        match FIELDS
+            .iter()
+            .find(|(names, ..)| names.contains(&name.as_str()))
+            .filter(|_| !is_already_translated(description))
         {
             Some((_, _, korean, english)) => format!("{}: {text}", self.t(korean, english)),
             None => text,
@@ -114,13 +119,13 @@ impl Cx {
     }
 
     /// Returns the console's own description of a field's valid values, if it has one.
-    fn rule_text(&self, field: &str, expectation: Option<Expectation<'_>>) -> Option<&'static str> {
+    fn valid_values_text(&self, field: &str, expectation: Option<Expectation<'_>>) -> Option<&'static str> {
         let t = |korean, english| self.t(korean, english);
         Some(match field {
             _ if expectation == Some(Expectation::UnreservedName) => {
                 t("시스템이 사용하는 이름입니다. 다른 이름을 입력하세요.", "The system uses this name. Enter another.")
             }
-            "id" if expectation == Some(Expectation::OwnTrigger) => t(
+            "id" if expectation == Some(Expectation::NonBusinessTrigger) => t(
                 "선물, 주문 또는 결제에 속한 트리거입니다. 해당 화면에서 변경하세요.",
                 "This trigger belongs to a gift, an order or a payment. Change it there.",
             ),
@@ -184,7 +189,7 @@ mod tests {
             ("stock-a", "stock-b", false),
             ("sale.title", "id", false),
         ] {
-            assert_eq!(is_form_field(path, name), expected, "{path} {name}");
+            assert_eq!(matches_form_field(path, name), expected, "{path} {name}");
         }
     }
 }

@@ -11,11 +11,11 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 
 use self::campaigns::{import, progress};
-use self::commerce::{customers, gift, order, sale_edit, sale_forms, sales, settle};
-use self::overview::{cluster, delivery, tonight, topic};
-use self::triggers::{attention, bulk, dead_letters, list, selected, series, trigger};
+use self::commerce::{customers, gift, manual_review, order, sale_edit, sale_forms, sales};
+use self::overview::{cluster, delivery_controls, tonight, topic};
+use self::triggers::{attention, bulk, dead_letters, list, selected_rows, series, trigger};
 use crate::context::Cx;
-use crate::failure::no_such;
+use crate::failure::no_such_error;
 use crate::view::{Page, ScreenResult};
 
 pub fn show(cx: &Cx) -> BoxFuture<'_, ScreenResult> {
@@ -26,30 +26,30 @@ pub fn show(cx: &Cx) -> BoxFuture<'_, ScreenResult> {
         // An empty page, from which other pages refresh the time and the pauses in their header.
         "header" => ready(Ok(Page::new("Bosingak", Vec::new()).into())),
         "tonight" => tonight::show(cx).boxed(),
-        "gifts-today" => tonight::gifts(cx).boxed(),
-        "pause" => delivery::pause_form(cx).boxed(),
-        "resume" => delivery::resume_form(cx).boxed(),
-        "rate" => delivery::rate_form(cx).boxed(),
+        "gifts-today" => tonight::show_gift_summary(cx).boxed(),
+        "pause" => delivery_controls::pause_form(cx).boxed(),
+        "resume" => delivery_controls::resume_form(cx).boxed(),
+        "rate" => delivery_controls::rate_and_target_form(cx).boxed(),
         "cluster" => cluster::show(cx).boxed(),
-        "audit" => cluster::audit(cx).boxed(),
+        "audit" => cluster::show_audit_log(cx).boxed(),
         "triggers" => list::show(cx).boxed(),
         "dead-letters" => dead_letters::show(cx).boxed(),
-        "selected" => selected::show(cx).boxed(),
+        "selected" => selected_rows::show(cx).boxed(),
         "topic" => topic::show(cx).boxed(),
         "campaigns" => progress::show(cx).boxed(),
         "trigger" => trigger::show(cx).boxed(),
         "trigger-change" => trigger::change_form(cx).boxed(),
         "bulk" => bulk::show(cx).boxed(),
         "series" => series::show(cx).boxed(),
-        "series-change" => series::change_form(cx).boxed(),
+        "series-change" => series::pause_or_resume_form(cx).boxed(),
         "attention" => attention::show(cx).boxed(),
-        "settle" => settle::show(cx).boxed(),
+        "settle" => manual_review::show(cx).boxed(),
         "sales" => sales::list(cx).boxed(),
         "sale" => sales::show(cx).boxed(),
-        "orders.csv" => sales::export(cx).boxed(),
-        "campaign" => ready(Ok(sale_forms::create_form(cx))),
+        "orders.csv" => sales::export_orders(cx).boxed(),
+        "campaign" => ready(Ok(sale_forms::coupon_campaign_form(cx))),
         "sale-edit" => sale_edit::show(cx).boxed(),
-        "sale-state" => sale_forms::state_form(cx).boxed(),
+        "sale-state" => sale_forms::open_or_close_form(cx).boxed(),
         "import" => ready(Ok(import::show(cx))),
         "customers" => ready(Ok(customers::show(cx))),
         "gift" => gift::show(cx).boxed(),
@@ -57,7 +57,7 @@ pub fn show(cx: &Cx) -> BoxFuture<'_, ScreenResult> {
         "order" => order::show(cx).boxed(),
         "order-cancel" => order::cancel_form(cx).boxed(),
         "order-reissue" => order::reissue_form(cx).boxed(),
-        _ => ready(Err(no_such("page"))),
+        _ => ready(Err(no_such_error("page"))),
     }
 }
 
@@ -67,23 +67,23 @@ pub const TOGGLE_FORMS: [&str; 5] = ["pause", "resume", "rate", "series-change",
 
 pub fn submit(cx: &Cx) -> BoxFuture<'_, ScreenResult> {
     match cx.screen {
-        "pause" => delivery::pause(cx).boxed(),
-        "resume" => delivery::resume(cx).boxed(),
-        "rate" => delivery::set_rate(cx).boxed(),
+        "pause" => delivery_controls::pause(cx).boxed(),
+        "resume" => delivery_controls::resume(cx).boxed(),
+        "rate" => delivery_controls::set_rate_and_target(cx).boxed(),
         "trigger-change" => trigger::change(cx).boxed(),
-        "selected" => selected::submit(cx).boxed(),
+        "selected" => selected_rows::submit(cx).boxed(),
         "bulk" => bulk::apply(cx).boxed(),
-        "series-change" => series::change(cx).boxed(),
-        "settle" => settle::submit(cx).boxed(),
-        "campaign" => sale_forms::create(cx).boxed(),
+        "series-change" => series::pause_or_resume(cx).boxed(),
+        "settle" => manual_review::submit(cx).boxed(),
+        "campaign" => sale_forms::create_coupon_campaign(cx).boxed(),
         "sale-edit" => sale_edit::submit(cx).boxed(),
-        "sale-state" => sale_forms::change_state(cx).boxed(),
+        "sale-state" => sale_forms::open_or_close(cx).boxed(),
         "import" => import::submit(cx).boxed(),
         "customers" => customers::search(cx).boxed(),
-        "gift" => gift::reveal(cx).boxed(),
+        "gift" => gift::reveal_personal_data(cx).boxed(),
         "gift-change" => gift::change(cx).boxed(),
         "order-cancel" => order::cancel(cx).boxed(),
         "order-reissue" => order::reissue(cx).boxed(),
-        _ => std::future::ready(Err(no_such("form"))).boxed(),
+        _ => std::future::ready(Err(no_such_error("form"))).boxed(),
     }
 }

@@ -8,10 +8,10 @@ use crate::view::{Block, Field, Page, ScreenResult, Section};
 
 pub async fn show(cx: &Cx) -> ScreenResult {
     let caller = cx.caller()?;
-    let allowed = caller.scope().map(|scope| scope.namespaces.clone()).filter(|names| !names.is_empty());
+    let allowed = caller.key_scope().map(|scope| scope.namespaces.clone()).filter(|names| !names.is_empty());
     let names = match allowed {
         Some(names) => Ok(names),
-        None => cx.call_shared(ListNamespacesRequest {}).await.map(|list| {
+        None => cx.call_cached(ListNamespacesRequest {}).await.map(|list| {
             let others = list
                 .namespaces
                 .into_iter()
@@ -24,7 +24,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let namespaces = names.map(|names| vec![Block::links(names.iter().map(link))]);
 
     let expected = cx.t("Asia/Seoul과 같은 시간대 이름을 입력하세요.", "Enter the name of a zone, such as Asia/Seoul.");
-    if cx.form_error.is_none() && cx.has_param("zone") && input::time::zone(cx.param("zone")).is_none() {
+    if cx.form_error.is_none() && cx.has_param("zone") && input::time::find_zone(cx.param("zone")).is_none() {
         return Err(Error::invalid("zone", expected));
     }
     let zone: Field = cx.field_with_default("zone", cx.t("시간대", "Time zone"), cx.zone_name()).required();

@@ -37,7 +37,7 @@ pub async fn submit(cx: &Cx) -> Result<(Arc<ApiKey>, String), Error> {
     let Ok(CallerIdentity::Key(key)) =
         cx.node().api_keys().identify_caller(Some(format!("Bearer {id}.{secret}").as_bytes()))
     else {
-        tracing::warn!(address = ?cx.address, "a sign-in to the console failed");
+        tracing::warn!(address = ?cx.client_ip, "a sign-in to the console failed");
         return Err(cx.invalid_field(
             "secret",
             "ID 또는 시크릿이 올바르지 않습니다.",
@@ -51,7 +51,7 @@ pub async fn submit(cx: &Cx) -> Result<(Arc<ApiKey>, String), Error> {
             tr!(cx, "{role} 역할은 콘솔을 사용할 수 없습니다.", "The role {role} cannot use the console."),
         ));
     }
-    let cx = Cx { person: Some(Caller::Key(key.clone())), namespace: String::new(), ..cx.clone() };
+    let cx = Cx { signed_in_caller: Some(Caller::ApiKey(key.clone())), namespace: String::new(), ..cx.clone() };
     cx.with_audit_entry("SignIn", "", async { Ok(()) }).await?;
     // Only a screen of the console is accepted, so the link cannot lead to another site.
     let next = cx.param("next");

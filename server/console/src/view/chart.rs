@@ -57,7 +57,7 @@ impl Chart {
 
     /// Returns the labels of the value axis, each with its y coordinate.
     fn levels(&self) -> Vec<(String, String)> {
-        let (step, top) = scale(self.peak().map_or(0, |bar| bar.count));
+        let (step, top) = axis_step_and_max(self.peak().map_or(0, |bar| bar.count));
         let level =
             |value: u64| (grouped(value), format!("{:.0}", TIME_AXIS_Y - value as f64 / top as f64 * PLOT_HEIGHT));
         (0..=top / step).map(|number| level(number * step)).collect()
@@ -65,7 +65,7 @@ impl Chart {
 
     /// Returns each bar with the y coordinate of its top. The smallest bar is still visible.
     fn tops(&self) -> Vec<(&Bar, String)> {
-        let top = scale(self.peak().map_or(0, |bar| bar.count)).1 as f64;
+        let top = axis_step_and_max(self.peak().map_or(0, |bar| bar.count)).1 as f64;
         let top_of = |bar: &Bar| format!("{:.0}", TIME_AXIS_Y - (bar.count as f64 / top * PLOT_HEIGHT).max(2.0));
         self.bars.iter().map(|bar| (bar, top_of(bar))).collect()
     }
@@ -78,7 +78,7 @@ impl Chart {
 }
 
 /// Returns a round step, and the multiple of it at which the value axis ends. There are at most four steps.
-fn scale(count_max: u64) -> (u64, u64) {
+fn axis_step_and_max(count_max: u64) -> (u64, u64) {
     let mut steps = (0..19).flat_map(|power| [1, 2, 5].map(|digit| digit * 10_u64.pow(power)));
     let step = steps.find(|step| count_max.div_ceil(*step) <= 4).unwrap_or(count_max);
     (step, count_max.max(1).div_ceil(step).saturating_mul(step))
@@ -91,6 +91,6 @@ mod tests {
     #[test]
     fn the_value_axis_has_round_steps_and_covers_the_tallest_bar() {
         let expected = [(1, 1), (1, 4), (2, 6), (2_000, 6_000), (5_000, 10_000), (500_000, 1_500_000)];
-        assert_eq!([0, 4, 5, 6_000, 8_001, 1_000_001].map(scale), expected);
+        assert_eq!([0, 4, 5, 6_000, 8_001, 1_000_001].map(axis_step_and_max), expected);
     }
 }

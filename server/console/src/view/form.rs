@@ -36,7 +36,7 @@ impl Form {
         Form { tone: Tone::Bad, ..self }
     }
 
-    pub fn in_row(self) -> Form {
+    pub fn side_by_side(self) -> Form {
         Form { is_row: true, ..self }
     }
 

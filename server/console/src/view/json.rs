@@ -86,8 +86,8 @@ impl Json {
         matches!(lines.first(), Some(Line::Open(_))).then_some(Json { lines })
     }
 
-    fn is_unfolded(&self, line: &usize) -> bool {
-        *line == 0 || self.lines.len() <= UNFOLDED_LINES_MAX
+    fn is_unfolded(&self, line_index: &usize) -> bool {
+        *line_index == 0 || self.lines.len() <= UNFOLDED_LINES_MAX
     }
 }
 

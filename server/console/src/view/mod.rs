@@ -34,7 +34,7 @@ pub enum Reply {
         notice: String,
     },
     Csv {
-        name: String,
+        file_name: String,
         content: bytes::Bytes,
     },
 }
@@ -160,10 +160,10 @@ impl Block {
         label: &'static str,
         headers: [&'static str; N],
         rows: impl IntoIterator<Item = impl Into<Row<N>>>,
-        empty: &'static str,
+        empty_text: &'static str,
     ) -> Block {
         let rows = rows.into_iter().map(Into::into).map(|Row(key, cells)| (key, cells.into())).collect();
-        Block::Table(Table { label, headers: headers.into(), rows, empty, selection: None })
+        Block::Table(Table { label, headers: headers.into(), rows, empty: empty_text, selection: None })
     }
 
     pub fn figures(figures: impl IntoIterator<Item = Figure>) -> Block {
@@ -238,8 +238,8 @@ impl Cell {
     }
 
     /// Returns the buttons of a row. Screen readers add `row_name` to the text of each.
-    pub fn actions(subject: &str, links: impl IntoIterator<Item = Option<Link>>) -> Cell {
-        Cell::Actions(links.into_iter().flatten().map(|link| Link { subject: subject.to_owned(), ..link }).collect())
+    pub fn actions(row_name: &str, links: impl IntoIterator<Item = Option<Link>>) -> Cell {
+        Cell::Actions(links.into_iter().flatten().map(|link| Link { subject: row_name.to_owned(), ..link }).collect())
     }
 
     fn class(&self) -> &'static str {

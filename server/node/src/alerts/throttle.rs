@@ -15,7 +15,7 @@ pub struct AlertThrottle(BTreeMap<String, AlertKind>);
 struct AlertKind {
     /// The text of the first alert that is not sent yet.
     text: String,
-    unsent: u64,
+    unsent_count: u64,
     sent_at: Option<Duration>,
 }
 
@@ -27,22 +27,22 @@ impl AlertThrottle {
     pub fn add(&mut self, kind: &str, text: &str) {
         if self.0.len() < KINDS_MAX || self.0.contains_key(kind) {
             let kind = self.0.entry(kind.to_owned()).or_default();
-            if kind.unsent == 0 {
+            if kind.unsent_count == 0 {
                 kind.text = text.chars().take(TEXT_CHARS_MAX).collect();
             }
-            kind.unsent += 1;
+            kind.unsent_count += 1;
         }
     }
 
     /// Returns the next text to send. `now` is a reading of the monotonic clock.
-    pub fn next(&mut self, now: Duration) -> Option<String> {
+    pub fn take_next_to_send(&mut self, now: Duration) -> Option<String> {
         let may_send = |kind: &AlertKind| kind.sent_at.is_none_or(|sent_at| now >= sent_at + QUIET_PERIOD);
-        self.0.retain(|_, kind| kind.unsent > 0 || !may_send(kind));
+        self.0.retain(|_, kind| kind.unsent_count > 0 || !may_send(kind));
         let kind = self.0.values_mut().find(|kind| may_send(kind))?;
         if kind.sent_at.replace(now).is_none() {
-            kind.unsent -= 1;
+            kind.unsent_count -= 1;
             return Some(kind.text.clone());
         }
-        Some(format!("{} more since the last alert, such as: {}", std::mem::take(&mut kind.unsent), kind.text))
+        Some(format!("{} more since the last alert, such as: {}", std::mem::take(&mut kind.unsent_count), kind.text))
     }
 }

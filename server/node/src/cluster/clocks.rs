@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use leader::time_rules::AGREE_WITHIN;
+use leader::time_rules::CLOCK_AGREEMENT_TOLERANCE;
 use parking_lot::Mutex;
 
 /// A difference counts only if this many samples in a row show it. One sample can be off because of a slow response.
-const SAMPLES: usize = 3;
+const CONSECUTIVE_SAMPLES: usize = 3;
 /// How long the samples of a node stay valid after the latest one.
 const SAMPLE_AGE_MAX: Duration = Duration::from_secs(5);
 
@@ -27,7 +27,7 @@ struct OffsetSamples {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct ClockComparison {
     /// The nodes that a majority contradicts.
-    pub wrong_nodes: Vec<u64>,
+    pub nodes_with_wrong_clock: Vec<u64>,
     pub alarms: Vec<String>,
 }
 
@@ -37,7 +37,7 @@ impl ClockOffsets {
         let mut samples_by_node = self.0.lock();
         samples_by_node.retain(|_, samples| now.saturating_sub(samples.latest_at) < SAMPLE_AGE_MAX);
         let samples = samples_by_node.entry(node).or_default();
-        if samples.ahead_ms.len() == SAMPLES {
+        if samples.ahead_ms.len() == CONSECUTIVE_SAMPLES {
             samples.ahead_ms.pop_front();
         }
         samples.ahead_ms.push_back(ahead_ms);
@@ -58,21 +58,22 @@ impl ClockOffsets {
 impl OffsetSamples {
     /// Returns the smallest of the recent offsets, or `None` if the samples are too few or too old.
     fn lasting_offset_ms(&self, now: Duration) -> Option<i64> {
-        let is_valid = self.ahead_ms.len() == SAMPLES && now.saturating_sub(self.latest_at) < SAMPLE_AGE_MAX;
+        let is_valid =
+            self.ahead_ms.len() == CONSECUTIVE_SAMPLES && now.saturating_sub(self.latest_at) < SAMPLE_AGE_MAX;
         self.ahead_ms.iter().copied().min_by_key(|ms| ms.unsigned_abs()).filter(|_| is_valid)
     }
 }
 
 /// Finds the wrong clocks. `offsets` has each node's id, and how many milliseconds its clock is ahead of this node's.
 fn compare(offsets: &[(u64, i64)], member_count: usize) -> ClockComparison {
-    let agree = |a: i64, b: i64| a.abs_diff(b) <= AGREE_WITHIN.as_millis();
+    let agree = |a: i64, b: i64| a.abs_diff(b) <= CLOCK_AGREEMENT_TOLERANCE.as_millis();
     let has_majority = |ms: i64| offsets.iter().filter(|(_, other)| agree(ms, *other)).count() * 2 > member_count;
     let mut comparison = ClockComparison::default();
     if let Some(&(_, majority_ms)) = offsets.iter().find(|(_, ms)| has_majority(*ms)) {
         for &(node, ms) in offsets.iter().filter(|(_, ms)| !has_majority(*ms) && !agree(*ms, majority_ms)) {
             let difference = format_rounded(ms.abs_diff(majority_ms));
             let direction = if ms > majority_ms { "ahead of" } else { "behind" };
-            comparison.wrong_nodes.push(node);
+            comparison.nodes_with_wrong_clock.push(node);
             comparison.alarms.push(format!("the clock of node {node} is {difference} {direction} the majority"));
         }
     } else if let Some(&(slowest_node, slowest_ms)) = offsets.iter().min_by_key(|(_, ms)| *ms)
@@ -105,7 +106,7 @@ mod tests {
     fn every_node_blames_the_same_clock() {
         for offsets in [[(1, 0), (2, 7), (3, -300 * DAY)], [(1, 300 * DAY), (2, 300 * DAY + 7), (3, 0)]] {
             let verdict = compare(&offsets, 3);
-            assert_eq!(verdict.wrong_nodes, [3]);
+            assert_eq!(verdict.nodes_with_wrong_clock, [3]);
             assert_eq!(verdict.alarms, ["the clock of node 3 is 300 days behind the majority"]);
         }
         assert_eq!(compare(&[(1, 0), (2, 400), (3, -90)], 3), ClockComparison::default());
@@ -114,7 +115,7 @@ mod tests {
     #[test]
     fn without_a_majority_no_node_is_blamed() {
         let verdict = compare(&[(1, 0), (2, 900)], 3);
-        assert!(verdict.wrong_nodes.is_empty());
+        assert!(verdict.nodes_with_wrong_clock.is_empty());
         assert_eq!(verdict.alarms, ["the clock of node 1 is 900 ms behind node 2, and no majority of clocks agrees"]);
         assert_eq!(compare(&[(1, 0)], 3), ClockComparison::default());
     }
@@ -127,7 +128,7 @@ mod tests {
         for (ahead_ms, is_wrong) in [(DAY, false), (0, false), (DAY, false), (DAY, false), (DAY, true)] {
             clocks.record(2, 0, Duration::ZERO);
             clocks.record(3, ahead_ms, Duration::ZERO);
-            assert_eq!(clocks.compare_members(1, &members, Duration::ZERO).wrong_nodes == [3], is_wrong);
+            assert_eq!(clocks.compare_members(1, &members, Duration::ZERO).nodes_with_wrong_clock == [3], is_wrong);
         }
         assert_eq!(clocks.compare_members(1, &members, SAMPLE_AGE_MAX), ClockComparison::default());
     }

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 pub struct DrainedNodes {
     nodes: Arc<Mutex<BTreeSet<u64>>>,
     /// Held while the marker file is written.
-    saving: Arc<Mutex<()>>,
+    marker_write_lock: Arc<Mutex<()>>,
 }
 
 impl DrainedNodes {
@@ -26,8 +26,8 @@ impl DrainedNodes {
 
     /// Makes the marker file match the current state of this node. The state is read under the lock, so concurrent
     /// calls cannot leave an older one on disk. Blocks.
-    pub fn save(&self, own_id: u64, dir: &Path) -> io::Result<()> {
-        let _saving = self.saving.lock();
+    pub fn save_own_marker(&self, own_id: u64, dir: &Path) -> io::Result<()> {
+        let _saving = self.marker_write_lock.lock();
         write_marker(dir, self.contains(own_id))
     }
 

@@ -11,18 +11,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use raft::Admission;
-use scheduler::upgrade::{LEVEL_PREVIOUS, RELEASE_PREVIOUS, build_level, level_to_write};
+use scheduler::upgrade::{LEVEL_PREVIOUS, RELEASE_PREVIOUS, level_to_write, max_supported_level};
 use tokio::time::Instant;
 
-use super::protocol::{BuildLevel, LEVEL, WireFormat};
+use super::protocol::{BuildLevel, FEATURE_LEVEL, WireFormat};
 use crate::partition::Partition;
 use crate::replica::machine::PartitionMachine;
-use crate::time::clock::sleep_until_beat;
+use crate::time::clock::sleep_until_aligned_tick;
 
-const ASK_EVERY: Duration = Duration::from_secs(2);
-const ANSWER_WITHIN: Duration = Duration::from_millis(400);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const POLL_TIMEOUT: Duration = Duration::from_millis(400);
 /// How long a peer counts as outdated after its last report. It may return upgraded, and at another address.
-const OUTDATED_FOR: Duration = Duration::from_secs(6);
+const OUTDATED_REPORT_LIFETIME: Duration = Duration::from_secs(6);
 
 /// The feature levels that the other nodes have reported. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -31,11 +31,11 @@ pub struct PeerLevels(Arc<Mutex<BTreeMap<u64, ReportedLevel>>>);
 #[derive(Clone, Copy, Debug)]
 struct ReportedLevel {
     level: u32,
-    at: Instant,
+    reported_at: Instant,
 }
 
 impl PeerLevels {
-    /// Returns the level that another node has reported last. This node's level is [`build_level`].
+    /// Returns the level that another node has reported last. This node's level is [`max_supported_level`].
     pub fn reported_by(&self, node: u64) -> Option<u32> {
         self.0.lock().get(&node).map(|reported| reported.level)
     }
@@ -46,7 +46,7 @@ impl PeerLevels {
     }
 
     /// Returns the alarm for a node that is running an outdated build.
-    pub fn alarm(&self, node: u64) -> Option<String> {
+    pub fn outdated_build_alarm(&self, node: u64) -> Option<String> {
         self.describe_if_outdated(node)
             .map(|problem| format!("{problem}. Stop node {node}, and start it with this release"))
     }
@@ -60,7 +60,9 @@ impl PeerLevels {
         level: u32,
     ) -> Option<String> {
         let node = member.node;
-        let Ok(reply) = LEVEL.ask_at(raft, member, &(), ASK_EVERY).await else { return self.alarm(node) };
+        let Ok(reply) = FEATURE_LEVEL.ask_at_address(raft, member, &(), POLL_INTERVAL).await else {
+            return self.outdated_build_alarm(node);
+        };
         let supported = Some(self.record(node, reply)).filter(|supported| *supported < level)?;
         Some(format!(
             "node {node} supports feature level {supported}, and the cluster is at level {level}. Stop node {node}, and start \
@@ -70,8 +72,8 @@ impl PeerLevels {
 
     /// Describes the problem of a node that is running an outdated build.
     fn describe_if_outdated(&self, node: u64) -> Option<String> {
-        let ReportedLevel { level, at } = *self.0.lock().get(&node)?;
-        (level < LEVEL_PREVIOUS && at.elapsed() < OUTDATED_FOR).then(|| {
+        let ReportedLevel { level, reported_at: at } = *self.0.lock().get(&node)?;
+        (level < LEVEL_PREVIOUS && at.elapsed() < OUTDATED_REPORT_LIFETIME).then(|| {
             format!(
                 "node {node} runs a release older than {RELEASE_PREVIOUS} (feature level {level}), which cannot be in \
                  one cluster with this release"
@@ -88,8 +90,8 @@ impl PeerLevels {
     fn reason_to_stop(&self, others: &[u64], level_in_force: u32) -> Option<String> {
         let problem = others.iter().find_map(|node| self.describe_if_outdated(*node))?;
         let upgraded = 1 + others.iter().filter(|node| self.reported_by(**node) > Some(LEVEL_PREVIOUS)).count();
-        let has_moved_on = level_in_force >= LEVEL_PREVIOUS || upgraded * 2 > others.len() + 1;
-        (!has_moved_on).then(|| {
+        let is_cluster_upgraded = level_in_force >= LEVEL_PREVIOUS || upgraded * 2 > others.len() + 1;
+        (!is_cluster_upgraded).then(|| {
             format!(
                 "{problem}. Either start this node with the release of that node, and upgrade the cluster in steps \
                  through {RELEASE_PREVIOUS}, or stop all nodes and start them with this release"
@@ -99,35 +101,39 @@ impl PeerLevels {
 
     /// Returns the highest level that this node and all of `others` support, and at least that of the previous release.
     fn common_level(&self, others: impl Iterator<Item = u64>) -> u32 {
-        level_to_write(LEVEL_PREVIOUS, build_level(), others.map(|node| self.reported_by(node)))
+        level_to_write(LEVEL_PREVIOUS, max_supported_level(), others.map(|node| self.reported_by(node)))
     }
 
     /// Asks a node for its level. One that does not respond may be down for an upgrade, so its last level stays valid.
     async fn refresh(&self, raft: &raft::Node<PartitionMachine>, node: u64) {
-        if let Ok(reply) = LEVEL.ask(raft, node, &(), ANSWER_WITHIN).await {
+        if let Ok(reply) = FEATURE_LEVEL.ask(raft, node, &(), POLL_TIMEOUT).await {
             self.record(node, reply);
         }
     }
 
     /// Records a node's response, and returns the level.
     fn record(&self, node: u64, BuildLevel(level): BuildLevel) -> u32 {
-        self.0.lock().insert(node, ReportedLevel { level, at: Instant::now() });
+        self.0.lock().insert(node, ReportedLevel { level, reported_at: Instant::now() });
         level
     }
 }
 
 impl Admission for PeerLevels {
-    fn request(&self) -> Bytes {
-        LEVEL.encode(&())
+    fn handshake_request(&self) -> Bytes {
+        FEATURE_LEVEL.encode(&())
     }
 
     fn check_reply(&self, node: u64, reply: &[u8]) -> Result<(), String> {
         let level = BuildLevel::from_bytes(reply).map_err(|error| format!("node {node} reported {error}"))?;
-        if self.record(node, level) >= LEVEL_PREVIOUS { Ok(()) } else { Err(self.alarm(node).unwrap_or_default()) }
+        if self.record(node, level) >= LEVEL_PREVIOUS {
+            Ok(())
+        } else {
+            Err(self.outdated_build_alarm(node).unwrap_or_default())
+        }
     }
 
     fn check_sender(&self, node: u64) -> Result<(), String> {
-        self.alarm(node).map_or(Ok(()), Err)
+        self.outdated_build_alarm(node).map_or(Ok(()), Err)
     }
 }
 
@@ -141,34 +147,34 @@ pub async fn poll_peers(
 ) {
     let own_id = raft.id();
     loop {
-        let mut leaderships: Vec<_> = partitions.iter().map(|partition| partition.group().leadership()).collect();
+        let mut leaderships: Vec<_> = partitions.iter().map(|partition| partition.raft_group().leadership()).collect();
         leaderships.iter_mut().for_each(|leadership| leadership.mark_unchanged());
-        let known = raft.members();
-        let members = if known.is_empty() { &initial_members } else { &known };
+        let raft_members = raft.members();
+        let members = if raft_members.is_empty() { &initial_members } else { &raft_members };
         let members: Vec<u64> = members.iter().map(|member| member.node).filter(|id| *id != own_id).collect();
         // A removed member may return with a different build.
         levels.0.lock().retain(|id, _| members.contains(id));
         let requests = members.iter().map(|member| levels.refresh(&raft, *member));
         futures::future::join_all(requests).await;
-        let level_in_force = partitions.iter().map(Partition::level_here).max().unwrap_or(0);
+        let level_in_force = partitions.iter().map(Partition::local_feature_level).max().unwrap_or(0);
         if let Some(reason) = levels.reason_to_stop(&members, level_in_force) {
-            return raft.fail(reason);
+            return raft.report_fatal(reason);
         }
         for partition in &partitions {
-            let status = partition.group().status();
+            let status = partition.raft_group().status();
             let replicas: Vec<u64> = status.replicas.iter().map(|replica| replica.node).collect();
             // Only a leader is sure to know the replicas. A follower, or a replica that is opening, may list none.
             if status.leadership.we_lead && replicas.contains(&own_id) {
                 // Nodes without a replica count too, because the partition can move to any of them.
                 let others = replicas.into_iter().filter(|other| *other != own_id).chain(members.iter().copied());
-                partition.set_common_level(status.leadership.term, levels.common_level(others));
+                partition.set_common_feature_level(status.leadership.term, levels.common_level(others));
             }
         }
         // A new leader polls at once, so that a new cluster does not start at the level of the previous release.
         let changes = leaderships.iter_mut().map(|leadership| Box::pin(leadership.changed()));
         tokio::select! {
         (Ok(()), ..) = futures::future::select_all(changes) => {}
-        () = sleep_until_beat(ASK_EVERY) => {}
+        () = sleep_until_aligned_tick(POLL_INTERVAL) => {}
         }
     }
 }
@@ -227,7 +233,7 @@ mod tests {
         let levels = reported(&[OUTDATED, OUTDATED]);
         assert!(levels.check_sender(2).is_err() && levels.check_sender(3).is_err());
         assert_eq!(levels.check_reply(2, &FEATURE_LEVEL.to_be_bytes()), Ok(()));
-        levels.0.lock().get_mut(&3).unwrap().at -= OUTDATED_FOR;
+        levels.0.lock().get_mut(&3).unwrap().reported_at -= OUTDATED_REPORT_LIFETIME;
         assert_eq!([2, 3, 4].map(|node| levels.check_sender(node)), [Ok(()), Ok(()), Ok(())]);
         assert!(levels.check_reply(4, b"odd").is_err());
     }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
-pub use raft::fitness::Cause;
+pub use raft::fitness::UnfitCause;
 use raft::fitness::{FitnessMonitor, LocalState};
 use tokio::sync::watch;
 
@@ -15,43 +15,43 @@ use tokio::sync::watch;
 pub struct Fitness {
     own_id: u64,
     monitor: Arc<Mutex<FitnessMonitor>>,
-    own_cause: watch::Sender<Option<Cause>>,
+    own_unfit_cause: watch::Sender<Option<UnfitCause>>,
 }
 
 impl Fitness {
     pub(crate) fn new(own_id: u64, timing: &raft::Timing) -> Fitness {
         let monitor = FitnessMonitor::new(own_id, rand::random(), timing);
-        Fitness { own_id, monitor: Arc::new(monitor.into()), own_cause: watch::Sender::default() }
+        Fitness { own_id, monitor: Arc::new(monitor.into()), own_unfit_cause: watch::Sender::default() }
     }
 
     pub fn is_fit(&self) -> bool {
-        self.own_cause().is_none()
+        self.own_unfit_cause().is_none()
     }
 
     /// Returns whether this node is unfit, and knows that a healthy majority serves without it.
-    pub fn stands_aside(&self) -> bool {
-        self.own_cause().is_some_and(|cause| cause != Cause::CutOff)
+    pub fn is_unfit_while_majority_serves(&self) -> bool {
+        self.own_unfit_cause().is_some_and(|cause| cause != UnfitCause::CutOff)
     }
 
     /// Returns why this node is unfit, if it is.
-    pub fn own_cause(&self) -> Option<Cause> {
-        *self.own_cause.borrow()
+    pub fn own_unfit_cause(&self) -> Option<UnfitCause> {
+        *self.own_unfit_cause.borrow()
     }
 
     /// Returns why any member is unfit, if it is.
-    pub fn cause_of(&self, node: u64) -> Option<Cause> {
-        self.monitor().cause(node)
+    pub fn unfit_cause_of(&self, node: u64) -> Option<UnfitCause> {
+        self.monitor().unfit_cause(node)
     }
 
     /// Waits until this node is unfit.
     pub async fn wait_until_unfit(&self) {
         // The channel cannot close, because `self` has a sender.
-        let _ = self.own_cause.subscribe().wait_for(Option::is_some).await;
+        let _ = self.own_unfit_cause.subscribe().wait_for(Option::is_some).await;
     }
 
     /// See [`FitnessMonitor::has_bad_connection_to`].
-    pub fn has_bad_link(&self, node: u64) -> bool {
-        self.monitor().has_bad_link(node)
+    pub fn has_bad_connection_to(&self, node: u64) -> bool {
+        self.monitor().has_bad_connection_to(node)
     }
 
     pub(crate) fn monitor(&self) -> MutexGuard<'_, FitnessMonitor> {
@@ -59,11 +59,11 @@ impl Fitness {
     }
 
     /// Judges a round of probes, publishes the result, and returns the number of the next round.
-    pub(crate) fn end_round(&self, local: &LocalState) -> u64 {
+    pub(crate) fn end_probe_round(&self, local: &LocalState) -> u64 {
         let round = self.monitor().end_round(local);
-        let cause = self.cause_of(self.own_id);
-        if cause != self.own_cause() {
-            self.own_cause.send_replace(cause);
+        let cause = self.unfit_cause_of(self.own_id);
+        if cause != self.own_unfit_cause() {
+            self.own_unfit_cause.send_replace(cause);
             match cause {
                 Some(cause) => tracing::info!("this node is unfit to serve: {cause}"),
                 None => tracing::info!("this node is fit to serve again"),

@@ -9,12 +9,12 @@ use parking_lot::Mutex;
 
 use super::protocol::{Opcode, WireFormat};
 use crate::replica::machine::PartitionMachine;
-use crate::time::clock::sleep_until_beat;
+use crate::time::clock::sleep_until_aligned_tick;
 
 /// A new leader starts to balance leaderships after 5 s. By then it must know which leaders an operator has pinned to a
 /// node.
-const SEND_EVERY: Duration = Duration::from_secs(2);
-const SEND_WITHIN: Duration = Duration::from_millis(500);
+const GOSSIP_INTERVAL: Duration = Duration::from_secs(2);
+const GOSSIP_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A value that is gossiped. Its default means that it is unknown, and is neither stored nor sent.
 pub(super) trait Gossip: WireFormat + Clone + Default + PartialEq + Send + Sync + 'static {
@@ -75,7 +75,7 @@ impl<T: Gossip> GossipedValue<T> {
             return;
         }
         let save_task = tokio::task::spawn_blocking(move || this.save());
-        opcode.ask_others(raft, &value, SEND_WITHIN).await;
+        opcode.ask_others(raft, &value, GOSSIP_TIMEOUT).await;
         if let Ok(Err(error)) = save_task.await {
             tracing::warn!(%error, "cannot write {} in the data directory; this will be retried", T::FILE);
         }
@@ -86,7 +86,7 @@ impl<T: Gossip> GossipedValue<T> {
         loop {
             before_publish();
             self.publish(raft).await;
-            sleep_until_beat(SEND_EVERY).await;
+            sleep_until_aligned_tick(GOSSIP_INTERVAL).await;
         }
     }
 }

@@ -19,26 +19,26 @@ use crate::replica::machine::PartitionMachine;
 /// The replica count and the zones, as far as this node knows them. Clones share them.
 #[derive(Clone, Debug)]
 pub struct Layout {
-    count: GossipedValue<ReplicaCount>,
+    replica_count: GossipedValue<ReplicaCount>,
     zones: Arc<Mutex<BTreeMap<u64, String>>>,
 }
 
 impl Layout {
     /// Reads the count of a data directory.
     pub fn open(dir: &Path) -> Layout {
-        Layout { count: GossipedValue::open(dir), zones: Arc::default() }
+        Layout { replica_count: GossipedValue::open(dir), zones: Arc::default() }
     }
 
     /// Writes the count of a new cluster into a data directory that no node uses. Blocks.
-    pub fn create(dir: &Path, replicas: u32) -> io::Result<()> {
+    pub fn write_initial_replica_count(dir: &Path, replicas: u32) -> io::Result<()> {
         let count = GossipedValue::<ReplicaCount>::open(dir);
         *count.value.lock() = ReplicaCount { term: 0, sequence: 0, replicas };
         count.save()
     }
 
     /// Returns the number of replicas that each partition should have, or `None` if every node has every partition.
-    pub fn replicas(&self) -> Option<u32> {
-        self.versioned_count().map(|count| count.replicas)
+    pub fn replicas_per_partition(&self) -> Option<u32> {
+        self.versioned_replica_count().map(|count| count.replicas)
     }
 
     /// Returns the zone that a node has reported last. It is empty if the node has none.
@@ -47,37 +47,41 @@ impl Layout {
     }
 
     /// Sets the count of a new cluster. It has no effect if the cluster has a count.
-    pub async fn set_initial_count(&self, raft: &raft::Node<PartitionMachine>, replicas: u32) {
-        if self.versioned_count().is_none() {
-            self.receive(ReplicaCount { term: 0, sequence: 0, replicas });
+    pub async fn set_initial_replica_count(&self, raft: &raft::Node<PartitionMachine>, replicas: u32) {
+        if self.versioned_replica_count().is_none() {
+            self.merge_replica_count(ReplicaCount { term: 0, sequence: 0, replicas });
         }
         self.publish(raft).await;
     }
 
     /// Changes the count. This node must have led partition 0 in `term`.
-    pub async fn change_count(&self, raft: &raft::Node<PartitionMachine>, term: u64, replicas: u32) {
-        let old = self.versioned_count().unwrap_or_default();
-        self.receive(ReplicaCount { term: term.max(old.term), sequence: old.sequence.saturating_add(1), replicas });
+    pub async fn change_replica_count(&self, raft: &raft::Node<PartitionMachine>, term: u64, replicas: u32) {
+        let old = self.versioned_replica_count().unwrap_or_default();
+        self.merge_replica_count(ReplicaCount {
+            term: term.max(old.term),
+            sequence: old.sequence.saturating_add(1),
+            replicas,
+        });
         self.publish(raft).await;
     }
 
     /// Saves the count, and sends it to the other nodes.
     pub async fn publish(&self, raft: &raft::Node<PartitionMachine>) {
-        self.count.publish(raft).await;
+        self.replica_count.publish(raft).await;
     }
 
     /// Keeps the file and the other nodes up to date until dropped.
     pub(crate) async fn run(self, raft: raft::Node<PartitionMachine>) {
-        self.count.run(&raft, || ()).await;
+        self.replica_count.run(&raft, || ()).await;
     }
 
-    pub(crate) fn versioned_count(&self) -> Option<ReplicaCount> {
-        Some(*self.count.value.lock()).filter(|count| count.replicas > 0)
+    pub(crate) fn versioned_replica_count(&self) -> Option<ReplicaCount> {
+        Some(*self.replica_count.value.lock()).filter(|count| count.replicas > 0)
     }
 
     /// Takes a count if it is newer than this node's.
-    pub(crate) fn receive(&self, received: ReplicaCount) {
-        let mut current = self.count.value.lock();
+    pub(crate) fn merge_replica_count(&self, received: ReplicaCount) {
+        let mut current = self.replica_count.value.lock();
         if received.replicas > 0 {
             *current = received.max(*current);
         }
@@ -86,7 +90,7 @@ impl Layout {
     /// Takes the zone and the count from a node's health report.
     pub(crate) fn record_report(&self, node: u64, zone: &str, count: Option<ReplicaCount>) {
         self.zones.lock().insert(node, zone.to_owned());
-        self.receive(count.unwrap_or_default());
+        self.merge_replica_count(count.unwrap_or_default());
     }
 }
 
@@ -110,10 +114,10 @@ impl Gossip for ReplicaCount {
 
 impl From<&Config> for BootstrapOptions {
     fn from(config: &Config) -> BootstrapOptions {
-        let mut members: Vec<u64> = config.members.iter().map(|member| member.node).collect();
+        let mut members: Vec<u64> = config.initial_members.iter().map(|member| member.node).collect();
         members.sort_unstable();
-        let replicas = config.replicas.unwrap_or(0);
-        BootstrapOptions { zone: config.zone.clone(), replicas, partitions: config.partitions, members }
+        let replicas = config.initial_replica_count.unwrap_or(0);
+        BootstrapOptions { zone: config.zone.clone(), replicas, partitions: config.partition_count, members }
     }
 }
 
@@ -127,12 +131,12 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let layout = Layout::open(dir.path());
         for (term, sequence, replicas) in [(0, 0, 5), (4, 1, 3), (3, 7, 9), (5, 1, 0)] {
-            layout.receive(ReplicaCount { term, sequence, replicas });
+            layout.merge_replica_count(ReplicaCount { term, sequence, replicas });
         }
-        layout.count.save().unwrap();
+        layout.replica_count.save().unwrap();
         assert_eq!(std::fs::read_to_string(dir.path().join("REPLICAS")).unwrap(), "4 1 3\n");
-        assert_eq!(Layout::open(dir.path()).replicas(), Some(3));
+        assert_eq!(Layout::open(dir.path()).replicas_per_partition(), Some(3));
         std::fs::write(dir.path().join("REPLICAS"), "4 1").unwrap();
-        assert_eq!(Layout::open(dir.path()).replicas(), None);
+        assert_eq!(Layout::open(dir.path()).replicas_per_partition(), None);
     }
 }

@@ -31,11 +31,11 @@ use crate::error::Error;
 
 /// One node's view of the cluster. Each part has its own lock, and is described in its module.
 pub struct ClusterState {
-    pub levels: feature_levels::PeerLevels,
-    pub(crate) clocks: clocks::ClockOffsets,
+    pub feature_levels: feature_levels::PeerLevels,
+    pub(crate) clock_offsets: clocks::ClockOffsets,
     pub reports: reports::NodeReports,
-    pub drained: drained::DrainedNodes,
-    pub pins: pins::LeaderPins,
+    pub drained_nodes: drained::DrainedNodes,
+    pub leader_pins: pins::LeaderPins,
     pub layout: layout::Layout,
     pub pauses: pauses::KnownPauses,
     pub quotas: quota::Quotas,
@@ -44,12 +44,12 @@ pub struct ClusterState {
 }
 
 /// Returns the error for an operator's request that the state of the cluster does not allow.
-pub fn wrong_state(partition: u32, reason: String) -> Error {
-    Error::Domain { partition, refusal: domain::Refusal::named("WRONG_STATE", reason, []) }
+pub fn wrong_state_error(partition: u32, reason: String) -> Error {
+    Error::Domain { partition, refusal: domain::Refusal::with_reason("WRONG_STATE", reason, []) }
 }
 
 /// Formats partition numbers for a message, as in "partitions 0, 2".
-pub fn partition_list(numbers: &[u32]) -> String {
+pub fn format_partition_list(numbers: &[u32]) -> String {
     labelled_list("partition", numbers)
 }
 
@@ -60,13 +60,13 @@ pub(crate) fn labelled_list(noun: &str, numbers: &[impl ToString]) -> String {
 }
 
 /// Returns the command that gives a member new replicas.
-pub fn replace_command(member: &raft::Member) -> String {
+pub fn replace_node_cli_command(member: &raft::Member) -> String {
     let raft::Member { node, endpoint, peer_endpoint } = member;
     format!("`bosingak cluster replace-node {node} --endpoint {endpoint} --peer-endpoint {peer_endpoint}`")
 }
 
 /// Returns the command that adds a node.
-pub(crate) fn add_command(member: &raft::Member) -> String {
+pub(crate) fn add_node_cli_command(member: &raft::Member) -> String {
     let raft::Member { node, endpoint, peer_endpoint } = member;
     format!("`bosingak cluster add-node {node} --endpoint {endpoint} --peer-endpoint {peer_endpoint}`")
 }

@@ -20,7 +20,7 @@ use crate::partition::Replica;
 /// A node that has not begun a comparison for this long was frozen. One round of `pause_sync` takes at most 5 s.
 const FROZEN_AFTER: Duration = Duration::from_secs(6);
 /// For this long after a freeze, leaders look for missed pauses before each entry.
-const WAKING_LASTS: Duration = Duration::from_secs(3);
+const CHECK_PERIOD_AFTER_FREEZE: Duration = Duration::from_secs(3);
 
 /// Pauses and resumes with stamps. Some partition has stored each of them, so they need no file. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -31,21 +31,21 @@ struct PauseTable {
     /// By namespace and topic. The topic is empty for a whole namespace.
     newest: BTreeMap<(String, String), SetPause>,
     /// When this node last began a comparison.
-    asked_at: Option<Instant>,
+    comparison_started_at: Option<Instant>,
     /// When it last noticed that it had been frozen.
-    woke_at: Option<Instant>,
+    freeze_detected_at: Option<Instant>,
     /// The start of the last comparison to which a majority responded.
-    compared_at: Option<Instant>,
+    compared_with_majority_at: Option<Instant>,
 }
 
 impl KnownPauses {
     /// Returns the pauses and resumes that a replica has applied.
     pub(crate) fn from_replica(replica: &Replica) -> KnownPauses {
         let pauses = KnownPauses::default();
-        let topics = replica.feed().topics();
+        let topics = replica.published_state().topics();
         let stamped = topics.iter().filter(|topic| topic.settings.pause_stamp > 0);
         pauses.merge(stamped.map(|topic| SetPause::of_topic(&topic.namespace, &topic.name, &topic.settings)));
-        pauses.merge(replica.feed().namespaces().pauses());
+        pauses.merge(replica.published_state().namespaces().latest_pauses());
         pauses
     }
 
@@ -66,21 +66,21 @@ impl KnownPauses {
     }
 
     /// Returns whether this pause or resume, or a newer one, is known.
-    pub(crate) fn covers(&self, pause: &SetPause) -> bool {
+    pub(crate) fn has_same_or_newer(&self, pause: &SetPause) -> bool {
         self.stamp(&pause.namespace, &pause.topic) >= pause.stamp
     }
 
     /// Writes a newer pause or resume into the settings of a topic.
     pub fn update_topic(&self, namespace: &str, topic: &str, settings: &mut TopicSettings) {
         if let Some(newest) = self.get(namespace, topic) {
-            newest.update_topic(settings);
+            newest.apply_if_newer(settings);
         }
     }
 
     /// Writes a newer pause or resume into the row of a namespace.
     pub fn update_namespace(&self, row: &mut Namespace) {
         if let Some(newest) = self.get(&row.namespace, "") {
-            row.update_pause(&newest);
+            row.apply_pause_if_newer(&newest);
         }
     }
 
@@ -101,25 +101,25 @@ impl KnownPauses {
         let mut table = self.0.lock();
         let now = Instant::now();
         table.detect_freeze(now);
-        *table.asked_at.insert(now)
+        *table.comparison_started_at.insert(now)
     }
 
     /// Records that a majority has responded to the comparison that began at this time.
-    pub(crate) fn set_compared(&self, began: Instant) {
+    pub(crate) fn record_majority_comparison(&self, started_at: Instant) {
         let mut table = self.0.lock();
-        table.compared_at = table.compared_at.max(Some(began));
+        table.compared_with_majority_at = table.compared_with_majority_at.max(Some(started_at));
     }
 
-    pub(crate) fn compared_at(&self) -> Option<Instant> {
-        self.0.lock().compared_at
+    pub(crate) fn compared_with_majority_at(&self) -> Option<Instant> {
+        self.0.lock().compared_with_majority_at
     }
 
     /// Returns when this node woke from a freeze, if it just has.
-    pub(crate) fn woke_at(&self) -> Option<Instant> {
+    pub(crate) fn recent_freeze_detected_at(&self) -> Option<Instant> {
         let mut table = self.0.lock();
         let now = Instant::now();
         table.detect_freeze(now);
-        table.woke_at.filter(|at| now - *at < WAKING_LASTS)
+        table.freeze_detected_at.filter(|at| now - *at < CHECK_PERIOD_AFTER_FREEZE)
     }
 
     fn get(&self, namespace: &str, topic: &str) -> Option<SetPause> {
@@ -129,9 +129,9 @@ impl KnownPauses {
 
 impl PauseTable {
     fn detect_freeze(&mut self, now: Instant) {
-        if self.asked_at.is_some_and(|at| now - at > FROZEN_AFTER) {
-            self.asked_at = Some(now);
-            self.woke_at = Some(now);
+        if self.comparison_started_at.is_some_and(|at| now - at > FROZEN_AFTER) {
+            self.comparison_started_at = Some(now);
+            self.freeze_detected_at = Some(now);
         }
     }
 }
@@ -146,14 +146,17 @@ mod tests {
         let pauses = KnownPauses::default();
         let before = pauses.begin_comparison();
         tokio::time::advance(FROZEN_AFTER).await;
-        assert_eq!(pauses.woke_at(), None);
+        assert_eq!(pauses.recent_freeze_detected_at(), None);
         tokio::time::advance(FROZEN_AFTER).await;
-        pauses.set_compared(before);
+        pauses.record_majority_comparison(before);
         let after = pauses.begin_comparison();
-        assert!(pauses.woke_at() > pauses.compared_at());
-        pauses.set_compared(after);
-        assert_eq!((pauses.woke_at(), pauses.compared_at()), (Some(after), Some(after)));
-        tokio::time::advance(WAKING_LASTS).await;
-        assert_eq!(pauses.woke_at(), None);
+        assert!(pauses.recent_freeze_detected_at() > pauses.compared_with_majority_at());
+        pauses.record_majority_comparison(after);
+        assert_eq!(
+            (pauses.recent_freeze_detected_at(), pauses.compared_with_majority_at()),
+            (Some(after), Some(after))
+        );
+        tokio::time::advance(CHECK_PERIOD_AFTER_FREEZE).await;
+        assert_eq!(pauses.recent_freeze_detected_at(), None);
     }
 }

@@ -7,27 +7,27 @@
 use std::path::Path;
 
 use super::gossip::{Gossip, GossipedValue};
-use super::protocol::{self, Opcode, Pin, PinTable};
+use super::protocol::{self, LeaderPin, Opcode, PinTable};
 use crate::replica::machine::PartitionMachine;
 
 /// The pins that this node knows. Clones share them.
 #[derive(Clone, Debug)]
 pub struct LeaderPins {
     table: GossipedValue<PinTable>,
-    partitions: u32,
+    partition_count: u32,
 }
 
 impl Gossip for PinTable {
     const FILE: &'static str = "PINS";
-    const OPCODE: Opcode<Self, ()> = protocol::PINS;
+    const OPCODE: Opcode<Self, ()> = protocol::LEADER_PINS;
 }
 
 impl LeaderPins {
     /// Reads the pins of a data directory.
-    pub fn open(dir: &Path, partitions: u32) -> LeaderPins {
+    pub fn open(dir: &Path, partition_count: u32) -> LeaderPins {
         let table = GossipedValue::<PinTable>::open(dir);
-        table.value.lock().0.retain(|partition, _| *partition < partitions);
-        LeaderPins { table, partitions }
+        table.value.lock().0.retain(|partition, _| *partition < partition_count);
+        LeaderPins { table, partition_count }
     }
 
     /// Returns the node to which a partition is pinned.
@@ -36,14 +36,20 @@ impl LeaderPins {
     }
 
     /// Pins a partition, or unpins it with `None`. This node must have led it in `term`.
-    pub async fn change(&self, raft: &raft::Node<PartitionMachine>, partition: u32, term: u64, node: Option<u64>) {
+    pub async fn set_and_publish(
+        &self,
+        raft: &raft::Node<PartitionMachine>,
+        partition: u32,
+        term: u64,
+        node: Option<u64>,
+    ) {
         self.set(partition, term, node);
         self.update_balancer(raft);
         self.table.publish(raft).await;
     }
 
     /// Takes the pins that another node sent. The next round of [`run`](Self::run) saves them.
-    pub fn receive(&self, raft: &raft::Node<PartitionMachine>, received: PinTable) {
+    pub fn merge_from_peer(&self, raft: &raft::Node<PartitionMachine>, received: PinTable) {
         self.merge(received);
         self.update_balancer(raft);
     }
@@ -56,19 +62,20 @@ impl LeaderPins {
     fn update_balancer(&self, raft: &raft::Node<PartitionMachine>) {
         let table = self.table.value.lock();
         for (partition, pin) in &table.0 {
-            raft.set_pinned(*partition, Some(pin.node).filter(|node| *node != 0));
+            raft.set_pinned_leader(*partition, Some(pin.node).filter(|node| *node != 0));
         }
     }
 
     fn set(&self, partition: u32, term: u64, node: Option<u64>) {
         let mut table = self.table.value.lock();
         let pin = table.0.entry(partition).or_default();
-        *pin = Pin { term: term.max(pin.term), sequence: pin.sequence.saturating_add(1), node: node.unwrap_or(0) };
+        *pin =
+            LeaderPin { term: term.max(pin.term), sequence: pin.sequence.saturating_add(1), node: node.unwrap_or(0) };
     }
 
     fn merge(&self, received: PinTable) {
         let mut table = self.table.value.lock();
-        for (partition, pin) in received.0.into_iter().filter(|(partition, _)| *partition < self.partitions) {
+        for (partition, pin) in received.0.into_iter().filter(|(partition, _)| *partition < self.partition_count) {
             let current = table.0.entry(partition).or_default();
             *current = pin.max(*current);
         }

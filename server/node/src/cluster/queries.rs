@@ -62,7 +62,7 @@ use crate::wire::{RetryHorizon, status};
 /// The size limit of a response from another node.
 pub const RESPONSE_BYTES_MAX: usize = 60 << 20;
 /// The most queries of one kind that a node runs for other nodes at once.
-const RUNNING_MAX: usize = 16_384;
+const CONCURRENT_QUERIES_MAX: usize = 16_384;
 const RETRY_EVERY: Duration = Duration::from_millis(25);
 
 /// A request that a replica of a partition answers.
@@ -108,7 +108,7 @@ struct QueryRequest {
     query: Bytes,
     /// How long the sender waits. Unset for a [`NodeQuery`].
     #[prost(uint32, optional, tag = "4")]
-    within_ms: Option<u32>,
+    timeout_ms: Option<u32>,
 }
 
 #[derive(Message)]
@@ -123,7 +123,7 @@ struct QueryResponse {
 struct PartitionHandler {
     query_type: TypeId,
     run: fn(Replica, Bytes) -> BoxFuture<'static, Result<Bytes, Error>>,
-    running: Semaphore,
+    concurrency_permits: Semaphore,
 }
 
 /// Sends the queries of a node, and answers those of the other nodes.
@@ -152,7 +152,7 @@ impl QueryRouter {
         let handler = PartitionHandler {
             query_type: TypeId::of::<Q>(),
             run: run_encoded::<Q>,
-            running: Semaphore::new(RUNNING_MAX),
+            concurrency_permits: Semaphore::new(CONCURRENT_QUERIES_MAX),
         };
         let previous = self.partition_handlers.lock().insert(Q::NAME, Arc::new(handler));
         assert!(
@@ -177,8 +177,8 @@ impl QueryRouter {
         let deadline = Instant::now() + timeout;
         let mut retry_deadline = None;
         loop {
-            let local_replica = if Q::LEADER_ONLY || self.fitness.stands_aside() {
-                partition.led_replica()
+            let local_replica = if Q::LEADER_ONLY || self.fitness.is_unfit_while_majority_serves() {
+                partition.replica_if_leader()
             } else {
                 partition.complete_replica()
             };
@@ -186,17 +186,17 @@ impl QueryRouter {
                 Some(replica) if Q::LEADER_ONLY => run_as_leader(query, &replica).await,
                 Some(replica) => query.run(&replica).await,
                 None => match self.ask_leader(partition, Q::NAME, query.encode_to_vec().into(), deadline).await {
-                    Ok(body) => Q::Response::decode(body).map_err(|error| undecodable(Q::NAME, error)),
+                    Ok(body) => Q::Response::decode(body).map_err(|error| decode_error(Q::NAME, error)),
                     Err(error) => Err(error),
                 },
             };
             let error = match answer {
-                Err(error) if error.may_retry(RetryHorizon::OnNewLeader) => error,
+                Err(error) if error.may_retry(RetryHorizon::UntilNewLeader) => error,
                 answer => return answer,
             };
             let now = Instant::now();
             if now + RETRY_EVERY >= *retry_deadline.get_or_insert(deadline.min(now + self.retry_for)) {
-                return Err(unavailable(partition, error));
+                return Err(to_no_quorum_error(partition, error));
             }
             tokio::time::sleep(RETRY_EVERY).await;
         }
@@ -213,13 +213,13 @@ impl QueryRouter {
         async move {
             let number = partition.number();
             let no_quorum = |reason: String| Error::NoQuorum { partition: number, reason };
-            let mut leadership = partition.group().leadership();
+            let mut leadership = partition.raft_group().leadership();
             let leader = leadership.borrow_and_update().leader.as_ref().map(|leader| leader.node);
             let leader = leader.filter(|leader| *leader != self.raft.id());
             let leader = leader.ok_or_else(|| no_quorum("this node knows no leader of it".into()))?;
-            let within_ms = deadline.saturating_duration_since(Instant::now()).as_millis().try_into().ok();
+            let timeout_ms = deadline.saturating_duration_since(Instant::now()).as_millis().try_into().ok();
             let request =
-                QueryRequest { name: name.into(), partition: number, query, within_ms }.encode_to_vec().into();
+                QueryRequest { name: name.into(), partition: number, query, timeout_ms }.encode_to_vec().into();
             let leader_changed =
                 leadership.wait_for(|current| current.leader.as_ref().is_some_and(|current| current.node != leader));
             let answer = tokio::select! {
@@ -239,7 +239,7 @@ impl QueryRouter {
 
     /// Answers the queries of this type from `state`. The node owns this router, so a state that holds the node would
     /// be a reference cycle.
-    pub fn serve_node<Q: NodeQuery>(&self, state: Q::State) {
+    pub fn serve_node_query<Q: NodeQuery>(&self, state: Q::State) {
         let state = Arc::new(state);
         let handler: NodeHandler = Arc::new(move |partition, query| run_on_node::<Q>(state.clone(), partition, query));
         self.node_handlers.lock().insert(Q::NAME, handler);
@@ -253,7 +253,7 @@ impl QueryRouter {
         query: Q,
     ) -> Result<Q::Response, Error> {
         let body = self.ask_node(node, partition, Q::NAME, query.encode_to_vec().into()).await?;
-        Q::Response::decode(body).map_err(|error| undecodable(Q::NAME, error))
+        Q::Response::decode(body).map_err(|error| decode_error(Q::NAME, error))
     }
 
     fn ask_node<'a>(
@@ -268,7 +268,7 @@ impl QueryRouter {
             return handler(partition.clone(), query);
         }
         let partition = partition.number();
-        let request = QueryRequest { name: name.into(), partition, query, within_ms: None }.encode_to_vec().into();
+        let request = QueryRequest { name: name.into(), partition, query, timeout_ms: None }.encode_to_vec().into();
         let no_quorum =
             move |error| Error::NoQuorum { partition, reason: format!("node {node} cannot be reached: {error}") };
         async move { response_body(name, self.raft.query(node, request).await.map_err(no_quorum)?) }.boxed()
@@ -278,14 +278,14 @@ impl QueryRouter {
     pub(crate) async fn answer(&self, partitions: &[Partition], request: Bytes) -> Bytes {
         let response = match self.run(partitions, request).await {
             Ok(body) => QueryResponse { body, error: None },
-            Err(error) => QueryResponse { body: Bytes::new(), error: Some(status::rpc_status(error)) },
+            Err(error) => QueryResponse { body: Bytes::new(), error: Some(status::to_status_message(error)) },
         };
         response.encode_to_vec().into()
     }
 
     async fn run(&self, partitions: &[Partition], request: Bytes) -> Result<Bytes, Error> {
-        let QueryRequest { name, partition, query, within_ms } =
-            QueryRequest::decode(request).map_err(|error| undecodable("?", error))?;
+        let QueryRequest { name, partition, query, timeout_ms } =
+            QueryRequest::decode(request).map_err(|error| decode_error("?", error))?;
         let target_partition = partitions.get(partition as usize);
         let target_partition = target_partition
             .ok_or_else(|| Error::Internal(format!("query {name} names the unknown partition {partition}")))?;
@@ -293,14 +293,14 @@ impl QueryRouter {
         if let Some(handler) = handler {
             return handler(target_partition.clone(), query).await;
         }
-        let replica = target_partition.led_replica().ok_or_else(|| target_partition.not_leader())?;
+        let replica = target_partition.replica_if_leader().ok_or_else(|| target_partition.not_leader_error())?;
         let handler =
             self.partition_handlers.lock().get(name.as_str()).cloned().ok_or(Error::UpgradeUnfinished { partition })?;
         let overloaded =
             |_| Error::Overloaded { what: "the list of queries from other nodes", retry_after: RETRY_EVERY * 8 };
-        let _running = handler.running.try_acquire().map_err(overloaded)?;
+        let _running = handler.concurrency_permits.try_acquire().map_err(overloaded)?;
         let answer = (handler.run)(replica, query);
-        match within_ms {
+        match timeout_ms {
             Some(ms) => crate::deadline::with_time_limit(Duration::from_millis(ms.into()), answer).await,
             None => answer.await,
         }
@@ -308,13 +308,13 @@ impl QueryRouter {
 }
 
 async fn run_as_leader<Q: Query>(query: &Q, replica: &Replica) -> Result<Q::Response, Error> {
-    replica.catch_up().await?;
+    replica.wait_until_leader_ready().await?;
     query.run(replica).await
 }
 
 fn run_encoded<Q: Query>(replica: Replica, query: Bytes) -> BoxFuture<'static, Result<Bytes, Error>> {
     Box::pin(async move {
-        let query = Q::decode(query).map_err(|error| undecodable(Q::NAME, error))?;
+        let query = Q::decode(query).map_err(|error| decode_error(Q::NAME, error))?;
         let response = run_as_leader(&query, &replica).await?;
         match response.encoded_len() {
             ..=RESPONSE_BYTES_MAX => Ok(response.encode_to_vec().into()),
@@ -332,28 +332,28 @@ fn run_on_node<Q: NodeQuery>(
     query: Bytes,
 ) -> BoxFuture<'static, Result<Bytes, Error>> {
     Box::pin(async move {
-        let query = Q::decode(query).map_err(|error| undecodable(Q::NAME, error))?;
+        let query = Q::decode(query).map_err(|error| decode_error(Q::NAME, error))?;
         Ok(query.run(state, partition).await?.encode_to_vec().into())
     })
 }
 
 /// Returns the encoded response in another node's answer, or its error.
 fn response_body(name: &str, answer: Bytes) -> Result<Bytes, Error> {
-    match QueryResponse::decode(answer).map_err(|error| undecodable(name, error))? {
+    match QueryResponse::decode(answer).map_err(|error| decode_error(name, error))? {
         QueryResponse { body, error: None } => Ok(body),
-        QueryResponse { error: Some(error), .. } => Err(Error::Remote(Box::new(status::from_message(error)))),
+        QueryResponse { error: Some(error), .. } => Err(Error::Remote(Box::new(status::from_status_message(error)))),
     }
 }
 
 /// Converts the last retryable error to `NoQuorum`. A client would take a `NotLeader` for a redirection of its own
 /// call.
-fn unavailable(partition: &Partition, error: Error) -> Error {
+fn to_no_quorum_error(partition: &Partition, error: Error) -> Error {
     match error {
         Error::NoQuorum { .. } => error,
         _ => Error::NoQuorum { partition: partition.number(), reason: "no leader of it has responded".into() },
     }
 }
 
-fn undecodable(name: &str, error: prost::DecodeError) -> Error {
+fn decode_error(name: &str, error: prost::DecodeError) -> Error {
     Error::Internal(format!("cannot decode a message of query {name}: {error}"))
 }

@@ -19,8 +19,8 @@ impl Fitness {
     /// Returns whether this node is unfit, and has no good contact with the partition's leader. Another node then
     /// serves the partition better.
     pub fn is_cut_off_from(&self, partition: &Partition) -> bool {
-        let has_bad_link = |leader| self.has_bad_link(leader);
-        !self.is_fit() && (!partition.has_leader() || partition.leader().is_some_and(has_bad_link))
+        let has_bad_connection = |leader| self.has_bad_connection_to(leader);
+        !self.is_fit() && (!partition.has_leader() || partition.leader().is_some_and(has_bad_connection))
     }
 
     /// Resolves when [`is_cut_off_from`](Self::is_cut_off_from) holds.
@@ -36,7 +36,7 @@ impl Fitness {
 
     /// Awaits a call or a stream that was forwarded to the partition's leader. Fails soon after the leader changes or
     /// this node is cut off from it, because a response may then never come.
-    pub async fn await_leader<T>(
+    pub async fn await_leader_response<T>(
         &self,
         partition: &Partition,
         response: impl Future<Output = Result<T, Error>>,
@@ -45,7 +45,7 @@ impl Fitness {
         let lost = async {
             // Most calls end earlier, and need not subscribe to anything.
             sleep(CHECK_EVERY).await;
-            Box::pin(self.leader_lost(partition, leader)).await
+            Box::pin(self.wait_until_leader_lost(partition, leader)).await
         };
         tokio::select! {
             biased;
@@ -54,8 +54,8 @@ impl Fitness {
         }
     }
 
-    async fn leader_lost(&self, partition: &Partition, leader: Option<u64>) -> &'static str {
-        let mut leadership = partition.group().leadership();
+    async fn wait_until_leader_lost(&self, partition: &Partition, leader: Option<u64>) -> &'static str {
+        let mut leadership = partition.raft_group().leadership();
         let reason = tokio::select! {
             _ = leadership.wait_for(|current| current.leader.as_ref().map(|member| member.node) != leader) => "it no longer leads",
             () = self.wait_until_cut_off_from(partition) => "this node is cut off from it",
@@ -66,14 +66,18 @@ impl Fitness {
 
     /// Fails a whole batch if this node is unfit and all items are unavailable. A client retries failed items at the
     /// same node, but it retries a failed call at another one.
-    pub fn check_batch<'a>(&self, item_errors: impl Iterator<Item = Option<&'a pb::Status>>) -> Result<(), Error> {
+    pub fn fail_batch_if_unfit<'a>(
+        &self,
+        item_errors: impl Iterator<Item = Option<&'a pb::Status>>,
+    ) -> Result<(), Error> {
         let unavailable = item_errors.map(|error| error.filter(|error| error.code == tonic::Code::Unavailable as i32));
         let errors: Vec<_> = unavailable.collect::<Option<_>>().unwrap_or_default();
         // The call must not report that it had no effect if one item may have had one.
-        let is_unknown =
-            |error: &&pb::Status| status::reason_in(error).as_deref() == Some(Reason::OutcomeUnknown.text());
+        let is_unknown = |error: &&pb::Status| {
+            status::reason_of_status_message(error).as_deref() == Some(Reason::OutcomeUnknown.api_name())
+        };
         match errors.into_iter().max_by_key(is_unknown) {
-            Some(error) if !self.is_fit() => Err(Error::Remote(Box::new(status::from_message(error.clone())))),
+            Some(error) if !self.is_fit() => Err(Error::Remote(Box::new(status::from_status_message(error.clone())))),
             _ => Ok(()),
         }
     }

@@ -9,7 +9,7 @@ use parking_lot::{Mutex, MutexGuard};
 use super::protocol::WarningReport;
 
 /// How long key files may differ without a warning. Operators copy them to one node after another.
-const DIFFERENCE_MAX: Duration = Duration::from_secs(60);
+const KEY_MISMATCH_GRACE: Duration = Duration::from_secs(60);
 
 /// The latest reports of this node and the others. Clones share them.
 #[derive(Clone, Default)]
@@ -20,7 +20,7 @@ pub struct ReportTable {
     pub own: Option<WarningReport>,
     pub others: BTreeMap<u64, PeerReport>,
     /// The number of reports so far whose time zone data differed from this node's.
-    pub zone_differences: u64,
+    pub tzdb_mismatch_count: u64,
     /// The alarm about each member whose client port has failed this node's latest probe.
     pub forwarding_alarms: BTreeMap<u64, String>,
     /// The number of gifts that need manual review, by namespace, for this node's health report.
@@ -31,11 +31,11 @@ pub struct ReportTable {
 #[derive(Default)]
 pub struct PeerReport {
     pub warnings: Vec<String>,
-    pub keys: HashMismatch,
-    pub gift_key: HashMismatch,
-    pub zone_data: String,
+    pub api_keys_mismatch: HashMismatch,
+    pub gift_key_mismatch: HashMismatch,
+    pub tzdb_version: String,
     /// The nodes with which its configuration would bootstrap a cluster.
-    pub founders: Vec<u64>,
+    pub initial_members: Vec<u64>,
 }
 
 /// The monotonic time since which a hash has differed from this node's.
@@ -48,29 +48,29 @@ impl HashMismatch {
     }
 
     /// Returns whether the hashes have differed for long enough to warn.
-    pub fn has_lasted(&self, now: Duration) -> bool {
-        self.0.is_some_and(|since| now.saturating_sub(since) >= DIFFERENCE_MAX)
+    pub fn has_outlasted_grace(&self, now: Duration) -> bool {
+        self.0.is_some_and(|since| now.saturating_sub(since) >= KEY_MISMATCH_GRACE)
     }
 }
 
 impl NodeReports {
     /// Returns the report of this node.
-    pub fn own(&self) -> Result<WarningReport, String> {
+    pub fn own_report(&self) -> Result<WarningReport, String> {
         self.lock().own.clone().ok_or_else(|| "this node is starting".into())
     }
 
     /// Stores the report of another node, and notes where it differs from this node's.
     pub fn record(&self, node: u64, theirs: WarningReport, ours: &WarningReport, now: Duration) {
         let mut table = self.lock();
-        table.zone_differences += u64::from(theirs.zone_data != ours.zone_data);
+        table.tzdb_mismatch_count += u64::from(theirs.tzdb_version != ours.tzdb_version);
         let peer = table.others.entry(node).or_default();
-        peer.keys.record(theirs.keys != ours.keys, now);
+        peer.api_keys_mismatch.record(theirs.api_keys_hash != ours.api_keys_hash, now);
         // A node without a gift key encrypts nothing.
-        let both_have_key = !theirs.gift_key.is_empty() && !ours.gift_key.is_empty();
-        peer.gift_key.record(both_have_key && theirs.gift_key != ours.gift_key, now);
+        let both_have_key = !theirs.gift_key_hash.is_empty() && !ours.gift_key_hash.is_empty();
+        peer.gift_key_mismatch.record(both_have_key && theirs.gift_key_hash != ours.gift_key_hash, now);
         peer.warnings = theirs.warnings;
-        peer.zone_data = theirs.zone_data;
-        peer.founders = theirs.founders;
+        peer.tzdb_version = theirs.tzdb_version;
+        peer.initial_members = theirs.initial_members;
     }
 
     pub fn lock(&self) -> MutexGuard<'_, ReportTable> {

@@ -10,7 +10,10 @@ use std::time::{Duration, Instant};
 
 use domain::keys::{self, PRODUCT, SALE, SHOP};
 use domain::notification::Channel;
-use domain::triggers::{GIFT_FIND, GIFT_SEND, PAYMENT_CONFIRM, PAYMENT_QUERY, PAYMENT_REFUND, PAYMENT_REFUND_PART};
+use domain::triggers::{
+    GIFT_SEND_CHECK_TOPIC, GIFT_SEND_TOPIC, PARTIAL_REFUND_TOPIC, PAYMENT_CONFIRM_TOPIC, PAYMENT_QUERY_TOPIC,
+    PAYMENT_REFUND_TOPIC,
+};
 use parking_lot::Mutex;
 use scheduler::store::{Read, StoreError};
 
@@ -21,7 +24,7 @@ use crate::partition::{Partition, Replica};
 /// How long the result of a search is reused. A search reads every partition, which is too slow for each trigger.
 const CACHED_FOR: Duration = Duration::from_secs(1);
 const CACHED_NAMESPACES_MAX: usize = 4_096;
-const ANSWER_WITHIN: Duration = Duration::from_millis(500);
+const QUERY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The kinds of records that a namespace has, as bits.
 type BusinessBits = u32;
@@ -34,7 +37,7 @@ const SHOPS: BusinessBits = 4;
 pub(crate) struct ReservedTopics {
     cache: Mutex<BTreeMap<String, (Instant, BusinessBits)>>,
     /// Held while other nodes are asked, so that concurrent calls share the result.
-    searching: tokio::sync::Mutex<()>,
+    search_lock: tokio::sync::Mutex<()>,
 }
 
 impl ReservedTopics {
@@ -50,7 +53,7 @@ impl ReservedTopics {
             if !partitions.iter().all(|partition| partition.complete_replica().is_some()) {
                 return None;
             }
-            Some(self.remember(namespace, partitions.iter().filter_map(read_local).fold(0, BitOr::bitor)))
+            Some(self.store_in_cache(namespace, partitions.iter().filter_map(read_local).fold(0, BitOr::bitor)))
         })?;
         Some(businesses & topic_businesses != 0)
     }
@@ -66,12 +69,19 @@ impl ReservedTopics {
         match self.contains_locally(partitions, namespace, topic) {
             Some(is_reserved) => is_reserved,
             // The future is large, and most topics need no search.
-            None => Box::pin(self.search(queries, partitions, namespace)).await & businesses_using(topic) != 0,
+            None => {
+                Box::pin(self.search_businesses(queries, partitions, namespace)).await & businesses_using(topic) != 0
+            }
         }
     }
 
-    async fn search(&self, queries: &QueryRouter, partitions: &[Partition], namespace: &str) -> BusinessBits {
-        let _searching = self.searching.lock().await;
+    async fn search_businesses(
+        &self,
+        queries: &QueryRouter,
+        partitions: &[Partition],
+        namespace: &str,
+    ) -> BusinessBits {
+        let _searching = self.search_lock.lock().await;
         if let Some(businesses) = self.cached(namespace) {
             return businesses;
         }
@@ -79,9 +89,9 @@ impl ReservedTopics {
         let available =
             partitions.iter().filter(|partition| partition.has_leader() || partition.complete_replica().is_some());
         let requests: Vec<_> =
-            available.map(|partition| queries.query_partition(partition, &query, ANSWER_WITHIN)).collect();
+            available.map(|partition| queries.query_partition(partition, &query, QUERY_TIMEOUT)).collect();
         let answers = futures::future::join_all(requests).await;
-        self.remember(namespace, answers.into_iter().flatten().fold(0, BitOr::bitor))
+        self.store_in_cache(namespace, answers.into_iter().flatten().fold(0, BitOr::bitor))
     }
 
     fn cached(&self, namespace: &str) -> Option<BusinessBits> {
@@ -92,7 +102,7 @@ impl ReservedTopics {
             .map(|(_, businesses)| *businesses)
     }
 
-    fn remember(&self, namespace: &str, businesses: BusinessBits) -> BusinessBits {
+    fn store_in_cache(&self, namespace: &str, businesses: BusinessBits) -> BusinessBits {
         let mut cache = self.cache.lock();
         if cache.len() >= CACHED_NAMESPACES_MAX {
             cache.clear();
@@ -106,8 +116,8 @@ impl ReservedTopics {
 fn businesses_using(topic: &str) -> BusinessBits {
     let notification_topics = [Channel::Kakao, Channel::Sms, Channel::Email, Channel::Push].map(Channel::topic);
     match topic {
-        PAYMENT_CONFIRM | PAYMENT_QUERY | PAYMENT_REFUND | PAYMENT_REFUND_PART => PRODUCTS | SALES,
-        GIFT_SEND | GIFT_FIND => PRODUCTS,
+        PAYMENT_CONFIRM_TOPIC | PAYMENT_QUERY_TOPIC | PAYMENT_REFUND_TOPIC | PARTIAL_REFUND_TOPIC => PRODUCTS | SALES,
+        GIFT_SEND_TOPIC | GIFT_SEND_CHECK_TOPIC => PRODUCTS,
         _ if notification_topics.contains(&topic) => PRODUCTS,
         _ if topic == Channel::Operator.topic() => PRODUCTS | SHOPS,
         _ => 0,
@@ -132,7 +142,7 @@ impl Query for BusinessesQuery {
 
 fn businesses_with_records(replica: &Replica, namespace: &str) -> Result<BusinessBits, Error> {
     // Other calls use the cached result, so this read must not be cut short by its own caller's deadline.
-    replica.find_local(|rows| {
+    replica.point_read_local(|rows| {
         let mut businesses = 0;
         for (table, business) in [(PRODUCT, PRODUCTS), (SALE, SALES), (SHOP, SHOPS)] {
             if has_row(rows, table, namespace)? {

@@ -24,7 +24,7 @@ impl ShareCoordination {
     ) -> Option<T> {
         let mut coordinator = self.coordinator.lock();
         // Read under the lock, so that the term never goes back. A second coordinator in a term would reuse its ids.
-        let raft::Leadership { term, we_lead, .. } = partitions.first()?.group().leadership().borrow().clone();
+        let raft::Leadership { term, we_lead, .. } = partitions.first()?.raft_group().leadership().borrow().clone();
         coordinator.take_if(|coordinator| coordinator.term() < term);
         we_lead.then(|| action(coordinator.get_or_insert_with(|| Coordinator::new(term, partitions.len() as u32))))
     }
@@ -34,7 +34,7 @@ impl ShareCoordination {
         self.wake.notify_one();
     }
 
-    pub async fn woken(&self) {
+    pub async fn wait_until_woken(&self) {
         self.wake.notified().await;
     }
 }
@@ -42,18 +42,18 @@ impl ShareCoordination {
 /// Returns one partition's even share of the limits, which applies until the partition stores a share that can move.
 /// The shares add up to the total, except that each is at least 1: a concurrency limit below the number of partitions
 /// is exceeded.
-pub fn even_share(settings: &TopicSettings, partition: u32, partitions: u32) -> TopicSettings {
-    let share = |total| divide_limit(total, partition.into(), partitions.into());
+pub fn even_share(settings: &TopicSettings, partition: u32, partition_count: u32) -> TopicSettings {
+    let share = |total| divide_limit(total, partition.into(), partition_count.into());
     TopicSettings {
         rate_milli_per_second: share(u64::from(settings.rate_per_second_total) * 1_000),
-        concurrency_max: u32::try_from(share(u64::from(settings.concurrency_total))).unwrap_or(u32::MAX),
+        concurrency_per_partition: u32::try_from(share(u64::from(settings.concurrency_total))).unwrap_or(u32::MAX),
         ..settings.clone()
     }
 }
 
 /// Returns one partition's part of a limit. The first partitions get the remainder, and 0 stays unlimited.
-fn divide_limit(total: u64, partition: u64, partitions: u64) -> u64 {
-    if total == 0 { 0 } else { (total / partitions + u64::from(partition < total % partitions)).max(1) }
+fn divide_limit(total: u64, partition: u64, partition_count: u64) -> u64 {
+    if total == 0 { 0 } else { (total / partition_count + u64::from(partition < total % partition_count)).max(1) }
 }
 
 /// Returns whether a topic has a concurrency limit or a rate limit.

@@ -4,44 +4,44 @@ use super::*;
 use crate::validate::{RESERVED_NAMESPACE, Violations};
 
 const SELLER_CHARS_MAX: usize = 60;
-const NETWORKS_SHAPE: &str = "addresses and networks such as \"10.0.0.0/8\"";
+const EXPECTED_NETWORKS_TEXT: &str = "addresses and networks such as \"10.0.0.0/8\"";
 
 impl Config {
     /// Checks each value, and the rules between values. Returns the first error.
-    pub fn check(values: &OptionValues) -> Result<Config, Error> {
+    pub fn from_options(values: &OptionValues) -> Result<Config, Error> {
         let raft::Timing { heartbeat, election_min, election_max } = raft_timing(values)?;
-        let cluster = values.text("cluster.name")?;
-        if cluster.is_empty() || cluster.len() > 64 {
+        let cluster_name = values.text("cluster.name")?;
+        if cluster_name.is_empty() || cluster_name.len() > 64 {
             return Err(values.invalid_value("cluster.name", "1 to 64 characters".into()));
         }
-        let node = values.integer("node.id")?;
-        let members = initial_members(values, node)?;
+        let node_id = values.integer("node.id")?;
+        let members = initial_members(values, node_id)?;
         check_clock(values, &members)?;
         let connection_age_max = values.duration("limits.connection_age_max")?;
         check_log_sizes(values)?;
-        let storage = storage::StorageSizes::check(values, storage::MachineResources::measure())?;
+        let storage = storage::StorageSizes::from_options(values, storage::MachineResources::measure())?;
         let canary_interval = values.duration("canary.interval")?;
         if !canary_interval.is_zero() && canary_interval < Duration::from_secs(1) {
             return Err(values.invalid_value("canary.interval", "\"0ms\" for never, or from 1s to 10m".into()));
         }
         Ok(Config {
-            node,
-            data: values.text("node.data")?.into(),
+            node_id,
+            data_dir: values.text("node.data")?.into(),
             zone: zone(values)?,
-            cluster,
-            partitions: u32::try_from(values.integer("cluster.partitions")?).unwrap_or(u32::MAX),
-            replicas: Some(values.integer("cluster.replicas")? as u32).filter(|count| *count > 0),
-            members,
-            join: values.is_true("cluster.join")?,
-            move_bytes_per_second: values.size("rebalance.bandwidth")?,
-            peak_per_minute: values.integer("rebalance.peak_per_minute")?,
+            cluster_name,
+            partition_count: u32::try_from(values.integer("cluster.partitions")?).unwrap_or(u32::MAX),
+            initial_replica_count: Some(values.integer("cluster.replicas")? as u32).filter(|count| *count > 0),
+            initial_members: members,
+            joins_existing_cluster: values.is_true("cluster.join")?,
+            rebalance_bytes_per_second: values.size("rebalance.bandwidth")?,
+            peak_triggers_per_minute: values.integer("rebalance.peak_per_minute")?,
             listen_client: values.address("listen.client")?,
             listen_peers: values.address("listen.peers")?,
             listen_admin: values.address("listen.admin")?,
             advertise_client: Some(values.text("listen.advertise_client")?).filter(|text| !text.is_empty()),
             advertise_peers: Some(values.text("listen.advertise_peers")?).filter(|text| !text.is_empty()),
-            trusted_proxies: values.parse_list("listen.trusted_proxies", NETWORKS_SHAPE, networks::parse)?,
-            tls: TlsConfig::check(values)?,
+            trusted_proxies: values.parse_list("listen.trusted_proxies", EXPECTED_NETWORKS_TEXT, networks::parse)?,
+            tls: TlsConfig::from_options(values)?,
             tls_mode_is_set: values.text("tls.mode")? != "auto",
             heartbeat,
             election_min,
@@ -64,9 +64,9 @@ impl Config {
             call_timeout: values.duration("limits.call_timeout")?,
             message_bytes_max: values.size("limits.message_bytes_max")? as usize,
             connection_age_max: Some(connection_age_max).filter(|age| !age.is_zero()),
-            port_limits: PortLimits::check(values)?,
+            port_limits: PortLimits::from_options(values)?,
             api_keys_file: values.key_file_path("api.keys_file")?,
-            anonymous: values.is_true("api.anonymous")?,
+            allows_anonymous_access: values.is_true("api.anonymous")?,
             public_namespaces: values.parse_list(
                 "api.public_namespaces",
                 "namespaces such as \"shop\"",
@@ -83,23 +83,27 @@ impl Config {
             console_enabled: values.is_true("console.enabled")?,
             console_commerce: values.is_true("console.commerce")?,
             seller_name: seller_name(values)?,
-            waiting_room: WaitingRoomConfig::check(values)?,
+            waiting_room: WaitingRoomConfig::from_options(values)?,
             wallet_enabled: values.is_true("wallet.enabled")?,
             // Before it bootstraps, a node waits to learn whether its cluster already runs. A running cluster calls its
             // members at least once per election timeout. With port 0, the cluster cannot know this node's address, so
             // waiting is useless.
-            founder_wait: if values.address("listen.peers")?.port() == 0 { Duration::ZERO } else { election_max * 2 },
-            waits_max: 10_000,
-            trial_page: false,
+            wait_before_bootstrap: if values.address("listen.peers")?.port() == 0 {
+                Duration::ZERO
+            } else {
+                election_max * 2
+            },
+            wait_calls_max: 10_000,
+            serves_trial_page: false,
             loopback_hosts_only: false,
             dev_hosts: values.parse_list("api.dev_hosts", "host names such as \"bosingak.test\"", parse_host)?,
             payload_key_directory: values.key_file_path("payload.key_directory")?,
             gift_key_file: values.key_file_path("gift.key_file")?,
-            gift_link_base: link_base(values)?,
+            gift_link_base: gift_link_base(values)?,
             gift_kakao_directory: values.path("gift.kakao_directory")?,
             gift_id_length_min: values.integer("gift.id_length_min")? as usize,
             time_zone_database: values.path("time_zone.database")?,
-            gift_prepare_from: values.integer("gift.prepare_from")?,
+            gift_prepare_threshold: values.integer("gift.prepare_from")?,
             gift_page_rate: u32::try_from(values.integer("gift.page_rate")?).ok().and_then(NonZeroU32::new),
             event_heartbeat: values.duration("limits.event_heartbeat")?,
             virtual_clock: values.text("clock.kind")? == "virtual",
@@ -107,7 +111,7 @@ impl Config {
             canary_interval: Some(canary_interval).filter(|interval| !interval.is_zero()),
             alerts_namespace: alerts_namespace(values)?,
             late_bound: values.duration("late.bound")?,
-            default_target: match values.is_default("late.bound") {
+            default_lateness_target: match values.is_default("late.bound") {
                 true => Duration::from_secs(300),
                 false => values.duration("late.bound")?,
             },
@@ -126,7 +130,7 @@ impl Config {
         values.set("storage.free_space_min", "0B".into(), ValueOrigin::Flag);
         values.set("storage.cache", "128MiB".into(), ValueOrigin::Flag);
         values.set("storage.log_segment", "8MiB".into(), ValueOrigin::Flag);
-        Config { data, ..Config::check(&values).expect("defaults are allowed") }
+        Config { data_dir: data, ..Config::from_options(&values).expect("defaults are allowed") }
     }
 }
 
@@ -218,7 +222,7 @@ fn alerts_namespace(values: &OptionValues) -> Result<Option<String>, Error> {
     Ok(Some(name).filter(|name| !name.is_empty()))
 }
 
-fn link_base(values: &OptionValues) -> Result<String, Error> {
+fn gift_link_base(values: &OptionValues) -> Result<String, Error> {
     let base = values.text("gift.link_base")?;
     let is_http = base.starts_with("https://") || base.starts_with("http://");
     if !is_http || !base.ends_with('/') {
@@ -235,7 +239,7 @@ fn link_base(values: &OptionValues) -> Result<String, Error> {
 }
 
 fn parse_namespace(text: &str) -> Option<String> {
-    Violations::check(|v| v.namespace("", text.to_owned())).ok()
+    Violations::collect(|v| v.check_namespace("", text.to_owned())).ok()
 }
 
 /// Normalizes an origin to the form that browsers send: no trailing slash and no default port. People often copy it

@@ -32,15 +32,15 @@ pub enum ValueKind {
 
 impl ValueKind {
     /// Describes the accepted values, for an error message.
-    pub fn expectation(self) -> String {
+    pub fn describe_accepted_values(self) -> String {
         match self {
             ValueKind::Integer(min, max) => format!("a whole number from {min} to {max}"),
             ValueKind::Duration(min, max) => {
                 let text = |ms| units::format_duration(std::time::Duration::from_millis(ms));
-                format!("{}, from {} to {}", units::DURATION_SHAPE, text(min), text(max))
+                format!("{}, from {} to {}", units::DURATION_SYNTAX, text(min), text(max))
             }
             ValueKind::Size(min, max) => {
-                format!("{}, from {} to {}", units::SIZE_SHAPE, units::format_size(min), units::format_size(max))
+                format!("{}, from {} to {}", units::SIZE_SYNTAX, units::format_size(min), units::format_size(max))
             }
             ValueKind::Address => "an address and a port, such as \"127.0.0.1:7300\"".into(),
             ValueKind::Text => "a string".into(),

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 pub use definition::{OptionDefinition, ValueKind};
 pub use networks::Networks;
-pub use options::{OPTIONS, reference};
+pub use options::{OPTIONS, reference_toml};
 pub use ports::PortLimits;
 pub use source::{OptionValues, ValueOrigin};
 pub use storage::memory_limit;
@@ -61,26 +61,26 @@ impl Error {
 /// [`OPTIONS`]: `listen_client` is `listen.client`, and a comment names the option where the names differ.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// `node.id`.
-    pub node: u64,
-    /// `node.data`.
-    pub data: PathBuf,
-    /// `node.zone`; empty if it is unset.
+    /// `node_id.id`.
+    pub node_id: u64,
+    /// `node_id.data_dir`.
+    pub data_dir: PathBuf,
+    /// `node_id.zone`; empty if it is unset.
     pub zone: String,
-    /// `cluster.name`.
-    pub cluster: String,
-    /// `cluster.partitions`.
-    pub partitions: u32,
-    /// `cluster.replicas`; `None` is every node. The count in force is that of the node's `Layout`.
-    pub replicas: Option<u32>,
-    /// `cluster.members`.
-    pub members: Vec<raft::Member>,
-    /// `cluster.join`.
-    pub join: bool,
+    /// `cluster_name.name`.
+    pub cluster_name: String,
+    /// `cluster_name.partition_count`.
+    pub partition_count: u32,
+    /// `cluster_name.initial_replica_count`; `None` is every node. The count in force is that of the node's `Layout`.
+    pub initial_replica_count: Option<u32>,
+    /// `cluster_name.initial_members`.
+    pub initial_members: Vec<raft::Member>,
+    /// `cluster_name.joins_existing_cluster`.
+    pub joins_existing_cluster: bool,
     /// `rebalance.bandwidth`.
-    pub move_bytes_per_second: u64,
-    /// `rebalance.peak_per_minute`.
-    pub peak_per_minute: u64,
+    pub rebalance_bytes_per_second: u64,
+    /// `rebalance.peak_triggers_per_minute`.
+    pub peak_triggers_per_minute: u64,
     pub listen_client: SocketAddr,
     pub listen_peers: SocketAddr,
     pub listen_admin: SocketAddr,
@@ -131,8 +131,8 @@ pub struct Config {
     pub port_limits: PortLimits,
     /// `api.keys_file`; `None` turns authentication off.
     pub api_keys_file: Option<PathBuf>,
-    /// `api.anonymous`: callers without a key have full access.
-    pub anonymous: bool,
+    /// `api.allows_anonymous_access`: callers without a key have full access.
+    pub allows_anonymous_access: bool,
     /// `api.public_namespaces`.
     pub public_namespaces: Vec<String>,
     /// `api.user_calls_per_second`; `None` is unlimited.
@@ -150,12 +150,12 @@ pub struct Config {
     pub waiting_room: WaitingRoomConfig,
     pub wallet_enabled: bool,
     /// How long an initial member with an empty directory waits for a call from a running cluster. It has no option.
-    pub founder_wait: Duration,
+    pub wait_before_bootstrap: Duration,
     /// The most open Wait calls, including those that this node has forwarded. It leaves room for other calls on a
     /// stream of forwarded calls, and on its connection. It has no option.
-    pub waits_max: usize,
+    pub wait_calls_max: usize,
     /// Whether `/try` is served. It has no option: only `bosingakd dev` sets it.
-    pub trial_page: bool,
+    pub serves_trial_page: bool,
     /// Whether the `Host` header is checked against DNS rebinding. Only `bosingakd dev` sets it.
     pub loopback_hosts_only: bool,
     /// `api.dev_hosts`, in lower case and without ports.
@@ -169,7 +169,7 @@ pub struct Config {
     pub gift_id_length_min: usize,
     pub time_zone_database: Option<PathBuf>,
     /// `gift.prepare_from`; 0 is never.
-    pub gift_prepare_from: u64,
+    pub gift_prepare_threshold: u64,
     /// `gift.page_rate`; `None` is unlimited.
     pub gift_page_rate: Option<NonZeroU32>,
     /// `limits.event_heartbeat`.
@@ -183,7 +183,7 @@ pub struct Config {
     pub alerts_namespace: Option<String>,
     pub late_bound: Duration,
     /// How long a topic without a target may wait for its executors: five minutes, or `late.bound` if that is set.
-    pub default_target: Duration,
+    pub default_lateness_target: Duration,
     pub shutdown_grace: Duration,
     /// `log.format` is "json".
     pub log_json: bool,

@@ -25,10 +25,10 @@ pub fn parse(text: &str) -> Option<Ipv6Net> {
     // The parser of ipnet is not used: it accepts `010.0.0.0/8`, which other tools read as octal.
     let Some((address, length)) = text.split_once('/') else { return Some(to_ipv6(text.parse().ok()?).into()) };
     let address: IpAddr = address.parse().ok()?;
-    let length = length.parse::<u8>().ok().filter(|_| !length.starts_with('+'))?;
+    let prefix_bits = length.parse::<u8>().ok().filter(|_| !length.starts_with('+'))?;
     // An IPv4-mapped address starts with 96 fixed bits.
-    let length = length.checked_add(if address.is_ipv4() { 96 } else { 0 })?;
-    Ipv6Net::new(to_ipv6(address), length).ok().filter(|network| network.trunc() == *network)
+    let ipv6_prefix_bits = prefix_bits.checked_add(if address.is_ipv4() { 96 } else { 0 })?;
+    Ipv6Net::new(to_ipv6(address), ipv6_prefix_bits).ok().filter(|network| network.trunc() == *network)
 }
 
 fn to_ipv6(address: IpAddr) -> Ipv6Addr {

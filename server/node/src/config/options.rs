@@ -564,7 +564,7 @@ pub fn find(key: &str) -> Option<&'static OptionDefinition> {
 }
 
 /// Returns a configuration file that describes every option and sets it to its default.
-pub fn reference() -> String {
+pub fn reference_toml() -> String {
     let mut text = String::from("# Every option with its default. Precedence: flag > environment > file > default.\n");
     let mut section = "";
     for option in OPTIONS {
@@ -580,7 +580,7 @@ pub fn reference() -> String {
         };
         let bounds = match option.kind {
             ValueKind::Text | ValueKind::List => String::new(),
-            kind => format!("# Accepts {}.\n", kind.expectation()),
+            kind => format!("# Accepts {}.\n", kind.describe_accepted_values()),
         };
         text.push_str(&format!("# {}\n{bounds}{key} = {value}\n", option.meaning));
     }

@@ -22,7 +22,7 @@ pub struct PortLimits {
 }
 
 impl PortLimits {
-    pub(super) fn check(values: &OptionValues) -> Result<PortLimits, Error> {
+    pub(super) fn from_options(values: &OptionValues) -> Result<PortLimits, Error> {
         let budget_min = 2 * values.size("limits.message_bytes_max")?;
         // A batch is copied several times on its way to the store. Two of the largest at once can exhaust 1 GiB.
         let has_little_memory = super::memory_limit().is_some_and(|bytes| bytes <= 1 << 30);
@@ -60,7 +60,7 @@ mod tests {
     fn limits(text: &str) -> Result<PortLimits, Error> {
         let mut values = OptionValues::defaults();
         values.read_text("node.toml", &format!("[limits]\n{text}"))?;
-        PortLimits::check(&values)
+        PortLimits::from_options(&values)
     }
 
     #[test]

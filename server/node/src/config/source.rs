@@ -11,7 +11,7 @@ use super::{Error, ValueKind, units};
 
 /// The prefix of our environment variables. It has two underscores, because Kubernetes injects `BOSINGAK_PORT` for a
 /// Service named bosingak.
-const PREFIX: &str = "BOSINGAK__";
+const ENV_VAR_PREFIX: &str = "BOSINGAK__";
 
 /// The place where a value was set.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,14 +48,14 @@ impl OptionValues {
 
     /// Reads a TOML file, whose values override the current ones. Fails on an unknown key.
     pub fn read_file(&mut self, file: &str) -> Result<(), Error> {
-        let text =
-            input::file::read(file).map_err(|error| Error::File { file: file.into(), reason: error.to_string() })?;
+        let text = input::file::read_text(file)
+            .map_err(|error| Error::File { file: file.into(), reason: error.to_string() })?;
         self.read_text(file, &text)
     }
 
     /// Does the same as [`read_file`](Self::read_file) with the file's text.
     pub fn read_text(&mut self, file: &str, text: &str) -> Result<(), Error> {
-        let table: toml::Table = input::file::parse_pasted(text, str::parse)
+        let table: toml::Table = input::file::parse_tolerating_unicode_spaces(text, str::parse)
             .map_err(|error: toml::de::Error| Error::File { file: file.into(), reason: error.to_string() })?;
         let origin = ValueOrigin::File(file.into());
         for (section, values) in &table {
@@ -71,7 +71,7 @@ impl OptionValues {
                     origin: origin.clone(),
                     key: key.clone(),
                     value: value.to_string(),
-                    expected: option.kind.expectation(),
+                    expected: option.kind.describe_accepted_values(),
                 };
                 let text = match (value, option.kind) {
                     (toml::Value::String(text), kind) if !matches!(kind, ValueKind::List | ValueKind::Integer(..)) => {
@@ -94,7 +94,7 @@ impl OptionValues {
     /// Reads the variables that begin with `BOSINGAK__`. Fails if one of them is not an option.
     pub fn read_environment(&mut self, variables: impl IntoIterator<Item = (String, String)>) -> Result<(), Error> {
         for (variable, value) in variables {
-            let Some(name) = variable.strip_prefix(PREFIX) else { continue };
+            let Some(name) = variable.strip_prefix(ENV_VAR_PREFIX) else { continue };
             let key = name.to_ascii_lowercase().replacen("__", ".", 1);
             let origin = ValueOrigin::Environment(variable.clone());
             if options::find(&key).is_none() {
@@ -123,19 +123,19 @@ impl OptionValues {
 
     /// Returns the error for an option whose value is not what was `expected`.
     pub fn invalid_value(&self, key: &str, expected: String) -> Error {
-        let (value, origin) = self.raw(key);
+        let (value, origin) = self.text_and_origin(key);
         Error::Value { origin: origin.clone(), key: key.into(), value: format!("{value:?}"), expected }
     }
 
     pub(super) fn integer(&self, key: &str) -> Result<u64, Error> {
-        self.parsed(key, |text, kind| match kind {
+        self.parse_option(key, |text, kind| match kind {
             ValueKind::Integer(min, max) => text.trim().parse().ok().filter(|value| (min..=max).contains(value)),
             _ => None,
         })
     }
 
     pub(super) fn duration(&self, key: &str) -> Result<Duration, Error> {
-        self.parsed(key, |text, kind| match kind {
+        self.parse_option(key, |text, kind| match kind {
             ValueKind::Duration(min, max) => input::duration::parse(text)
                 .filter(|value| (u128::from(min)..=u128::from(max)).contains(&value.as_millis())),
             _ => None,
@@ -143,18 +143,18 @@ impl OptionValues {
     }
 
     pub(super) fn size(&self, key: &str) -> Result<u64, Error> {
-        self.parsed(key, |text, kind| match kind {
+        self.parse_option(key, |text, kind| match kind {
             ValueKind::Size(min, max) => units::parse_size(text).filter(|value| (min..=max).contains(value)),
             _ => None,
         })
     }
 
     pub(super) fn address(&self, key: &str) -> Result<SocketAddr, Error> {
-        self.parsed(key, |text, _| text.trim().parse().ok())
+        self.parse_option(key, |text, _| text.trim().parse().ok())
     }
 
     pub fn text(&self, key: &str) -> Result<String, Error> {
-        self.parsed(key, |text, kind| match kind {
+        self.parse_option(key, |text, kind| match kind {
             ValueKind::OneOf(words) => words.contains(&text).then(|| text.to_string()),
             _ => Some(text.to_string()),
         })
@@ -176,7 +176,7 @@ impl OptionValues {
     }
 
     /// Returns a warning for each file of the working directory that hides another one beside the configuration.
-    pub fn hidden_files(&self) -> Vec<String> {
+    pub fn shadowed_file_warnings(&self) -> Vec<String> {
         let keys = self.0.iter().filter(|(key, _)| key.ends_with("_file") || key.ends_with("key_directory"));
         keys.filter_map(|(key, (path, _))| {
             let used = Path::new(path).canonicalize().ok()?;
@@ -190,13 +190,13 @@ impl OptionValues {
 
     /// Returns the path of an option relative to the file that sets it, if that path exists.
     fn path_beside_config(&self, key: &str) -> Option<PathBuf> {
-        let (path, ValueOrigin::File(config)) = self.raw(key) else { return None };
+        let (path, ValueOrigin::File(config)) = self.text_and_origin(key) else { return None };
         Some(Path::new(config).parent()?.join(path)).filter(|beside| beside.exists())
     }
 
     /// Returns the items of a list option.
     pub fn list(&self, key: &str) -> Result<Vec<String>, Error> {
-        self.parsed(key, |text, _| {
+        self.parse_option(key, |text, _| {
             Some(text.split(',').map(str::trim).filter(|item| !item.is_empty()).map(String::from).collect())
         })
     }
@@ -213,17 +213,18 @@ impl OptionValues {
         self.list(key)?.iter().map(item).collect()
     }
 
-    fn parsed<T>(&self, key: &str, parse: impl FnOnce(&str, ValueKind) -> Option<T>) -> Result<T, Error> {
+    fn parse_option<T>(&self, key: &str, parse: impl FnOnce(&str, ValueKind) -> Option<T>) -> Result<T, Error> {
         let kind = options::find(key).unwrap_or_else(|| panic!("no option {key}")).kind;
-        parse(&self.raw(key).0, kind).ok_or_else(|| self.invalid_value(key, kind.expectation()))
+        parse(&self.text_and_origin(key).0, kind)
+            .ok_or_else(|| self.invalid_value(key, kind.describe_accepted_values()))
     }
 
     /// Returns whether no source has set the option.
     pub fn is_default(&self, key: &str) -> bool {
-        matches!(self.raw(key).1, ValueOrigin::Default)
+        matches!(self.text_and_origin(key).1, ValueOrigin::Default)
     }
 
-    fn raw(&self, key: &str) -> &(String, ValueOrigin) {
+    fn text_and_origin(&self, key: &str) -> &(String, ValueOrigin) {
         self.0.get(key).unwrap_or_else(|| panic!("no option {key}"))
     }
 }
@@ -231,7 +232,7 @@ impl OptionValues {
 fn unknown_option(key: &str, origin: ValueOrigin) -> Error {
     let nearest = OPTIONS
         .iter()
-        .map(|option| (super::suggest::distance(option.key, key), option.key))
+        .map(|option| (super::suggest::edit_distance(option.key, key), option.key))
         .min()
         .filter(|(distance, _)| *distance <= 3);
     let hint = nearest.map(|(_, nearest)| format!("; did you mean {nearest}?")).unwrap_or_default();

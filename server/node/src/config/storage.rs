@@ -6,7 +6,7 @@ use super::{Error, OptionValues, units};
 
 const MIB: u64 = 1 << 20;
 /// The least default for the cache, and for the write buffers.
-const DEFAULT_MIN: u64 = 128 * MIB;
+const DEFAULT_BYTES_MIN: u64 = 128 * MIB;
 /// Larger write buffers would not be used, because a partition flushes at each checkpoint.
 const WRITE_BUFFER_DEFAULT_MAX: u64 = 4096 * MIB;
 
@@ -34,7 +34,7 @@ pub(super) struct StorageSizes {
 }
 
 impl StorageSizes {
-    pub fn check(values: &OptionValues, machine: MachineResources) -> Result<StorageSizes, Error> {
+    pub fn from_options(values: &OptionValues, machine: MachineResources) -> Result<StorageSizes, Error> {
         let configured_size = |key| match values.size(key)? {
             0 => Ok(None),
             1..MIB => Err(values.invalid_value(key, "at least 1MiB, or 0B to follow the machine".into())),
@@ -42,7 +42,7 @@ impl StorageSizes {
         };
         let cache = configured_size("storage.cache")?;
         let write_buffer = configured_size("storage.write_buffer")?;
-        let memory_divided_by = |divisor: u64| (machine.memory_bytes / divisor / MIB * MIB).max(DEFAULT_MIN);
+        let memory_divided_by = |divisor: u64| (machine.memory_bytes / divisor / MIB * MIB).max(DEFAULT_BYTES_MIN);
         let cache_bytes = cache.unwrap_or(memory_divided_by(8).max(write_buffer.unwrap_or(0)));
         let write_buffer_bytes =
             write_buffer.unwrap_or(memory_divided_by(32).min(WRITE_BUFFER_DEFAULT_MAX).min(cache_bytes));
@@ -61,10 +61,10 @@ impl StorageSizes {
 /// Returns the memory that this process may use: the machine's, or the lowest limit of its control groups or its data
 /// size.
 pub fn memory_limit() -> Option<u64> {
-    memory_bytes(Path::new("/"))
+    read_memory_limit(Path::new("/"))
 }
 
-fn memory_bytes(root: &Path) -> Option<u64> {
+fn read_memory_limit(root: &Path) -> Option<u64> {
     let read = |path: &Path| std::fs::read_to_string(root.join(path)).ok();
     let meminfo = read(Path::new("proc/meminfo"))?;
     let kibibytes = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:")?.trim().strip_suffix(" kB"))?;
@@ -95,7 +95,7 @@ mod tests {
     fn sized(gibibytes: u64, cores: u64, flags: &[&str]) -> Result<(u64, u64, u32), String> {
         let mut values = OptionValues::defaults();
         flags.iter().for_each(|flag| values.read_flag(flag).expect("an option"));
-        let storage = StorageSizes::check(&values, MachineResources { memory_bytes: gibibytes << 30, cores });
+        let storage = StorageSizes::from_options(&values, MachineResources { memory_bytes: gibibytes << 30, cores });
         storage.map(|it| (it.cache_bytes / MIB, it.write_buffer_bytes / MIB, it.threads)).map_err(|it| it.to_string())
     }
 
@@ -123,23 +123,23 @@ mod tests {
             std::fs::create_dir_all(path.parent().expect("a parent")).expect("a folder");
             std::fs::write(path, text).expect("a file");
         };
-        assert_eq!(memory_bytes(root.path()), None);
+        assert_eq!(read_memory_limit(root.path()), None);
         write("proc/meminfo", "MemTotal:        8000 kB\nMemFree: 1 kB\n");
         write("proc/self/cgroup", "0::/pods/one\n");
         write("sys/fs/cgroup/pods/one/memory.max", "max\n");
-        assert_eq!(memory_bytes(root.path()), Some(8_192_000));
+        assert_eq!(read_memory_limit(root.path()), Some(8_192_000));
         write("sys/fs/cgroup/pods/memory.max", "5000\n");
-        assert_eq!(memory_bytes(root.path()), Some(5000));
+        assert_eq!(read_memory_limit(root.path()), Some(5000));
         // With version 1, a container sees its own group at the root, under the path that it has on the host.
         write("proc/self/cgroup", "4:cpu:/docker/one\n3:memory:/docker/one\n");
         write("sys/fs/cgroup/memory/memory.limit_in_bytes", "3000\n");
-        assert_eq!(memory_bytes(root.path()), Some(3000));
+        assert_eq!(read_memory_limit(root.path()), Some(3000));
         for (limit, expected) in [("unlimited", 3000), ("2000", 2000)] {
             write(
                 "proc/self/limits",
                 &format!("Max file size  9  9  bytes\nMax data size  {limit}  unlimited  bytes\n"),
             );
-            assert_eq!(memory_bytes(root.path()), Some(expected));
+            assert_eq!(read_memory_limit(root.path()), Some(expected));
         }
     }
 }

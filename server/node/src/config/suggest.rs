@@ -1,19 +1,19 @@
 //! The edit distance between two words, for "did you mean" hints.
 
 /// Returns the number of single-character insertions, removals and replacements between two words, ignoring ASCII case.
-pub fn distance(a: &str, b: &str) -> usize {
+pub fn edit_distance(a: &str, b: &str) -> usize {
     strsim::levenshtein(&a.to_ascii_lowercase(), &b.to_ascii_lowercase())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::distance;
+    use super::edit_distance;
 
     #[test]
     fn counts_single_changes() {
-        assert_eq!(distance("Asia/Seoul", "asia/seoul"), 0);
-        assert_eq!(distance("Asia/Seul", "Asia/Seoul"), 1);
-        assert_eq!(distance("", "abc"), 3);
-        assert_eq!(distance("kitten", "sitting"), 3);
+        assert_eq!(edit_distance("Asia/Seoul", "asia/seoul"), 0);
+        assert_eq!(edit_distance("Asia/Seul", "Asia/Seoul"), 1);
+        assert_eq!(edit_distance("", "abc"), 3);
+        assert_eq!(edit_distance("kitten", "sitting"), 3);
     }
 }

@@ -3,7 +3,7 @@ use super::*;
 fn config(file: &str) -> Result<Config, Error> {
     let mut values = OptionValues::defaults();
     values.read_text("wheel.toml", file)?;
-    Config::check(&values)
+    Config::from_options(&values)
 }
 
 #[track_caller]
@@ -16,12 +16,12 @@ fn assert_rejected(file: &str, parts: &[&str]) {
 fn the_defaults_are_valid_and_match_the_reference() {
     let values = {
         let mut values = OptionValues::defaults();
-        values.read_text("reference", &reference()).expect("the reference is a configuration");
+        values.read_text("reference", &reference_toml()).expect("the reference is a configuration");
         values
     };
-    let config = Config::check(&values).expect("allowed");
+    let config = Config::from_options(&values).expect("allowed");
     assert_eq!(config.heartbeat, Duration::from_millis(100));
-    assert_eq!(config.partitions, 4);
+    assert_eq!(config.partition_count, 4);
 }
 
 #[test]
@@ -33,7 +33,7 @@ fn a_file_is_read_as_it_was_saved() {
         let mut values = OptionValues::defaults();
         std::fs::write(&file, saved).expect("written");
         values.read_file(&file.path().to_string_lossy()).expect("read");
-        assert_eq!(Config::check(&values).expect("allowed").node, 2);
+        assert_eq!(Config::from_options(&values).expect("allowed").node_id, 2);
     }
 }
 
@@ -48,8 +48,8 @@ fn flag_beats_environment_beats_file_beats_default() {
         ])
         .expect("environment");
     values.set("raft.heartbeat", "90ms".into(), ValueOrigin::Flag);
-    let config = Config::check(&values).expect("allowed");
-    assert_eq!((config.node, config.heartbeat), (2, Duration::from_millis(90)));
+    let config = Config::from_options(&values).expect("allowed");
+    assert_eq!((config.node_id, config.heartbeat), (2, Duration::from_millis(90)));
 }
 
 /// Fails if recipients can be sent loopback links, which lead to their own phones.
@@ -102,7 +102,7 @@ fn errors_name_file_key_value_and_expectation() {
 #[test]
 fn members_hold_this_node_once() {
     let list = "members = [\"1=a:1/a:2\", \"2=b:1/b:2\"]";
-    assert_eq!(config(&format!("[cluster]\n{list}\n")).expect("allowed").members.len(), 2);
+    assert_eq!(config(&format!("[cluster]\n{list}\n")).expect("allowed").initial_members.len(), 2);
     assert!(config(&format!("[node]\nid = 3\n[cluster]\n{list}\n")).is_err());
     assert!(config("[cluster]\nmembers = [\"1=a:1/a:2\", \"1=b:1/b:2\"]\n").is_err());
 }

@@ -8,15 +8,15 @@ use super::{Error, OptionValues};
 #[derive(Clone, Debug)]
 pub struct TlsConfig {
     /// Whether the node also accepts plaintext, and connects in plaintext to nodes without TLS.
-    pub migrate: bool,
+    pub allows_plaintext: bool,
     /// `tls.ca_file`.
-    pub ca: PathBuf,
+    pub ca_file: PathBuf,
     /// `tls.certificate_file` and `tls.private_key_file`.
-    pub node: CertificateFiles,
+    pub node_certificate: CertificateFiles,
     /// `tls.public_certificate_file` and `tls.public_private_key_file`.
-    pub public: Option<CertificateFiles>,
+    pub public_certificate: Option<CertificateFiles>,
     /// `tls.client_certificates` is "required".
-    pub client_certificates: bool,
+    pub requires_client_certificates: bool,
 }
 
 /// The files of a certificate and its key.
@@ -28,11 +28,11 @@ pub struct CertificateFiles {
 }
 
 impl TlsConfig {
-    pub(super) fn check(values: &OptionValues) -> Result<Option<TlsConfig>, Error> {
+    pub(super) fn from_options(values: &OptionValues) -> Result<Option<TlsConfig>, Error> {
         let mode = values.text("tls.mode")?;
-        let client_certificates = values.text("tls.client_certificates")? == "required";
-        let needs_keys = values.key_file_path("api.keys_file")?.is_some() && !values.is_true("api.anonymous")?;
-        if client_certificates && !(mode == "on" && needs_keys) {
+        let requires_client_certificates = values.text("tls.client_certificates")? == "required";
+        let requires_api_key = values.key_file_path("api.keys_file")?.is_some() && !values.is_true("api.anonymous")?;
+        if requires_client_certificates && !(mode == "on" && requires_api_key) {
             let expected = "\"off\", unless tls.mode is \"on\" and every caller needs a key of api.keys_file";
             return Err(values.invalid_value("tls.client_certificates", expected.into()));
         }
@@ -45,9 +45,13 @@ impl TlsConfig {
         let missing =
             |key| Err(values.invalid_value(key, "a PEM file, which TLS needs; `bosingak setup` writes it".into()));
         match (ca, node) {
-            (Some(ca), Some(node)) => {
-                Ok(Some(TlsConfig { migrate: mode != "on", ca, node, public, client_certificates }))
-            }
+            (Some(ca), Some(node)) => Ok(Some(TlsConfig {
+                allows_plaintext: mode != "on",
+                ca_file: ca,
+                node_certificate: node,
+                public_certificate: public,
+                requires_client_certificates,
+            })),
             (None, None) if mode == "auto" && public.is_none() => Ok(None),
             (_, None) => missing("tls.certificate_file"),
             (None, _) => missing("tls.ca_file"),
@@ -55,11 +59,19 @@ impl TlsConfig {
     }
 }
 
-fn certificate_files(values: &OptionValues, certificate: &str, key: &str) -> Result<Option<CertificateFiles>, Error> {
-    match (values.key_file_path(certificate)?, values.key_file_path(key)?) {
+fn certificate_files(
+    values: &OptionValues,
+    certificate_option: &str,
+    private_key_option: &str,
+) -> Result<Option<CertificateFiles>, Error> {
+    match (values.key_file_path(certificate_option)?, values.key_file_path(private_key_option)?) {
         (Some(certificate), Some(private_key)) => Ok(Some(CertificateFiles { certificate, private_key })),
         (None, None) => Ok(None),
-        (Some(_), None) => Err(values.invalid_value(key, format!("a PEM file, because {certificate} is set"))),
-        (None, Some(_)) => Err(values.invalid_value(certificate, format!("a PEM file, because {key} is set"))),
+        (Some(_), None) => {
+            Err(values.invalid_value(private_key_option, format!("a PEM file, because {certificate_option} is set")))
+        }
+        (None, Some(_)) => {
+            Err(values.invalid_value(certificate_option, format!("a PEM file, because {private_key_option} is set")))
+        }
     }
 }

@@ -7,10 +7,10 @@ const DURATION_UNITS: &[(&str, u64)] = &[("ms", 1), ("s", 1_000), ("m", 60_000),
 const SIZE_UNITS: &[(&str, u64)] = &[("B", 1), ("KiB", 1 << 10), ("MiB", 1 << 20), ("GiB", 1 << 30), ("TiB", 1 << 40)];
 
 /// The syntax of a duration, for error messages.
-pub const DURATION_SHAPE: &str = "a duration in ms, s, m, h, d or w, such as \"500ms\" or \"1m30s\"";
+pub const DURATION_SYNTAX: &str = "a duration in ms, s, m, h, d or w, such as \"500ms\" or \"1m30s\"";
 
 /// The syntax of a size, for error messages.
-pub const SIZE_SHAPE: &str = "a whole number and one of B, KiB, MiB, GiB, TiB, such as \"64MiB\"";
+pub const SIZE_SYNTAX: &str = "a whole number and one of B, KiB, MiB, GiB, TiB, such as \"64MiB\"";
 
 /// Parses a size into bytes. Returns `None` if it is malformed or too large.
 pub fn parse_size(text: &str) -> Option<u64> {

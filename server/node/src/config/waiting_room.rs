@@ -14,7 +14,7 @@ pub struct WaitingRoomConfig {
 }
 
 impl WaitingRoomConfig {
-    pub(super) fn check(values: &OptionValues) -> Result<WaitingRoomConfig, Error> {
+    pub(super) fn from_options(values: &OptionValues) -> Result<WaitingRoomConfig, Error> {
         let return_urls = values.list("waiting_room.return_urls")?;
         if let Some(invalid_url) =
             return_urls.iter().find(|url| url.contains(['?', '#']) || origin_and_path(url).is_none())
@@ -34,7 +34,7 @@ impl WaitingRoomConfig {
     }
 
     /// Returns whether `url` has the origin of a listed URL, and the same path or one below it.
-    pub fn allows(&self, url: &str) -> bool {
+    pub fn allows_return_url(&self, url: &str) -> bool {
         let Some((origin, path)) = origin_and_path(url) else { return false };
         self.return_urls.iter().filter_map(|listed| origin_and_path(listed)).any(|(listed_origin, listed_path)| {
             let rest = path.strip_prefix(listed_path.trim_end_matches('/'));
@@ -71,7 +71,7 @@ mod tests {
     fn config(setting: &str) -> Result<WaitingRoomConfig, Error> {
         let mut values = OptionValues::defaults();
         values.read_flag(&format!("waiting_room.{setting}"))?;
-        WaitingRoomConfig::check(&values)
+        WaitingRoomConfig::from_options(&values)
     }
 
     #[test]
@@ -99,10 +99,10 @@ mod tests {
             ("javascript://shop.example/buy", false),
             ("", false),
         ] {
-            assert_eq!(room.allows(url), expected, "{url}");
+            assert_eq!(room.allows_return_url(url), expected, "{url}");
         }
-        assert!(!room.allows(&format!("https://shop.example/buy/{}", "a".repeat(URL_BYTES_MAX))));
-        assert!(!config("return_urls=").expect("valid").allows("https://shop.example/"));
+        assert!(!room.allows_return_url(&format!("https://shop.example/buy/{}", "a".repeat(URL_BYTES_MAX))));
+        assert!(!config("return_urls=").expect("valid").allows_return_url("https://shop.example/"));
     }
 
     #[test]

@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::report::{HealthReport, MissingReport, Survey, group_statuses, unreachable_members};
-use crate::cluster::fitness::Cause;
-use crate::cluster::{add_command, partition_list, replace_command};
-use crate::node::{Node, SILENT_MAX};
+use crate::cluster::fitness::UnfitCause;
+use crate::cluster::{add_node_cli_command, format_partition_list, replace_node_cli_command};
+use crate::node::{Node, PEER_SILENCE_MAX};
 
 /// Returns the alarm for a partition whose canary, a periodic end-to-end test trigger, has not completed in time.
 pub fn overdue_canary(partition: u32, age: Duration) -> String {
@@ -20,7 +20,7 @@ pub fn overdue_canary(partition: u32, age: Duration) -> String {
 }
 
 /// Returns the alarms that this node knows without asking another, worst first.
-pub fn without_survey(node: &Node) -> Vec<String> {
+pub fn known_locally(node: &Node) -> Vec<String> {
     from_survey(node, &Survey::from([(node.raft().id(), Ok(HealthReport::collect(node)))]))
 }
 
@@ -31,39 +31,41 @@ pub fn from_survey(node: &Node, survey: &Survey) -> Vec<String> {
     }
     let mut alarms = Vec::new();
     let mut groups = group_statuses(node, survey);
-    if node.fitness().stands_aside() {
+    if node.fitness().is_unfit_while_majority_serves() {
         // This node may lack contact with leaders and canaries that work for all the others.
         for group in &mut groups {
-            group.led |= survey
+            group.has_live_leader |= survey
                 .values()
                 .flatten()
                 .filter_map(|report| report.replica(group.partition))
-                .any(|replica| replica.led);
+                .any(|replica| replica.has_live_leader);
         }
     } else {
         // A partition without a leader has an alarm of its own.
-        let overdue = node.overdue_canaries().into_iter().filter(|(partition, _)| groups[*partition as usize].led);
+        let overdue =
+            node.overdue_canaries().into_iter().filter(|(partition, _)| groups[*partition as usize].has_live_leader);
         alarms.extend(overdue.map(|(partition, age)| overdue_canary(partition, age)));
     }
     let members = node.raft().members();
     let unreachable = unreachable_members(node, survey);
     // A node that lacks partition 0 is not a member, and knows nothing about the others.
-    let is_placed = node.cluster().layout.replicas().is_some() && groups[0].health != raft::Health::Vacant;
-    alarms.extend(groups.iter().filter_map(|status| no_leader_alarm(status, &unreachable, is_placed)));
-    alarms.extend(super::limits::alarm(node, &groups));
-    if !is_placed {
+    let has_partial_placement =
+        node.cluster().layout.replicas_per_partition().is_some() && groups[0].health != raft::Health::NoReplica;
+    alarms.extend(groups.iter().filter_map(|status| no_leader_alarm(status, &unreachable, has_partial_placement)));
+    alarms.extend(super::topic_limits::stalled_topics_alarm(node, &groups));
+    if !has_partial_placement {
         alarms.extend(missing_replicas_alarm(&groups));
     }
     alarms.extend(members.iter().filter_map(|member| unfit_alarm(node, member.node, &unreachable)));
     alarms.extend(unreachable.iter().map(|id| unreachable_alarm(node, *id)));
     for member in &members {
         let report = survey.get(&member.node).and_then(|report| report.as_ref().ok());
-        alarms.extend(cannot_vote_alarm(&groups, member, report, is_placed));
+        alarms.extend(cannot_vote_alarm(&groups, member, report, has_partial_placement));
     }
     for (id, report) in survey.iter().filter(|(id, _)| !unreachable.contains(id)) {
         match report {
             Ok(report) => alarms.extend(reported_alarms(&groups, &unreachable, *id, report)),
-            Err(MissingReport::NoAnswer(reason)) => {
+            Err(MissingReport::BadResponse(reason)) => {
                 alarms.push(format!("node {id} did not report its health: {reason}"))
             }
             Err(MissingReport::Unreachable) => {}
@@ -84,9 +86,9 @@ pub fn from_survey(node: &Node, survey: &Survey) -> Vec<String> {
 
 /// Returns the alarm for a member that is unfit to serve, unless another alarm names the cause.
 fn unfit_alarm(node: &Node, id: u64, unreachable: &[u64]) -> Option<String> {
-    match node.fitness().cause_of(id)? {
-        Cause::Network if unreachable.contains(&id) => None,
-        Cause::Link(other) => Some(format!(
+    match node.fitness().unfit_cause_of(id)? {
+        UnfitCause::Network if unreachable.contains(&id) => None,
+        UnfitCause::ConnectionToPeer(other) => Some(format!(
             "the link between nodes {} and {} is slow or broken: node {id} stands aside until it works again",
             id.min(other),
             id.max(other)
@@ -97,53 +99,59 @@ fn unfit_alarm(node: &Node, id: u64, unreachable: &[u64]) -> Option<String> {
 
 /// Returns the alarm for an unreachable member, with the reason if it runs but cannot work with this node.
 fn unreachable_alarm(node: &Node, id: u64) -> String {
-    let subject = match node.fitness().cause_of(id) {
-        Some(Cause::Network) => format!("node {id} is unreachable"),
+    let subject = match node.fitness().unfit_cause_of(id) {
+        Some(UnfitCause::Network) => format!("node {id} is unreachable"),
         // Until the other nodes confirm it, the fault may be that of this node or of the link.
         _ => format!("node {id} is unreachable from node {}", node.raft().id()),
     };
-    node.cluster().levels.alarm(id).unwrap_or_else(|| match node.raft().rejection(id) {
-        Some(reason) => format!("{subject}: its address rejects connections with \"{reason}\""),
-        None => subject,
+    node.cluster().feature_levels.outdated_build_alarm(id).unwrap_or_else(|| {
+        match node.raft().connection_rejection_reason(id) {
+            Some(reason) => format!("{subject}: its address rejects connections with \"{reason}\""),
+            None => subject,
+        }
     })
 }
 
 /// Returns the alarms that only this node can know: about its replicas, disk and clock, and the partitions it leads.
 pub fn local_alarms(node: &Node, groups: &[raft::GroupStatus], unreachable: &[u64]) -> Vec<String> {
     let mut alarms: Vec<String> = groups.iter().filter_map(replica_alarm).collect();
-    if let Err(error) = node.disk().check() {
+    if let Err(error) = node.disk().check_free_space() {
         alarms.push(format!("writes are refused: {error}"));
     }
-    if node.has_hung_disk() && node.fitness().own_cause() != Some(Cause::Disk) {
-        alarms.push(Cause::Disk.to_string());
+    if node.has_hung_disk() && node.fitness().own_unfit_cause() != Some(UnfitCause::Disk) {
+        alarms.push(UnfitCause::Disk.to_string());
     }
     for partition in node.partitions() {
-        if let Some(hold) = partition.clock_alarm() {
-            alarms.push(format!("clock of partition {}: {hold}", partition.number()));
+        if let Some(alarm_text) = partition.clock_alarm() {
+            alarms.push(format!("clock of partition {}: {alarm_text}", partition.number()));
         }
     }
     let alarms = alarms.into_iter().map(|text| format!("node {}: {text}", node.raft().id()));
     // The alarm about an unfit disk also explains the lag.
-    let lag_alarm =
-        catching_up_alarm(node.raft().id(), groups).filter(|_| node.fitness().own_cause() != Some(Cause::Disk));
+    let lag_alarm = catching_up_alarm(node.raft().id(), groups)
+        .filter(|_| node.fitness().own_unfit_cause() != Some(UnfitCause::Disk));
     let alarms = alarms.chain(lag_alarm).chain(super::forwarding::alarms(node, unreachable));
     // The alarm about an unfit node also explains the silence between it and the others.
     let is_explained =
-        |id: &u64| unreachable.contains(id) || !node.fitness().is_fit() || node.fitness().cause_of(*id).is_some();
-    let explained: Vec<u64> = node.raft().members().iter().map(|member| member.node).filter(is_explained).collect();
-    alarms.chain(silent_replica_alarms(groups, &explained)).collect()
+        |id: &u64| unreachable.contains(id) || !node.fitness().is_fit() || node.fitness().unfit_cause_of(*id).is_some();
+    let nodes_with_alarm: Vec<u64> =
+        node.raft().members().iter().map(|member| member.node).filter(is_explained).collect();
+    alarms.chain(silent_replica_alarms(groups, &nodes_with_alarm)).collect()
 }
 
 /// Returns the alarm for a node whose replicas are behind their leaders.
 fn catching_up_alarm(node: u64, groups: &[raft::GroupStatus]) -> Option<String> {
-    let (partitions, entries): (Vec<u32>, Vec<u64>) =
-        groups.iter().filter(|group| group.led).filter_map(|group| Some((group.partition, group.behind?))).unzip();
+    let (partitions, entries): (Vec<u32>, Vec<u64>) = groups
+        .iter()
+        .filter(|group| group.has_live_leader)
+        .filter_map(|group| Some((group.partition, group.entries_behind?)))
+        .unzip();
     let state = match entries.iter().sum::<u64>() {
         0 => "does not know the commit index yet".to_owned(),
         1 => "is 1 entry behind".to_owned(),
         entries => format!("is {entries} entries behind"),
     };
-    let list = partition_list(&partitions);
+    let list = format_partition_list(&partitions);
     (!partitions.is_empty()).then(|| format!("node {node} is catching up: it {state} in {list}. Stop no other node"))
 }
 
@@ -151,14 +159,15 @@ fn catching_up_alarm(node: u64, groups: &[raft::GroupStatus]) -> Option<String> 
 /// node can.
 fn reported_alarms(groups: &[raft::GroupStatus], unreachable: &[u64], node: u64, report: &HealthReport) -> Vec<String> {
     let mut alarms = report.alarms.clone();
-    let cut_off = report.unreachable.iter().filter(|other| !unreachable.contains(other));
+    let cut_off = report.unreachable_nodes.iter().filter(|other| !unreachable.contains(other));
     alarms.extend(cut_off.map(|other| format!("node {node} cannot reach node {other}")));
-    let lacks_leader =
-        |partition: &u32| report.replica(*partition).is_some_and(|replica| replica.votes && !replica.led);
+    let lacks_leader = |partition: &u32| {
+        report.replica(*partition).is_some_and(|replica| replica.is_running_voter && !replica.has_live_leader)
+    };
     let partitions: Vec<u32> =
-        groups.iter().filter(|group| group.led).map(|group| group.partition).filter(lacks_leader).collect();
+        groups.iter().filter(|group| group.has_live_leader).map(|group| group.partition).filter(lacks_leader).collect();
     if !partitions.is_empty() {
-        alarms.push(format!("node {node} has no contact with the leader of {}", partition_list(&partitions)));
+        alarms.push(format!("node {node} has no contact with the leader of {}", format_partition_list(&partitions)));
     }
     alarms
 }
@@ -168,7 +177,7 @@ pub fn lost_replicas(groups: &[raft::GroupStatus], node: u64, report: &HealthRep
     let listed = groups.iter().filter(|group| group.replicas.iter().any(|replica| replica.node == node));
     listed
         .map(|group| group.partition)
-        .filter(|partition| report.replica(*partition).is_some_and(|replica| replica.vacant))
+        .filter(|partition| report.replica(*partition).is_some_and(|replica| replica.has_no_replica))
         .collect()
 }
 
@@ -178,43 +187,46 @@ fn cannot_vote_alarm(
     groups: &[raft::GroupStatus],
     member: &raft::Member,
     report: Option<&HealthReport>,
-    is_placed: bool,
+    has_partial_placement: bool,
 ) -> Option<String> {
     let node = member.node;
     let mut lost = report.map(|report| lost_replicas(groups, node, report)).unwrap_or_default();
-    if is_placed && !report.is_some_and(HealthReport::is_empty) {
+    if has_partial_placement && !report.is_some_and(HealthReport::has_no_data) {
         // The reports are not of the same instant, so a replica that is moving would seem lost. Its leader raises an
         // alarm if it stays silent.
         lost.clear();
     }
     if !lost.is_empty() {
-        let lost = partition_list(&lost);
-        let command = replace_command(member);
+        let lost = format_partition_list(&lost);
+        let command = replace_node_cli_command(member);
         return Some(format!("node {node} cannot vote: it has no data of {lost}. Run {command}"));
     }
     let known_groups = groups.iter().filter(|group| !group.replicas.is_empty());
     let groups_without_vote =
-        known_groups.filter(|group| !group.replicas.iter().any(|replica| replica.node == node && replica.voter));
+        known_groups.filter(|group| !group.replicas.iter().any(|replica| replica.node == node && replica.is_voter));
     let partitions: Vec<u32> = groups_without_vote.map(|group| group.partition).collect();
-    (!is_placed && !partitions.is_empty()).then(|| {
-        let partitions = partition_list(&partitions);
-        let add = add_command(member);
+    (!has_partial_placement && !partitions.is_empty()).then(|| {
+        let partitions = format_partition_list(&partitions);
+        let add = add_node_cli_command(member);
         format!("node {node} cannot vote in {partitions}. Unless a change is in progress, run {add} or remove the node")
     })
 }
 
 /// Returns the alarm for a partition without a leader. It mentions a lost majority. With `has_partial_placement`, it
 /// also covers the partitions of other nodes.
-fn no_leader_alarm(status: &raft::GroupStatus, unreachable: &[u64], is_placed: bool) -> Option<String> {
-    let is_elsewhere = is_placed && status.health == raft::Health::Vacant;
-    if status.led || !(is_elsewhere || status.health == raft::Health::Running) {
+fn no_leader_alarm(status: &raft::GroupStatus, unreachable: &[u64], has_partial_placement: bool) -> Option<String> {
+    let is_elsewhere = has_partial_placement && status.health == raft::Health::NoReplica;
+    if status.has_live_leader || !(is_elsewhere || status.health == raft::Health::Running) {
         return None;
     }
     let partition = status.partition;
     let voters = super::report::voters(status);
-    let lost = voters.iter().filter(|voter| unreachable.contains(voter)).count();
-    Some(match lost * 2 >= voters.len() && lost > 0 {
-        true => format!("partition {partition} has no leader: {lost} of its {} voters are unreachable", voters.len()),
+    let unreachable_voters = voters.iter().filter(|voter| unreachable.contains(voter)).count();
+    Some(match unreachable_voters * 2 >= voters.len() && unreachable_voters > 0 {
+        true => format!(
+            "partition {partition} has no leader: {unreachable_voters} of its {} voters are unreachable",
+            voters.len()
+        ),
         false => format!("partition {partition} has no leader"),
     })
 }
@@ -231,33 +243,35 @@ fn replica_alarm(status: &raft::GroupStatus) -> Option<String> {
 
 /// Returns the alarm for partitions that have no replica on this node.
 fn missing_replicas_alarm(groups: &[raft::GroupStatus]) -> Option<String> {
-    let vacant: Vec<String> = groups
+    let missing_partitions: Vec<String> = groups
         .iter()
-        .filter(|status| status.health == raft::Health::Vacant)
+        .filter(|status| status.health == raft::Health::NoReplica)
         .map(|status| status.partition.to_string())
         .collect();
-    match vacant.len() {
+    match missing_partitions.len() {
         0 => None,
         all if all == groups.len() => {
             Some("this node is a member of no partition: it is starting, is waiting to be added, or was removed".into())
         }
-        _ => Some(format!("this node is not a member of partitions {}", vacant.join(", "))),
+        _ => Some(format!("this node is not a member of partitions {}", missing_partitions.join(", "))),
     }
 }
 
 /// Returns the alarms for replicas that do not respond to this leader although their nodes are reachable.
-fn silent_replica_alarms(groups: &[raft::GroupStatus], unreachable: &[u64]) -> Vec<String> {
+fn silent_replica_alarms(groups: &[raft::GroupStatus], excluded_nodes: &[u64]) -> Vec<String> {
     let mut by_node: BTreeMap<u64, (Duration, Vec<u32>)> = BTreeMap::new();
     for group in groups {
-        for replica in group.replicas.iter().filter(|replica| !unreachable.contains(&replica.node)) {
-            let Some(silence) = replica.silent.filter(|silence| *silence > SILENT_MAX) else { continue };
+        for replica in group.replicas.iter().filter(|replica| !excluded_nodes.contains(&replica.node)) {
+            let Some(silence) = replica.time_since_last_reply.filter(|silence| *silence > PEER_SILENCE_MAX) else {
+                continue;
+            };
             let (longest, partitions) = by_node.entry(replica.node).or_default();
             *longest = silence.max(*longest);
             partitions.push(group.partition);
         }
     }
     let describe = |(node, (silence, partitions)): (u64, (Duration, Vec<u32>))| {
-        format!("node {node} is silent for {} s in {}", silence.as_secs(), partition_list(&partitions))
+        format!("node {node} is silent for {} s in {}", silence.as_secs(), format_partition_list(&partitions))
     };
     by_node.into_iter().map(describe).collect()
 }
@@ -272,19 +286,19 @@ mod tests {
             node,
             endpoint: String::new(),
             peer_endpoint: String::new(),
-            voter: node <= 3,
-            matched: None,
-            silent: (node > 1).then(|| Duration::from_secs(2 * node)),
+            is_voter: node <= 3,
+            matched_index: None,
+            time_since_last_reply: (node > 1).then(|| Duration::from_secs(2 * node)),
         };
         raft::GroupStatus {
             partition,
             health,
             leadership: raft::Leadership::default(),
-            led,
+            has_live_leader: led,
             last_index: 0,
             committed_index: 0,
             applied_index: 0,
-            behind: None,
+            entries_behind: None,
             checkpoint_index: 0,
             checkpoint_age: None,
             purged_index: 0,
@@ -304,28 +318,28 @@ mod tests {
         let lost = said(Running, false, &[2, 3, 4]).unwrap();
         assert_eq!(lost, "partition 7 has no leader: 2 of its 3 voters are unreachable");
         assert_eq!(said(Halted("odd".into()), false, &[]), None, "said by the replica's own alarm");
-        let elsewhere = |is_placed| no_leader_alarm(&group(7, raft::Health::Vacant, false), &[2, 3], is_placed);
+        let elsewhere = |is_placed| no_leader_alarm(&group(7, raft::Health::NoReplica, false), &[2, 3], is_placed);
         assert_eq!((elsewhere(false), elsewhere(true)), (None, Some(lost)));
     }
 
     /// Fails if a node that lacks all or some of its replicas raises no alarm.
     #[test]
     fn a_node_without_replicas_reports_that() {
-        use raft::Health::{Running, Vacant};
+        use raft::Health::{NoReplica, Running};
         let of = |groups: [raft::Health; 2]| {
             let groups: Vec<_> = (0..).zip(groups).map(|(number, health)| group(number, health, true)).collect();
             missing_replicas_alarm(&groups)
         };
         assert_eq!(of([Running, Running]), None);
-        assert_eq!(of([Running, Vacant]).unwrap(), "this node is not a member of partitions 1");
-        assert!(of([Vacant, Vacant]).unwrap().contains("waiting to be added"));
+        assert_eq!(of([Running, NoReplica]).unwrap(), "this node is not a member of partitions 1");
+        assert!(of([NoReplica, NoReplica]).unwrap().contains("waiting to be added"));
     }
 
     #[test]
     fn a_member_that_cannot_vote_is_an_alarm_with_a_remedy() {
         let groups = [0, 1].map(|partition| group(partition, raft::Health::Running, true));
         let member = |node| raft::Member { node, endpoint: "a:1".into(), peer_endpoint: "a:2".into() };
-        let replicas = [false, true].map(|vacant| ReplicaReport { vacant, ..ReplicaReport::default() });
+        let replicas = [false, true].map(|vacant| ReplicaReport { has_no_replica: vacant, ..ReplicaReport::default() });
         let report = HealthReport { replicas: replicas.into(), ..HealthReport::default() };
         assert_eq!(cannot_vote_alarm(&groups, &member(3), None, false), None);
         assert_eq!(cannot_vote_alarm(&groups, &member(4), None, true), None);
@@ -338,8 +352,8 @@ mod tests {
     #[test]
     fn a_broken_link_between_two_other_nodes_is_an_alarm() {
         let groups = [group(0, raft::Health::Running, true)];
-        let replicas = vec![ReplicaReport { votes: true, ..ReplicaReport::default() }];
-        let report = HealthReport { replicas, unreachable: vec![3, 4], ..HealthReport::default() };
+        let replicas = vec![ReplicaReport { is_running_voter: true, ..ReplicaReport::default() }];
+        let report = HealthReport { replicas, unreachable_nodes: vec![3, 4], ..HealthReport::default() };
         let expected = ["node 2 cannot reach node 3", "node 2 has no contact with the leader of partition 0"];
         assert_eq!(reported_alarms(&groups, &[4], 2, &report), expected);
     }

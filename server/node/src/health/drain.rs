@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::applied::ReplicaProgress;
+use super::replica_progress::ReplicaProgress;
 use super::report::{self, HealthReport, ReplicaReport, Survey};
-use crate::cluster::partition_list;
+use crate::cluster::format_partition_list;
 use crate::node::Node;
 
 /// How long an operator's request waits for a replica that is catching up. Such a request often comes right after the
 /// restart of another node.
-pub const CATCH_UP_WITHIN: Duration = Duration::from_secs(10);
+pub const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 
 /// The voters of some partitions.
@@ -22,11 +22,11 @@ type VotersByPartition = [(u32, Vec<u64>)];
 
 /// Fails with the reason why the node `id` must not be drained and stopped now. Waits at most `wait_max` for a reason
 /// that may pass by itself.
-pub async fn check_stop(node: &Node, id: u64, wait_max: Duration) -> Result<(), String> {
+pub async fn check_safe_to_stop(node: &Node, id: u64, wait_max: Duration) -> Result<(), String> {
     let started_at = Instant::now();
     loop {
-        let survey = report::survey(node, report::LONG_SURVEY_TIMEOUT).await;
-        let voters = voters_with(node, id, &survey);
+        let survey = report::survey_all_nodes(node, report::LONG_SURVEY_TIMEOUT).await;
+        let voters = voter_sets_containing(node, id, &survey);
         let (reason, wait_max) = match lasting_objection(id, &voters, &survey) {
             // This node may still be reconnecting to one that has just restarted.
             Some(reason) => (reason, wait_max.min(report::LONG_SURVEY_TIMEOUT)),
@@ -47,18 +47,19 @@ pub async fn check_stop(node: &Node, id: u64, wait_max: Duration) -> Result<(), 
 }
 
 /// Like [`check_safe_to_stop`], for the removal of a node from all partitions.
-pub async fn check_removal(node: &Node, id: u64, wait_max: Duration) -> Result<(), String> {
-    let mut voters = voters_with(node, id, &report::survey(node, report::LONG_SURVEY_TIMEOUT).await);
+pub async fn check_safe_to_remove(node: &Node, id: u64, wait_max: Duration) -> Result<(), String> {
+    let mut voters =
+        voter_sets_containing(node, id, &report::survey_all_nodes(node, report::LONG_SURVEY_TIMEOUT).await);
     voters.iter_mut().for_each(|(_, voters)| voters.retain(|voter| *voter != id));
-    check_voters(node, &voters, wait_max).await
+    check_future_voters(node, &voters, wait_max).await
 }
 
 /// Fails if the majority of these future voters depends on a replica that is behind. The change itself waits for new
 /// replicas, and rejects a majority that does not respond.
-pub async fn check_voters(node: &Node, voters: &VotersByPartition, wait_max: Duration) -> Result<(), String> {
+pub async fn check_future_voters(node: &Node, voters: &VotersByPartition, wait_max: Duration) -> Result<(), String> {
     let deadline = Instant::now() + wait_max;
     loop {
-        let survey = report::survey(node, report::LONG_SURVEY_TIMEOUT).await;
+        let survey = report::survey_all_nodes(node, report::LONG_SURVEY_TIMEOUT).await;
         match objection_after_catch_up(node, &survey, |progress| stall_after_change(voters, &survey, progress)).await {
             None => return Ok(()),
             Some(reason) if Instant::now() >= deadline => return Err(reason),
@@ -78,7 +79,7 @@ async fn objection_after_catch_up(
 }
 
 /// Returns the voters of the partitions in which the node `id` votes.
-fn voters_with(node: &Node, id: u64, survey: &Survey) -> Vec<(u32, Vec<u64>)> {
+fn voter_sets_containing(node: &Node, id: u64, survey: &Survey) -> Vec<(u32, Vec<u64>)> {
     let voters = |group: raft::GroupStatus| match group.replicas.is_empty() {
         // No replica that responds knows the voters. Any member may be one.
         true => (group.partition, survey.keys().copied().collect()),
@@ -93,28 +94,33 @@ fn report_of(survey: &Survey, node: u64) -> Option<&HealthReport> {
 
 /// Returns a node's replica if it is a running voter. One that has just started may not know that yet.
 fn voting_replica(survey: &Survey, node: u64, partition: u32) -> Option<&ReplicaReport> {
-    report_of(survey, node)?.replica(partition).filter(|replica| replica.votes || replica.behind.is_some())
+    report_of(survey, node)?
+        .replica(partition)
+        .filter(|replica| replica.is_running_voter || replica.entries_behind.is_some())
 }
 
 /// Returns an objection to stopping `node` that does not pass by waiting, so that an operator must act.
 fn lasting_objection(node: u64, voters: &VotersByPartition, survey: &Survey) -> Option<String> {
-    let mut lost = Vec::new();
-    let mut absent = Vec::new();
+    let mut partitions_losing_majority = Vec::new();
+    let mut unavailable_voters = Vec::new();
     for (partition, voters) in voters {
         let others = voters.iter().copied().filter(|voter| *voter != node);
         let (usable_voters, unusable_voters): (Vec<u64>, Vec<u64>) =
             others.partition(|voter| voting_replica(survey, *voter, *partition).is_some());
         if usable_voters.len() * 2 <= voters.len() {
-            lost.push(*partition);
-            absent.extend(unusable_voters);
+            partitions_losing_majority.push(*partition);
+            unavailable_voters.extend(unusable_voters);
         }
     }
-    if !lost.is_empty() {
-        let cause = match absent.first() {
+    if !partitions_losing_majority.is_empty() {
+        let cause = match unavailable_voters.first() {
             Some(other) => format!("node {other} cannot vote; repair it first"),
             None => "there are too few other voters".to_owned(),
         };
-        return Some(format!("stopping node {node} would lose the majority of {}: {cause}", partition_list(&lost)));
+        return Some(format!(
+            "stopping node {node} would lose the majority of {}: {cause}",
+            format_partition_list(&partitions_losing_majority)
+        ));
     }
     let mut others = survey.iter().filter(|(other, _)| **other != node).peekable();
     let first = *others.peek()?.0;
@@ -122,13 +128,14 @@ fn lasting_objection(node: u64, voters: &VotersByPartition, survey: &Survey) -> 
         return Some(format!("all other nodes are drained; run `bosingak cluster undrain {first}` first"));
     }
     // If the node must not lead anyway, stopping it removes no possible leader.
-    report_of(survey, node).filter(|report| report.unfit.is_empty())?;
+    report_of(survey, node).filter(|report| report.reason_not_to_lead.is_empty())?;
     voters.iter().find_map(|(partition, voters)| {
         let usable_voters =
             voters.iter().filter(|voter| **voter != node && voting_replica(survey, **voter, *partition).is_some());
         let usable_voters: Vec<&HealthReport> = usable_voters.filter_map(|voter| report_of(survey, *voter)).collect();
-        let HealthReport { node: other, unfit, .. } =
-            usable_voters.first().filter(|_| usable_voters.iter().all(|report| !report.unfit.is_empty()))?;
+        let HealthReport { node: other, reason_not_to_lead: unfit, .. } = usable_voters
+            .first()
+            .filter(|_| usable_voters.iter().all(|report| !report.reason_not_to_lead.is_empty()))?;
         Some(format!("no other voter is fit to lead partition {partition}. Node {other} is not, because {unfit}"))
     })
 }
@@ -153,14 +160,14 @@ fn stall_cause(
     progress: &ReplicaProgress,
 ) -> Option<String> {
     let cannot_reach =
-        |from: u64, to: u64| report_of(survey, from).is_some_and(|report| report.unreachable.contains(&to));
+        |from: u64, to: u64| report_of(survey, from).is_some_and(|report| report.unreachable_nodes.contains(&to));
     let mut usable_voters = Vec::new();
     let mut causes = Vec::new();
     for voter in voters.iter().copied().filter(|voter| *voter != node) {
         let Some(replica) = voting_replica(survey, voter, partition) else { continue };
         match describe_lag(voter, partition, replica, progress) {
             Some(cause) => causes.push(cause),
-            None if !replica.led => causes.push(format!("node {voter} has no contact with a leader")),
+            None if !replica.has_live_leader => causes.push(format!("node {voter} has no contact with a leader")),
             None => usable_voters.push(voter),
         }
     }
@@ -183,8 +190,8 @@ fn stall_after_change(voters: &VotersByPartition, survey: &Survey, progress: &Re
         let lag_of =
             |voter: &u64| describe_lag(*voter, partition, voting_replica(survey, *voter, partition)?, progress);
         let causes: Vec<String> = voters.iter().filter_map(lag_of).collect();
-        let is_decisive = responding * 2 > voters.len() && (responding - causes.len()) * 2 <= voters.len();
-        causes.into_iter().next().filter(|_| is_decisive)
+        let lag_breaks_majority = responding * 2 > voters.len() && (responding - causes.len()) * 2 <= voters.len();
+        causes.into_iter().next().filter(|_| lag_breaks_majority)
     };
     Some(format!("the change would stall {}", describe_stalled(voters, cause)?))
 }
@@ -193,14 +200,14 @@ fn stall_after_change(voters: &VotersByPartition, survey: &Survey, progress: &Re
 fn describe_stalled(voters: &VotersByPartition, cause: impl Fn(u32, &[u64]) -> Option<String>) -> Option<String> {
     let (stalled, causes): (Vec<u32>, Vec<String>) =
         voters.iter().filter_map(|(partition, voters)| Some((*partition, cause(*partition, voters)?))).unzip();
-    Some(format!("{}: {}", partition_list(&stalled), causes.first()?))
+    Some(format!("{}: {}", format_partition_list(&stalled), causes.first()?))
 }
 
 /// Describes the lag of a replica, if it has any.
 fn describe_lag(node: u64, partition: u32, replica: &ReplicaReport, progress: &ReplicaProgress) -> Option<String> {
     let missing_entries = progress.missing_entries(node, partition);
-    (missing_entries > 0 || replica.behind.is_some())
-        .then(|| lag_message(node, partition, missing_entries.max(replica.behind.unwrap_or(0))))
+    (missing_entries > 0 || replica.entries_behind.is_some())
+        .then(|| lag_message(node, partition, missing_entries.max(replica.entries_behind.unwrap_or(0))))
 }
 
 /// Describes a replica that lacks this many entries, or an unknown number for 0.
@@ -220,7 +227,8 @@ mod tests {
 
     /// Returns the survey of healthy nodes with one partition, after `change` has edited their reports.
     fn survey(nodes: u64, change: impl Fn(&mut [HealthReport])) -> Survey {
-        let replicas = vec![ReplicaReport { votes: true, led: true, ..ReplicaReport::default() }];
+        let replicas =
+            vec![ReplicaReport { is_running_voter: true, has_live_leader: true, ..ReplicaReport::default() }];
         let report = |node| HealthReport { node, replicas: replicas.clone(), ..HealthReport::default() };
         let mut reports: Vec<HealthReport> = (1..=nodes).map(report).collect();
         change(&mut reports);
@@ -228,17 +236,20 @@ mod tests {
     }
 
     fn applied(indexes: &[u64]) -> ReplicaProgress {
-        ReplicaProgress { targets: vec![100], by_node: (1..).zip(indexes.iter().map(|index| vec![*index])).collect() }
+        ReplicaProgress {
+            target_indexes: vec![100],
+            indexes_by_node: (1..).zip(indexes.iter().map(|index| vec![*index])).collect(),
+        }
     }
 
     #[test]
     fn a_drain_needs_a_majority_without_the_node() {
         let of = |survey: &Survey| lasting_objection(1, &[(0, vec![1, 2, 3])], survey);
         assert_eq!(of(&survey(3, |all| all[1].drained = true)), None);
-        let mut halted = survey(3, |all| all[2].replicas[0].votes = false);
+        let mut halted = survey(3, |all| all[2].replicas[0].is_running_voter = false);
         let expected = "stopping node 1 would lose the majority of partition 0: node 3 cannot vote; repair it first";
         assert_eq!(of(&halted).unwrap(), expected);
-        for missing in [MissingReport::Unreachable, MissingReport::NoAnswer("slow".into())] {
+        for missing in [MissingReport::Unreachable, MissingReport::BadResponse("slow".into())] {
             halted.insert(3, Err(missing));
             assert_eq!(of(&halted).unwrap(), expected);
         }
@@ -250,7 +261,8 @@ mod tests {
     #[test]
     fn the_last_voter_with_disk_space_cannot_be_drained() {
         let with_full = |first: usize| {
-            let survey = survey(3, |all| all[first..].iter_mut().for_each(|it| it.unfit = "it is full".into()));
+            let survey =
+                survey(3, |all| all[first..].iter_mut().for_each(|it| it.reason_not_to_lead = "it is full".into()));
             lasting_objection(1, &[(0, vec![1, 2, 3])], &survey)
         };
         assert_eq!((with_full(0), with_full(2)), (None, None));
@@ -263,24 +275,28 @@ mod tests {
             let nodes = indexes.len() as u64;
             let survey = survey(nodes, change);
             let mut applied = applied(indexes);
-            applied.limit_to_stored(&survey);
+            applied.cap_at_durable_indexes(&survey);
             let found = stall_after_stop(1, &[(0, (1..=nodes).collect())], &survey, &applied);
             found.map(|text| text.replace("stopping node 1 would stall partition 0: ", "")).unwrap_or_default()
         };
         assert_eq!(of(&[5, 100, 120], |_| ()), "", "the drained node itself may lag");
         assert_eq!(of(&[100, 100, 100, 100, 5], |_| ()), "", "three of five remain");
         assert!(of(&[100, 100, 97], |_| ()).starts_with("node 3 is 3 entries behind"));
-        let stalled_disk = of(&[100; 3], |all| all[0].replicas[0].lag = [(2, 0), (3, 8)].into());
+        let stalled_disk = of(&[100; 3], |all| all[0].replicas[0].entries_behind_by_node = [(2, 0), (3, 8)].into());
         assert!(stalled_disk.starts_with("node 3 is 8 entries behind"), "{stalled_disk}");
-        assert!(of(&[100; 3], |all| all[2].replicas[0].behind = Some(0)).starts_with("node 3 is catching up"));
-        assert_eq!(of(&[100; 3], |all| all[2].replicas[0].led = false), "node 3 has no contact with a leader");
-        assert_eq!(of(&[100; 3], |all| all[2].unreachable = vec![2]), "nodes 2 and 3 cannot reach each other");
-        assert_eq!(of(&[100; 5], |all| all[2].unreachable = vec![2]), "", "node 4 reaches all");
+        assert!(of(&[100; 3], |all| all[2].replicas[0].entries_behind = Some(0)).starts_with("node 3 is catching up"));
+        assert_eq!(
+            of(&[100; 3], |all| all[2].replicas[0].has_live_leader = false),
+            "node 3 has no contact with a leader"
+        );
+        assert_eq!(of(&[100; 3], |all| all[2].unreachable_nodes = vec![2]), "nodes 2 and 3 cannot reach each other");
+        assert_eq!(of(&[100; 5], |all| all[2].unreachable_nodes = vec![2]), "", "node 4 reaches all");
     }
 
     #[test]
     fn a_change_of_voters_must_not_make_a_lagging_replica_decisive() {
-        let survey = survey(4, |all| all[3].replicas[0] = ReplicaReport { vacant: true, ..ReplicaReport::default() });
+        let survey =
+            survey(4, |all| all[3].replicas[0] = ReplicaReport { has_no_replica: true, ..ReplicaReport::default() });
         let of = |voters: &[u64]| stall_after_change(&[(0, voters.to_vec())], &survey, &applied(&[100, 100, 40, 0]));
         assert!(of(&[2, 3]).unwrap().contains("node 3 is 60 entries behind in partition 0"));
         assert_eq!((of(&[1, 2]), of(&[2, 3, 4]), of(&[3, 9])), (None, None, None));

@@ -11,7 +11,7 @@ use tonic::{Code, Status};
 
 use crate::cluster::forward;
 use crate::error::Error;
-use crate::node::{Node, SILENT_MAX};
+use crate::node::{Node, PEER_SILENCE_MAX};
 
 /// The method that returns the [`NodeIdentity`] of a node. It is not a part of the public API.
 pub const IDENTIFY_PATH: &str = "/bosingak.admin.internal.NodeService/Identify";
@@ -22,12 +22,12 @@ pub struct NodeIdentity {
     #[prost(uint64, tag = "1")]
     node: u64,
     #[prost(string, tag = "2")]
-    cluster: String,
+    cluster_name: String,
 }
 
 impl NodeIdentity {
     pub fn of(node: &Node) -> NodeIdentity {
-        NodeIdentity { node: node.raft().id(), cluster: node.config().cluster.clone() }
+        NodeIdentity { node: node.raft().id(), cluster_name: node.config().cluster_name.clone() }
     }
 }
 
@@ -57,15 +57,15 @@ pub(crate) async fn probe_client_port(node: Node, member: raft::Member, round: u
 
 /// Describes the node that responds at a member's client address, if that is certainly another node.
 pub async fn describe_wrong_responder(node: &Node, member: &raft::Member) -> Option<String> {
-    let failure = probe(node, member, SILENT_MAX / 2).await.err()?;
+    let failure = probe(node, member, PEER_SILENCE_MAX / 2).await.err()?;
     (failure.code() == Code::NotFound).then(|| failure.message().to_owned())
 }
 
 async fn probe(node: &Node, member: &raft::Member, timeout: Duration) -> Result<(), Status> {
     let identity = tokio::time::timeout(timeout, identify(node, member)).await;
     let identity = identity.map_err(|_| Status::deadline_exceeded("it does not respond"))??;
-    if identity.cluster != node.config().cluster {
-        return Err(Status::not_found(format!("a node of the cluster {:?} responds there", identity.cluster)));
+    if identity.cluster_name != node.config().cluster_name {
+        return Err(Status::not_found(format!("a node of the cluster {:?} responds there", identity.cluster_name)));
     }
     if identity.node != member.node {
         return Err(Status::not_found(format!("node {} responds there", identity.node)));

@@ -6,15 +6,15 @@
 //! - `watch` logs alarms and raises alerts. `episodes` finds the start and the end of each.
 
 pub mod alarms;
-mod applied;
 pub mod drain;
 mod episodes;
 pub mod forwarding;
-pub mod founders;
-mod limits;
+pub mod initial_members;
+pub mod manual_review;
 pub mod open_parents;
 pub mod placement;
+mod replica_progress;
 pub mod report;
-pub mod review;
+mod topic_limits;
 pub mod warnings;
 pub(crate) mod watch;

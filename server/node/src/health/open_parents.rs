@@ -18,12 +18,12 @@ const LISTED_AFTER: Delay = Delay::from_secs(3_600);
 pub const LISTED_MAX: usize = 50;
 
 /// Returns the ids of a namespace's oldest parents that have been open for an hour, oldest first.
-pub async fn find(node: &Node, namespace: &str, call: Call) -> Result<Vec<String>, Error> {
+pub async fn find_long_open(node: &Node, namespace: &str, call: Call) -> Result<Vec<String>, Error> {
     let query = OpenParentsQuery { namespace: namespace.to_owned() };
     let now = node.current_time();
     let mut parents = Vec::new();
     for response in node.query_all_partitions(&query, call).await? {
-        parents.extend(response.created.into_iter().map(|(id, ms)| (Timestamp::from_millis(ms), id)));
+        parents.extend(response.created_ms_by_id.into_iter().map(|(id, ms)| (Timestamp::from_millis(ms), id)));
     }
     parents.retain(|(created, _)| now.since(*created) >= LISTED_AFTER);
     parents.sort();
@@ -41,7 +41,7 @@ pub struct OpenParentsQuery {
 pub struct OpenParents {
     /// The creation time of each parent.
     #[prost(btree_map = "string, uint64", tag = "1")]
-    created: BTreeMap<String, u64>,
+    created_ms_by_id: BTreeMap<String, u64>,
 }
 
 impl Query for OpenParentsQuery {
@@ -49,7 +49,9 @@ impl Query for OpenParentsQuery {
     type Response = OpenParents;
 
     async fn run(&self, replica: &Replica) -> Result<OpenParents, Error> {
-        let parents = replica.read_local(|rows| read::open_parents(rows, &self.namespace, LISTED_MAX))?;
-        Ok(OpenParents { created: parents.into_iter().map(|(id, created)| (id, created.as_millis())).collect() })
+        let parents = replica.read_local(|rows| read::oldest_unclosed_parents(rows, &self.namespace, LISTED_MAX))?;
+        Ok(OpenParents {
+            created_ms_by_id: parents.into_iter().map(|(id, created)| (id, created.as_millis())).collect(),
+        })
     }
 }

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 
 use super::report::{self, Survey};
-use crate::cluster::partition_list;
+use crate::cluster::format_partition_list;
 use crate::node::Node;
 
-const REBALANCE: &str = "run `bosingak cluster rebalance --apply`";
+const REBALANCE_ADVICE: &str = "run `bosingak cluster rebalance --apply`";
 
 /// Returns the warnings about the layout of the cluster.
 pub fn warnings(node: &Node, survey: &Survey) -> Vec<String> {
     let voters: Vec<_> = report::group_statuses(node, survey).iter().map(report::voters).collect();
     let zones = survey.keys().map(|member| (*member, node.cluster().layout.zone(*member))).collect();
-    layout_warnings(node.cluster().layout.replicas(), &voters, &zones)
+    layout_warnings(node.cluster().layout.replicas_per_partition(), &voters, &zones)
 }
 
 /// `voters` is empty for a partition whose members are unknown. `zones` has every member, with `None` if its zone is
@@ -37,12 +37,15 @@ fn layout_warnings(replicas: Option<u32>, voters: &[Vec<u64>], zones: &BTreeMap<
         }
         let under_replicated = partitions_where(&|voters| voters.len() < replicas);
         if !under_replicated.is_empty() {
-            let remedy = if zones.len() < replicas { "add a node" } else { REBALANCE };
-            warnings.push(format!("fewer than {replicas} nodes store {}; {remedy}", partition_list(&under_replicated)));
+            let remedy = if zones.len() < replicas { "add a node" } else { REBALANCE_ADVICE };
+            warnings.push(format!(
+                "fewer than {replicas} nodes store {}; {remedy}",
+                format_partition_list(&under_replicated)
+            ));
         }
         if voters.iter().all(|voters| !voters.is_empty()) && voters.len() * replicas >= zones.len() {
             let idle = zones.keys().filter(|node| !voters.iter().any(|voters| voters.contains(node)));
-            warnings.extend(idle.map(|node| format!("node {node} votes in no partition; {REBALANCE}")));
+            warnings.extend(idle.map(|node| format!("node {node} votes in no partition; {REBALANCE_ADVICE}")));
         }
     }
     let mut by_zone: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
@@ -60,8 +63,8 @@ fn layout_warnings(replicas: Option<u32>, voters: &[Vec<u64>], zones: &BTreeMap<
             voters_in_zone > 1 && voters_in_zone * 2 >= voters.len()
         });
         if !at_risk.is_empty() {
-            let remedy = if by_zone.len() < 3 { "use three zones" } else { REBALANCE };
-            warnings.push(format!("losing zone {zone} would stop {}; {remedy}", partition_list(&at_risk)));
+            let remedy = if by_zone.len() < 3 { "use three zones" } else { REBALANCE_ADVICE };
+            warnings.push(format!("losing zone {zone} would stop {}; {remedy}", format_partition_list(&at_risk)));
         }
     }
     warnings
@@ -89,12 +92,12 @@ mod tests {
         assert_eq!(of(Some(3), &[&[1, 2]], &["", ""]), ["fewer than 3 nodes store partition 0; add a node"]);
         assert_eq!(
             of(Some(3), &[&[1, 2, 3], &[1, 2, 3]], &[""; 4]),
-            [format!("node 4 votes in no partition; {REBALANCE}")]
+            [format!("node 4 votes in no partition; {REBALANCE_ADVICE}")]
         );
         let few = of(Some(2), &[&[1, 2], &[2, 3]], &[""; 3]);
         assert!(matches!(&few[..], [only] if only.starts_with("the replica count is 2, so losing one")), "{few:?}");
         let crowded = of(Some(3), &[&[1, 2, 3], &[1, 2, 4]], &["a", "b", "c", "a"]);
-        assert_eq!(crowded, [format!("losing zone a would stop partition 1; {REBALANCE}")]);
+        assert_eq!(crowded, [format!("losing zone a would stop partition 1; {REBALANCE_ADVICE}")]);
         assert_eq!(of(None, &[&[1, 2, 3]], &["a", "b", ""]), ["node 3 has no node.zone, although other nodes have"]);
     }
 }

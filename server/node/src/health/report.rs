@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use raft::fitness::{Candidacy, Cause};
+use raft::fitness::{Candidacy, UnfitCause};
 
 use super::alarms;
 use crate::cluster::protocol;
@@ -27,7 +27,7 @@ pub enum MissingReport {
     /// It did not answer in time, or has been silent for so long that it was not asked.
     Unreachable,
     /// It answered, but not with a report.
-    NoAnswer(String),
+    BadResponse(String),
 }
 
 impl HealthReport {
@@ -37,18 +37,18 @@ impl HealthReport {
         let groups = node.raft().status();
         let unreachable = node.unreachable_members();
         let replicas = groups.iter().zip(node.partitions()).map(|(group, partition)| ReplicaReport {
-            vacant: group.health == raft::Health::Vacant,
-            votes: group.health == raft::Health::Running
-                && group.replicas.iter().any(|replica| replica.node == own_id && replica.voter),
-            led: group.led,
-            lag: lag(group),
-            clock_hold: partition.clock_alarm().unwrap_or_default(),
+            has_no_replica: group.health == raft::Health::NoReplica,
+            is_running_voter: group.health == raft::Health::Running
+                && group.replicas.iter().any(|replica| replica.node == own_id && replica.is_voter),
+            has_live_leader: group.has_live_leader,
+            entries_behind_by_node: entries_behind_by_node(group),
+            clock_alarm: partition.clock_alarm().unwrap_or_default(),
             term: group.leadership.term,
             voters: voters(group),
             learners: learners(group),
-            behind: group.behind,
+            entries_behind: group.entries_behind,
         });
-        let drained = node.cluster().drained.contains(own_id);
+        let drained = node.cluster().drained_nodes.contains(own_id);
         let mut alarms = alarms::local_alarms(node, &groups, &unreachable);
         alarms.truncate(ALARMS_MAX);
         let gifts_in_review = node.cluster().reports.lock().gifts_in_review.clone();
@@ -58,22 +58,22 @@ impl HealthReport {
             gifts_in_review,
             orders_in_review,
             replicas: replicas.collect(),
-            unreachable,
+            unreachable_nodes: unreachable,
             drained,
-            unfit: reason_not_to_lead(node),
+            reason_not_to_lead: reason_not_to_lead(node),
             gift_key_alarms: super::warnings::gift_key_alarms(node),
             node: own_id,
             zone: node.config().zone.clone(),
-            replica_count: node.cluster().layout.versioned_count(),
-            copies: own_copies(node),
-            spare_bytes: Some(node.disk().spare_bytes()),
+            replica_count: node.cluster().layout.versioned_replica_count(),
+            snapshot_copies: outgoing_snapshot_copies(node),
+            spare_disk_bytes: Some(node.disk().spare_bytes()),
             replica_bytes: node
                 .raft()
                 .groups()
                 .iter()
                 .map(|group| group.store().map_or(0, |store| store.disk_bytes()))
                 .collect(),
-            halted: groups
+            halted_partitions: groups
                 .iter()
                 .filter(|group| matches!(group.health, raft::Health::Halted(_)))
                 .map(|group| group.partition)
@@ -86,19 +86,19 @@ impl HealthReport {
     }
 
     /// Returns whether the node has no data at all. Every member has partition 0.
-    pub fn is_empty(&self) -> bool {
-        self.replica(0).is_some_and(|replica| replica.vacant)
+    pub fn has_no_data(&self) -> bool {
+        self.replica(0).is_some_and(|replica| replica.has_no_replica)
     }
 }
 
 /// Returns why this node hands leadership to others, or an empty text if it does not.
 fn reason_not_to_lead(node: &Node) -> String {
     let candidacy = node.fitness().monitor().candidacy();
-    match node.fitness().own_cause() {
-        _ if node.cluster().drained.contains(node.raft().id()) => "it is drained".into(),
-        _ if node.disk().check().is_err() => "its disk is nearly full".into(),
+    match node.fitness().own_unfit_cause() {
+        _ if node.cluster().drained_nodes.contains(node.raft().id()) => "it is drained".into(),
+        _ if node.disk().check_free_space().is_err() => "its disk is nearly full".into(),
         // The alarm about the clock is raised some rounds before the node counts as unfit.
-        _ if node.compare_clocks().wrong_nodes.contains(&node.raft().id()) => Cause::Clock.to_string(),
+        _ if node.compare_clocks().nodes_with_wrong_clock.contains(&node.raft().id()) => UnfitCause::Clock.to_string(),
         Some(cause) => cause.to_string(),
         None if candidacy != Candidacy::Willing => "it has had a fault in the last seconds".into(),
         None => String::new(),
@@ -106,10 +106,10 @@ fn reason_not_to_lead(node: &Node) -> String {
 }
 
 /// Returns the snapshots that this node is sending to new replicas, as a leader.
-fn own_copies(node: &Node) -> Vec<proto::admin::v1::ReplicaCopy> {
+fn outgoing_snapshot_copies(node: &Node) -> Vec<proto::admin::v1::ReplicaCopy> {
     let copies_of_group = |group: &raft::Group<_>| {
         let partition = group.partition();
-        group.copies().into_iter().map(move |copy| proto::admin::v1::ReplicaCopy {
+        group.snapshot_copies().into_iter().map(move |copy| proto::admin::v1::ReplicaCopy {
             partition,
             from: node.raft().id(),
             to: copy.node,
@@ -124,19 +124,19 @@ fn own_copies(node: &Node) -> Vec<proto::admin::v1::ReplicaCopy> {
 
 /// Returns the ids of the nodes that vote in a group.
 pub fn voters(group: &raft::GroupStatus) -> Vec<u64> {
-    group.replicas.iter().filter(|replica| replica.voter).map(|replica| replica.node).collect()
+    group.replicas.iter().filter(|replica| replica.is_voter).map(|replica| replica.node).collect()
 }
 
 /// Returns the ids of the nodes that have a replica in a group, and do not vote.
 pub fn learners(group: &raft::GroupStatus) -> Vec<u64> {
-    group.replicas.iter().filter(|replica| !replica.voter).map(|replica| replica.node).collect()
+    group.replicas.iter().filter(|replica| !replica.is_voter).map(|replica| replica.node).collect()
 }
 
 /// Returns the status of every group. If nodes have only some partitions, the members of each group are taken from the
 /// report that knows them best.
 pub fn group_statuses(node: &Node, survey: &Survey) -> Vec<raft::GroupStatus> {
     let mut groups = node.raft().status();
-    if node.cluster().layout.replicas().is_none() {
+    if node.cluster().layout.replicas_per_partition().is_none() {
         return groups;
     }
     for group in groups.iter_mut().filter(|group| !group.leadership.we_lead) {
@@ -144,15 +144,15 @@ pub fn group_statuses(node: &Node, survey: &Survey) -> Vec<raft::GroupStatus> {
         // Prefer the leader of the newest term. Only a leader reports how far the replicas are behind.
         let best_view = views
             .filter(|replica| !replica.voters.is_empty())
-            .max_by_key(|replica| (replica.term, !replica.lag.is_empty(), replica.led));
+            .max_by_key(|replica| (replica.term, !replica.entries_behind_by_node.is_empty(), replica.has_live_leader));
         let Some(best_view) = best_view else { continue };
         let replica = |node: &u64| raft::ReplicaStatus {
             node: *node,
             endpoint: String::new(),
             peer_endpoint: String::new(),
-            voter: best_view.voters.contains(node),
-            matched: None,
-            silent: None,
+            is_voter: best_view.voters.contains(node),
+            matched_index: None,
+            time_since_last_reply: None,
         };
         group.replicas = best_view.voters.iter().chain(&best_view.learners).map(replica).collect();
     }
@@ -160,13 +160,15 @@ pub fn group_statuses(node: &Node, survey: &Survey) -> Vec<raft::GroupStatus> {
 }
 
 /// Returns the entries that each replica lacks. Only a leader knows them.
-pub fn lag(group: &raft::GroupStatus) -> BTreeMap<u64, u64> {
+pub fn entries_behind_by_node(group: &raft::GroupStatus) -> BTreeMap<u64, u64> {
     let replicas = group.replicas.iter().filter(|_| group.leadership.we_lead);
-    replicas.map(|replica| (replica.node, group.last_index.saturating_sub(replica.matched.unwrap_or(0)))).collect()
+    replicas
+        .map(|replica| (replica.node, group.last_index.saturating_sub(replica.matched_index.unwrap_or(0))))
+        .collect()
 }
 
 /// Asks all reachable members at the same time, and waits at most `timeout`. This node's report is always included.
-pub async fn survey(node: &Node, timeout: Duration) -> Survey {
+pub async fn survey_all_nodes(node: &Node, timeout: Duration) -> Survey {
     let own_id = node.raft().id();
     let members = node.raft().members();
     let unreachable = &node.unreachable_members();
@@ -192,7 +194,7 @@ async fn fetch_report(node: &Node, member: &raft::Member, timeout: Duration) -> 
         Ok(report) if report.node != member.node => Err(MissingReport::Unreachable),
         Ok(report) => Ok(report),
         Err(raft::CallError::Unreachable(_)) => Err(MissingReport::Unreachable),
-        Err(error) => Err(MissingReport::NoAnswer(error.to_string())),
+        Err(error) => Err(MissingReport::BadResponse(error.to_string())),
     }
 }
 
@@ -206,7 +208,9 @@ pub fn unreachable_members(node: &Node, survey: &Survey) -> Vec<u64> {
 /// Returns whether a member answers in time. Unlike a survey, it also finds a node that has just restarted.
 pub async fn responds_within(node: &Node, member: u64, timeout: Duration) -> bool {
     let answered = async {
-        while let Err(raft::CallError::Unreachable(_)) = protocol::LEVEL.ask(node.raft(), member, &(), timeout).await {
+        while let Err(raft::CallError::Unreachable(_)) =
+            protocol::FEATURE_LEVEL.ask(node.raft(), member, &(), timeout).await
+        {
             tokio::time::sleep(ASK_AGAIN_AFTER).await;
         }
     };

@@ -16,13 +16,13 @@ use crate::cluster::protocol::{self, WarningReport};
 use crate::cluster::reports::{HashMismatch, PeerReport};
 use crate::config::Config;
 use crate::node::Node;
-use crate::security::preflight::{is_client_port_exposed, is_exposed};
-use crate::time::clock::sleep_until_beat;
+use crate::security::preflight::{is_client_port_exposed, is_exposed_to_network};
+use crate::time::clock::sleep_until_aligned_tick;
 
 /// The start of each warning about blocked triggers, by which the console finds them in the status.
 pub const BLOCKED_WORK_PREFIX: &str = "blocked work: ";
 
-const ASK_EVERY: Duration = Duration::from_secs(2);
+const EXCHANGE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Returns the warnings of all nodes. A warning that several nodes have is listed once.
 pub fn for_cluster(node: &Node, series_warnings: Vec<String>) -> Vec<String> {
@@ -32,7 +32,7 @@ pub fn for_cluster(node: &Node, series_warnings: Vec<String>) -> Vec<String> {
     for (id, warnings) in by_node {
         warnings.into_iter().for_each(|text| by_text.entry(text).or_default().push(id.to_string()));
     }
-    let mut all_warnings = about_differences(node);
+    let mut all_warnings = about_differences_between_nodes(node);
     all_warnings.extend(series_warnings);
     for (text, ids) in by_text {
         all_warnings.push(format!("{}: {text}", labelled_list("node", &ids)));
@@ -41,10 +41,11 @@ pub fn for_cluster(node: &Node, series_warnings: Vec<String>) -> Vec<String> {
 }
 
 /// Returns the warnings that come from comparing the reports of the nodes.
-pub(super) fn about_differences(node: &Node) -> Vec<String> {
-    let mut all_warnings = describe_mismatches(node, |peer| &peer.keys, "api.keys_file", "copy one file to all nodes");
-    all_warnings.extend(zone_difference(node));
-    all_warnings.extend(super::founders::warning(node));
+pub(super) fn about_differences_between_nodes(node: &Node) -> Vec<String> {
+    let mut all_warnings =
+        describe_mismatches(node, |peer| &peer.api_keys_mismatch, "api.keys_file", "copy one file to all nodes");
+    all_warnings.extend(tzdb_mismatch_warning(node));
+    all_warnings.extend(super::initial_members::outdated_list_warning(node));
     all_warnings
 }
 
@@ -63,40 +64,46 @@ pub fn about_drained_nodes(survey: &Survey) -> Vec<String> {
 }
 
 /// Returns the nodes that have each version of the time zone data, as far as this node knows.
-pub fn zone_versions(node: &Node) -> BTreeMap<String, Vec<u64>> {
-    let mut by_version = BTreeMap::from([(node.zones().version().to_owned(), vec![node.raft().id()])]);
+pub fn nodes_by_tzdb_version(node: &Node) -> BTreeMap<String, Vec<u64>> {
+    let mut by_version = BTreeMap::from([(node.time_zones().version().to_owned(), vec![node.raft().id()])]);
     let reports = node.cluster().reports.lock();
     for (id, peer) in &reports.others {
-        by_version.entry(peer.zone_data.clone()).or_default().push(*id);
+        by_version.entry(peer.tzdb_version.clone()).or_default().push(*id);
     }
     by_version
 }
 
-fn zone_difference(node: &Node) -> Option<String> {
+fn tzdb_mismatch_warning(node: &Node) -> Option<String> {
     let describe = |(version, mut ids): (String, Vec<u64>)| {
         ids.sort_unstable();
         format!("{version} on {}", labelled_list("node", &ids))
     };
-    let versions: Vec<String> = zone_versions(node).into_iter().map(describe).collect();
+    let versions: Vec<String> = nodes_by_tzdb_version(node).into_iter().map(describe).collect();
     (versions.len() > 1)
         .then(|| format!("zone data differs between nodes: {}. Install the newest on all", versions.join("; ")))
 }
 
 /// Returns `None` unless all members are known to have this node's time zone data. Otherwise returns the number of
 /// differing reports so far: if two calls return the same number, no node reported other data between them.
-pub fn zone_agreement(node: &Node) -> Option<u64> {
+pub fn tzdb_agreement_token(node: &Node) -> Option<u64> {
     let members = node.raft().members();
     let reports = node.cluster().reports.lock();
-    let has_ours = |id: u64| reports.others.get(&id).is_some_and(|peer| peer.zone_data == node.zones().version());
+    let has_ours =
+        |id: u64| reports.others.get(&id).is_some_and(|peer| peer.tzdb_version == node.time_zones().version());
     members
         .iter()
         .all(|member| member.node == node.raft().id() || has_ours(member.node))
-        .then_some(reports.zone_differences)
+        .then_some(reports.tzdb_mismatch_count)
 }
 
 /// Returns the alarms for nodes whose gift key differs. One node cannot decrypt what the other encrypts.
 pub(crate) fn gift_key_alarms(node: &Node) -> Vec<String> {
-    describe_mismatches(node, |peer| &peer.gift_key, "gift.key_file", "install the cluster's key and restart that node")
+    describe_mismatches(
+        node,
+        |peer| &peer.gift_key_mismatch,
+        "gift.key_file",
+        "install the cluster's key and restart that node",
+    )
 }
 
 fn describe_mismatches(
@@ -106,46 +113,50 @@ fn describe_mismatches(
     advice: &str,
 ) -> Vec<String> {
     let own_id = node.raft().id();
-    let now = node.clock().mono();
+    let now = node.clock().monotonic_time();
     let reports = node.cluster().reports.lock();
-    let others = reports.others.iter().filter(|(_, peer)| mismatch_of(peer).has_lasted(now));
+    let others = reports.others.iter().filter(|(_, peer)| mismatch_of(peer).has_outlasted_grace(now));
     others.map(|(id, _)| format!("{option} differs between node {own_id} and node {id}; {advice}")).collect()
 }
 
 /// Logs this node's own warnings, and exchanges reports with the other nodes, until dropped.
-pub async fn exchange(node: Node) {
+pub async fn exchange_with_peers(node: Node) {
     let mut logged = EpisodeTracker::new(Duration::ZERO, Duration::ZERO);
     loop {
         let this = node.clone();
         let Ok(ours) = tokio::task::spawn_blocking(move || own_report(&this)).await else { return };
         log_changes(logged.update(&ours.warnings, Instant::now()));
         node.cluster().reports.lock().own = Some(ours.clone());
-        for (id, theirs) in protocol::WARNINGS.ask_others(node.raft(), &(), ASK_EVERY).await {
-            node.cluster().reports.record(id, theirs, &ours, node.clock().mono());
+        for (id, theirs) in protocol::WARNINGS.ask_others(node.raft(), &(), EXCHANGE_INTERVAL).await {
+            node.cluster().reports.record(id, theirs, &ours, node.clock().monotonic_time());
         }
         let members = node.raft().members();
         let unreachable = node.unreachable_members();
         let is_member = |id: &u64| members.iter().any(|member| member.node == *id);
         node.cluster().reports.lock().others.retain(|id, _| is_member(id) && !unreachable.contains(id));
-        sleep_until_beat(ASK_EVERY).await;
+        sleep_until_aligned_tick(EXCHANGE_INTERVAL).await;
     }
 }
 
 fn own_report(node: &Node) -> WarningReport {
     WarningReport {
-        keys: node.config().api_keys_file.as_deref().and_then(keys_hash).unwrap_or_default(),
+        api_keys_hash: node.config().api_keys_file.as_deref().and_then(hash_api_keys_file).unwrap_or_default(),
         // A keyed hash of a constant identifies the key without revealing it.
-        gift_key: node.gift_vault().map(|vault| vault.hash(&["comparison of nodes"], "")).unwrap_or_default(),
+        gift_key_hash: node
+            .commerce_vault()
+            .map(|vault| vault.keyed_hash(&["comparison of nodes"], ""))
+            .unwrap_or_default(),
         warnings: local_warnings(node),
-        zone_data: node.zones().version().to_owned(),
-        founders: super::founders::initial_members(node.config()),
+        tzdb_version: node.time_zones().version().to_owned(),
+        initial_members: super::initial_members::from_config(node.config()),
     }
 }
 
 /// Hashes an API keys file, ignoring comments, layout, encoding and the order of rows.
-fn keys_hash(path: &Path) -> Option<Bytes> {
+fn hash_api_keys_file(path: &Path) -> Option<Bytes> {
     let mut file: serde_json::Value =
-        input::file::parse_pasted(&input::file::read(path).ok()?, |text| toml::from_str(text)).ok()?;
+        input::file::parse_tolerating_unicode_spaces(&input::file::read_text(path).ok()?, |text| toml::from_str(text))
+            .ok()?;
     file.sort_all_objects();
     if let Some(rows) = file.get_mut("keys").and_then(serde_json::Value::as_array_mut) {
         rows.sort_by_cached_key(ToString::to_string);
@@ -168,17 +179,20 @@ fn local_warnings(node: &Node) -> Vec<String> {
 pub fn about_config(config: &Config) -> Vec<String> {
     let mut warnings = Vec::new();
     let tls = config.tls.as_ref();
-    if is_exposed(config) && tls.is_none() {
+    if is_exposed_to_network(config) && tls.is_none() {
         warnings.push("no TLS: traffic can be read, and anyone can act as a node; see `bosingak setup`".into());
     }
-    if is_client_port_exposed(config) && (config.api_keys_file.is_none() || config.anonymous) {
+    if is_client_port_exposed(config) && (config.api_keys_file.is_none() || config.allows_anonymous_access) {
         warnings.push("calls need no API key; set api.keys_file, then remove api.anonymous".into());
     }
     let secrets = [
         ("api.keys_file", config.api_keys_file.as_ref()),
         ("gift.key_file", config.gift_key_file.as_ref()),
-        ("tls.private_key_file", tls.map(|tls| &tls.node.private_key)),
-        ("tls.public_private_key_file", tls.and_then(|tls| tls.public.as_ref()).map(|pair| &pair.private_key)),
+        ("tls.private_key_file", tls.map(|tls| &tls.node_certificate.private_key)),
+        (
+            "tls.public_private_key_file",
+            tls.and_then(|tls| tls.public_certificate.as_ref()).map(|pair| &pair.private_key),
+        ),
     ];
     for (option, path) in secrets {
         if let Some(path) =
@@ -193,13 +207,14 @@ pub fn about_config(config: &Config) -> Vec<String> {
 /// Returns the warnings about this node's keys for the namespaces whose payloads are encrypted.
 fn payload_key_warnings(node: &Node) -> Vec<String> {
     let Ok(settings_replica) = node.settings_replica() else { return Vec::new() };
-    let namespaces = settings_replica.feed().namespaces().all();
-    let sealed = namespaces.iter().filter(|(_, settings)| !settings.key_hash.is_empty());
-    let warning = |namespace: &str, hash: &[u8]| match settings_replica.keyring().key_with_hash(namespace, hash) {
-        Ok(_) => settings_replica.keyring().exposed_file(namespace).map(|path| {
+    let namespaces = settings_replica.published_state().namespaces().all_settings();
+    let encrypted_namespaces = namespaces.iter().filter(|(_, settings)| !settings.encryption_key_hash.is_empty());
+    let warning = |namespace: &str, hash: &[u8]| match settings_replica.payload_keyring().key_with_hash(namespace, hash)
+    {
+        Ok(_) => settings_replica.payload_keyring().world_readable_file(namespace).map(|path| {
             format!("other users can read the key of namespace {namespace}; run `chmod o= {}`", path.display())
         }),
         Err(why) => Some(format!("new payloads of the sealed namespace {namespace} are refused: {why}")),
     };
-    sealed.filter_map(|(namespace, settings)| warning(namespace, &settings.key_hash)).collect()
+    encrypted_namespaces.filter_map(|(namespace, settings)| warning(namespace, &settings.encryption_key_hash)).collect()
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::episodes::EpisodeTracker;
-use super::{alarms, placement, report, review, warnings};
+use super::{alarms, manual_review, placement, report, warnings};
 use crate::node::Node;
-use crate::time::clock::sleep_until_beat;
+use crate::time::clock::sleep_until_aligned_tick;
 
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// The interval after a check without alarms. Each check asks all nodes about all partitions.
@@ -23,15 +23,15 @@ pub async fn run(node: Node) {
     let mut alerted_alarms = EpisodeTracker::new(ALERT_AFTER, LOG_AFTER);
     let mut period = CHECK_EVERY;
     loop {
-        sleep_until_beat(period).await;
-        let mut survey = report::survey(&node, report::LONG_SURVEY_TIMEOUT).await;
+        sleep_until_aligned_tick(period).await;
+        let mut survey = report::survey_all_nodes(&node, report::LONG_SURVEY_TIMEOUT).await;
         if node.lifecycle().is_leaving() {
             continue;
         }
         // The other nodes log their own alarms.
         let others = survey.values_mut().flatten().filter(|report| report.node != node.raft().id());
         others.for_each(|report| report.alarms.clear());
-        let alarms = [alarms::from_survey(&node, &survey), review::alarms(&survey)].concat();
+        let alarms = [alarms::from_survey(&node, &survey), manual_review::alarms(&survey)].concat();
         period = if alarms.is_empty() { QUIET_CHECK_EVERY } else { CHECK_EVERY };
         let now = Instant::now();
         let changes = logged_alarms.update(&alarms, now);
@@ -40,7 +40,7 @@ pub async fn run(node: Node) {
 
         let layout_warnings = if node.is_member() { placement::warnings(&node, &survey) } else { Vec::new() };
         warnings::log_changes(
-            logged_warnings.update(&[layout_warnings, warnings::about_differences(&node)].concat(), now),
+            logged_warnings.update(&[layout_warnings, warnings::about_differences_between_nodes(&node)].concat(), now),
         );
 
         // A node that has not yet joined the cluster cannot send alerts.

@@ -24,13 +24,13 @@ pub use crate::replica::canary_topic::{NAMESPACE, TOPIC, is_canary_topic};
 use super::dispatch::DispatcherHandle;
 use super::internal_executor::{BuiltInExecutor, succeed};
 use super::leader_clock::LeaderClock;
-use super::proposer::{Proposer, refusal};
-use crate::replica::feed::ReplicaFeed;
+use super::proposer::{Proposer, refusal_of};
+use crate::replica::feed::PublishedState;
 use crate::replica::routing;
-use crate::time::clock::{Clock, delay};
+use crate::time::clock::{Clock, duration_to_delay};
 
 /// The executor name of the canary session. A built-in executor is named after its topic.
-pub const EXECUTOR: &str = TOPIC;
+pub const EXECUTOR_NAME: &str = TOPIC;
 
 /// The number of ids that a partition rotates through.
 const ID_COUNT: u64 = 4;
@@ -41,7 +41,7 @@ const SETTINGS_VERSION: u64 = 1;
 /// The delay before a retry.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// A canary is overdue after three intervals plus this time.
-const SLACK: Duration = Duration::from_secs(5);
+const OVERDUE_SLACK: Duration = Duration::from_secs(5);
 
 /// Returns whether a dispatcher session belongs to a built-in executor, such as that of canaries or internal triggers.
 pub fn is_built_in_session(session: &SessionStatus) -> bool {
@@ -62,17 +62,17 @@ pub struct CanaryAge {
 impl CanaryAge {
     /// Starts counting the age from now.
     pub fn new(interval: Option<Duration>, clock: Clock) -> CanaryAge {
-        let last_due_ms = AtomicI64::new(millis(clock.mono()));
+        let last_due_ms = AtomicI64::new(millis(clock.monotonic_time()));
         CanaryAge { interval, clock, last_due_ms }
     }
 
     /// Records a canary that completed `late` after its due time.
     fn record_completion(&self, late: Duration) {
-        self.last_due_ms.fetch_max(millis(self.clock.mono()) - millis(late), Ordering::Relaxed);
+        self.last_due_ms.fetch_max(millis(self.clock.monotonic_time()) - millis(late), Ordering::Relaxed);
     }
 
     /// Records the age that the leader reported at the monotonic time `at`.
-    pub fn record_age(&self, age: Duration, at: Duration) {
+    pub fn record_reported_age(&self, age: Duration, at: Duration) {
         self.last_due_ms.store(millis(at) - millis(age), Ordering::Relaxed);
     }
 
@@ -83,14 +83,14 @@ impl CanaryAge {
     /// real time since the clock last moved, because a jump of a day is not a fault.
     pub fn age(&self) -> Option<Duration> {
         self.interval?;
-        let age = (millis(self.clock.mono()) - self.last_due_ms.load(Ordering::Relaxed)).max(0);
+        let age = (millis(self.clock.monotonic_time()) - self.last_due_ms.load(Ordering::Relaxed)).max(0);
         let age = Duration::from_millis(age as u64);
         Some(self.clock.time_since_advance().map_or(age, |since_advance| age.min(since_advance)))
     }
 
     /// Returns the age above which the canary is overdue. `None` if canaries are off.
     pub fn age_max(&self) -> Option<Duration> {
-        self.interval.map(|interval| 3 * interval + SLACK)
+        self.interval.map(|interval| 3 * interval + OVERDUE_SLACK)
     }
 }
 
@@ -102,9 +102,9 @@ fn millis(duration: Duration) -> i64 {
 pub struct CanaryRunner<'a> {
     pub partition: u32,
     pub partition_count: u32,
-    pub canary: &'a CanaryAge,
+    pub canary_age: &'a CanaryAge,
     pub proposer: &'a Proposer,
-    pub feed: &'a ReplicaFeed,
+    pub published_state: &'a PublishedState,
     pub clock: &'a LeaderClock,
     /// `None` until the dispatcher has started.
     pub dispatcher: watch::Receiver<Option<DispatcherHandle>>,
@@ -113,7 +113,7 @@ pub struct CanaryRunner<'a> {
 impl CanaryRunner<'_> {
     /// Schedules and completes canaries until dropped.
     pub async fn run(self) {
-        let Some(interval) = self.canary.interval else { return std::future::pending().await };
+        let Some(interval) = self.canary_age.interval else { return std::future::pending().await };
         self.store_settings().await;
         let partition = self.partition;
         let executor = BuiltInExecutor {
@@ -122,14 +122,19 @@ impl CanaryRunner<'_> {
             topic: TOPIC,
             in_flight_max: 2 * ID_COUNT as u32,
         };
-        let work = |_, _, _| succeed(Bytes::new());
-        let complete = executor.serve(self.dispatcher.clone(), &work, |result| self.record_result(result));
+        let handler = |_, _, _| succeed(Bytes::new());
+        let complete = executor.serve(self.dispatcher.clone(), &handler, |result| self.record_result(result));
         tokio::join!(self.schedule_periodically(interval), complete);
     }
 
     /// Stores the settings of the canary topic, unless they are current.
     async fn store_settings(&self) {
-        while !self.feed.topics().iter().any(|topic| is_canary_topic(topic) && topic.version >= SETTINGS_VERSION) {
+        while !self
+            .published_state
+            .topics()
+            .iter()
+            .any(|topic| is_canary_topic(topic) && topic.version >= SETTINGS_VERSION)
+        {
             let command = SetTopic {
                 namespace: NAMESPACE.into(),
                 topic: TOPIC.into(),
@@ -137,7 +142,7 @@ impl CanaryRunner<'_> {
                 settings: Some(settings()),
             };
             if let Ok(pending) = self.proposer.propose_internal(Kind::SetTopic(command))
-                && pending.answer().await.is_ok()
+                && pending.wait().await.is_ok()
             {
                 return;
             }
@@ -148,25 +153,32 @@ impl CanaryRunner<'_> {
     async fn schedule_periodically(&self, interval: Duration) {
         let partition = self.partition;
         let prefix = id_prefix(partition, self.partition_count);
-        let interval = delay(interval);
+        let interval = duration_to_delay(interval);
         // A virtual clock may never move, so the canary is due at once. With a real clock it is due later, so that it
         // also tests the wheel.
-        let lead_time =
-            if self.clock.node_clock().is_virtual() { Delay::ZERO } else { delay(LEAD_TIME_MAX).min(half(interval)) };
-        let mut number = 0;
+        let lead_time = if self.clock.node_clock().is_virtual() {
+            Delay::ZERO
+        } else {
+            duration_to_delay(LEAD_TIME_MAX).min(half(interval))
+        };
+        let mut id_suffix = 0;
         loop {
             let now = self.clock.now();
             let clock = self.clock.node_clock();
-            let pause = if clock.is_virtual() { interval } else { until_next_beat(delay(clock.mono()), interval) };
+            let pause = if clock.is_virtual() {
+                interval
+            } else {
+                until_next_aligned_tick(duration_to_delay(clock.monotonic_time()), interval)
+            };
             for _ in 0..ID_COUNT {
-                number = (number + 1) % ID_COUNT;
-                let command = schedule_command(format!("{prefix}{number}"), now.after(lead_time));
+                id_suffix = (id_suffix + 1) % ID_COUNT;
+                let command = schedule_command(format!("{prefix}{id_suffix}"), now.after(lead_time));
                 let answer = match self.proposer.propose_internal(Kind::Schedule(command)) {
-                    Ok(pending) => pending.answer().await,
+                    Ok(pending) => pending.wait().await,
                     Err(error) => Err(error),
                 };
                 // If an earlier canary with this id is in flight or still retained, try the next id.
-                if !matches!(refusal(&answer), Some(Refusal::AlreadyExists(_))) {
+                if !matches!(refusal_of(&answer), Some(Refusal::AlreadyExists(_))) {
                     if let Err(error) = answer {
                         tracing::debug!(partition, %error, "cannot schedule a canary");
                     }
@@ -179,7 +191,7 @@ impl CanaryRunner<'_> {
 
     fn record_result(&self, result: &OutcomeResult) {
         if let (Verdict::Accepted, Some(receipt)) = (&result.verdict, &result.receipt) {
-            self.canary.record_completion(crate::metrics::lateness::lateness(self.clock.now(), receipt.due));
+            self.canary_age.record_completion(crate::metrics::lateness::lateness(self.clock.now(), receipt.due));
         }
     }
 }
@@ -195,7 +207,7 @@ fn settings() -> TopicSettings {
         // The stored value is the percentage plus one, so this is 20 %.
         jitter_percent_plus_one: 21,
     };
-    TopicSettings { lease_ms: 5_000, retention_ms: 1_000, retry: Some(retry), ..record::default_settings() }
+    TopicSettings { lease_ms: 5_000, retention_ms: 1_000, retry: Some(retry), ..record::default_topic_settings() }
 }
 
 fn schedule_command(id: String, due: Timestamp) -> Schedule {
@@ -215,13 +227,14 @@ fn schedule_command(id: String, due: Timestamp) -> Schedule {
 /// them.
 fn id_prefix(partition: u32, partition_count: u32) -> String {
     let mut tags = (0u32..).map(|number| format!("{TOPIC}.{{{partition}-{number}}}."));
-    tags.find(|id| routing::partition(NAMESPACE, id, partition_count) == partition).expect("slots are many and spread")
+    tags.find(|id| routing::partition_of(NAMESPACE, id, partition_count) == partition)
+        .expect("slots are many and spread")
 }
 
 /// Returns the time until the node's uptime is the next multiple of `interval`, so that all its partitions propose
 /// their canaries together. A multiple that is less than a tenth of an interval away is skipped, so a timer that fires
 /// slightly early does not cause a second canary.
-fn until_next_beat(uptime: Delay, interval: Delay) -> Delay {
+fn until_next_aligned_tick(uptime: Delay, interval: Delay) -> Delay {
     let earliest_ms = uptime.as_millis() + interval.as_millis() / 10;
     Delay::from_millis(earliest_ms.next_multiple_of(interval.as_millis()) - uptime.as_millis())
 }
@@ -238,7 +251,7 @@ mod tests {
 
     #[test]
     fn partitions_that_start_at_different_times_meet_on_one_beat() {
-        let next_beat = |ms| ms + until_next_beat(Delay::from_millis(ms), Delay::from_secs(10)).as_millis();
+        let next_beat = |ms| ms + until_next_aligned_tick(Delay::from_millis(ms), Delay::from_secs(10)).as_millis();
         assert_eq!([0, 3_456, 9_999, 10_002].map(next_beat), [10_000, 10_000, 20_000, 20_000]);
     }
 
@@ -247,14 +260,14 @@ mod tests {
     fn the_age_is_that_of_the_newest_completed_canary() {
         let clock = Clock::virtual_at(Timestamp::from_millis(0));
         let canary = CanaryAge::new(Some(10 * SECOND), clock.clone());
-        let age = || canary.clock.mono().as_millis() as i64 - canary.last_due_ms.load(Ordering::Relaxed);
+        let age = || canary.clock.monotonic_time().as_millis() as i64 - canary.last_due_ms.load(Ordering::Relaxed);
         clock.advance_to(Timestamp::from_millis(60_000));
         assert_eq!(age(), 60_000);
         canary.record_completion(3 * SECOND);
         assert_eq!(age(), 3_000);
         canary.record_completion(50 * SECOND);
         assert_eq!(age(), 3_000);
-        canary.record_age(20 * SECOND, clock.mono());
+        canary.record_reported_age(20 * SECOND, clock.monotonic_time());
         assert_eq!(age(), 20_000);
     }
 
@@ -272,7 +285,7 @@ mod tests {
         for count in [1, 2, 4, 1_024] {
             for partition in [0, count / 2, count - 1] {
                 let id = format!("{}3", id_prefix(partition, count));
-                assert_eq!(routing::partition(NAMESPACE, &id, count), partition, "{id}");
+                assert_eq!(routing::partition_of(NAMESPACE, &id, count), partition, "{id}");
                 assert!(
                     id.starts_with(crate::validate::RESERVED_PREFIX) && id.len() <= crate::validate::ID_CHARS_MAX,
                     "{id}"
@@ -299,7 +312,7 @@ mod tests {
         };
         let at = |due| Kind::Schedule(schedule_command(format!("{}0", id_prefix(0, 1)), Timestamp::from_millis(due)));
         let commands = [Kind::SetTopic(set), at(5_000), at(6_000)].map(|kind| Command { kind: Some(kind) });
-        let entry = Entry { time: 1_000, commands: commands.into(), level: FEATURE_LEVEL };
+        let entry = Entry { time: 1_000, commands: commands.into(), feature_level: FEATURE_LEVEL };
         let mut machine = Machine::new(scheduler::domain::NoDomain);
         let applied = machine.apply(1, entry.encode_to_vec().into(), &mut Overlay::new(&store)).expect("applied");
         assert_eq!(applied.replies[0], Reply::Done);

@@ -6,9 +6,9 @@ use scheduler::upgrade::LEVEL_PREVIOUS;
 /// A term, and the feature level that the leader found all members of the partition to support in that term. The level
 /// is invalid in other terms, because members may have been added.
 #[derive(Debug, Default)]
-pub struct CommonLevel(Mutex<(u64, u32)>);
+pub struct CommonFeatureLevel(Mutex<(u64, u32)>);
 
-impl CommonLevel {
+impl CommonFeatureLevel {
     pub fn set(&self, term: u64, level: u32) {
         *self.0.lock() = (term, level);
     }
@@ -27,7 +27,7 @@ mod tests {
 
     #[test]
     fn a_level_counts_in_the_term_it_was_found_in() {
-        let common = CommonLevel::default();
+        let common = CommonFeatureLevel::default();
         assert_eq!(common.in_term(3), LEVEL_PREVIOUS);
         common.set(3, LEVEL_PREVIOUS + 1);
         assert_eq!((common.in_term(3), common.in_term(4)), (LEVEL_PREVIOUS + 1, LEVEL_PREVIOUS));

@@ -17,7 +17,7 @@ use scheduler::record::{Topic, Trigger};
 use tokio::sync::{oneshot, watch};
 
 use super::dispatch::{self, DispatchEvent, DispatcherHandle, SessionMessage};
-use crate::replica::feed::ReplicaFeed;
+use crate::replica::feed::PublishedState;
 
 /// The limit of triggers in flight for each namespace.
 const IN_FLIGHT_MAX: u32 = 4_096;
@@ -25,36 +25,43 @@ const IN_FLIGHT_MAX: u32 = 4_096;
 const REOPEN_DELAY: Duration = Duration::from_millis(200);
 
 /// Completes internal triggers of a partition until dropped.
-pub async fn run(partition: u32, feed: &ReplicaFeed, dispatcher: watch::Receiver<Option<DispatcherHandle>>) {
+pub async fn run(
+    partition: u32,
+    published_state: &PublishedState,
+    dispatcher: watch::Receiver<Option<DispatcherHandle>>,
+) {
     // The payload is the command.
-    execute(partition, feed, dispatcher, domain::triggers::INTERNAL, |_, _, command| succeed(command)).await;
+    serve_topic(partition, published_state, dispatcher, domain::triggers::INTERNAL_TOPIC, |_, _, command| {
+        succeed(command)
+    })
+    .await;
 }
 
 /// Completes a trigger at once. The encoded `business_command` is applied with the completion, unless it is empty.
-pub(super) async fn succeed(business: Bytes) -> WorkResult {
-    WorkResult::success(business)
+pub(super) async fn succeed(business_command: Bytes) -> WorkResult {
+    WorkResult::success(business_command)
 }
 
 /// Runs a built-in executor for `topic` until dropped. The executor is named after the topic. `handler` receives the
 /// namespace, the id and the payload.
-pub async fn execute<F: Future<Output = WorkResult>>(
+pub async fn serve_topic<F: Future<Output = WorkResult>>(
     partition: u32,
-    feed: &ReplicaFeed,
+    published_state: &PublishedState,
     dispatcher: watch::Receiver<Option<DispatcherHandle>>,
     topic: &'static str,
     handler: impl Fn(Arc<str>, String, Bytes) -> F,
 ) {
     let serve = |namespace: Arc<str>| {
         let executor = BuiltInExecutor { partition, namespace: namespace.clone(), topic, in_flight_max: IN_FLIGHT_MAX };
-        executor.serve(dispatcher.clone(), &handler, move |result| log_result(partition, &namespace, result))
+        executor.serve(dispatcher.clone(), &handler, move |result| log_if_rejected(partition, &namespace, result))
     };
-    for_each_namespace(feed.topics_changed(), topic, || feed.topics(), serve).await;
+    for_each_namespace(published_state.watch_topics(), topic, || published_state.topics(), serve).await;
 }
 
 /// Calls `serve` once for each namespace that has a topic called `topic_name`, as soon as the topic exists.
 async fn for_each_namespace<F: Future<Output = ()>>(
     mut changes: watch::Receiver<()>,
-    name: &str,
+    topic_name: &str,
     topics: impl Fn() -> Arc<Vec<Topic>>,
     serve: impl Fn(Arc<str>) -> F,
 ) {
@@ -62,7 +69,7 @@ async fn for_each_namespace<F: Future<Output = ()>>(
     let mut sessions = FuturesUnordered::new();
     loop {
         let scanned_topics = topics();
-        for topic in scanned_topics.iter().filter(|topic| topic.name == name) {
+        for topic in scanned_topics.iter().filter(|topic| topic.name == topic_name) {
             if served.insert(topic.namespace.clone()) {
                 sessions.push(serve(topic.namespace.as_str().into()));
             }
@@ -174,7 +181,7 @@ async fn run_delivery<F: Future<Output = WorkResult>>(
 }
 
 /// Logs a rejection, which is a bug: a domain accepts its own trigger even if nothing is left to do.
-fn log_result(partition: u32, namespace: &str, result: &OutcomeResult) {
+fn log_if_rejected(partition: u32, namespace: &str, result: &OutcomeResult) {
     if let Verdict::Refused(refusal) = &result.verdict {
         tracing::error!(partition, namespace, %refusal, "an internal trigger was rejected; it will be delivered again");
     }
@@ -185,7 +192,7 @@ mod tests {
     use std::sync::atomic::{AtomicBool, Ordering};
 
     use scheduler::lane::TopicId;
-    use scheduler::record::default_settings;
+    use scheduler::record::default_topic_settings;
     use tokio::sync::mpsc;
 
     use super::*;
@@ -194,10 +201,10 @@ mod tests {
     /// missed for the rest of the term.
     #[tokio::test]
     async fn a_topic_that_comes_while_topics_are_read_is_served() {
-        let settings = default_settings();
+        let settings = default_topic_settings();
         let lanes = Default::default();
         let namespace = "shop".to_owned();
-        let name = domain::triggers::INTERNAL.to_owned();
+        let name = domain::triggers::INTERNAL_TOPIC.to_owned();
         let topic = Topic {
             id: TopicId(0),
             namespace,
@@ -208,8 +215,8 @@ mod tests {
             deleted: false,
             namespace_paused: false,
             share: None,
-            former_leases: Default::default(),
-            lanes,
+            former_lease_durations: Default::default(),
+            lane_marks: lanes,
         };
         let before = Arc::default();
         let after = Arc::new(vec![topic]);
@@ -227,7 +234,7 @@ mod tests {
             }
         };
         tokio::select! {
-            () = for_each_namespace(quiet, domain::triggers::INTERNAL, topics, serve) => {}
+            () = for_each_namespace(quiet, domain::triggers::INTERNAL_TOPIC, topics, serve) => {}
             namespace = namespaces.recv() => assert_eq!(namespace.as_deref(), Some("shop")),
             () = turns => panic!("nobody serves it"),
         }

@@ -35,7 +35,7 @@ impl LeaderClock {
         let voter_count = if clock.is_virtual() { 1 } else { voters.len().max(1) };
         // A virtual clock continues from the newest time in the log, if that is later.
         clock.advance_to(watermark);
-        let rules = TimeRules::new(watermark, voter_count, clock.mono());
+        let rules = TimeRules::new(watermark, voter_count, clock.monotonic_time());
         LeaderClock {
             partition,
             clock,
@@ -46,7 +46,7 @@ impl LeaderClock {
     /// Returns the timestamp for an entry that is proposed now. It never decreases.
     pub fn now(&self) -> Timestamp {
         let mut state = self.state.lock();
-        let stamp = state.rules.stamp(self.clock.read());
+        let stamp = state.rules.choose_entry_time(self.clock.read());
         // A gap below one second is not logged: an idle partition may show one after its leader was paused.
         if let Some(from) = stamp.jumped_from.filter(|from| stamp.time.since(*from) >= Delay::from_secs(1)) {
             let gap = stamp.time.since(from);
@@ -54,14 +54,14 @@ impl LeaderClock {
         }
         match (&state.alarm, &stamp.alarm) {
             // Time is often held briefly after a start. A hold that lasts is logged as an alarm of the node.
-            (None, Some(alarm)) if alarm.is_hold() => {
+            (None, Some(alarm)) if alarm.is_time_uncertain() => {
                 tracing::info!(partition = self.partition, %alarm, "time is held")
             }
             (None, Some(alarm)) => tracing::warn!(partition = self.partition, %alarm, "clock alarm"),
             (Some(_), None) => tracing::info!(partition = self.partition, "clock alarm cleared"),
             _ => {}
         }
-        state.hold_reason = stamp.alarm.as_ref().filter(|alarm| alarm.is_hold()).map(ToString::to_string);
+        state.hold_reason = stamp.alarm.as_ref().filter(|alarm| alarm.is_time_uncertain()).map(ToString::to_string);
         state.alarm = stamp.alarm.map(|alarm| alarm.to_string());
         stamp.time
     }
@@ -70,7 +70,7 @@ impl LeaderClock {
     pub fn record_sample(&self, node: u64, sample: ClockSample) {
         let mut state = self.state.lock();
         if state.voters.contains(&node) {
-            state.rules.sample(node, sample);
+            state.rules.record_sample(node, sample);
         }
     }
 
@@ -84,9 +84,9 @@ impl LeaderClock {
     }
 
     /// Accepts this node's clock on an operator's request, and returns the new time.
-    pub fn accept(&self) -> Timestamp {
+    pub fn accept_own_clock(&self) -> Timestamp {
         let mut state = self.state.lock();
-        let time = state.rules.accept(self.clock.read());
+        let time = state.rules.accept_own_clock(self.clock.read());
         state.hold_reason = None;
         state.alarm = None;
         time
@@ -111,7 +111,7 @@ impl LeaderClock {
             }
             // Check every second, because the clock may be set or other nodes may confirm a jump.
             let time_left = std::time::Duration::from_millis(time_left.as_millis().min(1_000));
-            self.clock.sleep_until_mono(self.clock.mono() + time_left).await;
+            self.clock.sleep_until_monotonic(self.clock.monotonic_time() + time_left).await;
         }
     }
 
@@ -127,11 +127,11 @@ mod tests {
     #[test]
     fn only_the_listed_clocks_count() {
         let clock = Clock::real();
-        let an_hour_ago = Timestamp::from_millis(clock.wall().as_millis() - 3_600_000);
+        let an_hour_ago = Timestamp::from_millis(clock.wall_time().as_millis() - 3_600_000);
         let leader = LeaderClock::new(0, clock.clone(), an_hour_ago, vec![1, 2, 3]);
         let agrees = || {
             let now = clock.read();
-            ClockSample { wall: now.wall, mono: now.mono }
+            ClockSample { wall: now.wall, monotonic: now.monotonic }
         };
         leader.record_sample(4, agrees());
         leader.now();

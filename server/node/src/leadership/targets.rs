@@ -17,7 +17,7 @@ use crate::metrics::lateness::is_first_attempt;
 /// Returns the target of a topic, or `None` if it has only the default.
 fn specific_target(topic: &str, settings: &TopicSettings) -> Option<Delay> {
     Some(match topic {
-        _ if settings.target_ms > 0 => Delay::from_millis(settings.target_ms),
+        _ if settings.lateness_target_ms > 0 => Delay::from_millis(settings.lateness_target_ms),
         "payment.refund" | "payment.refund-part" | "bosingak.internal" => Delay::from_secs(600),
         domain::series::TIMER_TOPIC | ALERT_TOPIC => Delay::from_secs(60),
         _ if topic.starts_with("gift.") || topic.starts_with("notify.") => Delay::from_secs(60),
@@ -27,7 +27,7 @@ fn specific_target(topic: &str, settings: &TopicSettings) -> Option<Delay> {
 
 /// Returns the target of a topic.
 pub fn lateness_target(topic: &str, settings: &TopicSettings, default: Duration) -> Delay {
-    specific_target(topic, settings).unwrap_or(crate::time::clock::delay(default))
+    specific_target(topic, settings).unwrap_or(crate::time::clock::duration_to_delay(default))
 }
 
 /// The targets of a partition's topics, in one term of its leader.
@@ -38,18 +38,18 @@ pub struct LatenessTargets(BTreeMap<TopicId, TopicTarget>);
 struct TopicTarget {
     target: Delay,
     /// Triggers due up to this time were delayed on purpose, by a pause, a rate limit or a concurrency limit.
-    held_until: Timestamp,
+    exempt_until: Timestamp,
 }
 
 impl LatenessTargets {
     /// Records the settings that a topic has from `now` on.
     pub fn set(&mut self, topic: &Topic, now: Timestamp, default: Duration) {
-        let previously_held_until = self.0.get(&topic.id).map_or(Timestamp::MIN, |entry| entry.held_until);
-        let is_held = topic.is_held() || topic.settings.concurrency_max > 0;
-        let held_until = if is_held { Timestamp::MAX } else { previously_held_until.min(now) };
+        let previously_exempt_until = self.0.get(&topic.id).map_or(Timestamp::MIN, |entry| entry.exempt_until);
+        let is_paused_or_limited = topic.is_held_back() || topic.settings.concurrency_per_partition > 0;
+        let exempt_until = if is_paused_or_limited { Timestamp::MAX } else { previously_exempt_until.min(now) };
         self.0.insert(
             topic.id,
-            TopicTarget { target: lateness_target(&topic.name, &topic.settings, default), held_until },
+            TopicTarget { target: lateness_target(&topic.name, &topic.settings, default), exempt_until },
         );
     }
 
@@ -60,7 +60,7 @@ impl LatenessTargets {
 
     /// Returns `None` for a trigger that was delayed on purpose.
     fn target(&self, topic: TopicId, due: Timestamp) -> Option<Delay> {
-        self.0.get(&topic).filter(|entry| due > entry.held_until).map(|entry| entry.target)
+        self.0.get(&topic).filter(|entry| due > entry.exempt_until).map(|entry| entry.target)
     }
 
     /// Returns how many first attempts among these deliveries met their target, and how many missed it. A trigger that
@@ -71,7 +71,7 @@ impl LatenessTargets {
         for delivery in deliveries.iter().filter(|delivery| is_first_attempt(delivery)) {
             if self.has_missed_target(delivery, now) {
                 missed += 1;
-            } else if delivery.delivered_before.is_none() {
+            } else if delivery.previous_delivery_time.is_none() {
                 met += 1;
             }
         }
@@ -87,7 +87,7 @@ impl LatenessTargets {
             {
                 true
             }
-            _ => (delivery.delivered_before.unwrap_or(due)..now).contains(&due.after(target)),
+            _ => (delivery.previous_delivery_time.unwrap_or(due)..now).contains(&due.after(target)),
         })
     }
 }

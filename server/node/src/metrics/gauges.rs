@@ -6,13 +6,13 @@ use std::fmt::Write;
 pub struct MetricsPage {
     text: String,
     /// The labels that every sample has.
-    labels: String,
-    name: &'static str,
+    common_labels: String,
+    current_metric: &'static str,
 }
 
 impl MetricsPage {
     pub fn new(labels: &[(&str, String)]) -> MetricsPage {
-        MetricsPage { text: String::new(), labels: format_labels(labels), name: "" }
+        MetricsPage { text: String::new(), common_labels: format_labels(labels), current_metric: "" }
     }
 
     pub fn into_text(self) -> String {
@@ -20,25 +20,25 @@ impl MetricsPage {
     }
 
     /// Starts a gauge. `help` ends with its labels, if it has any: "Labels: partition, cause."
-    pub fn gauge(&mut self, name: &'static str, help: &str) {
+    pub fn begin_gauge(&mut self, name: &'static str, help: &str) {
         self.begin(name, help, "gauge");
     }
 
     /// Starts a counter, like [`Self::begin_gauge`].
-    pub fn counter(&mut self, name: &'static str, help: &str) {
+    pub fn begin_counter(&mut self, name: &'static str, help: &str) {
         self.begin(name, help, "counter");
     }
 
     fn begin(&mut self, name: &'static str, help: &str, kind: &str) {
-        self.name = name;
+        self.current_metric = name;
         // Writing to a string does not fail.
         let _ = writeln!(self.text, "# HELP {name} {help}\n# TYPE {name} {kind}");
     }
 
     /// Adds a sample to the metric that was started last.
-    pub fn value(&mut self, labels: &[(&str, String)], value: f64) {
-        let name = self.name;
-        let common_labels = &self.labels;
+    pub fn add_sample(&mut self, labels: &[(&str, String)], value: f64) {
+        let name = self.current_metric;
+        let common_labels = &self.common_labels;
         let sample_labels = format_labels(labels);
         let comma = if sample_labels.is_empty() { "" } else { "," };
         let _ = writeln!(self.text, "{name}{{{common_labels}{comma}{sample_labels}}} {value}");
@@ -59,9 +59,9 @@ mod tests {
     #[test]
     fn a_page_has_the_text_format_of_prometheus() {
         let mut page = MetricsPage::new(&[("cluster", "the \"old\\new\" one".into())]);
-        page.gauge("bosingak_things", "How many");
-        page.value(&[("partition", "3".into())], 1.5);
-        page.value(&[], 0.0);
+        page.begin_gauge("bosingak_things", "How many");
+        page.add_sample(&[("partition", "3".into())], 1.5);
+        page.add_sample(&[], 0.0);
         let labels = r#"cluster="the \"old\\new\" one""#;
         let expected = format!(
             "# HELP bosingak_things How many\n# TYPE bosingak_things gauge\n\

@@ -27,7 +27,7 @@ pub const LATENESS: &str = "bosingak_trigger_lateness_seconds";
 pub const CANARY_LATENESS: &str = "bosingak_canary_lateness_seconds";
 pub const CANARY_AGE: &str = "bosingak_canary_age_seconds";
 pub const CANARY_AGE_MAX: &str = "bosingak_canary_age_max_seconds";
-pub const LATE: &str = "bosingak_late_triggers_total";
+pub const LATE_TRIGGERS: &str = "bosingak_late_triggers_total";
 pub const CERTIFICATE_REMAINING: &str = "bosingak_certificate_remaining_seconds";
 pub const PLAIN_CONNECTIONS: &str = "bosingak_plain_connections_total";
 pub const PLAIN_CONNECTIONS_OPEN: &str = "bosingak_plain_connections_open";
@@ -39,27 +39,27 @@ pub const BUDGET_MAX: &str = "bosingak_budget_max_bytes";
 pub const LIMIT_HITS: &str = "bosingak_limit_hits_total";
 pub const LEASES_EXPIRED: &str = "bosingak_lease_expired_total";
 pub const FORECAST: &str = "bosingak_forecast_triggers";
-pub const CAPACITY: &str = "bosingak_executor_capacity";
+pub const EXECUTOR_CAPACITY: &str = "bosingak_executor_capacity";
 pub const DEAD_LETTERS: &str = "bosingak_dead_letters";
 pub const DELIVERIES: &str = "bosingak_deliveries_total";
 pub const REDELIVERIES: &str = "bosingak_redeliveries_total";
 pub const OUTCOMES: &str = "bosingak_outcomes_total";
-pub const PENDING: &str = "bosingak_triggers_pending";
+pub const PENDING_TRIGGERS: &str = "bosingak_triggers_pending";
 pub const COMMANDS: &str = "bosingak_commands_total";
 pub const ENTRIES: &str = "bosingak_entries_total";
-pub const BARE_ENTRIES: &str = "bosingak_bare_entries_total";
+pub const EMPTY_ENTRIES: &str = "bosingak_bare_entries_total";
 pub const ENTRY_BYTES: &str = "bosingak_entry_bytes_total";
 pub const PROPOSAL_SECONDS: &str = "bosingak_raft_proposal_seconds";
 pub const OVERLOADED: &str = "bosingak_overloaded_total";
-pub const GIVEN_UP: &str = "bosingak_given_up_total";
+pub const ABANDONED_COMMANDS: &str = "bosingak_given_up_total";
 pub const APPLY_SECONDS: &str = "bosingak_apply_seconds";
 pub const RECOUNT_SECONDS: &str = "bosingak_wheel_recount_seconds";
 pub const WHEEL_DRIFT: &str = "bosingak_wheel_drift_total";
 pub const CALLS: &str = "bosingak_calls_total";
 pub const CALL_SECONDS: &str = "bosingak_call_seconds";
-pub const FORWARDED: &str = "bosingak_calls_forwarded_total";
+pub const FORWARDED_CALLS: &str = "bosingak_calls_forwarded_total";
 pub const PASSWORD_HASHES: &str = "bosingak_password_hashes_total";
-pub const USERS_LIMITED: &str = "bosingak_user_calls_limited_total";
+pub const USER_CALLS_LIMITED: &str = "bosingak_user_calls_limited_total";
 pub const CALLS_WITHOUT_KEY: &str = "bosingak_calls_without_key_total";
 pub const TERMINAL_ATTEMPTS: &str = "bosingak_terminal_attempts_total";
 pub const TERMINALS_LOCKED: &str = "bosingak_terminals_locked_total";
@@ -67,19 +67,19 @@ pub const HAS_LEADER: &str = "bosingak_raft_has_leader";
 pub const LEADER_CHANGES: &str = "bosingak_raft_leader_changes_total";
 pub const EXECUTORS: &str = "bosingak_executor_connected";
 pub const IN_FLIGHT: &str = "bosingak_executor_in_flight";
-pub const OVERDUE: &str = "bosingak_overdue_triggers";
+pub const OVERDUE_TRIGGERS: &str = "bosingak_overdue_triggers";
 pub const OLDEST_OVERDUE: &str = "bosingak_oldest_overdue_seconds";
 pub const OLDEST_WAITING: &str = "bosingak_oldest_waiting_seconds";
 pub const PAST_TARGET: &str = "bosingak_past_target_seconds";
-pub const TARGET_TRIGGERS: &str = "bosingak_target_triggers_total";
-pub const WAITING: &str = "bosingak_waiting_triggers";
-pub const UNSERVED: &str = "bosingak_unserved_triggers";
+pub const LATENESS_TARGET_RESULTS: &str = "bosingak_target_triggers_total";
+pub const WAITING_TRIGGERS: &str = "bosingak_waiting_triggers";
+pub const UNSERVED_TRIGGERS: &str = "bosingak_unserved_triggers";
 pub const CLOCK_OFFSET: &str = "bosingak_clock_offset_seconds";
 pub const PEER_RTT: &str = "bosingak_raft_peer_rtt_seconds";
 pub const CLOCK_HELD: &str = "bosingak_clock_held";
-pub const UNFIT: &str = "bosingak_node_unfit";
+pub const NODE_UNFIT: &str = "bosingak_node_unfit";
 pub const DISK_FREE: &str = "bosingak_disk_free_bytes";
-pub const ALLOCATED: &str = "bosingak_memory_allocated_bytes";
+pub const ALLOCATED_BYTES: &str = "bosingak_memory_allocated_bytes";
 pub const BUILD_INFO: &str = "bosingak_build_info";
 pub const TZDB_INFO: &str = "bosingak_tzdb_info";
 
@@ -113,7 +113,7 @@ pub fn install(cluster: &str, node: u64) -> Result<PrometheusHandle, String> {
         .map_err(|error| error.to_string())?;
     let handle = builder.install_recorder().map_err(|error| error.to_string())?;
     describe();
-    start_at_zero();
+    start_counters_at_zero();
     *installed = Some(handle.clone());
     Ok(handle)
 }
@@ -134,23 +134,26 @@ pub fn describe() {
         describe_histogram!(name, Unit::Seconds, text);
     }
     let counters = [
-        (LATE, "Triggers first dispatched, or completed, more than late.bound after their due time. Labels: cause."),
+        (
+            LATE_TRIGGERS,
+            "Triggers first dispatched, or completed, more than late.bound after their due time. Labels: cause.",
+        ),
         (LEASES_EXPIRED, "Leases that expired, or that ended because their executor reconnected without them."),
-        (TARGET_TRIGGERS, "First attempts that met or missed their topic's target. Labels: partition, result."),
+        (LATENESS_TARGET_RESULTS, "First attempts that met or missed their topic's target. Labels: partition, result."),
         (DELIVERIES, "Triggers dispatched to executors."),
         (REDELIVERIES, "Deliveries of second and later attempts."),
         (OUTCOMES, "Outcomes that executors reported, by the server's verdict. Labels: verdict."),
         (COMMANDS, "Commands proposed in log entries."),
         (ENTRIES, "Proposed log entries that contained commands."),
-        (BARE_ENTRIES, "Empty log entries proposed only to advance time."),
+        (EMPTY_ENTRIES, "Empty log entries proposed only to advance time."),
         (ENTRY_BYTES, "Bytes of proposed log entries."),
         (OVERLOADED, "Commands rejected because a queue was full."),
-        (GIVEN_UP, "Commands dropped before they were proposed, because their caller had stopped waiting."),
+        (ABANDONED_COMMANDS, "Commands dropped before they were proposed, because their caller had stopped waiting."),
         (WHEEL_DRIFT, "Recounts in which the timing wheel disagreed with the stored rows, which indicates a bug."),
         (CALLS, "Finished calls, by gRPC status code. Labels: method, code."),
-        (FORWARDED, "Calls forwarded to the leader."),
+        (FORWARDED_CALLS, "Calls forwarded to the leader."),
         (PASSWORD_HASHES, "Password hashes computed, to store or to verify a password."),
-        (USERS_LIMITED, "Calls of signed-in users that a rate limit rejected. Labels: limit."),
+        (USER_CALLS_LIMITED, "Calls of signed-in users that a rate limit rejected. Labels: limit."),
         (CALLS_WITHOUT_KEY, "Calls without an API key that api.anonymous allowed, on a node with api.keys_file."),
         (TERMINAL_ATTEMPTS, "Attempts of shop terminals to redeem a code. Labels: result."),
         (TERMINALS_LOCKED, "Shop terminals locked after ten failed attempts within an hour."),
@@ -163,17 +166,17 @@ pub fn describe() {
 }
 
 /// Exports the counters that alerts use as 0. Prometheus sees no increase in a counter whose first sample is 1.
-fn start_at_zero() {
+fn start_counters_at_zero() {
     for name in [
         COMMANDS,
         ENTRIES,
-        BARE_ENTRIES,
+        EMPTY_ENTRIES,
         DELIVERIES,
         REDELIVERIES,
         OVERLOADED,
-        GIVEN_UP,
+        ABANDONED_COMMANDS,
         WHEEL_DRIFT,
-        FORWARDED,
+        FORWARDED_CALLS,
         PASSWORD_HASHES,
         CALLS_WITHOUT_KEY,
         TERMINALS_LOCKED,
@@ -182,10 +185,10 @@ fn start_at_zero() {
         counter!(name).increment(0);
     }
     for cause in LateCause::ALL {
-        counter!(LATE, "cause" => cause.name()).increment(0);
+        counter!(LATE_TRIGGERS, "cause" => cause.name()).increment(0);
     }
     for limit in ["calls", "purchases"] {
-        counter!(USERS_LIMITED, "limit" => limit).increment(0);
+        counter!(USER_CALLS_LIMITED, "limit" => limit).increment(0);
     }
     for verdict in ["accepted", "already_decided", "superseded", "not_found", "refused"] {
         counter!(OUTCOMES, "verdict" => verdict).increment(0);
@@ -229,7 +232,7 @@ pub fn record_deliveries(now: Timestamp, deliveries: &[Delivery]) {
     for delivery in deliveries {
         if !is_first_attempt(delivery) {
             redeliveries += 1;
-        } else if delivery.delivered_before.is_none() {
+        } else if delivery.previous_delivery_time.is_none() {
             lateness_histogram.record(lateness(now, delivery.row.position.due));
         }
     }
@@ -241,7 +244,7 @@ pub fn record_deliveries(now: Timestamp, deliveries: &[Delivery]) {
 /// Counts the triggers that met and missed their topic's target.
 pub fn record_target_results(partition: u32, (met, missed): (u64, u64)) {
     for (result, count) in [("met", met), ("missed", missed)] {
-        counter!(TARGET_TRIGGERS, "partition" => partition.to_string(), "result" => result).increment(count);
+        counter!(LATENESS_TARGET_RESULTS, "partition" => partition.to_string(), "result" => result).increment(count);
     }
 }
 
@@ -257,14 +260,14 @@ pub fn record_canary_deliveries(now: Timestamp, deliveries: &[Delivery]) {
 pub fn record_canary_completions(results: &[OutcomeResult]) {
     let lateness_histogram = histogram!(CANARY_LATENESS, "stage" => "acked");
     for receipt in results.iter().filter_map(|result| result.receipt.as_ref()) {
-        lateness_histogram.record(lateness(receipt.decided, receipt.due));
+        lateness_histogram.record(lateness(receipt.decided_at, receipt.due));
     }
 }
 
 /// Counts the late triggers and expired leases of a dispatcher.
 pub fn record_lateness_events(events: &LatenessEvents) {
     for (cause, count) in LateCause::ALL.into_iter().zip(events.late_counts).filter(|(_, count)| *count > 0) {
-        counter!(LATE, "cause" => cause.name()).increment(count);
+        counter!(LATE_TRIGGERS, "cause" => cause.name()).increment(count);
     }
     counter!(LEASES_EXPIRED).increment(events.leases_expired);
 }
@@ -288,7 +291,7 @@ pub fn record_outcomes(results: &[OutcomeResult]) {
             && receipt.outcome == Outcome::Completed
             && receipt.attempt == 1
         {
-            lateness_histogram.record(lateness(receipt.decided, receipt.due));
+            lateness_histogram.record(lateness(receipt.decided_at, receipt.due));
         }
     }
 }
@@ -300,7 +303,7 @@ pub fn record_call(method: &'static str, code: tonic::Code, duration: Duration) 
     thread_local!(static HANDLES: RefCell<Handles> = RefCell::default());
     HANDLES.with_borrow_mut(|handles| {
         let (calls, seconds) = handles.entry((method, code)).or_insert_with(|| {
-            let calls: Counter = counter!(CALLS, "method" => method, "code" => code_text(code));
+            let calls: Counter = counter!(CALLS, "method" => method, "code" => grpc_code_name(code));
             (calls, histogram!(CALL_SECONDS, "method" => method))
         });
         calls.increment(1);
@@ -309,8 +312,8 @@ pub fn record_call(method: &'static str, code: tonic::Code, duration: Duration) 
 }
 
 /// Counts a call of a user that was rejected by the limit on `calls` or on `purchases`.
-pub fn record_user_limit(limit: &'static str) {
-    counter!(USERS_LIMITED, "limit" => limit).increment(1);
+pub fn record_user_rate_limited(limit: &'static str) {
+    counter!(USER_CALLS_LIMITED, "limit" => limit).increment(1);
 }
 
 /// The result of a shop terminal's attempt to redeem a code.
@@ -348,7 +351,7 @@ pub fn allocated_bytes() -> Option<usize> {
 }
 
 /// Returns the name that gRPC gives a status code.
-pub fn code_text(code: tonic::Code) -> &'static str {
+pub fn grpc_code_name(code: tonic::Code) -> &'static str {
     use tonic::Code;
     match code {
         Code::Ok => "OK",

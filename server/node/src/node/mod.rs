@@ -37,7 +37,7 @@ use crate::time::zones::TimeZones;
 
 /// How long a node, or a replica on a reachable node, may be silent before an alarm is raised. Nodes poll each other
 /// more than once a second.
-pub const SILENT_MAX: Duration = Duration::from_secs(3);
+pub const PEER_SILENCE_MAX: Duration = Duration::from_secs(3);
 
 /// The state of one node. Clones share it.
 #[derive(Clone)]
@@ -62,12 +62,12 @@ struct Shared {
     cluster: ClusterState,
     forwarder: Forwarder,
     queries: QueryRouter,
-    keys: ApiKeys,
-    gift_vault: Option<Vault>,
+    api_keys: ApiKeys,
+    commerce_vault: Option<Vault>,
     fitness: Fitness,
     lifecycle: Lifecycle,
     /// The nodes of this process, including this one. They share a virtual clock.
-    process_nodes: OnceLock<Vec<Weak<Shared>>>,
+    nodes_in_process: OnceLock<Vec<Weak<Shared>>>,
 }
 
 impl Node {
@@ -85,13 +85,13 @@ impl Node {
 
     /// Returns the current time for clients: the node's clock, or the newest time in one of its replicas.
     pub fn current_time(&self) -> Timestamp {
-        let watermarks = self.0.partitions.iter().map(Partition::watermark_here);
-        watermarks.fold(self.0.parts.clock.wall(), Timestamp::max)
+        let watermarks = self.0.partitions.iter().map(Partition::local_watermark);
+        watermarks.fold(self.0.parts.clock.wall_time(), Timestamp::max)
     }
 
     /// Returns the time zone data.
-    pub fn zones(&self) -> &TimeZones {
-        &self.0.parts.zones
+    pub fn time_zones(&self) -> &TimeZones {
+        &self.0.parts.time_zones
     }
 
     pub fn raft(&self) -> &raft::Node<PartitionMachine> {
@@ -116,7 +116,7 @@ impl Node {
     }
 
     pub fn api_keys(&self) -> &ApiKeys {
-        &self.0.keys
+        &self.0.api_keys
     }
 
     pub fn tls(&self) -> &Arc<Tls> {
@@ -129,8 +129,8 @@ impl Node {
     }
 
     /// Returns the keys that encrypt the payloads of namespaces.
-    pub fn keyring(&self) -> &Keyring {
-        self.0.partitions[0].keyring()
+    pub fn payload_keyring(&self) -> &Keyring {
+        self.0.partitions[0].payload_keyring()
     }
 
     pub fn forwarder(&self) -> &Forwarder {
@@ -148,21 +148,21 @@ impl Node {
 
     /// Returns the key that encrypts the codes of gifts and vouchers, and the recipients' secret URLs. Fails if
     /// `gift.key_file` is not set.
-    pub fn gift_vault(&self) -> Result<&Vault, Error> {
-        self.0.gift_vault.as_ref().ok_or(Error::NotConfigured { what: "gift.key_file" })
+    pub fn commerce_vault(&self) -> Result<&Vault, Error> {
+        self.0.commerce_vault.as_ref().ok_or(Error::NotConfigured { what: "gift.key_file" })
     }
 
     /// Lets each of the nodes that run in one process find the others. Later calls have no effect.
-    pub fn link_process_nodes(nodes: &[Node]) {
+    pub fn register_nodes_in_process(nodes: &[Node]) {
         for node in nodes {
             let process_nodes = nodes.iter().map(|other| Arc::downgrade(&other.0)).collect();
-            let _ = node.0.process_nodes.set(process_nodes);
+            let _ = node.0.nodes_in_process.set(process_nodes);
         }
     }
 
     /// Returns the nodes of this process, including this one.
-    pub fn process_nodes(&self) -> Vec<Node> {
-        match self.0.process_nodes.get() {
+    pub fn nodes_in_process(&self) -> Vec<Node> {
+        match self.0.nodes_in_process.get() {
             Some(process_nodes) => process_nodes.iter().filter_map(Weak::upgrade).map(Node).collect(),
             None => vec![self.clone()],
         }
@@ -175,29 +175,33 @@ impl Node {
     /// Returns whether a write has waited for seconds. [`Fitness`] does not always show that, because a slow disk makes
     /// a node unfit only if a healthy majority can serve without it.
     pub fn has_hung_disk(&self) -> bool {
-        self.0.raft.write_latency() > SILENT_MAX
+        self.0.raft.write_latency() > PEER_SILENCE_MAX
     }
 
     /// Compares the clocks of all members.
     pub(crate) fn compare_clocks(&self) -> ClockComparison {
-        self.0.cluster.clocks.compare_members(self.0.raft.id(), &self.0.raft.members(), self.0.parts.clock.mono())
+        self.0.cluster.clock_offsets.compare_members(
+            self.0.raft.id(),
+            &self.0.raft.members(),
+            self.0.parts.clock.monotonic_time(),
+        )
     }
 
     /// Returns this node's last applied index of each partition.
     pub fn applied_indexes(&self) -> Vec<u64> {
-        self.partitions().iter().map(|partition| *partition.group().applied().borrow()).collect()
+        self.partitions().iter().map(|partition| *partition.raft_group().watch_applied_index().borrow()).collect()
     }
 
     /// Returns the partitions whose canary (their periodic end-to-end test trigger) is overdue, each with the canary's
     /// age.
     pub fn overdue_canaries(&self) -> Vec<(u32, Duration)> {
-        let overdue = |partition: &Partition| Some((partition.number(), partition.canary_overdue()?));
+        let overdue = |partition: &Partition| Some((partition.number(), partition.canary_age_if_overdue()?));
         self.partitions().iter().filter_map(overdue).collect()
     }
 
     /// Returns the ids of the members that have been silent for longer than `PEER_SILENCE_MAX`.
     pub fn unreachable_members(&self) -> Vec<u64> {
-        let silences = self.0.raft.silences().into_iter();
-        silences.filter(|(_, silence)| *silence > SILENT_MAX).map(|(node, _)| node).collect()
+        let silences = self.0.raft.times_since_last_reply().into_iter();
+        silences.filter(|(_, silence)| *silence > PEER_SILENCE_MAX).map(|(node, _)| node).collect()
     }
 }

@@ -12,7 +12,7 @@ use crate::cluster::pins::LeaderPins;
 use crate::leadership::activity::ActivityHistory;
 use crate::leadership::proposer::SharedRounds;
 use crate::ports::PeerTransport;
-use crate::replica::feed::ReplicaFeed;
+use crate::replica::feed::PublishedState;
 use crate::replica::recount::Recounter;
 
 impl Node {
@@ -29,46 +29,50 @@ impl Node {
         let write_buffer_mib = config.write_buffer_bytes >> 20;
         tracing::info!(cache_mib, write_buffer_mib, threads = config.storage_threads, "opening the stores");
         let transport = PeerTransport { tls: tls.clone(), port: ports.peers.clone() };
-        let zones = Arc::new(TimeZones::open(config.time_zone_database.as_deref())?);
-        let keyring = Keyring::from_directory(config.payload_key_directory.as_deref())?;
+        let time_zones = Arc::new(TimeZones::open(config.time_zone_database.as_deref())?);
+        let payload_keyring = Keyring::from_directory(config.payload_key_directory.as_deref())?;
         let recounter = Recounter::start()?;
-        let feeds: Vec<Arc<ReplicaFeed>> =
-            (0..config.partitions).map(|partition| ReplicaFeed::new(partition, recounter.clone())).collect();
-        let levels = PeerLevels::default();
-        let raft = raft::Node::open(raft_config(&config, member.clone(), transport, levels.clone()), listener, {
-            let feeds = feeds.clone();
-            move |partition| PartitionMachine::new(feeds[partition as usize].clone())
-        })
-        .await?;
+        let published_states: Vec<Arc<PublishedState>> =
+            (0..config.partition_count).map(|partition| PublishedState::new(partition, recounter.clone())).collect();
+        let feature_levels = PeerLevels::default();
+        let raft =
+            raft::Node::open(raft_config(&config, member.clone(), transport, feature_levels.clone()), listener, {
+                let published_states = published_states.clone();
+                move |partition| PartitionMachine::new(published_states[partition as usize].clone())
+            })
+            .await?;
         ports.reserve_store_files(raft.store_files_max()).await;
         let disk = DiskGuard::new(config.free_space_min_bytes);
-        disk.measure(&config.data);
-        raft.set_full(disk.check().is_err());
-        raft.set_spare_bytes(disk.spare_bytes());
+        disk.measure(&config.data_dir);
+        raft.set_disk_full(disk.check_free_space().is_err());
+        raft.set_spare_disk_bytes(disk.spare_bytes());
         let parts = NodeParts {
-            node: member.node,
+            node_id: member.node,
             disk,
             rounds: SharedRounds::start(raft.runtime()),
             late_triggers: LateTriggers::default(),
-            activity: ActivityHistory::new(clock.wall()),
+            activity: ActivityHistory::new(clock.wall_time()),
             clock,
-            keyring,
-            zones,
+            payload_keyring,
+            time_zones,
         };
         let groups = raft.groups().iter().cloned();
-        let partitions =
-            groups.zip(feeds).map(|(group, feed)| Partition::new(group, feed, &config, parts.clone())).collect();
-        let drained = restore_drain(&config, &raft);
-        let keys = ApiKeys::open(config.api_keys_file.as_deref())?;
+        let partitions = groups
+            .zip(published_states)
+            .map(|(group, published_state)| Partition::new(group, published_state, &config, parts.clone()))
+            .collect();
+        let drained_nodes = load_drained_state(&config, &raft);
+        let api_keys = ApiKeys::open(config.api_keys_file.as_deref())?;
         let may_create = crate::security::preflight::may_create_gift_key(&config);
-        let gift_vault = config.gift_key_file.as_deref().map(|file| Vault::open(file, may_create)).transpose()?;
+        let commerce_vault =
+            config.gift_key_file.as_deref().map(|file| Vault::from_key_file(file, may_create)).transpose()?;
         let fitness = Fitness::new(member.node, raft.timing());
         let cluster = ClusterState {
-            levels,
-            drained,
-            pins: LeaderPins::open(&config.data, config.partitions),
-            layout: Layout::open(&config.data),
-            clocks: Default::default(),
+            feature_levels,
+            drained_nodes,
+            leader_pins: LeaderPins::open(&config.data_dir, config.partition_count),
+            layout: Layout::open(&config.data_dir),
+            clock_offsets: Default::default(),
             reports: Default::default(),
             pauses: Default::default(),
             quotas: Default::default(),
@@ -77,26 +81,29 @@ impl Node {
         };
         Ok(Node(Arc::new(Shared {
             parts,
-            forwarder: Forwarder::new(keys.clone(), tls.clone(), raft.clone()),
+            forwarder: Forwarder::new(api_keys.clone(), tls.clone(), raft.clone()),
             queries: QueryRouter::new(raft.clone(), fitness.clone(), config.election_max),
             tls,
             ports,
             cluster,
-            keys,
+            api_keys,
             fitness,
-            lifecycle: Lifecycle::new(config.join, raft.groups().iter().all(raft::Group::is_vacant)),
-            process_nodes: OnceLock::new(),
+            lifecycle: Lifecycle::new(
+                config.joins_existing_cluster,
+                raft.groups().iter().all(raft::Group::has_no_replica),
+            ),
+            nodes_in_process: OnceLock::new(),
             config,
             raft,
             partitions,
-            gift_vault,
+            commerce_vault,
         })))
     }
 }
 
 /// Keeps this node drained if it was drained before its restart.
-fn restore_drain(config: &Config, raft: &raft::Node<PartitionMachine>) -> DrainedNodes {
-    let is_drained = drained::has_marker(&config.data);
+fn load_drained_state(config: &Config, raft: &raft::Node<PartitionMachine>) -> DrainedNodes {
+    let is_drained = drained::has_marker(&config.data_dir);
     if is_drained {
         tracing::warn!("this node is drained; run `bosingak cluster undrain {}` to return it to service", raft.id());
     }
@@ -112,19 +119,26 @@ fn knows_its_addresses(config: &Config, member: &raft::Member) -> bool {
     let is_advertised = config.advertise_client.is_some() && config.advertise_peers.is_some();
     let is_routable =
         |endpoint: &str| endpoint.parse::<SocketAddr>().map_or(true, |address| !address.ip().is_unspecified());
-    (is_advertised || !config.join) && is_routable(&member.endpoint) && is_routable(&member.peer_endpoint)
+    (is_advertised || !config.joins_existing_cluster)
+        && is_routable(&member.endpoint)
+        && is_routable(&member.peer_endpoint)
 }
 
 /// The shortest and the longest interval between checks for a due checkpoint.
 const CHECKPOINT_INTERVAL_MIN: Duration = Duration::from_millis(250);
 const CHECKPOINT_INTERVAL_MAX: Duration = Duration::from_secs(5);
 
-fn raft_config(config: &Config, member: raft::Member, transport: PeerTransport, levels: PeerLevels) -> raft::Config {
+fn raft_config(
+    config: &Config,
+    member: raft::Member,
+    transport: PeerTransport,
+    feature_levels: PeerLevels,
+) -> raft::Config {
     raft::Config {
         transport: Arc::new(transport),
-        admission: Some(Arc::new(levels)),
-        announce: knows_its_addresses(config, &member),
-        partitions: config.partitions,
+        admission: Some(Arc::new(feature_levels)),
+        announce_addresses: knows_its_addresses(config, &member),
+        partitions: config.partition_count,
         timing: raft::Timing {
             heartbeat: config.heartbeat,
             election_min: config.election_min,
@@ -140,13 +154,13 @@ fn raft_config(config: &Config, member: raft::Member, transport: PeerTransport, 
         },
         log: raft::LogConfig { segment_bytes: config.log_segment_bytes, ..Default::default() },
         sync_delay: config.sync_delay,
-        founder_wait: config.founder_wait,
-        snapshot_bytes_per_second: config.move_bytes_per_second,
+        wait_before_bootstrap: config.wait_before_bootstrap,
+        snapshot_bytes_per_second: config.rebalance_bytes_per_second,
         store: raft::StoreConfig {
             memory_bytes: usize::try_from(config.cache_bytes + config.write_buffer_bytes).unwrap_or(usize::MAX),
             write_buffer_bytes: usize::try_from(config.write_buffer_bytes).unwrap_or(usize::MAX),
             background_threads: config.storage_threads,
         },
-        ..raft::Config::new(config.cluster.clone(), member, config.data.clone())
+        ..raft::Config::new(config.cluster_name.clone(), member, config.data_dir.clone())
     }
 }

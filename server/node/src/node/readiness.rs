@@ -12,7 +12,7 @@ use crate::replica::machine::PartitionMachine;
 impl Node {
     /// Returns false if this node was removed, or is waiting to be added. It then knows nothing about the cluster.
     pub fn is_member(&self) -> bool {
-        let has_replica = self.0.raft.groups().iter().any(|group| !group.is_vacant());
+        let has_replica = self.0.raft.groups().iter().any(|group| !group.has_no_replica());
         (has_replica || self.lifecycle().is_bootstrapping()) && !self.0.raft.is_removed()
     }
 
@@ -24,7 +24,7 @@ impl Node {
 
     /// Returns whether load balancers should send calls here: the node is neither drained nor shutting down.
     pub fn wants_calls(&self) -> bool {
-        !self.lifecycle().is_leaving() && !self.cluster().drained.contains(self.0.raft.id())
+        !self.lifecycle().is_leaving() && !self.cluster().drained_nodes.contains(self.0.raft.id())
     }
 
     /// Returns whether every partition has a leader, and the replicas of this node are open and have caught up.
@@ -34,7 +34,7 @@ impl Node {
 
     /// Returns whether no replica on this node is behind its leader. One that is being moved here does not count.
     pub fn has_caught_up(&self) -> bool {
-        self.0.raft.groups().iter().all(|group| group.behind().is_none())
+        self.0.raft.groups().iter().all(|group| group.entries_behind().is_none())
     }
 
     /// Returns whether a load balancer should send calls to this node, and an orchestrator may stop another one.
@@ -44,8 +44,8 @@ impl Node {
     pub fn is_available(&self) -> bool {
         let partitions = self.partitions();
         let serves_some = || partitions[0].complete_replica().is_some() && partitions.iter().any(Partition::has_leader);
-        let serves = self.is_ready() || (self.0.raft.is_placed() && serves_some() && self.has_caught_up());
-        if !serves || !self.awaited_replicas().is_empty() {
+        let serves = self.is_ready() || (self.0.raft.has_partial_placement() && serves_some() && self.has_caught_up());
+        if !serves || !self.partitions_awaiting_this_node().is_empty() {
             return false;
         }
         self.lifecycle().end_joining();
@@ -54,14 +54,14 @@ impl Node {
 
     /// Returns the partitions that lack a voter and have none here, while this node is joining. It may be the
     /// replacement for that voter, and until it votes no other node must stop.
-    pub fn awaited_replicas(&self) -> Vec<u32> {
+    pub fn partitions_awaiting_this_node(&self) -> Vec<u32> {
         if !self.lifecycle().is_joining() {
             return Vec::new();
         }
-        let voters_wanted = self.cluster().layout.replicas().map_or(usize::MAX, |count| count as usize);
+        let voters_wanted = self.cluster().layout.replicas_per_partition().map_or(usize::MAX, |count| count as usize);
         let is_awaited = |group: &&raft::Group<PartitionMachine>| {
             let voters = group.placement().map(|placement| placement.voters).unwrap_or_default();
-            if voters.contains(&self.0.raft.id()) { !group.is_local() } else { voters.len() < voters_wanted }
+            if voters.contains(&self.0.raft.id()) { !group.has_usable_replica() } else { voters.len() < voters_wanted }
         };
         self.0.raft.groups().iter().filter(is_awaited).map(raft::Group::partition).collect()
     }

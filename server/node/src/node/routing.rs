@@ -19,12 +19,12 @@ type EncodedResponse<'a> = BoxFuture<'a, Result<Bytes, Error>>;
 impl Node {
     /// Returns the partition that stores a trigger.
     pub fn partition_of(&self, namespace: &str, id: &str) -> &Partition {
-        let number = routing::partition(namespace, id, self.0.config.partitions);
+        let number = routing::partition_of(namespace, id, self.0.config.partition_count);
         &self.0.partitions[number as usize]
     }
 
     /// Returns the partition of a hash slot.
-    pub fn partition_of_slot(&self, slot: u16) -> &Partition {
+    pub fn partition_of_hash_slot(&self, slot: u16) -> &Partition {
         &self.0.partitions[usize::from(slot) % self.0.partitions.len()]
     }
 
@@ -38,7 +38,7 @@ impl Node {
 
     /// Returns the replicas of the partitions that this node leads.
     pub fn led_replicas(&self) -> Vec<Replica> {
-        self.partitions().iter().filter_map(Partition::led_replica).collect()
+        self.partitions().iter().filter_map(Partition::replica_if_leader).collect()
     }
 
     /// Returns this node's replica of partition 0, which has the settings. Every node has one. Fails while it is not
@@ -74,21 +74,22 @@ impl Node {
 
     /// Fails if a node may run a build below this feature level. Such a node would silently ignore the newer fields of
     /// a forwarded request.
-    pub fn check_builds_support(&self, partition: &Partition, level: u32) -> Result<(), Error> {
+    pub fn check_all_nodes_support_level(&self, partition: &Partition, level: u32) -> Result<(), Error> {
         if level <= LEVEL_PREVIOUS {
             return Ok(());
         }
         // A node that has just started may not know the build of the leader yet.
-        let is_unknown = |leader| leader != self.raft().id() && self.cluster().levels.reported_by(leader).is_none();
-        let may_be_older = partition.level_here() < level && partition.leader().is_some_and(is_unknown);
-        if may_be_older || self.cluster().levels.has_build_below(level) {
+        let is_unknown =
+            |leader| leader != self.raft().id() && self.cluster().feature_levels.reported_by(leader).is_none();
+        let may_be_older = partition.local_feature_level() < level && partition.leader().is_some_and(is_unknown);
+        if may_be_older || self.cluster().feature_levels.has_build_below(level) {
             return Err(Error::UpgradeUnfinished { partition: partition.number() });
         }
         Ok(())
     }
 
     /// Forwards a request to the leader of a partition, and returns the response. Returns `None` if this node leads.
-    pub async fn forward_to_leader<R: proto::calls::Request>(
+    pub async fn forward_unless_leader<R: proto::calls::Request>(
         &self,
         partition: &Partition,
         message: &R,
@@ -97,7 +98,7 @@ impl Node {
         if partition.proposer().is_leading() {
             return Ok(None);
         }
-        let error = partition.not_leader();
+        let error = partition.not_leader_error();
         let Some(leader) = call.forwarding_address(&error) else { return Err(error) };
         let response = self.forward_encoded(&leader, R::CALL.path, message.encode_to_vec().into(), call);
         self.await_encoded(partition, response).await.and_then(decode::<R>).map(Some).map_err(|error| match error {
@@ -120,7 +121,7 @@ impl Node {
 
     /// Boxes `Fitness::await_leader_response`, which would otherwise be compiled into every call.
     fn await_encoded<'a>(&'a self, partition: &'a Partition, response: EncodedResponse<'a>) -> EncodedResponse<'a> {
-        self.fitness().await_leader(partition, response).boxed()
+        self.fitness().await_leader_response(partition, response).boxed()
     }
 
     /// Forwards an encoded request on the stream to a node, or else as a unary call.
@@ -135,8 +136,8 @@ impl Node {
         call: Call,
     ) -> EncodedResponse<'a> {
         Box::pin(async move {
-            crate::metrics::increment(crate::metrics::FORWARDED);
-            if let Some(stream) = self.forwarder().stream(endpoint)
+            crate::metrics::increment(crate::metrics::FORWARDED_CALLS);
+            if let Some(stream) = self.forwarder().stream_or_start_opening(endpoint)
                 && let Some(result) = stream.call(call.to_forwarded_call(path, request.clone())).await
             {
                 return result;

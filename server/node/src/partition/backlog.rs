@@ -32,10 +32,10 @@ pub struct Backlog {
     /// The number of triggers in flight.
     pub in_flight: usize,
     /// The time since the oldest fired trigger that has not ended was due.
-    pub oldest: Option<Delay>,
+    pub oldest_overdue_age: Option<Delay>,
     /// Like `oldest_overdue_age`, but only for undelivered triggers that no pause, rate limit or concurrency limit
     /// holds back.
-    pub oldest_waiting: Option<Delay>,
+    pub oldest_waiting_age: Option<Delay>,
 }
 
 impl Backlog {
@@ -44,18 +44,18 @@ impl Backlog {
     pub fn from_status(
         status: &dispatcher::Status,
         now: Timestamp,
-        unread: impl Fn(&LaneStatus) -> Option<Position>,
+        read_first_waiting: impl Fn(&LaneStatus) -> Option<Position>,
     ) -> Backlog {
         let mut backlog = Backlog::default();
         for lane in status.lanes.iter().filter(|lane| *lane.namespace != *canary::NAMESPACE) {
-            let first = first_waiting(lane, &unread);
+            let first = first_waiting(lane, &read_first_waiting);
             backlog.in_flight += lane.held;
             let overdue_by = |position: Position| now.since(position.due);
             let first = first.map(overdue_by);
-            backlog.oldest = backlog.oldest.max(lane.overdue(now)).max(first);
-            let Some(cause) = lane.cause else { continue };
+            backlog.oldest_overdue_age = backlog.oldest_overdue_age.max(lane.overdue(now)).max(first);
+            let Some(cause) = lane.wait_cause else { continue };
             if !matches!(cause, WaitCause::Paused | WaitCause::RateLimit | WaitCause::Concurrency) {
-                backlog.oldest_waiting = backlog.oldest_waiting.max(first);
+                backlog.oldest_waiting_age = backlog.oldest_waiting_age.max(first);
             }
         }
         backlog
@@ -63,25 +63,30 @@ impl Backlog {
 
     /// Like [`from_status`](Self::from_status), and reads unread lanes from the partition's rows.
     pub fn of_partition(partition: &Partition, status: &dispatcher::Status, now: Timestamp) -> Backlog {
-        Backlog::from_status(status, now, |lane| first_unread(partition, lane))
+        Backlog::from_status(status, now, |lane| first_waiting_in_store(partition, lane))
     }
 }
 
 /// Returns by how much the oldest waiting trigger of a lane has missed its target.
-pub fn past_target(partition: &Partition, status: &DispatchStatus, lane: &LaneStatus, now: Timestamp) -> Delay {
-    let first =
-        first_waiting(lane, |lane| first_unread(partition, lane)).filter(|_| *lane.namespace != *canary::NAMESPACE);
-    first.map_or(Delay::ZERO, |first| status.targets.missed_by(lane.lane.topic(), first.due, now))
+pub fn lateness_beyond_target(
+    partition: &Partition,
+    status: &DispatchStatus,
+    lane: &LaneStatus,
+    now: Timestamp,
+) -> Delay {
+    let first = first_waiting(lane, |lane| first_waiting_in_store(partition, lane))
+        .filter(|_| *lane.namespace != *canary::NAMESPACE);
+    first.map_or(Delay::ZERO, |first| status.lateness_targets.missed_by(lane.lane.topic(), first.due, now))
 }
 
-fn first_waiting(lane: &LaneStatus, unread: impl Fn(&LaneStatus) -> Option<Position>) -> Option<Position> {
-    match lane.waiting {
-        None if lane.unread && lane.held == 0 => unread(lane),
+fn first_waiting(lane: &LaneStatus, read_first_waiting: impl Fn(&LaneStatus) -> Option<Position>) -> Option<Position> {
+    match lane.oldest_ready {
+        None if lane.may_have_unread && lane.held == 0 => read_first_waiting(lane),
         first => first,
     }
 }
 
-fn first_unread(partition: &Partition, lane: &LaneStatus) -> Option<Position> {
+fn first_waiting_in_store(partition: &Partition, lane: &LaneStatus) -> Option<Position> {
     let end = Position { due: Timestamp::MAX, ..Position::MIN };
     let due_rows = partition
         .local_replica()?
@@ -106,11 +111,11 @@ mod tests {
             namespace: "shop".into(),
             topic: "mail".into(),
             ready: 0,
-            unread: true,
+            may_have_unread: true,
             held: 0,
             oldest: None,
-            waiting: None,
-            cause: Some(cause),
+            oldest_ready: None,
+            wait_cause: Some(cause),
             floor: Position::MIN,
         }
     }
@@ -125,26 +130,31 @@ mod tests {
     #[test]
     fn a_topic_without_executors_waits_only_with_due_triggers() {
         let idle = backlog(vec![lane(WaitCause::NoExecutor)], None);
-        assert_eq!((idle.oldest, idle.oldest_waiting), (None, None));
+        assert_eq!((idle.oldest_overdue_age, idle.oldest_waiting_age), (None, None));
         let due = backlog(vec![lane(WaitCause::NoExecutor)], Some(at(4_000)));
         let late = Some(Delay::from_millis(6_000));
-        assert_eq!((due.oldest, due.oldest_waiting), (late, late));
+        assert_eq!((due.oldest_overdue_age, due.oldest_waiting_age), (late, late));
     }
 
     #[test]
     fn long_jobs_and_held_back_triggers_do_not_count_as_waiting() {
-        let works =
-            LaneStatus { unread: false, held: 1, oldest: Some(at(1_000)), cause: None, ..lane(WaitCause::Queued) };
+        let works = LaneStatus {
+            may_have_unread: false,
+            held: 1,
+            oldest: Some(at(1_000)),
+            wait_cause: None,
+            ..lane(WaitCause::Queued)
+        };
         let limited = LaneStatus {
-            unread: false,
+            may_have_unread: false,
             ready: 3,
-            waiting: Some(at(2_000)),
+            oldest_ready: Some(at(2_000)),
             oldest: Some(at(2_000)),
             ..lane(WaitCause::RateLimit)
         };
         let found = backlog(vec![works, limited], None);
         assert_eq!(found.in_flight, 1);
-        assert_eq!((found.oldest, found.oldest_waiting), (Some(Delay::from_millis(9_000)), None));
+        assert_eq!((found.oldest_overdue_age, found.oldest_waiting_age), (Some(Delay::from_millis(9_000)), None));
     }
 
     #[test]

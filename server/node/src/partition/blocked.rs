@@ -18,13 +18,13 @@ const RESCAN_EVERY: Duration = Duration::from_secs(600);
 /// The time of the last reset, and the due time at which the next scan of each topic's blocked lane starts. Without
 /// these cursors, every scan would pass the tombstones of all triggers that were unblocked.
 #[derive(Default)]
-pub(super) struct ScanMarks(Mutex<Option<(Instant, BTreeMap<TopicId, Timestamp>)>>);
+pub(super) struct ScanCursors(Mutex<Option<(Instant, BTreeMap<TopicId, Timestamp>)>>);
 
-impl ScanMarks {
-    fn with<T>(&self, work: impl FnOnce(&mut BTreeMap<TopicId, Timestamp>) -> T) -> T {
-        let mut marks = self.0.lock();
-        marks.take_if(|(since, _)| since.elapsed() > RESCAN_EVERY);
-        work(&mut marks.get_or_insert_with(|| (Instant::now(), BTreeMap::new())).1)
+impl ScanCursors {
+    fn with_cursors<T>(&self, work: impl FnOnce(&mut BTreeMap<TopicId, Timestamp>) -> T) -> T {
+        let mut cursors = self.0.lock();
+        cursors.take_if(|(since, _)| since.elapsed() > RESCAN_EVERY);
+        work(&mut cursors.get_or_insert_with(|| (Instant::now(), BTreeMap::new())).1)
     }
 }
 
@@ -34,15 +34,15 @@ impl Replica {
     pub fn longest_blocked(&self, topic: TopicId) -> Result<Option<(Delay, String)>, Error> {
         let partition: &Partition = self;
         let now = self.estimated_time();
-        let marks = &partition.0.blocked_marks;
+        let scan_cursors = &partition.0.blocked_scan_cursors;
         // A topic without a cursor is scanned from the beginning.
-        let scan_from = marks.with(|marks| marks.get(&topic).copied()).unwrap_or(Timestamp::MIN);
+        let scan_from = scan_cursors.with_cursors(|marks| marks.get(&topic).copied()).unwrap_or(Timestamp::MIN);
         let (first, watermark) = self.read_local(|rows| {
             Ok((read::first_blocked(rows, topic, scan_from, now)?, read::meta(rows)?.watermark()))
         })?;
         // New triggers are not due before the watermark.
-        let next_mark = first.as_ref().map_or(now, |(due, _)| *due).min(watermark);
-        marks.with(|marks| marks.insert(topic, next_mark));
+        let next_cursor = first.as_ref().map_or(now, |(due, _)| *due).min(watermark);
+        scan_cursors.with_cursors(|marks| marks.insert(topic, next_cursor));
         Ok(first.map(|(due, id)| (now.since(due), id)))
     }
 }

@@ -13,47 +13,59 @@ use crate::validate::Violations;
 impl Partition {
     /// Proposes a command of the scheduler, and waits until a majority has stored it. A rejection is an error.
     pub async fn commit_scheduler_command(&self, command: SchedulerCommand) -> Result<SchedulerReply, Error> {
-        self.proposer().propose(command)?.answer().await?.into_result(self.number())
+        self.proposer().propose(command)?.wait().await?.into_result(self.number())
     }
 
     /// Proposes a command of gifts, products, shops or payments, and waits until a majority has stored it. A rejection
     /// is an error.
     pub async fn commit(&self, namespace: &str, kind: Kind) -> Result<Reply, Error> {
-        self.commit_with_room(namespace, kind, 0).await
+        self.commit_with_extra_triggers(namespace, kind, 0).await
     }
 
     /// Like [`commit`](Self::commit), for a command that may schedule this many further triggers.
-    async fn commit_with_room(&self, namespace: &str, kind: Kind, extra_triggers: usize) -> Result<Reply, Error> {
-        Violations::check(|v| v.not_reserved_namespace("namespace", namespace))?;
-        let command =
-            SchedulerCommand::Business(BusinessEnvelope { namespace: namespace.to_owned(), body: encode(kind) });
-        let answer = self.proposer().propose_with_room(command, extra_triggers)?.answer().await?;
+    async fn commit_with_extra_triggers(
+        &self,
+        namespace: &str,
+        kind: Kind,
+        extra_triggers: usize,
+    ) -> Result<Reply, Error> {
+        Violations::collect(|v| v.reject_reserved_namespace("namespace", namespace))?;
+        let command = SchedulerCommand::Business(BusinessEnvelope {
+            namespace: namespace.to_owned(),
+            body: encode_business_command(kind),
+        });
+        let answer = self.proposer().propose_with_extra_triggers(command, extra_triggers)?.wait().await?;
         decode_business_reply(answer.into_result(self.number()))
     }
 
     /// Like [`commit`](Self::commit), for a business that has its own command and answer types.
-    pub async fn commit_as<B: Business>(
+    pub async fn commit_business_command<B: Business>(
         &self,
         namespace: &str,
         command: B::Command,
     ) -> Result<CommandOutcome<B::Answer>, Error> {
-        require_level(self, B::LEVEL)?;
-        let kind = Kind::Own(BusinessCommand::of::<B>(&command));
-        self.commit_with_room(namespace, kind, B::triggers(&command)).await?.own::<B>().map_err(undecodable_reply)
+        require_feature_level(self, B::FEATURE_LEVEL)?;
+        let kind = Kind::Business(BusinessCommand::wrap::<B>(&command));
+        self.commit_with_extra_triggers(namespace, kind, B::extra_trigger_count(&command))
+            .await?
+            .decode_business_answer::<B>()
+            .map_err(undecodable_reply)
     }
 
     /// Like [`Self::commit_business_command`], for small commands that must succeed while the disk is nearly full, such
     /// as an audit entry or the end of a session.
-    pub async fn commit_despite_disk<B: Business>(
+    pub async fn commit_even_if_disk_low<B: Business>(
         &self,
         namespace: &str,
         command: B::Command,
     ) -> Result<CommandOutcome<B::Answer>, Error> {
-        require_level(self, B::LEVEL)?;
+        require_feature_level(self, B::FEATURE_LEVEL)?;
         let wrapped = wrap_business_command::<B>(namespace, &command);
-        let extra_triggers = B::triggers(&command);
-        let answer = self.proposer().propose_internal_with_room(wrapped, extra_triggers)?.answer().await?;
-        decode_business_reply(answer.into_result(self.number()))?.own::<B>().map_err(undecodable_reply)
+        let extra_triggers = B::extra_trigger_count(&command);
+        let answer = self.proposer().propose_internal_with_extra_triggers(wrapped, extra_triggers)?.wait().await?;
+        decode_business_reply(answer.into_result(self.number()))?
+            .decode_business_answer::<B>()
+            .map_err(undecodable_reply)
     }
 }
 
@@ -61,13 +73,13 @@ impl Partition {
 pub fn wrap_business_command<B: Business>(namespace: &str, command: &B::Command) -> SchedulerCommand {
     SchedulerCommand::Business(BusinessEnvelope {
         namespace: namespace.to_owned(),
-        body: encode(Kind::Own(BusinessCommand::of::<B>(command))),
+        body: encode_business_command(Kind::Business(BusinessCommand::wrap::<B>(command))),
     })
 }
 
 /// Rejects a request until the feature level that it needs is in force in the partition.
-pub fn require_level(partition: &Partition, level: u32) -> Result<(), Error> {
-    if partition.write_level() < level {
+pub fn require_feature_level(partition: &Partition, level: u32) -> Result<(), Error> {
+    if partition.feature_level_for_writes() < level {
         Err(Error::UpgradeUnfinished { partition: partition.number() })
     } else {
         Ok(())
@@ -86,7 +98,7 @@ fn undecodable_reply(error: prost::DecodeError) -> Error {
 }
 
 /// Encodes a business command.
-pub fn encode(kind: Kind) -> Bytes {
+pub fn encode_business_command(kind: Kind) -> Bytes {
     Command { kind: Some(kind) }.encode_to_vec().into()
 }
 

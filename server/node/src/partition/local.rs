@@ -7,7 +7,7 @@ use scheduler::time::Timestamp;
 
 use super::Partition;
 use crate::error::Error;
-use crate::replica::feed::ReplicaFeed;
+use crate::replica::feed::PublishedState;
 
 /// A partition that had an open replica on this node when this handle was made. Clones share it.
 ///
@@ -27,18 +27,18 @@ impl Partition {
     /// Returns the replica on this node, if there is an open one. It may lack rows: see [`Replica::is_complete`]. To
     /// read a partition wherever it is, use `Node::query_partition`.
     pub fn local_replica(&self) -> Option<Replica> {
-        self.0.group.store().map(|_| Replica(self.clone()))
+        self.0.raft_group.store().map(|_| Replica(self.clone()))
     }
 
     /// Returns the replica on this node, if this node leads the partition.
-    pub fn led_replica(&self) -> Option<Replica> {
-        self.leads().then(|| Replica(self.clone()))
+    pub fn replica_if_leader(&self) -> Option<Replica> {
+        self.is_leader().then(|| Replica(self.clone()))
     }
 
     /// Returns the replica on this node, for work that only a leader does. It does not check that this node leads. If
     /// there is no replica here, it fails with the leader's address.
-    pub fn replica(&self) -> Result<Replica, Error> {
-        self.led_replica().or_else(|| self.local_replica()).ok_or_else(|| self.not_leader())
+    pub fn require_local_replica(&self) -> Result<Replica, Error> {
+        self.replica_if_leader().or_else(|| self.local_replica()).ok_or_else(|| self.not_leader_error())
     }
 
     /// Returns the replica on this node, if it is open and [complete](Replica::is_complete).
@@ -47,18 +47,18 @@ impl Partition {
     }
 
     /// Returns a namespace's pending triggers in the replica on this node, which may have halted. `None` without one.
-    pub(crate) fn pending(&self, namespace: &str) -> Option<u64> {
-        self.0.feed.namespaces().pending(namespace)
+    pub(crate) fn pending_trigger_count(&self, namespace: &str) -> Option<u64> {
+        self.0.published_state.namespaces().pending_trigger_count(namespace)
     }
 
     /// Frees the memory of a replica whenever it is removed from this node, until dropped.
-    pub async fn forget_removed(self) {
-        let mut machines = self.0.feed.watch_machine_count();
-        let mut leadership = self.0.group.leadership();
+    pub async fn free_memory_after_removal(self) {
+        let mut machines = self.0.published_state.watch_machine_count();
+        let mut leadership = self.0.raft_group.leadership();
         loop {
             // A halted replica keeps its last state, for `cluster status`.
-            if self.0.group.is_vacant() {
-                self.0.feed.clear();
+            if self.0.raft_group.has_no_replica() {
+                self.0.published_state.clear();
             }
             tokio::select! {
                 Ok(()) = machines.changed() => {}
@@ -70,31 +70,35 @@ impl Partition {
 }
 
 impl Replica {
-    pub fn feed(&self) -> &Arc<ReplicaFeed> {
-        &self.0.0.feed
+    pub fn published_state(&self) -> &Arc<PublishedState> {
+        &self.0.0.published_state
     }
 
     /// Returns the timestamp of an entry that is proposed now. On a follower, returns that of the newest applied entry.
     pub fn current_time(&self) -> Timestamp {
-        self.time_here()
+        self.leader_time_or_watermark()
     }
 
     /// Returns the time by which a read of this replica decides that something has ended. Call it before reading the
     /// rows, or it may be later than a change that they lack.
     ///
     /// It is the time of the newest entry here, unless this node leads and a majority has confirmed that just now.
-    pub fn log_time(&self) -> Timestamp {
-        if self.leads() && self.group().lease_valid() { self.current_time() } else { self.feed().watermark() }
+    pub fn time_for_expiry_checks(&self) -> Timestamp {
+        if self.is_leader() && self.raft_group().has_valid_lease() {
+            self.current_time()
+        } else {
+            self.published_state().watermark()
+        }
     }
 
     /// Fails if the replica has been closed since this handle was made. A task that waits for changes calls this after
     /// each notification, because the removal of a replica sends a last one.
     pub fn check_open(&self) -> Result<(), Error> {
-        self.group().store().map(drop).ok_or_else(|| self.not_open())
+        self.raft_group().store().map(drop).ok_or_else(|| self.not_open_error())
     }
 
     /// Returns false while a new replica is being filled, and after it has been removed from its group.
     pub fn is_complete(&self) -> bool {
-        self.group().is_local()
+        self.raft_group().has_usable_replica()
     }
 }

@@ -26,13 +26,13 @@ use crate::config::Config;
 use crate::error::Error;
 use crate::leadership::activity::ActivityHistory;
 use crate::leadership::canary::CanaryAge;
-use crate::leadership::common_level::CommonLevel;
+use crate::leadership::common_level::CommonFeatureLevel;
 use crate::leadership::dispatch;
 use crate::leadership::late_triggers::LateTriggers;
 use crate::leadership::leader_clock::LeaderClock;
 use crate::leadership::proposer::{Proposer, SharedRounds};
 use crate::replica::disk::DiskGuard;
-use crate::replica::feed::ReplicaFeed;
+use crate::replica::feed::PublishedState;
 use crate::replica::machine::PartitionMachine;
 use crate::replica::record_watchers::RecordWatchers;
 use crate::security::payload_keys::Keyring;
@@ -46,10 +46,10 @@ pub use local::Replica;
 pub struct Partition(Arc<Shared>);
 
 struct Shared {
-    node: u64,
+    node_id: u64,
     number: u32,
-    group: raft::Group<PartitionMachine>,
-    feed: Arc<ReplicaFeed>,
+    raft_group: raft::Group<PartitionMachine>,
+    published_state: Arc<PublishedState>,
     proposer: Proposer,
     clock: Clock,
     /// The leadership as the proposer knows it. This node appears as leader only after it accepts commands.
@@ -57,15 +57,15 @@ struct Shared {
     /// Present while this node leads and is ready.
     dispatcher: watch::Sender<Option<dispatch::DispatcherHandle>>,
     /// True while this node leads, has applied the entries of earlier terms, and has started the term's clock.
-    caught_up: watch::Sender<bool>,
-    keyring: Keyring,
-    zones: Arc<TimeZones>,
+    is_leader_ready: watch::Sender<bool>,
+    payload_keyring: Keyring,
+    time_zones: Arc<TimeZones>,
     leader_clock: Mutex<Option<Arc<LeaderClock>>>,
-    canary: CanaryAge,
+    canary_age: CanaryAge,
     /// The number of partitions in the cluster.
     partition_count: u32,
     late_bound: Duration,
-    default_target: Duration,
+    default_lateness_target: Duration,
     late_triggers: LateTriggers,
     activity: ActivityHistory,
     /// The latest sample of each other node's clock.
@@ -73,56 +73,56 @@ struct Shared {
     /// The members of the cluster that respond, including this node. Empty until it has joined.
     responding_members: Mutex<Vec<u64>>,
     /// The feature level that all members have reported to support.
-    common_level: CommonLevel,
-    blocked_marks: blocked::ScanMarks,
+    common_level: CommonFeatureLevel,
+    blocked_scan_cursors: blocked::ScanCursors,
 }
 
 /// The parts of a node that all its partitions share.
 #[derive(Clone)]
 pub(crate) struct NodeParts {
-    pub node: u64,
+    pub node_id: u64,
     pub disk: DiskGuard,
     pub rounds: Arc<SharedRounds>,
     pub late_triggers: LateTriggers,
     pub activity: ActivityHistory,
     pub clock: Clock,
-    pub keyring: Keyring,
-    pub zones: Arc<TimeZones>,
+    pub payload_keyring: Keyring,
+    pub time_zones: Arc<TimeZones>,
 }
 
 impl Partition {
     /// Creates the partition of a Raft group.
     pub(crate) fn new(
-        group: raft::Group<PartitionMachine>,
-        feed: Arc<ReplicaFeed>,
+        raft_group: raft::Group<PartitionMachine>,
+        published_state: Arc<PublishedState>,
         config: &Config,
         parts: NodeParts,
     ) -> Partition {
-        let NodeParts { node, disk, rounds, late_triggers, activity, clock, keyring, zones } = parts;
-        let number = group.partition();
+        let NodeParts { node_id, disk, rounds, late_triggers, activity, clock, payload_keyring, time_zones } = parts;
+        let number = raft_group.partition();
         Partition(Arc::new(Shared {
-            node,
+            node_id,
             number,
             proposer: Proposer::new(number, config.proposer, disk, rounds),
-            canary: CanaryAge::new(config.canary_interval, clock.clone()),
-            partition_count: config.partitions,
+            canary_age: CanaryAge::new(config.canary_interval, clock.clone()),
+            partition_count: config.partition_count,
             late_bound: config.late_bound,
-            default_target: config.default_target,
+            default_lateness_target: config.default_lateness_target,
             late_triggers,
             activity,
-            group,
-            feed,
+            raft_group,
+            published_state,
             clock,
             leadership: watch::Sender::default(),
             dispatcher: watch::Sender::new(None),
-            caught_up: watch::Sender::new(false),
-            keyring,
-            zones,
+            is_leader_ready: watch::Sender::new(false),
+            payload_keyring,
+            time_zones,
             leader_clock: Mutex::new(None),
             clock_samples: Mutex::default(),
             responding_members: Mutex::default(),
-            common_level: CommonLevel::default(),
-            blocked_marks: blocked::ScanMarks::default(),
+            common_level: CommonFeatureLevel::default(),
+            blocked_scan_cursors: blocked::ScanCursors::default(),
         }))
     }
 
@@ -135,23 +135,23 @@ impl Partition {
         &self.0.activity
     }
 
-    pub fn group(&self) -> &raft::Group<PartitionMachine> {
-        &self.0.group
+    pub fn raft_group(&self) -> &raft::Group<PartitionMachine> {
+        &self.0.raft_group
     }
 
     /// Returns the time of the newest entry on this node, or the earliest time if it has no replica.
-    pub fn watermark_here(&self) -> Timestamp {
-        self.0.feed.watermark()
+    pub fn local_watermark(&self) -> Timestamp {
+        self.0.published_state.watermark()
     }
 
     /// Returns the feature level of the newest entry on this node, or 0 if it has no replica.
-    pub fn level_here(&self) -> u32 {
-        self.0.feed.progress().borrow().level
+    pub fn local_feature_level(&self) -> u32 {
+        self.0.published_state.watch_progress().borrow().feature_level
     }
 
     /// Returns the watchers of business records. They are notified only while this node has a replica.
     pub fn record_watchers(&self) -> &RecordWatchers {
-        self.0.feed.record_watchers()
+        self.0.published_state.record_watchers()
     }
 
     pub fn proposer(&self) -> &Proposer {
@@ -159,66 +159,66 @@ impl Partition {
     }
 
     /// Returns this node's keys that encrypt the payloads of namespaces.
-    pub fn keyring(&self) -> &Keyring {
-        &self.0.keyring
+    pub fn payload_keyring(&self) -> &Keyring {
+        &self.0.payload_keyring
     }
 
     /// Returns this node's time zone data.
-    pub fn zones(&self) -> &TimeZones {
-        &self.0.zones
+    pub fn time_zones(&self) -> &TimeZones {
+        &self.0.time_zones
     }
 
     /// Returns whether this node leads, has applied the entries of earlier terms, and has started the term's clock. Its
     /// queue accepts commands slightly earlier.
-    pub(crate) fn has_caught_up(&self) -> bool {
-        *self.0.caught_up.borrow()
+    pub(crate) fn is_leader_ready(&self) -> bool {
+        *self.0.is_leader_ready.borrow()
     }
 
     /// Waits until this leader has applied the entries of earlier terms, and has started the term's clock. Fails if
     /// this node does not lead.
-    pub async fn catch_up(&self) -> Result<(), Error> {
-        if self.has_caught_up() {
+    pub async fn wait_until_leader_ready(&self) -> Result<(), Error> {
+        if self.is_leader_ready() {
             return Ok(());
         }
-        let mut caught_up = self.0.caught_up.subscribe();
-        while !self.has_caught_up() {
-            if !self.leads() {
-                return Err(self.not_leader());
+        let mut ready_changes = self.0.is_leader_ready.subscribe();
+        while !self.is_leader_ready() {
+            if !self.is_leader() {
+                return Err(self.not_leader_error());
             }
-            let _ = caught_up.changed().await;
+            let _ = ready_changes.changed().await;
         }
         Ok(())
     }
 
     /// Like [`Self::wait_until_leader_ready`], and fails with [`Error::NoQuorum`] if that takes longer than `timeout`.
-    pub async fn catch_up_within(&self, timeout: Duration) -> Result<(), Error> {
-        if self.has_caught_up() {
+    pub async fn wait_until_leader_ready_within(&self, timeout: Duration) -> Result<(), Error> {
+        if self.is_leader_ready() {
             return Ok(());
         }
         let timed_out = |_| Error::NoQuorum { partition: self.0.number, reason: "its new leader is not ready".into() };
         // Boxed, because the future of every call includes this one.
-        Box::pin(tokio::time::timeout(timeout, self.catch_up())).await.map_err(timed_out)?
+        Box::pin(tokio::time::timeout(timeout, self.wait_until_leader_ready())).await.map_err(timed_out)?
     }
 
     /// Returns the id of the leader, as far as this node knows.
     pub fn leader(&self) -> Option<u64> {
-        self.0.group.leadership().borrow().leader.as_ref().map(|leader| leader.node)
+        self.0.raft_group.leadership().borrow().leader.as_ref().map(|leader| leader.node)
     }
 
     /// Returns the leader's client address, if another node leads.
     pub fn leader_endpoint(&self) -> Option<String> {
-        self.remote_leader_endpoint(&self.0.group.leadership().borrow())
+        self.remote_leader_endpoint(&self.0.raft_group.leadership().borrow())
     }
 
     /// Returns the address of the leader unless it is this node. A candidate lists itself as leader before it is
     /// elected, which is useless for forwarding.
     fn remote_leader_endpoint(&self, leadership: &raft::Leadership) -> Option<String> {
-        leadership.leader.as_ref().filter(|leader| leader.node != self.0.node).map(|leader| leader.endpoint.clone())
+        leadership.leader.as_ref().filter(|leader| leader.node != self.0.node_id).map(|leader| leader.endpoint.clone())
     }
 
     /// Returns whether the partition certainly has a leader.
     pub fn has_leader(&self) -> bool {
-        is_led(self.0.node, &self.0.leadership.borrow()) && self.0.group.is_led()
+        has_elected_leader(self.0.node_id, &self.0.leadership.borrow()) && self.0.raft_group.has_live_leader()
     }
 
     /// Returns whether this node can serve the partition: it has a leader, and partition 0 has a complete replica here.
@@ -230,7 +230,7 @@ impl Partition {
     /// Waits until [`is_served`](Self::is_served). Returns false if the node stops first.
     pub async fn wait_until_served(&self) -> bool {
         let mut leadership = self.0.leadership.subscribe();
-        if leadership.wait_for(|current| is_led(self.0.node, current)).await.is_err() {
+        if leadership.wait_for(|current| has_elected_leader(self.0.node_id, current)).await.is_err() {
             return false;
         }
         // After a restart the node remembers the previous leader, so wait for actual contact with one.
@@ -241,7 +241,7 @@ impl Partition {
     }
 
     /// Returns the error for a call that needs the leader, with the leader's address if it is known.
-    pub fn not_leader(&self) -> Error {
+    pub fn not_leader_error(&self) -> Error {
         Error::NotLeader { partition: self.0.number, leader: self.leader_endpoint() }
     }
 
@@ -258,14 +258,14 @@ impl Partition {
     /// Waits for the dispatcher. Fails if another node leads.
     pub async fn wait_for_dispatcher(&self) -> Result<dispatch::DispatcherHandle, Error> {
         let mut handle = self.0.dispatcher.subscribe();
-        let mut leadership = self.0.group.leadership();
+        let mut leadership = self.0.raft_group.leadership();
         loop {
             let current = handle.borrow_and_update().clone();
             if let Some(handle) = current {
                 return Ok(handle);
             }
             if self.remote_leader_endpoint(&leadership.borrow_and_update()).is_some() {
-                return Err(self.not_leader());
+                return Err(self.not_leader_error());
             }
             tokio::select! {
                 _ = handle.changed() => {}
@@ -283,41 +283,41 @@ impl Partition {
     /// the leader's latest report. `None` if canaries are off, or if this node gets no reports.
     pub fn canary_age(&self) -> Option<Duration> {
         // Nodes on a virtual clock ignore clock responses, which also carry the canary ages.
-        let is_elsewhere = || self.0.group.is_vacant() && !self.0.responding_members.lock().is_empty();
-        let is_reported = !self.0.clock.is_virtual() && (self.0.group.store().is_some() || is_elsewhere());
-        if is_reported || self.leads() { self.0.canary.age() } else { None }
+        let is_elsewhere = || self.0.raft_group.has_no_replica() && !self.0.responding_members.lock().is_empty();
+        let is_reported = !self.0.clock.is_virtual() && (self.0.raft_group.store().is_some() || is_elsewhere());
+        if is_reported || self.is_leader() { self.0.canary_age.age() } else { None }
     }
 
     /// Returns the canary's age if it is so high that triggers may not be firing.
-    pub fn canary_overdue(&self) -> Option<Duration> {
-        self.canary_age().filter(|age| self.0.canary.age_max().is_some_and(|age_max| *age > age_max))
+    pub fn canary_age_if_overdue(&self) -> Option<Duration> {
+        self.canary_age().filter(|age| self.0.canary_age.age_max().is_some_and(|age_max| *age > age_max))
     }
 
     /// Returns the age above which the canary is overdue. `None` if canaries are off.
     pub fn canary_age_max(&self) -> Option<Duration> {
-        self.0.canary.age_max()
+        self.0.canary_age.age_max()
     }
 
     /// Records the canary age that the leader reported at the monotonic time `at`.
-    pub fn record_canary(&self, age: Duration, at: Duration) {
-        if !self.leads() {
-            self.0.canary.record_age(age, at);
+    pub fn record_canary_age(&self, age: Duration, at: Duration) {
+        if !self.is_leader() {
+            self.0.canary_age.record_reported_age(age, at);
         }
     }
 
     /// Returns whether this node leads the partition.
-    pub fn leads(&self) -> bool {
+    pub fn is_leader(&self) -> bool {
         self.0.proposer.is_leading()
     }
 
     /// Makes the partition's time follow this node's clock on an operator's request, even if no majority of clocks
     /// agrees with it. Returns the new time. Fails if this node does not lead.
-    pub fn accept_clock(&self) -> Result<Timestamp, Error> {
-        self.leader_clock().map(|clock| clock.accept()).ok_or_else(|| self.not_leader())
+    pub fn accept_own_clock(&self) -> Result<Timestamp, Error> {
+        self.leader_clock().map(|clock| clock.accept_own_clock()).ok_or_else(|| self.not_leader_error())
     }
 
     /// Records which members of the cluster respond.
-    pub fn set_responding(&self, nodes: &[u64]) {
+    pub fn set_responding_members(&self, nodes: &[u64]) {
         nodes.clone_into(&mut self.0.responding_members.lock());
     }
 
@@ -325,9 +325,9 @@ impl Partition {
     /// wrong clocks in a large cluster cannot move the time of a partition with three voters, and a partition that has
     /// a majority keeps its time however many other nodes are down.
     fn clock_voters(&self) -> Vec<u64> {
-        let replicas = self.0.group.status().replicas;
+        let replicas = self.0.raft_group.status().replicas;
         let mut nodes = self.0.responding_members.lock().clone();
-        nodes.extend(replicas.iter().filter(|replica| replica.voter).map(|replica| replica.node));
+        nodes.extend(replicas.iter().filter(|replica| replica.is_voter).map(|replica| replica.node));
         nodes.sort_unstable();
         nodes.dedup();
         nodes
@@ -342,29 +342,33 @@ impl Partition {
             clock.record_sample(node, sample);
             // Reading the clock updates its hold reason with the new sample.
             clock.now();
-            self.0.proposer.set_hold_reason(clock.hold_reason());
+            self.0.proposer.set_clock_hold_reason(clock.hold_reason());
         }
     }
 
     /// Records that all members support `level`, so that the leader of `term` may write at it.
-    pub fn set_common_level(&self, term: u64, level: u32) {
+    pub fn set_common_feature_level(&self, term: u64, level: u32) {
         self.0.common_level.set(term, level);
     }
 
     /// Returns the feature level of an entry that is proposed now. It is at least that of the previous release.
-    pub fn write_level(&self) -> u32 {
-        let term = self.0.group.leadership().borrow().term;
-        self.0.common_level.in_term(term).max(self.0.feed.progress().borrow().level)
+    pub fn feature_level_for_writes(&self) -> u32 {
+        let term = self.0.raft_group.leadership().borrow().term;
+        self.0.common_level.in_term(term).max(self.0.published_state.watch_progress().borrow().feature_level)
     }
 
     /// See [`Replica::current_time`].
-    fn time_here(&self) -> Timestamp {
-        self.leader_clock().map_or(Timestamp::MIN, |clock| clock.now()).max(self.0.feed.watermark())
+    fn leader_time_or_watermark(&self) -> Timestamp {
+        self.leader_clock().map_or(Timestamp::MIN, |clock| clock.now()).max(self.0.published_state.watermark())
     }
 
     /// Returns the current time for estimates. A follower's clock may be wrong, so no state may depend on it.
     pub fn estimated_time(&self) -> Timestamp {
-        if self.leads() { self.time_here() } else { self.0.clock.wall().max(self.time_here()) }
+        if self.is_leader() {
+            self.leader_time_or_watermark()
+        } else {
+            self.0.clock.wall_time().max(self.leader_time_or_watermark())
+        }
     }
 
     fn leader_clock(&self) -> Option<Arc<LeaderClock>> {
@@ -372,6 +376,6 @@ impl Partition {
     }
 }
 
-fn is_led(node: u64, leadership: &raft::Leadership) -> bool {
-    leadership.we_lead || leadership.leader.as_ref().is_some_and(|leader| leader.node != node)
+fn has_elected_leader(own_node_id: u64, leadership: &raft::Leadership) -> bool {
+    leadership.we_lead || leadership.leader.as_ref().is_some_and(|leader| leader.node != own_node_id)
 }

@@ -6,30 +6,36 @@ use std::time::Duration;
 use scheduler::lane::TopicId;
 use scheduler::record::Topic;
 use scheduler::store::{Read, StoreError};
-use scheduler::wheel::forecast::{Grid, Part};
+use scheduler::wheel::forecast::{Grid, PartitionForecast};
 
 use super::{Partition, Replica};
-use crate::deadline::{LimitedRows, run_blocking};
+use crate::deadline::{InterruptibleRows, run_blocking};
 use crate::error::Error;
 use crate::replica::machine::RaftRows;
 
 impl Partition {
     /// Reads rows linearizably: the read sees every acknowledged write. Fails if this node does not lead, cannot reach
     /// a majority, or cannot read the rows.
-    pub async fn read<T>(&self, read: impl FnOnce(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
+    pub async fn read_linearizable<T>(
+        &self,
+        read: impl FnOnce(&dyn Read) -> Result<T, StoreError>,
+    ) -> Result<T, Error> {
         self.read_barrier().await?;
-        self.replica()?.read_local(read)
+        self.require_local_replica()?.read_local(read)
     }
 
     /// Like [`Self::read_linearizable`], for a few rows with known keys. See [`Replica::point_read_local`].
-    pub async fn find<T>(&self, read: impl Fn(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
+    pub async fn point_read_linearizable<T>(
+        &self,
+        read: impl Fn(&dyn Read) -> Result<T, StoreError>,
+    ) -> Result<T, Error> {
         self.read_barrier().await?;
-        self.replica()?.find_local(read)
+        self.require_local_replica()?.point_read_local(read)
     }
 
     /// Waits until every write acknowledged so far is readable on this node. Fails unless this node leads.
     pub async fn read_barrier(&self) -> Result<(), Error> {
-        self.0.group.read_barrier().await.map(|_| ()).map_err(|error| read_error(self.0.number, error))
+        self.0.raft_group.read_barrier().await.map(|_| ()).map_err(|error| convert_read_error(self.0.number, error))
     }
 }
 
@@ -47,7 +53,7 @@ impl Replica {
         read: impl FnOnce(&dyn Read) -> Result<T, StoreError>,
     ) -> Result<T, Error> {
         let rows = RaftRows(snapshot);
-        let rows = LimitedRows::new(&rows);
+        let rows = InterruptibleRows::new(&rows);
         run_blocking(|| read(&rows)).map_err(|error| match rows.is_interrupted() {
             true => Error::OutcomeUnknown { reason: error.0 },
             false => self.halt_after_read_error(&error),
@@ -58,21 +64,21 @@ impl Replica {
     ///
     /// Most rows are in memory, and reading them costs less than moving this thread's tasks to another thread. So
     /// `read` first runs on memory only, and runs again as a blocking read if a row was not there.
-    pub fn find_local<T>(&self, read: impl Fn(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
+    pub fn point_read_local<T>(&self, read: impl Fn(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
         let rows = self.snapshot()?;
         let in_memory = rows.in_memory();
         let result = read(&RaftRows(&in_memory));
-        let result = if in_memory.missed() { run_blocking(|| read(&RaftRows(&rows))) } else { result };
+        let result = if in_memory.needed_disk() { run_blocking(|| read(&RaftRows(&rows))) } else { result };
         result.map_err(|error| self.halt_after_read_error(&error))
     }
 
     fn snapshot(&self) -> Result<raft::Snapshot, Error> {
-        Ok(self.group().store().ok_or_else(|| self.not_open())?.snapshot())
+        Ok(self.raft_group().store().ok_or_else(|| self.not_open_error())?.snapshot())
     }
 
     /// Halts the replica, so that a retry reaches one with readable rows.
     fn halt_after_read_error(&self, error: &StoreError) -> Error {
-        let group = self.group().clone();
+        let group = self.raft_group().clone();
         let reason = error.to_string();
         tokio::spawn(async move { group.halt(&reason).await });
         Error::Internal(error.to_string())
@@ -84,7 +90,7 @@ impl Replica {
         &self,
         grid: Grid,
         topic: Option<TopicId>,
-    ) -> Result<(Part, Arc<Vec<Topic>>, raft::Snapshot), Error> {
+    ) -> Result<(PartitionForecast, Arc<Vec<Topic>>, raft::Snapshot), Error> {
         self.with_wheel(|wheel| wheel.forecast(grid, topic)).await
     }
 
@@ -93,11 +99,11 @@ impl Replica {
         &self,
         read: impl Fn(&scheduler::wheel::Wheel) -> T,
     ) -> Result<(T, Arc<Vec<Topic>>, raft::Snapshot), Error> {
-        let mut progress = self.feed().progress();
+        let mut progress = self.published_state().watch_progress();
         loop {
             progress.mark_unchanged();
-            let store = self.group().store().ok_or_else(|| self.not_open())?;
-            if let Some(result) = self.feed().with_wheel(&store, &read) {
+            let store = self.raft_group().store().ok_or_else(|| self.not_open_error())?;
+            if let Some(result) = self.published_state().with_wheel(&store, &read) {
                 return Ok(result);
             }
             // Entries are being applied, and will be published soon.
@@ -105,13 +111,13 @@ impl Replica {
         }
     }
 
-    pub(super) fn not_open(&self) -> Error {
+    pub(super) fn not_open_error(&self) -> Error {
         Error::NoQuorum { partition: self.number(), reason: "it is not open on this node".into() }
     }
 }
 
 /// Converts a failed read into the error for a client.
-pub fn read_error(partition: u32, error: raft::ReadError) -> Error {
+pub fn convert_read_error(partition: u32, error: raft::ReadError) -> Error {
     use raft::ReadError;
     match error {
         ReadError::NotLeader { leader } => Error::NotLeader { partition, leader: leader.map(|leader| leader.endpoint) },

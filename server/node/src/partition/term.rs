@@ -11,34 +11,34 @@ use bytes::Bytes;
 use scheduler::dispatcher::WorkResult;
 use scheduler::read;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::build_level;
+use scheduler::upgrade::max_supported_level;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{Partition, is_led};
+use super::{Partition, has_elected_leader};
 use crate::leadership::leader_clock::LeaderClock;
-use crate::leadership::proposer::{FindMissedCommands, TermContext};
+use crate::leadership::proposer::{FindMissedPauses, TermContext};
 use crate::leadership::{canary, dispatch, internal_executor};
 
 /// How long the executors' sessions of an ended term wait for the address of the new leader.
-const LEADER_KNOWN_WITHIN: Duration = Duration::from_millis(500);
+const NEW_LEADER_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// How long a failed leader waits for its term to end before it tries again to end it.
-const TERM_ENDS_WITHIN: Duration = Duration::from_secs(1);
+const STEP_DOWN_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a new leader waits for a majority of clocks to agree.
-const AGREE_WITHIN: Duration = Duration::from_secs(1);
+const CLOCK_AGREEMENT_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Partition {
     /// Follows the partition's leadership until the node stops, and leads whenever this node is elected.
-    pub async fn run(self, find_missed: Box<FindMissedCommands>) {
-        let find_missed = Arc::<FindMissedCommands>::from(find_missed);
-        let mut leadership = self.0.group.leadership();
+    pub async fn run(self, find_missed_pauses: Box<FindMissedPauses>) {
+        let find_missed = Arc::<FindMissedPauses>::from(find_missed_pauses);
+        let mut leadership = self.0.raft_group.leadership();
         loop {
             let current = leadership.borrow_and_update().clone();
             crate::metrics::increment(crate::metrics::LEADER_CHANGES);
             if current.we_lead {
                 tracing::info!(partition = self.0.number, term = current.term, "became leader");
-                self.0.proposer.lead();
+                self.0.proposer.start_leading();
                 self.0.leadership.send_replace(current.clone());
                 let term_ended = async {
                     // Ignore changes that keep the term and the leader.
@@ -52,7 +52,7 @@ impl Partition {
                 let mut dispatcher_thread = None;
                 let mut proposer_task = None;
                 tokio::select! {
-                    () = self.lead(current.term, &find_missed, &mut dispatcher_thread, &mut proposer_task) => {}
+                    () = self.run_leader_tasks(current.term, &find_missed, &mut dispatcher_thread, &mut proposer_task) => {}
                     () = term_ended => {}
                 }
                 // The proposer runs on another thread, and must not touch the queue of the next term.
@@ -62,15 +62,15 @@ impl Partition {
                 }
                 self.0.dispatcher.send_replace(None);
                 *self.0.leader_clock.lock() = None;
-                self.0.proposer.follow(self.leader_endpoint());
-                self.0.caught_up.send_replace(false);
+                self.0.proposer.start_following(self.leader_endpoint());
+                self.0.is_leader_ready.send_replace(false);
                 self.0.leadership.send_replace(raft::Leadership::default());
                 if let Some(dispatcher_thread) = dispatcher_thread {
-                    tokio::spawn(self.clone().close_sessions(dispatcher_thread));
+                    tokio::spawn(self.clone().close_executor_sessions(dispatcher_thread));
                 }
                 tracing::info!(partition = self.0.number, term = current.term, "no longer leader");
             } else {
-                self.0.proposer.follow(self.remote_leader_endpoint(&current));
+                self.0.proposer.start_following(self.remote_leader_endpoint(&current));
                 self.0.leadership.send_replace(current);
                 if leadership.changed().await.is_err() {
                     return;
@@ -84,51 +84,58 @@ impl Partition {
     pub async fn run_built_in_executor<F: Future<Output = WorkResult>>(
         &self,
         topic: &'static str,
-        work: impl Fn(Arc<str>, String, Bytes) -> F,
+        handler: impl Fn(Arc<str>, String, Bytes) -> F,
     ) {
-        internal_executor::execute(self.0.number, &self.0.feed, self.watch_dispatcher(), topic, work).await;
+        internal_executor::serve_topic(self.0.number, &self.0.published_state, self.watch_dispatcher(), topic, handler)
+            .await;
     }
 
     /// Closes the sessions of an ended term, with the address of the new leader. They stay open during the election,
     /// but receive no deliveries.
-    async fn close_sessions(self, dispatcher_thread: dispatch::DispatcherThread) {
-        let mut leadership = self.0.group.leadership();
-        let leader_known = leadership.wait_for(|current| is_led(self.0.node, current));
-        let _ = tokio::time::timeout(LEADER_KNOWN_WITHIN, leader_known).await;
+    async fn close_executor_sessions(self, dispatcher_thread: dispatch::DispatcherThread) {
+        let mut leadership = self.0.raft_group.leadership();
+        let leader_known = leadership.wait_for(|current| has_elected_leader(self.0.node_id, current));
+        let _ = tokio::time::timeout(NEW_LEADER_WAIT_MAX, leader_known).await;
         dispatcher_thread.stop(self.leader_endpoint());
     }
 
     /// Runs the leader's tasks for one term, until dropped.
-    async fn lead(
+    async fn run_leader_tasks(
         &self,
         term: u64,
-        find_missed: &Arc<FindMissedCommands>,
+        find_missed_pauses: &Arc<FindMissedPauses>,
         dispatcher_thread: &mut Option<dispatch::DispatcherThread>,
         proposer_task: &mut Option<AbortOnDropHandle<()>>,
     ) {
         // Apply the entries of earlier terms first: the first timestamp must not be before the newest one in the log.
         let first_index = self.wait_for_earlier_terms(term).await;
-        let status = match self.replica().and_then(|replica| replica.read_local(read::meta)) {
+        let meta_row = match self.require_local_replica().and_then(|replica| replica.read_local(read::meta)) {
             Ok(status) => status,
             Err(error) => {
                 tracing::error!(partition = self.0.number, term, %error, "cannot lead");
                 return self.step_down(term).await;
             }
         };
-        let clock = self.start_clock(status.watermark()).await;
+        let clock = self.start_clock(meta_row.watermark()).await;
         if self.is_only_member() {
-            self.0.common_level.set(term, build_level());
+            self.0.common_level.set(term, max_supported_level());
         }
         // This must come after the clock has started. Otherwise handlers would take the watermark for the current time.
-        self.0.caught_up.send_replace(true);
+        self.0.is_leader_ready.send_replace(true);
         // `true` means that this is the start of a term.
-        while self.0.proposer.propose_missed(&self.term_context(term, &clock, &**find_missed), true).await.is_err() {
+        while self
+            .0
+            .proposer
+            .propose_missed_pauses(&self.term_context(term, &clock, &**find_missed_pauses), true)
+            .await
+            .is_err()
+        {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         let proposer_task = proposer_task.insert(self.0.proposer.spawn({
             let this = self.clone();
             let clock = clock.clone();
-            let find_missed = find_missed.clone();
+            let find_missed = find_missed_pauses.clone();
             async move { this.0.proposer.run(this.term_context(term, &clock, &*find_missed)).await }
         }));
         let propose = async {
@@ -137,7 +144,7 @@ impl Partition {
             }
         };
         let dispatch_term =
-            scheduler::dispatcher::Term { epoch: status.epoch, term, first_index, watermark: status.watermark() };
+            scheduler::dispatcher::Term { epoch: meta_row.epoch, term, first_index, watermark: meta_row.watermark() };
         let dispatch = async {
             self.run_dispatcher(dispatch_term, &clock, dispatcher_thread).await;
             // End the term: a second dispatcher in it would reuse fencing tokens.
@@ -146,20 +153,20 @@ impl Partition {
         let canary = canary::CanaryRunner {
             partition: self.0.number,
             partition_count: self.0.partition_count,
-            canary: &self.0.canary,
+            canary_age: &self.0.canary_age,
             proposer: &self.0.proposer,
-            feed: &self.0.feed,
+            published_state: &self.0.published_state,
             clock: &clock,
             dispatcher: self.0.dispatcher.subscribe(),
         };
-        let internal = internal_executor::run(self.0.number, &self.0.feed, self.0.dispatcher.subscribe());
+        let internal = internal_executor::run(self.0.number, &self.0.published_state, self.0.dispatcher.subscribe());
         tokio::join!(propose, dispatch, canary.run(), internal);
     }
 
     /// Waits until the entries of earlier terms are applied, and returns the next log index.
     async fn wait_for_earlier_terms(&self, term: u64) -> u64 {
         loop {
-            match self.0.group.read_barrier().await {
+            match self.0.raft_group.read_barrier().await {
                 Ok(index) => break index + 1,
                 Err(error) => {
                     tracing::debug!(partition = self.0.number, term, %error, "waiting for earlier terms to be applied");
@@ -182,9 +189,9 @@ impl Partition {
     }
 
     fn is_only_member(&self) -> bool {
-        let replicas = self.0.group.status().replicas;
+        let replicas = self.0.raft_group.status().replicas;
         let is_alone = self.0.responding_members.lock().len() <= 1;
-        is_alone && !replicas.is_empty() && replicas.iter().all(|replica| replica.node == self.0.node)
+        is_alone && !replicas.is_empty() && replicas.iter().all(|replica| replica.node == self.0.node_id)
     }
 
     /// Starts the dispatcher, and returns if it fails. The caller keeps its thread, to stop it after the term.
@@ -197,15 +204,15 @@ impl Partition {
         let context = dispatch::DispatchContext {
             partition: self.0.number,
             term,
-            group: self.0.group.clone(),
-            feed: self.0.feed.clone(),
+            group: self.0.raft_group.clone(),
+            feed: self.0.published_state.clone(),
             clock: clock.clone(),
             proposer: self.0.proposer.clone(),
             late_bound: self.0.late_bound,
-            default_target: self.0.default_target,
+            default_lateness_target: self.0.default_lateness_target,
             late_triggers: self.0.late_triggers.clone(),
             activity: self.0.activity.clone(),
-            keyring: self.0.keyring.clone(),
+            keyring: self.0.payload_keyring.clone(),
         };
         match dispatch::DispatcherThread::start(context) {
             Ok(started) => {
@@ -221,47 +228,54 @@ impl Partition {
         &'a self,
         term: u64,
         clock: &'a LeaderClock,
-        find_missed: &'a FindMissedCommands,
+        find_missed_pauses: &'a FindMissedPauses,
     ) -> TermContext<'a> {
-        TermContext { term, group: &self.0.group, feed: &self.0.feed, clock, level: &self.0.common_level, find_missed }
+        TermContext {
+            term,
+            group: &self.0.raft_group,
+            published_state: &self.0.published_state,
+            clock,
+            common_level: &self.0.common_level,
+            find_missed_pauses,
+        }
     }
 
     /// Transfers leadership, or else ends the term so that a new election starts. Retries until dropped.
     async fn step_down(&self, term: u64) {
         loop {
-            if !self.resign().await
-                && let Err(error) = self.0.group.end_term(term).await
+            if !self.try_transfer_leadership().await
+                && let Err(error) = self.0.raft_group.end_term(term).await
             {
                 tracing::warn!(partition = self.0.number, term, %error, "cannot end the term");
             }
-            tokio::time::sleep(TERM_ENDS_WITHIN).await;
+            tokio::time::sleep(STEP_DOWN_RETRY_INTERVAL).await;
         }
     }
 
     /// Waits briefly for a majority of clocks to agree, so that the term does not start at the time of the previous
     /// term's end.
     async fn wait_for_clock_agreement(&self, clock: &LeaderClock) {
-        let deadline = tokio::time::Instant::now() + AGREE_WITHIN;
+        let deadline = tokio::time::Instant::now() + CLOCK_AGREEMENT_TIMEOUT;
         let mut now = clock.now();
         while clock.hold_reason().is_some() && tokio::time::Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(10)).await;
             now = clock.now();
         }
-        let is_new_partition = self.0.feed.watermark() == Timestamp::MIN;
+        let is_new_partition = self.0.published_state.watermark() == Timestamp::MIN;
         if clock.hold_reason().is_some() && is_new_partition {
             // The partition is new, so a wrong clock cannot fire anything early, and a time near 1970 would be useless.
-            now = clock.accept();
+            now = clock.accept_own_clock();
             tracing::warn!(partition = self.0.number, %now, "no majority of clocks agrees; using this node's clock");
         }
-        self.0.proposer.set_hold_reason(clock.hold_reason());
+        self.0.proposer.set_clock_hold_reason(clock.hold_reason());
         tracing::debug!(partition = self.0.number, %now, "the term's clock has started");
     }
 
     /// Transfers leadership to any other voter that accepts it. Returns whether one did.
-    pub async fn resign(&self) -> bool {
-        let status = self.0.group.status();
-        for replica in status.replicas.iter().filter(|replica| replica.voter && replica.node != self.0.node) {
-            if self.0.group.transfer(replica.node).await.is_ok() {
+    pub async fn try_transfer_leadership(&self) -> bool {
+        let status = self.0.raft_group.status();
+        for replica in status.replicas.iter().filter(|replica| replica.is_voter && replica.node != self.0.node_id) {
+            if self.0.raft_group.transfer_leadership(replica.node).await.is_ok() {
                 return true;
             }
         }

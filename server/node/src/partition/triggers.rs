@@ -8,7 +8,10 @@ use scheduler::time::Delay;
 
 use super::Partition;
 use crate::leadership::dispatch;
-use crate::wire::{child_counts, delay_to_proto, dependency, local_time, receipt, state, timestamp_to_proto};
+use crate::wire::{
+    child_counts_to_proto, delay_to_proto, dependency_to_proto, local_time_to_proto, receipt_to_proto,
+    timestamp_to_proto, trigger_state_to_proto,
+};
 
 /// Converts a trigger, and decrypts its payload and outputs. `delivered` and `progress` are unset, because the rows do
 /// not record deliveries.
@@ -18,15 +21,19 @@ pub fn trigger_to_proto(partition: &Partition, view: TriggerView) -> v1::Trigger
     let (snoozes, expired_leases) =
         content.progress.as_ref().map_or((0, 0), |progress| (progress.snoozes, progress.expired_leases));
     let mut unreadable = false;
-    let mut unseal = |stored| {
-        partition.keyring().unseal(&view.namespace, stored).inspect_err(|_| unreadable = true).unwrap_or_default()
+    let mut decrypt = |stored| {
+        partition
+            .payload_keyring()
+            .decrypt_if_encrypted(&view.namespace, stored)
+            .inspect_err(|_| unreadable = true)
+            .unwrap_or_default()
     };
-    let payload = unseal(content.payload);
-    let output = unseal(view.output);
+    let payload = decrypt(content.payload);
+    let output = decrypt(view.output);
     let links = content.links.map(|links| *links).unwrap_or_default();
-    let mut dependencies: Vec<_> = links.dependencies.into_iter().map(dependency).collect();
-    dependencies.iter_mut().for_each(|dependency| dependency.output = unseal(std::mem::take(&mut dependency.output)));
-    let retry = content.retry.map(retry_policy);
+    let mut dependencies: Vec<_> = links.dependencies.into_iter().map(dependency_to_proto).collect();
+    dependencies.iter_mut().for_each(|dependency| dependency.output = decrypt(std::mem::take(&mut dependency.output)));
+    let retry = content.retry.map(retry_policy_to_proto);
     let late =
         nonzero_duration(content.skip_when_later_ms).map(|later| v1::LatePolicy { skip_when_later_than: Some(later) });
     let fired = view.receipt.fired.is_some() || !matches!(view.state, Outcome::Scheduled);
@@ -40,16 +47,16 @@ pub fn trigger_to_proto(partition: &Partition, view: TriggerView) -> v1::Trigger
         unreadable,
         payload,
         labels: content.labels.into_iter().map(|label| (label.key, label.value)).collect(),
-        priority: priority(view.class) as i32,
+        priority: priority_to_proto(view.class) as i32,
         retry,
         late,
-        state: state(view.state) as i32,
+        state: trigger_state_to_proto(view.state) as i32,
         generation: view.generation.number(),
-        attempt: view.attempt,
-        local_time: content.local.map(local_time),
+        attempt: view.failed_attempts,
+        local_time: content.local_time.map(local_time_to_proto),
         delivered: false,
         created: Some(timestamp_to_proto(view.created)),
-        receipt: fired.then(|| receipt(partition.number(), &view.receipt)),
+        receipt: fired.then(|| receipt_to_proto(partition.number(), &view.receipt)),
         last_error: view.last_error,
         retry_at: view.retry_at.map(timestamp_to_proto),
         traceparent: content.traceparent,
@@ -66,12 +73,12 @@ pub fn trigger_to_proto(partition: &Partition, view: TriggerView) -> v1::Trigger
         }),
         output,
         progress: None,
-        blocked: view.blocked.map(|blocked| v1::Blocked {
+        blocked: view.blocked_by.map(|blocked| v1::Blocked {
             dependencies: blocked.dependencies,
-            children: blocked.children,
+            children: blocked.waits_for_children,
             key_holders: blocked.key_holders,
         }),
-        child_counts: view.child_counts.map(child_counts),
+        child_counts: view.child_counts.map(child_counts_to_proto),
         dependencies,
         blocks_others: view.blocks_others,
         expired_leases,
@@ -80,7 +87,7 @@ pub fn trigger_to_proto(partition: &Partition, view: TriggerView) -> v1::Trigger
     }
 }
 
-pub fn retry_policy(retry: scheduler::command::RetryPolicy) -> v1::RetryPolicy {
+pub fn retry_policy_to_proto(retry: scheduler::command::RetryPolicy) -> v1::RetryPolicy {
     v1::RetryPolicy {
         max_attempts: retry.max_attempts,
         initial_backoff: nonzero_duration(retry.initial_backoff_ms),
@@ -94,7 +101,7 @@ fn nonzero_duration(ms: u64) -> Option<prost_types::Duration> {
     (ms != 0).then(|| delay_to_proto(Delay::from_millis(ms)))
 }
 
-pub fn priority(class: Class) -> v1::Priority {
+pub fn priority_to_proto(class: Class) -> v1::Priority {
     match class {
         Class::High | Class::HighRetry => v1::Priority::High,
         Class::Low | Class::LowRetry => v1::Priority::Low,

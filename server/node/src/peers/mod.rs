@@ -15,14 +15,14 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use leader::time_rules::ClockSample;
 use scheduler::time::Delay;
-use scheduler::upgrade::build_level;
+use scheduler::upgrade::max_supported_level;
 
 use crate::cluster::protocol::{self, BuildLevel, ClockReport, PartitionCommand};
 use crate::health::report::HealthReport;
 use crate::node::{Node, WeakNode};
 use settings_sync::SettingsChange;
 
-const ASK_EVERY: Duration = Duration::from_millis(800);
+const CLOCK_POLL_INTERVAL: Duration = Duration::from_millis(800);
 /// For this long after its start, a node polls more often.
 const FAST_POLLS_FOR: Duration = Duration::from_secs(5);
 /// A slower response gives a clock sample that is too imprecise.
@@ -41,30 +41,48 @@ impl raft::CallHandler for PeerRequestHandler {
         let request = &request[..];
         let quotas = &node.cluster().quotas;
         protocol::CLOCK
-            .answer(request, |()| Ok(clock_report(node)))
-            .or_else(|| protocol::FITNESS.answer(request, |body| Ok(probes::answer(node, from, body))))
-            .or_else(|| protocol::WARNINGS.answer(request, |()| node.cluster().reports.own()))
-            .or_else(|| protocol::LEVEL.answer(request, |()| Ok(BuildLevel(build_level()))))
-            .or_else(|| protocol::APPLIED.answer(request, |()| Ok(read_index::report_applied_indexes(node))))
-            .or_else(|| protocol::HEALTH.answer(request, |()| Ok(HealthReport::collect(node))))
-            .or_else(|| protocol::BOOTSTRAP_OPTIONS.answer(request, |()| Ok(node.config().into())))
-            .or_else(|| protocol::SET_TOPIC.answer(request, |body| propose_settings(node, body, SettingsChange::Topic)))
+            .answer_if_matches(request, |()| Ok(clock_report(node)))
             .or_else(|| {
-                protocol::SET_NAMESPACE.answer(request, |body| propose_settings(node, body, SettingsChange::Namespace))
+                protocol::FITNESS_PROBE.answer_if_matches(request, |body| Ok(probes::answer_probe(node, from, body)))
             })
-            .or_else(|| protocol::QUOTA_USE.receive(request, |body| quotas.receive(body, node.clock().mono())))
-            .or_else(|| protocol::PINS.receive(request, |body| node.cluster().pins.receive(node.raft(), body)))
-            .or_else(|| protocol::REPLICA_COUNT.receive(request, |body| node.cluster().layout.receive(body)))
-            .or_else(|| protocol::SHARE_REPORTS.answer(request, |body| shares::receive_reports(node, body)))
+            .or_else(|| protocol::WARNINGS.answer_if_matches(request, |()| node.cluster().reports.own_report()))
+            .or_else(|| protocol::FEATURE_LEVEL.answer_if_matches(request, |()| Ok(BuildLevel(max_supported_level()))))
             .or_else(|| {
-                protocol::SHARE_ASSIGNMENTS.receive(request, |body| shares::accept_assignments(node, body.assignments))
+                protocol::APPLIED_INDEXES.answer_if_matches(request, |()| Ok(read_index::report_applied_indexes(node)))
+            })
+            .or_else(|| protocol::HEALTH.answer_if_matches(request, |()| Ok(HealthReport::collect(node))))
+            .or_else(|| protocol::BOOTSTRAP_OPTIONS.answer_if_matches(request, |()| Ok(node.config().into())))
+            .or_else(|| {
+                protocol::SET_TOPIC
+                    .answer_if_matches(request, |body| propose_settings(node, body, SettingsChange::Topic))
+            })
+            .or_else(|| {
+                protocol::SET_NAMESPACE
+                    .answer_if_matches(request, |body| propose_settings(node, body, SettingsChange::Namespace))
+            })
+            .or_else(|| {
+                protocol::QUOTA_USE
+                    .receive_if_matches(request, |body| quotas.apply_peer_report(body, node.clock().monotonic_time()))
+            })
+            .or_else(|| {
+                protocol::LEADER_PINS
+                    .receive_if_matches(request, |body| node.cluster().leader_pins.merge_from_peer(node.raft(), body))
+            })
+            .or_else(|| {
+                protocol::REPLICA_COUNT
+                    .receive_if_matches(request, |body| node.cluster().layout.merge_replica_count(body))
+            })
+            .or_else(|| protocol::SHARE_REPORTS.answer_if_matches(request, |body| shares::receive_reports(node, body)))
+            .or_else(|| {
+                protocol::SHARE_ASSIGNMENTS
+                    .receive_if_matches(request, |body| shares::accept_assignments(node, body.assignments))
             })
             .unwrap_or_else(|| Err(format!("unknown question of {} bytes", request.len())))
     }
 
     fn query(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
         let node = self.node.upgrade();
-        let answer = crate::deadline::detach(&self.runtime, async move {
+        let answer = crate::deadline::spawn_cancellable(&self.runtime, async move {
             let node = node.ok_or(crate::error::Error::ShuttingDown)?;
             Ok(node.queries().answer(node.partitions(), request).await)
         });
@@ -73,10 +91,11 @@ impl raft::CallHandler for PeerRequestHandler {
 }
 
 fn clock_report(node: &Node) -> ClockReport {
-    let wall = node.clock().wall();
-    let led = node.partitions().iter().filter(|partition| partition.leads());
-    let canaries = led.filter_map(|partition| Some((partition.number(), partition.canary_age()?))).collect();
-    ClockReport { wall, canaries, drained: node.cluster().drained.contains(node.raft().id()) }
+    let wall_time = node.clock().wall_time();
+    let led_partitions = node.partitions().iter().filter(|partition| partition.is_leader());
+    let canary_ages =
+        led_partitions.filter_map(|partition| Some((partition.number(), partition.canary_age()?))).collect();
+    ClockReport { wall_time, canary_ages, drained: node.cluster().drained_nodes.contains(node.raft().id()) }
 }
 
 fn propose_settings<C>(
@@ -88,7 +107,7 @@ fn propose_settings<C>(
     let pending = change(command).propose(partition).map_err(|error| error.to_string())?;
     // The sender waits to see the change in its own replica, so send the commit to the followers at once.
     let raft = node.raft().clone();
-    tokio::spawn(async move { pending.answer().await.map(|_| raft.send_commits()) });
+    tokio::spawn(async move { pending.wait().await.map(|_| raft.send_commits_now()) });
     Ok(())
 }
 
@@ -101,11 +120,11 @@ pub async fn poll_clocks(node: Node) {
         // Poll faster at first: the other nodes are starting too, and a leader does not trust its clock until a
         // majority has responded.
         let has_just_started = started.elapsed() < FAST_POLLS_FOR;
-        tokio::time::sleep(if has_just_started { ASK_EVERY / 16 } else { ASK_EVERY }).await;
+        tokio::time::sleep(if has_just_started { CLOCK_POLL_INTERVAL / 16 } else { CLOCK_POLL_INTERVAL }).await;
         let members = node.raft().members();
         let silent = node.unreachable_members();
         let responding: Vec<u64> = members.iter().map(|member| member.node).filter(|id| !silent.contains(id)).collect();
-        node.partitions().iter().for_each(|partition| partition.set_responding(&responding));
+        node.partitions().iter().for_each(|partition| partition.set_responding_members(&responding));
         for member in members.into_iter().filter(|member| member.node != own_id) {
             tokio::spawn(poll_clock(node.clone(), member));
         }
@@ -116,26 +135,26 @@ pub async fn poll_clocks(node: Node) {
 async fn poll_clock(node: Node, member: raft::Member) {
     let clock = node.clock();
     let partitions = node.partitions();
-    let sent_at = clock.mono();
+    let sent_at = clock.monotonic_time();
     let Ok(report) = protocol::CLOCK.ask(node.raft(), member.node, &(), ROUND_TRIP_MAX).await else {
         return;
     };
-    let round_trip = clock.mono().saturating_sub(sent_at);
-    node.cluster().drained.set(member.node, report.drained);
+    let round_trip = clock.monotonic_time().saturating_sub(sent_at);
+    node.cluster().drained_nodes.set(member.node, report.drained);
     if round_trip > ROUND_TRIP_MAX || clock.is_virtual() {
         return;
     }
-    let sample = ClockSample { wall: report.wall, mono: sent_at + round_trip / 2 };
-    for (partition, age) in report.canaries {
+    let sample = ClockSample { wall: report.wall_time, monotonic: sent_at + round_trip / 2 };
+    for (partition, age) in report.canary_ages {
         if let Some(partition) = partitions.get(partition as usize) {
-            partition.record_canary(age, sample.mono);
+            partition.record_canary_age(age, sample.monotonic);
         }
     }
-    let own_time = clock.wall();
+    let own_time = clock.wall_time();
     let peer_time = sample.wall.after(Delay::from_millis((round_trip / 2).as_millis() as u64));
     let offset_ms = peer_time.as_millis() as f64 - own_time.as_millis() as f64;
     crate::metrics::record_peer_clock(member.node, offset_ms / 1_000.0, round_trip);
-    node.cluster().clocks.record(member.node, offset_ms as i64, clock.mono());
+    node.cluster().clock_offsets.record(member.node, offset_ms as i64, clock.monotonic_time());
     for partition in partitions {
         partition.record_clock_sample(member.node, sample);
     }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures::future::{BoxFuture, join_all};
 use scheduler::command::{Kind, SetPause, SetTopic};
 use scheduler::read;
-use scheduler::record::default_settings;
+use scheduler::record::default_topic_settings;
 
 use crate::call::Call;
 use crate::cluster::pauses::KnownPauses;
@@ -20,59 +20,60 @@ use crate::cluster::queries::{NodeQuery, Query};
 use crate::error::Error;
 use crate::node::Node;
 use crate::partition::{Partition, Replica};
-use crate::time::clock::sleep_until_beat;
+use crate::time::clock::sleep_until_aligned_tick;
 
 const COMPARE_EVERY: Duration = Duration::from_secs(2);
 /// The age at which a new leader does not rely on the last comparison.
-const COMPARISON_LASTS: Duration = Duration::from_secs(5);
-const ANSWER_WITHIN: Duration = Duration::from_secs(1);
-const OFFER_EVERY: Duration = Duration::from_millis(100);
+const COMPARISON_AGE_MAX: Duration = Duration::from_secs(5);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Lets the other nodes send the queries of this module.
-pub(crate) fn serve(node: &Node) {
+pub(crate) fn register_queries(node: &Node) {
     node.queries().serve::<PauseOffer>();
-    node.queries().serve_node::<NewestPausesQuery>((node.cluster().pauses.clone(), node.partitions().to_vec()));
+    node.queries().serve_node_query::<NewestPausesQuery>((node.cluster().pauses.clone(), node.partitions().to_vec()));
 }
 
 /// Keeps this node and the partitions that it leads up to date, until dropped.
 pub(crate) async fn run(node: Node) {
     loop {
-        compare_with_peers(&node, ANSWER_WITHIN).await;
+        compare_with_peers(&node, QUERY_TIMEOUT).await;
         // Without the timeout, a leader that has lost its majority would wait for its proposal until its term ends.
         let _ = tokio::time::timeout(
             COMPARE_EVERY,
             join_all(node.led_replicas().iter().map(|replica| store_known_pauses(&node, replica))),
         )
         .await;
-        sleep_until_beat(COMPARE_EVERY).await;
+        sleep_until_aligned_tick(COMPARE_EVERY).await;
     }
 }
 
 /// Finds the pauses that a partition of this leader has [missed](crate::leadership::proposer::FindMissedPauses). It
 /// waits for other nodes only if this node has just started or was cut off, or if its process was frozen.
-pub(crate) fn find_missed(
+pub(crate) fn find_missed_pauses(
     node: &Node,
     partition: &Partition,
     is_new_term: bool,
 ) -> Option<BoxFuture<'static, Vec<Kind>>> {
-    if !is_new_term && node.cluster().pauses.woke_at().is_none() {
+    if !is_new_term && node.cluster().pauses.recent_freeze_detected_at().is_none() {
         return None;
     }
     let node = node.clone();
     let partition = partition.clone();
     Some(Box::pin(async move {
         let known = &node.cluster().pauses;
-        if known.compared_at().is_none_or(|at| at.elapsed() >= COMPARISON_LASTS) {
-            compare_with_peers(&node, ANSWER_WITHIN).await;
+        if known.compared_with_majority_at().is_none_or(|at| at.elapsed() >= COMPARISON_AGE_MAX) {
+            compare_with_peers(&node, QUERY_TIMEOUT).await;
         }
         // The first requests after a freeze fail, because the other nodes have closed their connections.
-        while known.woke_at() > known.compared_at() {
-            tokio::time::sleep(OFFER_EVERY).await;
-            compare_with_peers(&node, ANSWER_WITHIN).await;
+        while known.recent_freeze_detected_at() > known.compared_with_majority_at() {
+            tokio::time::sleep(RETRY_INTERVAL).await;
+            compare_with_peers(&node, QUERY_TIMEOUT).await;
         }
         let Some(replica) = partition.local_replica() else { return Vec::new() };
         let stored = KnownPauses::from_replica(&replica);
-        let pauses = known.all().into_iter().filter(|newest| newest.pause.is_some() && !stored.covers(newest));
+        let pauses =
+            known.all().into_iter().filter(|newest| newest.pause.is_some() && !stored.has_same_or_newer(newest));
         pauses.filter_map(|pause| pause_command(&replica, pause).ok()).collect()
     }))
 }
@@ -81,7 +82,7 @@ pub(crate) fn find_missed(
 pub async fn compare_with_peers(node: &Node, timeout: Duration) {
     let pauses = &node.cluster().pauses;
     let began = pauses.begin_comparison();
-    read_replicas(pauses, node.partitions());
+    merge_from_local_replicas(pauses, node.partitions());
     let members = node.raft().members();
     let digest = pauses.digest();
     let others = members.iter().map(|member| member.node).filter(|id| *id != node.raft().id());
@@ -94,20 +95,20 @@ pub async fn compare_with_peers(node: &Node, timeout: Duration) {
     });
     let responding = 1 + join_all(requests).await.into_iter().flatten().count();
     if !members.is_empty() && responding * 2 > members.len() {
-        pauses.set_compared(began);
+        pauses.record_majority_comparison(began);
     }
 }
 
 /// Offers a pause or resume to the leader of a partition, until that has stored it or a newer one.
 pub async fn offer_until_stored(node: &Node, partition: &Partition, pause: &SetPause) {
     let offer = PauseOffer { pause: pause.clone() };
-    while !node.query_partition(partition, &offer, Call::with_timeout(ANSWER_WITHIN)).await.unwrap_or(false) {
-        tokio::time::sleep(OFFER_EVERY).await;
+    while !node.query_partition(partition, &offer, Call::with_timeout(QUERY_TIMEOUT)).await.unwrap_or(false) {
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
     node.cluster().pauses.merge([offer.pause]);
 }
 
-fn read_replicas(pauses: &KnownPauses, partitions: &[Partition]) {
+fn merge_from_local_replicas(pauses: &KnownPauses, partitions: &[Partition]) {
     partitions
         .iter()
         .filter_map(Partition::local_replica)
@@ -119,13 +120,16 @@ async fn store_known_pauses(node: &Node, replica: &Replica) {
     let mut known = node.cluster().pauses.all();
     let stored = KnownPauses::from_replica(replica);
     // The deletion of a topic looks like a resume. Storing that resume must not create the topic again.
-    known.retain(|newest| !stored.covers(newest) && (newest.pause.is_some() || has_subject(replica, newest)));
+    known.retain(|newest| {
+        !stored.has_same_or_newer(newest) && (newest.pause.is_some() || pause_target_exists(replica, newest))
+    });
     // A resume must not overtake the settings that preceded it, such as a lower rate. So if this partition lacks some
     // settings, leave the resume to the leader of partition 0, which sends it with them.
     if let Some(settings_replica) =
         node.partitions()[0].local_replica().filter(|settings_replica| settings_replica.has_leader())
     {
-        let is_behind = |resume: &SetPause| version_in(replica, resume) < version_in(&settings_replica, resume);
+        let is_behind =
+            |resume: &SetPause| settings_version_in(replica, resume) < settings_version_in(&settings_replica, resume);
         known.retain(|newest| newest.pause.is_some() || !is_behind(newest));
     }
     if let Err(error) = store_missing(replica, known).await {
@@ -134,14 +138,14 @@ async fn store_known_pauses(node: &Node, replica: &Replica) {
 }
 
 /// Returns whether a pause or resume is for a namespace, or for a topic that exists in the partition.
-fn has_subject(replica: &Replica, SetPause { namespace, topic, .. }: &SetPause) -> bool {
-    let find = || replica.find_local(|rows| read::find_topic(rows, namespace, topic)).ok().flatten();
+fn pause_target_exists(replica: &Replica, SetPause { namespace, topic, .. }: &SetPause) -> bool {
+    let find = || replica.point_read_local(|rows| read::find_topic(rows, namespace, topic)).ok().flatten();
     topic.is_empty() || find().is_some_and(|stored_topic| !stored_topic.deleted)
 }
 
 /// Returns the version of the settings that a pause or resume belongs to. It is 0 if the replica cannot be read.
-fn version_in(replica: &Replica, SetPause { namespace, topic, .. }: &SetPause) -> u64 {
-    let version = replica.find_local(|rows| match topic.as_str() {
+fn settings_version_in(replica: &Replica, SetPause { namespace, topic, .. }: &SetPause) -> u64 {
+    let version = replica.point_read_local(|rows| match topic.as_str() {
         "" => Ok(read::namespace(rows, namespace)?.version),
         _ => Ok(read::find_topic(rows, namespace, topic)?.map_or(0, |stored_topic| stored_topic.version)),
     });
@@ -151,12 +155,12 @@ fn version_in(replica: &Replica, SetPause { namespace, topic, .. }: &SetPause) -
 /// Proposes those of `wanted` that the partition lacks, and waits for the replies.
 async fn store_missing(replica: &Replica, mut wanted: Vec<SetPause>) -> Result<(), Error> {
     let stored = KnownPauses::from_replica(replica);
-    wanted.retain(|newest| !stored.covers(newest));
+    wanted.retain(|newest| !stored.has_same_or_newer(newest));
     // Pauses first: a partition that missed the pause of a topic and the resume of its namespace must not run between.
     wanted.sort_by_key(|newest| newest.pause.is_none());
     let mut replies = Vec::new();
     for pause in wanted {
-        replies.push(replica.proposer().propose_internal(pause_command(replica, pause)?)?.answer());
+        replies.push(replica.proposer().propose_internal(pause_command(replica, pause)?)?.wait());
     }
     join_all(replies).await.into_iter().try_for_each(|reply| reply?.into_result(replica.number()).map(drop))
 }
@@ -165,37 +169,37 @@ async fn store_missing(replica: &Replica, mut wanted: Vec<SetPause>) -> Result<(
 pub fn newest_pause(node: &Node, namespace: &str, topic: &str) -> Result<SetPause, Error> {
     let settings_replica = node.settings_replica()?;
     if topic.is_empty() {
-        let mut row = settings_replica.find_local(|rows| read::namespace(rows, namespace))?;
+        let mut row = settings_replica.point_read_local(|rows| read::namespace(rows, namespace))?;
         node.cluster().pauses.update_namespace(&mut row);
-        return Ok(row.stamped_pause());
+        return Ok(row.to_pause_command());
     }
-    let stored = settings_replica.find_local(|rows| read::find_topic(rows, namespace, topic))?;
-    let mut settings = stored.map_or_else(default_settings, |stored| stored.settings);
+    let stored = settings_replica.point_read_local(|rows| read::find_topic(rows, namespace, topic))?;
+    let mut settings = stored.map_or_else(default_topic_settings, |stored| stored.settings);
     node.cluster().pauses.update_topic(namespace, topic, &mut settings);
     Ok(SetPause::of_topic(namespace, topic, &settings))
 }
 
 fn pause_command(replica: &Replica, pause: SetPause) -> Result<Kind, Error> {
-    if replica.number() == 0 { next_version(replica, &pause) } else { Ok(Kind::SetPause(pause)) }
+    if replica.number() == 0 { next_settings_version(replica, &pause) } else { Ok(Kind::SetPause(pause)) }
 }
 
 /// Returns the next version of the settings in partition 0, with this pause or resume. If a concurrent change takes
 /// that version, the command has no effect, and the next round repeats it.
-fn next_version(settings_replica: &Replica, pause: &SetPause) -> Result<Kind, Error> {
+fn next_settings_version(settings_replica: &Replica, pause: &SetPause) -> Result<Kind, Error> {
     let namespace = pause.namespace.clone();
     let topic = pause.topic.clone();
     if topic.is_empty() {
-        let mut row = settings_replica.find_local(|rows| read::namespace(rows, &namespace))?;
-        row.update_pause(pause);
+        let mut row = settings_replica.point_read_local(|rows| read::namespace(rows, &namespace))?;
+        row.apply_pause_if_newer(pause);
         row.version += 1;
         return Ok(Kind::SetNamespace(row));
     }
-    let (version, stored) = settings_replica.find_local(|rows| {
+    let (version, stored) = settings_replica.point_read_local(|rows| {
         let stored = read::find_topic(rows, &namespace, &topic)?;
         Ok((read::next_topic_version(rows, stored.as_ref())?, stored))
     })?;
-    let mut settings = stored.map_or_else(default_settings, |stored| stored.settings);
-    pause.update_topic(&mut settings);
+    let mut settings = stored.map_or_else(default_topic_settings, |stored| stored.settings);
+    pause.apply_if_newer(&mut settings);
     Ok(Kind::SetTopic(SetTopic { namespace, topic, version, settings: Some(settings) }))
 }
 
@@ -213,7 +217,7 @@ impl Query for PauseOffer {
 
     async fn run(&self, replica: &Replica) -> Result<bool, Error> {
         store_missing(replica, vec![self.pause.clone()]).await?;
-        Ok(KnownPauses::from_replica(replica).covers(&self.pause))
+        Ok(KnownPauses::from_replica(replica).has_same_or_newer(&self.pause))
     }
 }
 
@@ -238,7 +242,7 @@ impl NodeQuery for NewestPausesQuery {
 
     async fn run(self, state: Arc<Self::State>, _: Partition) -> Result<NewestPauses, Error> {
         let (pauses, partitions) = &*state;
-        read_replicas(pauses, partitions);
+        merge_from_local_replicas(pauses, partitions);
         Ok(NewestPauses { pauses: if pauses.digest() == self.digest { Vec::new() } else { pauses.all() } })
     }
 }

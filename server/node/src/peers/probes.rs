@@ -30,12 +30,13 @@ async fn run_rounds(node: Node, handler_runtime: Handle) {
     loop {
         let members = raft.members();
         let latest_delay = *task_delay.borrow();
-        let round = node.fitness().end_round(&LocalState {
+        let round = node.fitness().end_probe_round(&LocalState {
             members: members.iter().map(|member| member.node).collect(),
             write_latency: raft.write_latency(),
             task_delay: latest_delay,
-            has_wrong_clock: node.compare_clocks().wrong_nodes.contains(&raft.id()),
-            can_serve_in_minority: raft.is_placed() && raft.groups().iter().any(raft::Group::is_led),
+            has_wrong_clock: node.compare_clocks().nodes_with_wrong_clock.contains(&raft.id()),
+            can_serve_in_minority: raft.has_partial_placement()
+                && raft.groups().iter().any(raft::Group::has_live_leader),
         });
         raft.set_candidacy(node.fitness().monitor().candidacy());
         let skips_probes = node.fitness().monitor().skips_probes();
@@ -58,9 +59,9 @@ async fn measure_task_delay(task_delay: watch::Sender<Duration>, due: Instant) {
 }
 
 async fn probe_peer_port(node: Node, peer: u64, round: u64, timeout: Duration) {
-    let own_report = node.fitness().monitor().report().clone();
+    let own_report = node.fitness().monitor().own_report().clone();
     let sent_at = Instant::now();
-    let response = protocol::FITNESS.ask(node.raft(), peer, &own_report, timeout).await;
+    let response = protocol::FITNESS_PROBE.ask(node.raft(), peer, &own_report, timeout).await;
     let mut monitor = node.fitness().monitor();
     match response {
         Ok(report) => monitor.record_report(peer, report),
@@ -73,8 +74,8 @@ async fn probe_peer_port(node: Node, peer: u64, round: u64, timeout: Duration) {
 }
 
 /// Answers a probe. Reports travel both ways, so a node that cannot open connections still learns of its fault.
-pub(super) fn answer(node: &Node, from: u64, report: Report) -> Report {
+pub(super) fn answer_probe(node: &Node, from: u64, report: Report) -> Report {
     let mut monitor = node.fitness().monitor();
     monitor.record_report(from, report);
-    monitor.report().clone()
+    monitor.own_report().clone()
 }

@@ -22,13 +22,13 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 ///
 /// If a leader does not respond in time, its partitions are read in their local state. So lists work without a
 /// majority.
-pub async fn catch_up(node: &Node, call: Call) {
+pub async fn wait_for_acknowledged_writes(node: &Node, call: Call) {
     let replicas: Vec<Replica> = node.partitions().iter().filter_map(Partition::complete_replica).collect();
     let remote_leaders: BTreeSet<u64> =
         replicas.iter().filter_map(|replica| replica.leader()).filter(|leader| *leader != node.raft().id()).collect();
     let as_follower = join_all(remote_leaders.into_iter().map(|leader| catch_up_with(node, leader, &replicas)));
     // A new leader may not have applied the end of the last term yet.
-    let as_leader = join_all(node.partitions().iter().map(Partition::catch_up));
+    let as_leader = join_all(node.partitions().iter().map(Partition::wait_until_leader_ready));
     // A caller with a short deadline still gets its answer.
     let _ =
         tokio::time::timeout(WAIT_MAX.min(call.time_left() / 2), async { tokio::join!(as_follower, as_leader) }).await;
@@ -37,7 +37,7 @@ pub async fn catch_up(node: &Node, call: Call) {
 /// Returns this node's applied indexes, and lets the followers reach them without delay.
 pub(super) fn report_applied_indexes(node: &Node) -> AppliedIndexes {
     let indexes = AppliedIndexes(node.applied_indexes());
-    node.raft().send_commits();
+    node.raft().send_commits_now();
     indexes
 }
 
@@ -45,10 +45,10 @@ pub(super) fn report_applied_indexes(node: &Node) -> AppliedIndexes {
 ///
 /// That is enough: a leader applies a change before it acknowledges it, and every applied entry is committed.
 async fn catch_up_with(node: &Node, leader: u64, replicas: &[Replica]) {
-    let Ok(indexes) = protocol::APPLIED.ask(node.raft(), leader, &(), WAIT_MAX).await else { return };
+    let Ok(indexes) = protocol::APPLIED_INDEXES.ask(node.raft(), leader, &(), WAIT_MAX).await else { return };
     for replica in replicas {
         if let Some(index) = indexes.0.get(replica.number() as usize) {
-            let _ = replica.group().applied().wait_for(|applied| applied >= index).await;
+            let _ = replica.raft_group().watch_applied_index().wait_for(|applied| applied >= index).await;
         }
     }
 }

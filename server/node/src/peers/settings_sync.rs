@@ -17,13 +17,13 @@ use crate::error::Error;
 use crate::leadership::proposer::PendingReply;
 use crate::node::Node;
 use crate::partition::{Partition, Replica};
-use crate::time::clock::sleep_until_beat;
+use crate::time::clock::sleep_until_aligned_tick;
 
 /// How often a change is offered again to a partition that has not applied it.
 const OFFER_EVERY: Duration = Duration::from_millis(100);
 /// How often the leader of a partition without a replica here is asked whether it has applied a change.
-const ASK_EVERY: Duration = Duration::from_millis(10);
-const ANSWER_WITHIN: Duration = Duration::from_millis(500);
+const APPLIED_POLL_INTERVAL: Duration = Duration::from_millis(10);
+const QUERY_TIMEOUT: Duration = Duration::from_millis(500);
 /// How often the leader of partition 0 looks for partitions that missed a change.
 const RECONCILE_EVERY: Duration = Duration::from_secs(2);
 
@@ -75,32 +75,32 @@ impl SettingsChange {
     /// replica, or on the leader if there is none here.
     pub async fn offer_until_applied(&self, node: &Node, partition: &Partition) {
         while !self.is_applied(node, partition).await {
-            self.offer(node, partition).await;
+            self.offer_to_leader(node, partition).await;
             let _ = tokio::time::timeout(OFFER_EVERY, self.wait_until_applied(node, partition)).await;
         }
     }
 
     /// Waits until a partition has applied the change.
     async fn wait_until_applied(&self, node: &Node, partition: &Partition) {
-        let mut progress = partition.complete_replica().map(|replica| replica.feed().progress());
+        let mut progress = partition.complete_replica().map(|replica| replica.published_state().watch_progress());
         while !self.is_applied(node, partition).await {
             match &mut progress {
                 // This cannot fail, because the sender lives as long as the partition.
                 Some(progress) => drop(progress.changed().await),
-                None => tokio::time::sleep(ASK_EVERY).await,
+                None => tokio::time::sleep(APPLIED_POLL_INTERVAL).await,
             }
         }
     }
 
     /// Asks the leader of a partition to propose the change. Use `is_applied` to learn the result.
-    async fn offer(&self, node: &Node, partition: &Partition) {
+    async fn offer_to_leader(&self, node: &Node, partition: &Partition) {
         let mut change = self.clone();
         if let SettingsChange::Topic(SetTopic { settings: Some(settings), .. }) = &mut change {
-            *settings = crate::cluster::shares::even_share(settings, partition.number(), node.config().partitions);
+            *settings = crate::cluster::shares::even_share(settings, partition.number(), node.config().partition_count);
         }
-        if partition.leads() {
+        if partition.is_leader() {
             if let Ok(pending) = change.propose(partition) {
-                let _ = pending.answer().await;
+                let _ = pending.wait().await;
             }
             return;
         }
@@ -109,14 +109,14 @@ impl SettingsChange {
         let number = partition.number();
         let sent = match change {
             SettingsChange::Topic(command) => {
-                SET_TOPIC.ask(raft, leader, &PartitionCommand(number, command), ANSWER_WITHIN).await
+                SET_TOPIC.ask(raft, leader, &PartitionCommand(number, command), QUERY_TIMEOUT).await
             }
             SettingsChange::Namespace(command) => {
-                SET_NAMESPACE.ask(raft, leader, &PartitionCommand(number, command), ANSWER_WITHIN).await
+                SET_NAMESPACE.ask(raft, leader, &PartitionCommand(number, command), QUERY_TIMEOUT).await
             }
             SettingsChange::Deletion(command) => {
                 let _ = node
-                    .query_partition(partition, &DeleteTopicQuery { command }, Call::with_timeout(ANSWER_WITHIN))
+                    .query_partition(partition, &DeleteTopicQuery { command }, Call::with_timeout(QUERY_TIMEOUT))
                     .await;
                 return;
             }
@@ -127,13 +127,13 @@ impl SettingsChange {
     }
 
     async fn is_applied(&self, node: &Node, partition: &Partition) -> bool {
-        let query = VersionsQuery { namespace: Some(self.namespace().to_owned()) };
-        node.query_partition(partition, &query, Call::with_timeout(ANSWER_WITHIN))
+        let query = SettingsVersionsQuery { namespace: Some(self.namespace().to_owned()) };
+        node.query_partition(partition, &query, Call::with_timeout(QUERY_TIMEOUT))
             .await
-            .is_ok_and(|versions| self.is_in(&versions))
+            .is_ok_and(|versions| self.is_covered_by(&versions))
     }
 
-    fn is_in(&self, versions: &SettingsVersions) -> bool {
+    fn is_covered_by(&self, versions: &SettingsVersions) -> bool {
         let stored_version = match self {
             SettingsChange::Topic(command) => versions.topics.get(&topic_key(&command.namespace, &command.topic)),
             SettingsChange::Namespace(command) => versions.namespaces.get(&command.namespace),
@@ -177,7 +177,7 @@ impl Query for DeleteTopicQuery {
     async fn run(&self, replica: &Replica) -> Result<(), Error> {
         match SettingsChange::Deletion(self.command.clone())
             .propose(replica)?
-            .answer()
+            .wait()
             .await?
             .into_result(replica.number())
         {
@@ -189,7 +189,7 @@ impl Query for DeleteTopicQuery {
 
 /// Asks for the versions of the settings in a partition.
 #[derive(prost::Message)]
-pub(crate) struct VersionsQuery {
+pub(crate) struct SettingsVersionsQuery {
     /// Unset for all namespaces.
     #[prost(string, optional, tag = "1")]
     namespace: Option<String>,
@@ -204,20 +204,20 @@ pub(crate) struct SettingsVersions {
     namespaces: BTreeMap<String, u64>,
 }
 
-impl Query for VersionsQuery {
+impl Query for SettingsVersionsQuery {
     const NAME: &'static str = "settings.versions";
     type Response = SettingsVersions;
 
     async fn run(&self, replica: &Replica) -> Result<SettingsVersions, Error> {
         let mut versions = SettingsVersions::default();
-        for topic in replica.feed().topics().iter().filter(|topic| topic.version > 0) {
+        for topic in replica.published_state().topics().iter().filter(|topic| topic.version > 0) {
             if self.namespace.as_ref().is_none_or(|name| *name == topic.namespace) {
                 versions.topics.insert(topic_key(&topic.namespace, &topic.name), topic.version);
             }
         }
         match &self.namespace {
             Some(name) => {
-                let stored = replica.find_local(|rows| read::namespace(rows, name))?;
+                let stored = replica.point_read_local(|rows| read::namespace(rows, name))?;
                 versions.namespaces.insert(name.clone(), stored.version);
             }
             None => {
@@ -234,13 +234,13 @@ fn topic_key(namespace: &str, topic: &str) -> String {
 }
 
 /// Updates partitions that have outdated settings, whenever this node leads partition 0.
-pub(crate) async fn reconcile(node: Node) {
+pub(crate) async fn reconcile_periodically(node: Node) {
     // A hash of all versions when each partition was last found to be up to date.
     let mut synced_hash = vec![0; node.partitions().len()];
     loop {
-        sleep_until_beat(RECONCILE_EVERY).await;
-        let Some(settings_replica) = node.partitions().first().and_then(Partition::led_replica) else { continue };
-        let topics = settings_replica.feed().topics();
+        sleep_until_aligned_tick(RECONCILE_EVERY).await;
+        let Some(settings_replica) = node.partitions().first().and_then(Partition::replica_if_leader) else { continue };
+        let topics = settings_replica.published_state().topics();
         let mut changes: Vec<_> =
             topics.iter().filter(|topic| topic.version > 0).cloned().map(SettingsChange::from).collect();
         changes.extend(settings_replica.read_local(read::namespaces).into_iter().flatten().map(SettingsChange::from));
@@ -269,15 +269,15 @@ pub(crate) async fn reconcile(node: Node) {
 
 /// Offers a partition the changes that it lacks, in order. Returns whether it had all of them.
 async fn offer_missing_changes(node: &Node, partition: &Partition, changes: &[SettingsChange]) -> bool {
-    let query = VersionsQuery { namespace: None };
-    let Ok(versions) = node.query_partition(partition, &query, Call::with_timeout(ANSWER_WITHIN)).await else {
+    let query = SettingsVersionsQuery { namespace: None };
+    let Ok(versions) = node.query_partition(partition, &query, Call::with_timeout(QUERY_TIMEOUT)).await else {
         return false;
     };
     let mut had_all = true;
     for change in changes {
-        if !change.is_in(&versions) {
+        if !change.is_covered_by(&versions) {
             had_all = false;
-            change.offer(node, partition).await;
+            change.offer_to_leader(node, partition).await;
         }
     }
     had_all

@@ -16,13 +16,13 @@ use crate::cluster::shares::has_limit;
 use crate::leadership::dispatch::{DispatchEvent, DispatcherHandle, ShareReports};
 use crate::node::Node;
 use crate::partition::{Partition, Replica};
-use crate::time::clock::{delay, sleep_until_some};
+use crate::time::clock::{duration_to_delay, sleep_until_or_forever};
 
 /// The delay before a message that may have been lost is sent again.
-const REPEAT_AFTER: Duration = Duration::from_millis(200);
-const ANSWER_WITHIN: Duration = Duration::from_millis(500);
+const RESEND_AFTER: Duration = Duration::from_millis(200);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 /// The most reports or assignments in one request. It shares a connection with heartbeats, so it must stay small.
-const MESSAGES_MAX: usize = 128;
+const BATCH_ITEMS_MAX: usize = 128;
 
 /// Sends the reports of the partitions that this node leads, and coordinates while it leads partition 0.
 pub(crate) async fn run(node: Node) {
@@ -48,27 +48,27 @@ async fn report_each_term(node: &Node, partition: &Partition) {
 
 /// Sends the reports of a dispatcher until its term ends.
 async fn report_during_term(node: &Node, partition: &Partition, dispatcher: &DispatcherHandle) {
-    let mut coordinator_leadership = node.partitions()[0].group().leadership();
-    let mut needs_all = true;
+    let mut coordinator_leadership = node.partitions()[0].raft_group().leadership();
+    let mut needs_all_reports = true;
     loop {
         // A new coordinator starts without reports, so it needs all of them again.
         let response = tokio::select! {
             biased;
-            Ok(()) = coordinator_leadership.changed(), if !needs_all => {
-                needs_all = true;
+            Ok(()) = coordinator_leadership.changed(), if !needs_all_reports => {
+                needs_all_reports = true;
                 continue;
             }
-            response = fetch_reports(partition, dispatcher, needs_all) => response,
+            response = fetch_reports(partition, dispatcher, needs_all_reports) => response,
         };
         let Some(ShareReports { reports, .. }) = response else { return };
         let raft::Leadership { term, leader, .. } = coordinator_leadership.borrow().clone();
-        needs_all = match leader {
+        needs_all_reports = match leader {
             _ if reports.is_empty() => false,
             Some(leader) => !send_reports(node, leader.node, term, reports).await,
             None => true,
         };
-        if needs_all {
-            let _ = tokio::time::timeout(REPEAT_AFTER, coordinator_leadership.changed()).await;
+        if needs_all_reports {
+            let _ = tokio::time::timeout(RESEND_AFTER, coordinator_leadership.changed()).await;
         }
     }
 }
@@ -83,9 +83,9 @@ async fn send_reports(node: &Node, leader: u64, term: u64, reports: Vec<Report>)
     if leader == node.raft().id() {
         return accept_reports(node, reports).is_ok();
     }
-    for reports in reports.chunks(MESSAGES_MAX) {
+    for reports in reports.chunks(BATCH_ITEMS_MAX) {
         let batch = ShareReportBatch { reports: reports.to_vec(), term };
-        if let Err(error) = protocol::SHARE_REPORTS.ask(node.raft(), leader, &batch, ANSWER_WITHIN).await {
+        if let Err(error) = protocol::SHARE_REPORTS.ask(node.raft(), leader, &batch, REQUEST_TIMEOUT).await {
             tracing::debug!(leader, %error, "the coordinator did not accept reports on shares");
             return false;
         }
@@ -95,7 +95,7 @@ async fn send_reports(node: &Node, leader: u64, term: u64, reports: Vec<Report>)
 
 /// Accepts the reports of another node.
 pub(super) fn receive_reports(node: &Node, ShareReportBatch { reports, term }: ShareReportBatch) -> Result<(), String> {
-    if node.partitions()[0].group().leadership().borrow().term < term {
+    if node.partitions()[0].raft_group().leadership().borrow().term < term {
         return Err(format!("this node has not reached term {term} of partition 0"));
     }
     accept_reports(node, reports)
@@ -104,7 +104,7 @@ pub(super) fn receive_reports(node: &Node, ShareReportBatch { reports, term }: S
 fn accept_reports(node: &Node, reports: Vec<Report>) -> Result<(), String> {
     let now = uptime(node);
     let received = node.cluster().shares.with_coordinator(node.partitions(), |coordinator| {
-        reports.into_iter().for_each(|report| coordinator.receive(now, report));
+        reports.into_iter().for_each(|report| coordinator.receive_report(now, report));
     });
     node.cluster().shares.wake();
     received.ok_or_else(|| "this node does not lead partition 0".to_owned())
@@ -112,20 +112,21 @@ fn accept_reports(node: &Node, reports: Vec<Report>) -> Result<(), String> {
 
 /// Sends the coordinator's assignments, and repeats them until they are confirmed.
 async fn coordinate(node: &Node) {
-    let mut repeat_at = None;
+    let mut resend_at = None;
     loop {
-        let is_repeat = repeat_at.take_if(|at| *at <= Instant::now()).is_some();
-        let CoordinatorStatus { is_unconfirmed, wake } = send_assignments(node, is_repeat).unwrap_or_default();
-        repeat_at = is_unconfirmed.then(|| repeat_at.unwrap_or_else(|| Instant::now() + REPEAT_AFTER));
+        let resend_unconfirmed = resend_at.take_if(|at| *at <= Instant::now()).is_some();
+        let CoordinatorStatus { has_unconfirmed_assignments, next_wake_at } =
+            send_assignments(node, resend_unconfirmed).unwrap_or_default();
+        resend_at = has_unconfirmed_assignments.then(|| resend_at.unwrap_or_else(|| Instant::now() + RESEND_AFTER));
         let next_wake = async {
-            match wake {
-                Some(at) => node.clock().sleep_until_mono(Duration::from_millis(at.as_millis())).await,
+            match next_wake_at {
+                Some(at) => node.clock().sleep_until_monotonic(Duration::from_millis(at.as_millis())).await,
                 None => std::future::pending().await,
             }
         };
         tokio::select! {
-            () = node.cluster().shares.woken() => {}
-            () = sleep_until_some(repeat_at) => {}
+            () = node.cluster().shares.wait_until_woken() => {}
+            () = sleep_until_or_forever(resend_at) => {}
             () = next_wake => {}
         }
     }
@@ -134,18 +135,18 @@ async fn coordinate(node: &Node) {
 /// The state of the coordinator after it has planned.
 #[derive(Default)]
 struct CoordinatorStatus {
-    is_unconfirmed: bool,
-    wake: Option<Uptime>,
+    has_unconfirmed_assignments: bool,
+    next_wake_at: Option<Uptime>,
 }
 
 /// Sends the new assignments, or all unconfirmed ones. Returns `None` if this node does not lead partition 0.
-fn send_assignments(node: &Node, is_repeat: bool) -> Option<CoordinatorStatus> {
+fn send_assignments(node: &Node, resend_unconfirmed: bool) -> Option<CoordinatorStatus> {
     let now = uptime(node);
     let (assignments, status) = node.cluster().shares.with_coordinator(node.partitions(), |coordinator| {
         let new_assignments = coordinator.plan(now);
-        let assignments = if is_repeat { coordinator.unconfirmed().collect() } else { new_assignments };
-        let is_unconfirmed = coordinator.unconfirmed().next().is_some();
-        (assignments, CoordinatorStatus { is_unconfirmed, wake: coordinator.next_wake() })
+        let assignments = if resend_unconfirmed { coordinator.unconfirmed().collect() } else { new_assignments };
+        let has_unconfirmed_assignments = coordinator.unconfirmed().next().is_some();
+        (assignments, CoordinatorStatus { has_unconfirmed_assignments, next_wake_at: coordinator.next_wake() })
     })?;
     let mut by_leader: BTreeMap<u64, Vec<Assignment>> = BTreeMap::new();
     for assignment in assignments {
@@ -158,11 +159,11 @@ fn send_assignments(node: &Node, is_repeat: bool) -> Option<CoordinatorStatus> {
             accept_assignments(node, assignments);
             continue;
         }
-        for assignments in assignments.chunks(MESSAGES_MAX) {
+        for assignments in assignments.chunks(BATCH_ITEMS_MAX) {
             let raft = node.raft().clone();
             let batch = AssignmentBatch { assignments: assignments.to_vec() };
             // Only a report confirms an assignment, so the response does not matter.
-            tokio::spawn(async move { protocol::SHARE_ASSIGNMENTS.ask(&raft, leader, &batch, ANSWER_WITHIN).await });
+            tokio::spawn(async move { protocol::SHARE_ASSIGNMENTS.ask(&raft, leader, &batch, REQUEST_TIMEOUT).await });
         }
     }
     Some(status)
@@ -180,28 +181,30 @@ pub(super) fn accept_assignments(node: &Node, mut assignments: Vec<Assignment>) 
 
 /// For a virtual clock: brings the coordinator up to date with the `leaders` of all partitions, which run in this
 /// process. Returns `None` while shares are moving, and otherwise the times at which they may move next.
-pub async fn settle(node: &Node, leaders: &[Replica]) -> Option<Vec<Timestamp>> {
-    let mut found = Vec::new();
+pub async fn settle_for_virtual_clock(node: &Node, leaders: &[Replica]) -> Option<Vec<Timestamp>> {
+    let mut partition_reports = Vec::new();
     for partition in leaders {
         // Advancing the clock takes many steps, and most clusters have no limits.
-        if partition.feed().topics().iter().any(has_limit) {
+        if partition.published_state().topics().iter().any(has_limit) {
             // `true` asks for all reports, instead of waiting for changed ones.
-            found.push(fetch_reports(partition, &partition.dispatcher()?, true).await?);
+            partition_reports.push(fetch_reports(partition, &partition.dispatcher()?, true).await?);
         }
     }
-    let mut wakes: Vec<Uptime> = found.iter().filter_map(|found| found.wake).collect();
-    let reports: Vec<Report> = found.into_iter().flat_map(|found| found.reports).collect();
+    let mut wakes: Vec<Uptime> = partition_reports.iter().filter_map(|found| found.next_change).collect();
+    let reports: Vec<Report> = partition_reports.into_iter().flat_map(|found| found.reports).collect();
     if reports.is_empty() {
         return Some(Vec::new());
     }
-    let coordinator = node.process_nodes().into_iter().find(|node| node.partitions()[0].leads())?;
+    let coordinator = node.nodes_in_process().into_iter().find(|node| node.partitions()[0].is_leader())?;
     accept_reports(&coordinator, reports).ok()?;
-    wakes.extend(send_assignments(&coordinator, false).filter(|status| !status.is_unconfirmed)?.wake);
-    let wall = node.clock().wall();
+    wakes.extend(
+        send_assignments(&coordinator, false).filter(|status| !status.has_unconfirmed_assignments)?.next_wake_at,
+    );
+    let wall = node.clock().wall_time();
     let now = uptime(node);
     Some(wakes.into_iter().map(|at| wall.after(at.since(now))).collect())
 }
 
 fn uptime(node: &Node) -> Uptime {
-    Uptime::default().after(delay(node.clock().mono()))
+    Uptime::default().after(duration_to_delay(node.clock().monotonic_time()))
 }

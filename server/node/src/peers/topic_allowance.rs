@@ -17,7 +17,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use proto::v1::ScheduleRequest;
 use scheduler::read;
-use scheduler::record::{Topic, is_built_in};
+use scheduler::record::{Topic, is_built_in_topic};
 use tokio::time::Instant;
 
 use crate::call::Call;
@@ -29,55 +29,55 @@ use crate::security::api_keys::{KeyScope, namespace_or_default};
 use crate::validate::Violations;
 
 /// A key creates no topic while this many of its topics have triggers that have not ended.
-pub const ACTIVE_MAX: usize = 128;
+pub const ACTIVE_TOPICS_MAX: usize = 128;
 /// The same, including the topics that only retain ended triggers. They count against the namespace's limit too.
-pub const RETAINED_MAX: usize = 256;
+pub const TOTAL_TOPICS_MAX: usize = 256;
 
 /// How long the names of a survey are accepted without a new one.
-const SURVEY_LASTS: Duration = Duration::from_secs(5);
-const SURVEY_WITHIN: Duration = Duration::from_millis(500);
-const GRANT_WITHIN: Duration = Duration::from_secs(2);
+const SURVEY_AGE_MAX: Duration = Duration::from_secs(5);
+const SURVEY_TIMEOUT: Duration = Duration::from_millis(500);
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Lets the other nodes send the queries of this module.
-pub(crate) fn serve(node: &Node) {
+pub(crate) fn register_queries(node: &Node) {
     node.queries().serve::<TopicPatterns>();
-    node.queries().serve_node::<TopicClaim>((node.downgrade(), Default::default()));
+    node.queries().serve_node_query::<TopicClaim>((node.downgrade(), Default::default()));
 }
 
 /// The topics of a call that its key may not create.
 #[derive(Default)]
 pub struct DeniedTopics {
-    key_id: &'static str,
+    api_key_id: &'static str,
     result: ClaimResult,
 }
 
 impl DeniedTopics {
     /// Claims the topics of these requests for the key of the call, in order.
-    pub async fn claim(node: &Node, call: Call, requests: &[ScheduleRequest]) -> Result<DeniedTopics, Error> {
-        let Some(scope) = node.api_keys().topic_scope(call.key_id()) else {
+    pub async fn claim_topics(node: &Node, call: Call, requests: &[ScheduleRequest]) -> Result<DeniedTopics, Error> {
+        let Some(scope) = node.api_keys().scope_if_topic_limited(call.api_key_id()) else {
             return Ok(DeniedTopics::default());
         };
         // The future is large, and most keys have no list of topics.
         let result = Box::pin(send_claim(node, call, scope.into(), distinct_names(requests))).await?;
-        Ok(DeniedTopics { key_id: call.key_id(), result })
+        Ok(DeniedTopics { api_key_id: call.api_key_id(), result })
     }
 
     /// Rejects a request whose topic was not granted.
-    pub fn check(&self, partition: u32, request: &ScheduleRequest) -> Result<(), Error> {
+    pub fn reject_if_denied(&self, partition: u32, request: &ScheduleRequest) -> Result<(), Error> {
         let ClaimResult { denied, max } = &self.result;
         if denied.is_empty() || denied.binary_search(&qualified_name(&request.namespace, &request.topic)).is_err() {
             return Ok(());
         }
         let (kind, remedy) = match *max as usize {
-            ACTIVE_MAX => ("triggers that have not ended", "cancel the triggers of topics that you do not need"),
+            ACTIVE_TOPICS_MAX => ("triggers that have not ended", "cancel the triggers of topics that you do not need"),
             _ => ("waiting or retained triggers", "ask an operator to run `bosingak topic delete`"),
         };
         let text = format!(
             "the key {} cannot create the topic {}: it has reached its limit of {max} topics with {kind}. Use an \
              existing topic, or {remedy}",
-            self.key_id, request.topic
+            self.api_key_id, request.topic
         );
-        let refusal = domain::Refusal::named("TOO_MANY_TOPICS", text, [domain::Detail::text("max", max)]);
+        let refusal = domain::Refusal::with_reason("TOO_MANY_TOPICS", text, [domain::Detail::text("max", max)]);
         Err(Error::Domain { partition, refusal })
     }
 }
@@ -87,24 +87,24 @@ pub struct TopicUsage {
     /// See [`ACTIVE_TOPICS_MAX`].
     pub active: usize,
     /// See [`TOTAL_TOPICS_MAX`].
-    pub retained: usize,
+    pub total: usize,
     /// The namespace that has more than half of them, if there is one.
-    pub namespace: Option<String>,
+    pub main_namespace: Option<String>,
 }
 
 impl TopicUsage {
     /// Counts the topics of a key, in the partitions that respond.
     pub async fn count(node: &Node, scope: KeyScope) -> TopicUsage {
-        let mut key_topics = KeyTopics::default();
-        key_topics.update(Instant::now(), survey(node, &scope.into()).await);
+        let mut key_topics = ApiKeyTopics::default();
+        key_topics.apply_survey(Instant::now(), survey(node, &scope.into()).await);
         let mut count_by_namespace = BTreeMap::<&str, usize>::new();
         for (name, _) in key_topics.states.iter().filter(|(_, state)| **state != TopicState::Exempt) {
             *count_by_namespace.entry(name.split('/').next().unwrap_or_default()).or_default() += 1;
         }
-        let (active, retained) = key_topics.counts();
-        let namespace =
-            count_by_namespace.into_iter().find(|(_, size)| size * 2 > retained).map(|(name, _)| name.to_owned());
-        TopicUsage { active, retained, namespace }
+        let (active, total) = key_topics.active_and_total_counts();
+        let main_namespace =
+            count_by_namespace.into_iter().find(|(_, size)| size * 2 > total).map(|(name, _)| name.to_owned());
+        TopicUsage { active, total, main_namespace }
     }
 }
 
@@ -118,10 +118,10 @@ fn distinct_names(requests: &[ScheduleRequest]) -> Vec<String> {
     let mut names = Vec::new();
     for ScheduleRequest { namespace, topic, .. } in requests {
         let validate = |v: &mut Violations| {
-            v.namespace("namespace", namespace.clone());
-            v.topic("topic", topic);
+            v.check_namespace("namespace", namespace.clone());
+            v.check_topic("topic", topic);
         };
-        if seen.insert((namespace_or_default(namespace), topic)) && Violations::check(validate).is_ok() {
+        if seen.insert((namespace_or_default(namespace), topic)) && Violations::collect(validate).is_ok() {
             names.push(qualified_name(namespace, topic));
         }
     }
@@ -140,7 +140,7 @@ async fn send_claim(
     let leader = partition_zero.leader();
     if let Some(leader) = leader.filter(|leader| *leader != own_id) {
         let requests = tokio::time::timeout(
-            GRANT_WITHIN.min(call.time_left() / 2),
+            CLAIM_TIMEOUT.min(call.time_left() / 2),
             node.queries().query_node(leader, partition_zero, claim.clone()),
         );
         if let Ok(Ok(result)) = requests.await {
@@ -158,8 +158,8 @@ async fn survey(node: &Node, patterns: &TopicPatterns) -> Vec<Option<MatchingTop
             if !partition.has_leader() {
                 return None;
             }
-            let answer = node.query_partition(partition, patterns, Call::with_timeout(SURVEY_WITHIN));
-            tokio::time::timeout(SURVEY_WITHIN, answer).await.ok()?.ok()
+            let answer = node.query_partition(partition, patterns, Call::with_timeout(SURVEY_TIMEOUT));
+            tokio::time::timeout(SURVEY_TIMEOUT, answer).await.ok()?.ok()
         });
     }
     join_all(requests).await
@@ -167,15 +167,15 @@ async fn survey(node: &Node, patterns: &TopicPatterns) -> Vec<Option<MatchingTop
 
 /// The topics of the keys that have the same patterns.
 #[derive(Default)]
-struct KeyTopics {
+struct ApiKeyTopics {
     /// When the latest survey began.
     surveyed_at: Option<Instant>,
     /// The latest response of each partition.
-    partitions: BTreeMap<usize, MatchingTopics>,
+    responses_by_partition: BTreeMap<usize, MatchingTopics>,
     /// The highest state of each topic in any partition.
     states: BTreeMap<String, TopicState>,
     /// The granted names that no partition has reported yet, each with the time by which its call must have ended.
-    granted: BTreeMap<String, Instant>,
+    granted_until: BTreeMap<String, Instant>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -188,19 +188,20 @@ enum TopicState {
     Exempt,
 }
 
-impl KeyTopics {
+impl ApiKeyTopics {
     /// Returns whether the latest survey is recent enough for a claim that arrived at this time.
-    fn can_decide(&self, names: &[String], arrived: Instant) -> bool {
-        let is_known = |name: &String| self.states.contains_key(name) || self.granted.contains_key(name);
-        self.surveyed_at.is_some_and(|at| at > arrived || at + SURVEY_LASTS > arrived && names.iter().all(is_known))
+    fn can_decide(&self, names: &[String], arrived_at: Instant) -> bool {
+        let is_known = |name: &String| self.states.contains_key(name) || self.granted_until.contains_key(name);
+        self.surveyed_at
+            .is_some_and(|at| at > arrived_at || at + SURVEY_AGE_MAX > arrived_at && names.iter().all(is_known))
     }
 
-    fn update(&mut self, began: Instant, responses: Vec<Option<MatchingTopics>>) {
-        self.surveyed_at = Some(began);
-        self.partitions
+    fn apply_survey(&mut self, started_at: Instant, responses: Vec<Option<MatchingTopics>>) {
+        self.surveyed_at = Some(started_at);
+        self.responses_by_partition
             .extend(responses.into_iter().enumerate().filter_map(|(number, response)| Some((number, response?))));
         self.states.clear();
-        for MatchingTopics { retained, active, exempt } in self.partitions.values() {
+        for MatchingTopics { retained, active, exempt } in self.responses_by_partition.values() {
             for (names, state) in
                 [(retained, TopicState::Retained), (active, TopicState::Active), (exempt, TopicState::Exempt)]
             {
@@ -210,33 +211,33 @@ impl KeyTopics {
                 }
             }
         }
-        self.granted.retain(|name, until| *until > began && !self.states.contains_key(name));
+        self.granted_until.retain(|name, until| *until > started_at && !self.states.contains_key(name));
     }
 
     /// Returns the counts for [`ACTIVE_TOPICS_MAX`] and [`TOTAL_TOPICS_MAX`].
-    fn counts(&self) -> (usize, usize) {
+    fn active_and_total_counts(&self) -> (usize, usize) {
         let count = |wanted| self.states.values().filter(|state| **state == wanted).count();
-        let active = count(TopicState::Active) + self.granted.len();
+        let active = count(TopicState::Active) + self.granted_until.len();
         (active, active + count(TopicState::Retained))
     }
 
     /// Grants new names in order, until a limit is reached.
     fn grant(&mut self, names: Vec<String>, until: Instant) -> ClaimResult {
-        let (active, retained) = self.counts();
-        let active_left = ACTIVE_MAX.saturating_sub(active);
-        let retained_left = RETAINED_MAX.saturating_sub(retained);
+        let (active, total) = self.active_and_total_counts();
+        let active_left = ACTIVE_TOPICS_MAX.saturating_sub(active);
+        let total_left = TOTAL_TOPICS_MAX.saturating_sub(total);
         let (mut grants_left, max) =
-            if active_left < retained_left { (active_left, ACTIVE_MAX) } else { (retained_left, RETAINED_MAX) };
+            if active_left < total_left { (active_left, ACTIVE_TOPICS_MAX) } else { (total_left, TOTAL_TOPICS_MAX) };
         let mut denied = Vec::new();
         for name in names.into_iter().filter(|name| !self.states.contains_key(name)) {
-            if !self.granted.contains_key(&name) {
+            if !self.granted_until.contains_key(&name) {
                 if grants_left == 0 {
                     denied.push(name);
                     continue;
                 }
                 grants_left -= 1;
             }
-            self.granted.insert(name, until);
+            self.granted_until.insert(name, until);
         }
         denied.sort();
         ClaimResult { denied, max: max as u32 }
@@ -279,15 +280,16 @@ impl Query for TopicPatterns {
 
     async fn run(&self, replica: &Replica) -> Result<MatchingTopics, Error> {
         let scope = KeyScope { namespaces: self.namespaces.clone(), topics: self.topics.clone() };
-        let is_wanted =
-            |topic: &&Topic| !topic.deleted && scope.has_namespace(&topic.namespace) && scope.has_topic(&topic.name);
-        let topics = replica.feed().topics();
+        let is_wanted = |topic: &&Topic| {
+            !topic.deleted && scope.allows_namespace(&topic.namespace) && scope.allows_topic(&topic.name)
+        };
+        let topics = replica.published_state().topics();
         let now = replica.current_time();
         replica.read_local(|rows| {
             let mut matches = MatchingTopics::default();
             for topic in topics.iter().filter(is_wanted) {
                 let name = qualified_name(&topic.namespace, &topic.name);
-                if topic.has_settings() || is_built_in(&topic.name) {
+                if topic.has_explicit_settings() || is_built_in_topic(&topic.name) {
                     matches.exempt.push(name);
                 } else if read::unfinished_count(rows, topic.id)? > 0 {
                     matches.active.push(name);
@@ -321,7 +323,7 @@ struct ClaimResult {
 
 /// The topics of all keys. The lock is held during a survey, so that the claims that wait share the next one.
 #[derive(Default)]
-struct TopicsByPatterns(tokio::sync::Mutex<BTreeMap<TopicPatterns, KeyTopics>>);
+struct TopicsByPatterns(tokio::sync::Mutex<BTreeMap<TopicPatterns, ApiKeyTopics>>);
 
 impl NodeQuery for TopicClaim {
     const NAME: &'static str = "topics.claim";
@@ -331,12 +333,12 @@ impl NodeQuery for TopicClaim {
     async fn run(self, state: Arc<Self::State>, _: Partition) -> Result<ClaimResult, Error> {
         let (node, TopicsByPatterns(by_patterns)) = &*state;
         let node = node.upgrade().ok_or(Error::ShuttingDown)?;
-        let arrived = Instant::now();
+        let arrived_at = Instant::now();
         let mut by_patterns = by_patterns.lock().await;
         let key_topics = by_patterns.entry(self.patterns.clone()).or_default();
-        if !key_topics.can_decide(&self.names, arrived) {
-            let began = Instant::now();
-            key_topics.update(began, survey(&node, &self.patterns).await);
+        if !key_topics.can_decide(&self.names, arrived_at) {
+            let started_at = Instant::now();
+            key_topics.apply_survey(started_at, survey(&node, &self.patterns).await);
         }
         Ok(key_topics.grant(self.names, Instant::now() + node.config().call_timeout))
     }
@@ -361,26 +363,26 @@ mod tests {
 
     #[test]
     fn a_granted_name_counts_until_a_partition_has_it_or_its_call_has_ended() {
-        let mut account = KeyTopics::default();
+        let mut account = ApiKeyTopics::default();
         let now = Instant::now();
         assert!(account.grant(names(0..100), now + CALL).denied.is_empty());
         assert_eq!(account.grant(names(50..200), now + CALL).denied, names(128..200));
-        account.update(now, vec![part(0..10, 10..20, 0..0)]);
-        assert_eq!(account.counts(), (118, 128));
-        account.update(now + CALL, vec![None]);
-        assert_eq!(account.counts(), (10, 20), "a silent partition keeps its topics");
+        account.apply_survey(now, vec![part(0..10, 10..20, 0..0)]);
+        assert_eq!(account.active_and_total_counts(), (118, 128));
+        account.apply_survey(now + CALL, vec![None]);
+        assert_eq!(account.active_and_total_counts(), (10, 20), "a silent partition keeps its topics");
     }
 
     #[test]
     fn existing_topics_stay_usable_at_either_limit() {
-        let mut account = KeyTopics::default();
+        let mut account = ApiKeyTopics::default();
         let now = Instant::now();
-        account.update(now, vec![part(0..10, 10..300, 0..0), part(0..0, 0..5, 128..300)]);
-        assert_eq!(account.counts(), (123, 128));
+        account.apply_survey(now, vec![part(0..10, 10..300, 0..0), part(0..0, 0..5, 128..300)]);
+        assert_eq!(account.active_and_total_counts(), (123, 128));
         assert_eq!(account.grant(names(0..310), now).denied, names(305..310));
-        account.update(now, vec![part(0..250, 0..0, 0..0), part(0..0, 0..0, 0..0)]);
+        account.apply_survey(now, vec![part(0..250, 0..0, 0..0), part(0..0, 0..0, 0..0)]);
         let verdict = account.grant(names(0..300), now);
-        assert_eq!((verdict.denied, verdict.max as usize), (names(256..300), RETAINED_MAX));
+        assert_eq!((verdict.denied, verdict.max as usize), (names(256..300), TOTAL_TOPICS_MAX));
     }
 
     /// Only `Schedule` and `BatchSchedule` claim their topics.

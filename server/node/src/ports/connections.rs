@@ -20,23 +20,23 @@ use super::{CallerTrust, PortLimit};
 use crate::config::PortLimits;
 
 /// The estimated memory of a request in flight, without its headers and body.
-const REQUEST_BYTES: usize = 8 << 10;
+const REQUEST_OVERHEAD_BYTES: usize = 8 << 10;
 /// How long a new connection waits for the slot of a closed one before another is closed.
-const CLOSING_TIME: Duration = Duration::from_millis(100);
+const EVICTION_WAIT: Duration = Duration::from_millis(100);
 
 /// The limits and the connections of one port.
 pub struct Port {
     pub limits: PortLimits,
     connections_max: AtomicUsize,
-    pub(super) bodies: Arc<BodyBudget>,
+    pub(super) body_budget: Arc<BodyBudget>,
     anonymous_max: usize,
     slots: Arc<Semaphore>,
     /// The number of slots, free or taken. It is above `connections_max` only while that is being lowered.
     slot_count: AtomicUsize,
     table: Mutex<ConnectionTable>,
     /// The sum of all [`MemoryCharge`].
-    held_bytes: AtomicUsize,
-    hits: [AtomicU64; PortLimit::ALL.len()],
+    charged_bytes: AtomicUsize,
+    limit_hits: [AtomicU64; PortLimit::ALL.len()],
 }
 
 #[derive(Default)]
@@ -57,7 +57,7 @@ pub struct Connection {
     /// The key in [`ConnectionTable`]. This and `is_protected` change only under the table's lock.
     position: AtomicU64,
     is_protected: AtomicBool,
-    held_bytes: AtomicUsize,
+    charged_bytes: AtomicUsize,
     requests_begun: AtomicU64,
     requests_ended: AtomicU64,
 }
@@ -82,18 +82,18 @@ impl Port {
         connections_max: usize,
         anonymous_max: usize,
         limits: PortLimits,
-        bodies: Arc<BodyBudget>,
+        body_budget: Arc<BodyBudget>,
     ) -> Arc<Port> {
         Arc::new(Port {
             limits,
             connections_max: AtomicUsize::new(connections_max),
-            bodies,
+            body_budget,
             anonymous_max,
             slots: Arc::new(Semaphore::new(connections_max)),
             slot_count: AtomicUsize::new(connections_max),
             table: Mutex::default(),
-            held_bytes: AtomicUsize::new(0),
-            hits: Default::default(),
+            charged_bytes: AtomicUsize::new(0),
+            limit_hits: Default::default(),
         })
     }
 
@@ -105,7 +105,7 @@ impl Port {
             evicted: CancellationToken::new(),
             position: AtomicU64::new(0),
             is_protected: AtomicBool::new(false),
-            held_bytes: AtomicUsize::new(0),
+            charged_bytes: AtomicUsize::new(0),
             requests_begun: AtomicU64::new(0),
             requests_ended: AtomicU64::new(0),
         });
@@ -113,7 +113,7 @@ impl Port {
         if table.anonymous.len() >= self.anonymous_max {
             self.evict_oldest(&mut table, PortLimit::AnonymousConnections);
         }
-        table.append(connection.clone());
+        table.append_anonymous(connection.clone());
         ConnectionSlot { connection, _permit: permit }
     }
 
@@ -126,7 +126,7 @@ impl Port {
                 && let Some((_, connection)) = table.protected.pop_first()
             {
                 connection.is_protected.store(false, Relaxed);
-                table.append(connection);
+                table.append_anonymous(connection);
             }
         }
         while self.slot_count.load(Relaxed) > connections_max {
@@ -144,7 +144,7 @@ impl Port {
             }
             self.evict_oldest(&mut self.table.lock(), PortLimit::Connections);
             permit =
-                tokio::time::timeout(CLOSING_TIME, self.slots.clone().acquire_owned()).await.ok().and_then(Result::ok);
+                tokio::time::timeout(EVICTION_WAIT, self.slots.clone().acquire_owned()).await.ok().and_then(Result::ok);
         }
     }
 
@@ -154,11 +154,11 @@ impl Port {
 
     /// Counts a connection that was closed, or a request that was rejected.
     pub fn record_limit_hit(&self, limit: PortLimit) {
-        self.hits[limit as usize].fetch_add(1, Relaxed);
+        self.limit_hits[limit as usize].fetch_add(1, Relaxed);
     }
 
-    pub(super) fn hits(&self, limit: PortLimit) -> u64 {
-        self.hits[limit as usize].load(Relaxed)
+    pub(super) fn limit_hits(&self, limit: PortLimit) -> u64 {
+        self.limit_hits[limit as usize].load(Relaxed)
     }
 
     pub(super) fn open_count(&self) -> usize {
@@ -169,15 +169,16 @@ impl Port {
         self.table.lock().anonymous.len()
     }
 
-    pub(super) fn held_bytes(&self) -> usize {
-        self.held_bytes.load(Relaxed)
+    pub(super) fn charged_bytes(&self) -> usize {
+        self.charged_bytes.load(Relaxed)
     }
 
     /// Closes the oldest anonymous connection that has no request in flight, or else the oldest of all. It searches
     /// only the older half, because a new connection has not sent its request yet.
     fn evict_oldest(&self, table: &mut ConnectionTable, limit: PortLimit) {
         let mut older = table.anonymous.iter().take(table.anonymous.len() / 2);
-        let chosen = older.find(|(_, connection)| !connection.is_busy()).or(table.anonymous.first_key_value());
+        let chosen =
+            older.find(|(_, connection)| !connection.has_request_in_flight()).or(table.anonymous.first_key_value());
         if let Some(position) = chosen.map(|(position, _)| *position) {
             self.evict(table, position, limit);
         }
@@ -185,12 +186,13 @@ impl Port {
 
     fn evict_largest(&self) {
         let mut table = self.table.lock();
-        let held =
-            table.anonymous.iter().map(|(position, connection)| (connection.held_bytes.load(Relaxed), *position));
+        let charges =
+            table.anonymous.iter().map(|(position, connection)| (connection.charged_bytes.load(Relaxed), *position));
         // Connections that are already closing are not in the table, so their memory closes no others.
-        let is_over = held.clone().map(|(bytes, _)| bytes).sum::<usize>() > self.limits.anonymous_budget_bytes;
-        let largest = held.min_by_key(|(bytes, _)| std::cmp::Reverse(*bytes));
-        if let Some((_, position)) = largest.filter(|_| is_over) {
+        let is_over_budget =
+            charges.clone().map(|(bytes, _)| bytes).sum::<usize>() > self.limits.anonymous_budget_bytes;
+        let largest = charges.min_by_key(|(bytes, _)| std::cmp::Reverse(*bytes));
+        if let Some((_, position)) = largest.filter(|_| is_over_budget) {
             self.evict(&mut table, position, PortLimit::AnonymousBudget);
         }
     }
@@ -204,13 +206,13 @@ impl Port {
 }
 
 impl ConnectionTable {
-    fn append(&mut self, connection: Arc<Connection>) {
+    fn append_anonymous(&mut self, connection: Arc<Connection>) {
         self.next_position += 1;
         connection.position.store(self.next_position, Relaxed);
         self.anonymous.insert(self.next_position, connection);
     }
 
-    fn remove(&mut self, connection: &Connection) -> Option<Arc<Connection>> {
+    fn remove_anonymous(&mut self, connection: &Connection) -> Option<Arc<Connection>> {
         self.anonymous.remove(&connection.position.load(Relaxed))
     }
 }
@@ -223,16 +225,16 @@ impl Connection {
     /// Exempts the connection from eviction, unless too many are protected already: 6/8 of the port's limit for a
     /// caller with an API key, or 7/8 for an essential one. The last eighth is never protected, so a new caller can
     /// always get in.
-    pub(super) fn protect(&self, trust: CallerTrust) {
+    pub(super) fn protect_from_eviction(&self, trust: CallerTrust) {
         let eighths = match trust {
             _ if self.is_protected() => return,
             CallerTrust::Anonymous => return,
-            CallerTrust::Key => 6,
+            CallerTrust::ApiKey => 6,
             CallerTrust::Essential => 7,
         };
         let mut table = self.port.table.lock();
         if table.protected.len() < self.port.connections_max() * eighths / 8
-            && let Some(connection) = table.remove(self)
+            && let Some(connection) = table.remove_anonymous(self)
         {
             table.protected.insert((trust == CallerTrust::Essential, self.position.load(Relaxed)), connection);
             self.is_protected.store(true, Relaxed);
@@ -247,16 +249,16 @@ impl Connection {
         self.requests_begun.fetch_add(1, Relaxed);
         {
             let mut table = self.port.table.lock();
-            if let Some(connection) = table.remove(self) {
-                table.append(connection);
+            if let Some(connection) = table.remove_anonymous(self) {
+                table.append_anonymous(connection);
             }
         }
-        let target = request.uri().path_and_query().map_or(0, |target| target.as_str().len());
+        let target_bytes = request.uri().path_and_query().map_or(0, |target| target.as_str().len());
         let header_bytes =
             |(name, value): (&http::HeaderName, &http::HeaderValue)| name.as_str().len() + value.len() + 128;
-        Some(InFlightRequest(
-            self.charge_memory(REQUEST_BYTES + target + request.headers().iter().map(header_bytes).sum::<usize>()),
-        ))
+        Some(InFlightRequest(self.charge_memory(
+            REQUEST_OVERHEAD_BYTES + target_bytes + request.headers().iter().map(header_bytes).sum::<usize>(),
+        )))
     }
 
     /// Marks the connection as busy for the rest of its life. A WebSocket has no further requests.
@@ -283,7 +285,7 @@ impl Connection {
         charge
     }
 
-    fn is_busy(&self) -> bool {
+    fn has_request_in_flight(&self) -> bool {
         self.requests_begun.load(Relaxed) != self.requests_ended.load(Relaxed)
     }
 }
@@ -292,8 +294,8 @@ impl MemoryCharge {
     pub(super) fn grow(&mut self, bytes: usize) {
         let port = &self.connection.port;
         self.bytes += bytes;
-        self.connection.held_bytes.fetch_add(bytes, Relaxed);
-        if port.held_bytes.fetch_add(bytes, Relaxed) + bytes > port.limits.anonymous_budget_bytes {
+        self.connection.charged_bytes.fetch_add(bytes, Relaxed);
+        if port.charged_bytes.fetch_add(bytes, Relaxed) + bytes > port.limits.anonymous_budget_bytes {
             port.evict_largest();
         }
     }
@@ -307,8 +309,8 @@ impl InFlightRequest {
 
 impl Drop for MemoryCharge {
     fn drop(&mut self) {
-        self.connection.held_bytes.fetch_sub(self.bytes, Relaxed);
-        self.connection.port.held_bytes.fetch_sub(self.bytes, Relaxed);
+        self.connection.charged_bytes.fetch_sub(self.bytes, Relaxed);
+        self.connection.port.charged_bytes.fetch_sub(self.bytes, Relaxed);
     }
 }
 
@@ -324,7 +326,7 @@ impl Drop for ConnectionSlot {
         for is_essential in [false, true] {
             table.protected.remove(&(is_essential, self.connection.position.load(Relaxed)));
         }
-        table.remove(&self.connection);
+        table.remove_anonymous(&self.connection);
     }
 }
 
@@ -334,9 +336,9 @@ pub(super) mod tests {
     use crate::config::Config;
 
     /// A port with budgets of 1 MiB.
-    pub(in crate::ports) fn port(most: usize, anonymous_max: usize) -> Arc<Port> {
+    pub(in crate::ports) fn port(connections_max: usize, anonymous_max: usize) -> Arc<Port> {
         let limits = PortLimits { anonymous_budget_bytes: 1 << 20, ..Config::for_tests("data".into()).port_limits };
-        Port::new(most, anonymous_max, limits, Arc::new(BodyBudget::new(1 << 20)))
+        Port::new(connections_max, anonymous_max, limits, Arc::new(BodyBudget::new(1 << 20)))
     }
 
     async fn admit(port: &Arc<Port>, count: usize) -> Vec<ConnectionSlot> {
@@ -351,8 +353,9 @@ pub(super) mod tests {
     async fn keys_cannot_take_the_share_of_operators_or_the_way_in() {
         let port = port(16, 16);
         let slots = admit(&port, 16).await;
-        for (trust, expected) in [(CallerTrust::Anonymous, 0), (CallerTrust::Key, 12), (CallerTrust::Essential, 14)] {
-            slots.iter().for_each(|slot| slot.connection.protect(trust));
+        for (trust, expected) in [(CallerTrust::Anonymous, 0), (CallerTrust::ApiKey, 12), (CallerTrust::Essential, 14)]
+        {
+            slots.iter().for_each(|slot| slot.connection.protect_from_eviction(trust));
             assert_eq!(slots.iter().filter(|slot| slot.connection.is_protected()).count(), expected);
         }
         assert!(futures::poll!(std::pin::pin!(port.admit())).is_pending());
@@ -365,8 +368,8 @@ pub(super) mod tests {
     async fn a_lower_limit_closes_anonymous_connections_first_and_those_of_operators_last() {
         let port = port(32, 32);
         let slots = admit(&port, 24).await;
-        slots[..4].iter().for_each(|slot| slot.connection.protect(CallerTrust::Essential));
-        slots[4..20].iter().for_each(|slot| slot.connection.protect(CallerTrust::Key));
+        slots[..4].iter().for_each(|slot| slot.connection.protect_from_eviction(CallerTrust::Essential));
+        slots[4..20].iter().for_each(|slot| slot.connection.protect_from_eviction(CallerTrust::ApiKey));
         let evicted: Vec<_> = slots.iter().map(|slot| slot.connection.evicted.clone()).collect();
         for slot in slots {
             tokio::spawn(async move {
@@ -380,7 +383,7 @@ pub(super) mod tests {
 
         port.resize(32).await;
         let _more = admit(&port, 16).await;
-        assert_eq!((port.open_count(), port.hits(PortLimit::Connections)), (32, 8));
+        assert_eq!((port.open_count(), port.limit_hits(PortLimit::Connections)), (32, 8));
     }
 
     #[tokio::test]
@@ -390,7 +393,7 @@ pub(super) mod tests {
         let _watch = slots[0].connection.begin_request(&http::Request::new(()));
         slots.extend(admit(&port, 7).await);
         assert_eq!(evicted(&slots), [1, 2]);
-        assert_eq!(port.hits(PortLimit::AnonymousConnections), 2);
+        assert_eq!(port.limit_hits(PortLimit::AnonymousConnections), 2);
     }
 
     #[tokio::test]
@@ -401,13 +404,13 @@ pub(super) mod tests {
             [(0, 100), (1, 900), (2, 100), (0, 100)].map(|(n, kib)| slots[n].connection.charge_memory(kib << 10));
         assert_eq!(evicted(&slots), [1]);
         drop(held);
-        assert_eq!(port.held_bytes(), 0);
+        assert_eq!(port.charged_bytes(), 0);
     }
 
     #[tokio::test(start_paused = true)]
     async fn only_an_anonymous_connection_without_requests_is_idle() {
         let slots = admit(&port(16, 16), 3).await;
-        slots[0].connection.protect(CallerTrust::Key);
+        slots[0].connection.protect_from_eviction(CallerTrust::ApiKey);
         let _watch = slots[1].connection.begin_request(&http::Request::new(()));
         for (slot, expected) in slots.iter().zip([false, false, true]) {
             let idle = tokio::time::timeout(Duration::from_secs(3_600), slot.connection.wait_until_idle()).await;

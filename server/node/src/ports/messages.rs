@@ -16,14 +16,18 @@ use crate::error::Error;
 /// The method of the stream on which a node forwards calls. It is not a part of the public API.
 pub const FORWARD_PATH: &str = "/bosingak.internal.ForwardService/Forward";
 /// A gRPC message begins with a compression flag and its length.
-pub const PREFIX_BYTES: usize = 5;
+pub const GRPC_PREFIX_BYTES: usize = 5;
 /// A message up to this size takes little memory when it is decoded, so only its handler checks its lists.
-const UNCOUNTED_BYTES_MAX: usize = 128;
+const UNCHECKED_MESSAGE_BYTES_MAX: usize = 128;
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
 /// Rejects an encoded request whose lists exceed their limits. Returns the estimated memory that decoding adds.
-pub fn check_list_limits(message: &str, bytes: &[u8]) -> Result<usize, Error> {
-    if bytes.len() <= UNCOUNTED_BYTES_MAX { Ok(0) } else { limits::check(message, bytes).map_err(list_limit_error) }
+pub fn check_list_limits(message_name: &str, bytes: &[u8]) -> Result<usize, Error> {
+    if bytes.len() <= UNCHECKED_MESSAGE_BYTES_MAX {
+        Ok(0)
+    } else {
+        limits::check(message_name, bytes).map_err(list_limit_error)
+    }
 }
 
 /// Converts an exceeded limit to the error of an invalid field.
@@ -102,13 +106,13 @@ impl MessageSplitter {
                 self.check_size(length, meter, |max| {
                     Status::out_of_range(format!("expected a message of at most {max} bytes, got {length}"))
                 })?;
-                meter.add(PREFIX_BYTES + length)?;
-                *self.announced_size.insert(PREFIX_BYTES + length)
+                meter.charge_body_bytes(GRPC_PREFIX_BYTES + length)?;
+                *self.announced_size.insert(GRPC_PREFIX_BYTES + length)
             }
         };
         let mut message = if self.partial.is_empty() && self.unread.len() >= size {
             self.unread.split_to(size)
-        } else if self.fill(size) {
+        } else if self.fill_partial(size) {
             std::mem::take(&mut self.partial).into()
         } else {
             return Ok(None);
@@ -117,19 +121,19 @@ impl MessageSplitter {
         self.has_returned_message = true;
         // The first byte is the compression flag.
         if message[0] == 1 {
-            message = self.decompress(&message[PREFIX_BYTES..], meter)?;
+            message = self.decompress(&message[GRPC_PREFIX_BYTES..], meter)?;
         }
         if let Some(method) = self.method {
-            meter.add_decoded(check_list_limits(method.request, &message[PREFIX_BYTES..])?)?;
+            meter.charge_decoded_bytes(check_list_limits(method.request, &message[GRPC_PREFIX_BYTES..])?)?;
         }
         Ok(Some(message))
     }
 
     /// Returns the length of the next message, if its prefix has arrived.
     fn read_prefix(&mut self) -> Result<Option<usize>, Status> {
-        let start = if self.partial.is_empty() && self.unread.len() >= PREFIX_BYTES {
+        let start = if self.partial.is_empty() && self.unread.len() >= GRPC_PREFIX_BYTES {
             &self.unread[..]
-        } else if !self.unread.is_empty() && self.fill(PREFIX_BYTES) {
+        } else if !self.unread.is_empty() && self.fill_partial(GRPC_PREFIX_BYTES) {
             &self.partial[..]
         } else {
             return Ok(None);
@@ -141,7 +145,7 @@ impl MessageSplitter {
     }
 
     /// Moves unread bytes to `partial` until it has `size` bytes. Returns whether there were enough.
-    fn fill(&mut self, size: usize) -> bool {
+    fn fill_partial(&mut self, size: usize) -> bool {
         let missing = size - self.partial.len();
         self.partial.reserve_exact(missing);
         self.partial.extend_from_slice(&self.unread.split_to(missing.min(self.unread.len())));
@@ -179,10 +183,10 @@ impl MessageSplitter {
         self.check_size(length as usize, meter, |max| {
             Status::resource_exhausted(format!("expected at most {max} bytes after decompression, got {length}"))
         })?;
-        meter.add((length as usize).saturating_sub(compressed.len()))?;
-        let mut message = vec![0; PREFIX_BYTES + length as usize];
-        message[1..PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
-        inflate(compressed, &mut message[PREFIX_BYTES..])
+        meter.charge_body_bytes((length as usize).saturating_sub(compressed.len()))?;
+        let mut message = vec![0; GRPC_PREFIX_BYTES + length as usize];
+        message[1..GRPC_PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
+        inflate(compressed, &mut message[GRPC_PREFIX_BYTES..])
             .map_err(|error| Status::internal(format!("expected gzip data: {error}")))?;
         Ok(message.into())
     }
@@ -230,7 +234,7 @@ pub(super) mod tests {
     }
 
     /// Returns a compressed message whose trailer states this size, which is wrong.
-    fn claiming(size: usize) -> Vec<u8> {
+    fn gzip_claiming_size(size: usize) -> Vec<u8> {
         let data = gzip(&padding(1_000));
         framed(1, &[&data[..data.len() - 4], &(size as u32).to_le_bytes()].concat())
     }
@@ -257,7 +261,7 @@ pub(super) mod tests {
                 found.push(message);
             }
         }
-        Ok((found, slot.connection.port.bodies.used()))
+        Ok((found, slot.connection.port.body_budget.used_bytes()))
     }
 
     #[tokio::test]
@@ -267,26 +271,26 @@ pub(super) mod tests {
         let compressed: Vec<u8> = contents.iter().flat_map(|content| framed(1, &gzip(content))).collect();
         for body in [expected.concat(), compressed] {
             for part_bytes in (1..20).chain([body.len()]) {
-                assert_eq!(read(STREAM, CallerTrust::Key, &body, part_bytes).await.expect("valid").0, expected);
+                assert_eq!(read(STREAM, CallerTrust::ApiKey, &body, part_bytes).await.expect("valid").0, expected);
             }
         }
     }
 
     #[tokio::test]
     async fn a_message_is_rejected_before_it_is_passed_on() {
-        let key = CallerTrust::Key;
+        let key = CallerTrust::ApiKey;
         let items = b"\x0a\0".repeat(1_001);
         for (path, trust, body, code, text) in [
             (BATCH, key, prefix(8 * MIB + 1), Code::OutOfRange, "at most 8388608 bytes"),
-            (BATCH, key, claiming(8 * MIB + 1), Code::ResourceExhausted, "8388608 bytes after decompression"),
+            (BATCH, key, gzip_claiming_size(8 * MIB + 1), Code::ResourceExhausted, "8388608 bytes after decompression"),
             (SINGLE, key, prefix(4 * MIB + 1), Code::InvalidArgument, "at most 4194304 bytes"),
-            (SINGLE, key, claiming(4 * MIB + 1), Code::InvalidArgument, "at most 4194304 bytes"),
+            (SINGLE, key, gzip_claiming_size(4 * MIB + 1), Code::InvalidArgument, "at most 4194304 bytes"),
             (BATCH, key, prefix(4 * MIB + 1), Code::ResourceExhausted, "memory for request bodies"),
-            (BATCH, key, claiming(MIB), Code::ResourceExhausted, "memory for request bodies"),
+            (BATCH, key, gzip_claiming_size(MIB), Code::ResourceExhausted, "memory for request bodies"),
             (BATCH, CallerTrust::Anonymous, prefix(9 * MIB), Code::ResourceExhausted, "without an API key"),
-            (BATCH, CallerTrust::Anonymous, claiming(MIB), Code::ResourceExhausted, "without an API key"),
-            (BATCH, key, claiming(10), Code::Internal, "expected gzip data"),
-            (BATCH, key, claiming(2_000), Code::Internal, "expected gzip data"),
+            (BATCH, CallerTrust::Anonymous, gzip_claiming_size(MIB), Code::ResourceExhausted, "without an API key"),
+            (BATCH, key, gzip_claiming_size(10), Code::Internal, "expected gzip data"),
+            (BATCH, key, gzip_claiming_size(2_000), Code::Internal, "expected gzip data"),
             (BATCH, key, framed(1, b"plain text"), Code::Internal, "expected gzip data"),
             (BATCH, key, framed(0, &[]).repeat(2), Code::Internal, "only one message"),
             (BATCH, key, framed(2, &[]), Code::Internal, "compression flag"),
@@ -304,7 +308,7 @@ pub(super) mod tests {
         let item = proto::v1::ScheduleRequest { labels, ..Default::default() };
         for (count, expected) in [(100, 200_000..400_000), (1_000, MIB / 2..MIB * 3 / 4)] {
             let batch = proto::v1::BatchScheduleRequest { items: vec![item.clone(); count] }.encode_to_vec();
-            let (_, used) = read(BATCH, CallerTrust::Key, &framed(0, &batch), MIB).await.expect("admitted");
+            let (_, used) = read(BATCH, CallerTrust::ApiKey, &framed(0, &batch), MIB).await.expect("admitted");
             assert!(expected.contains(&used), "{count} items: {used} bytes");
         }
         let small = framed(0, &b"\x0a\0".repeat(1_000));

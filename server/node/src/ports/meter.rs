@@ -31,48 +31,50 @@ use super::{CallerTrust, PortLimit};
 use crate::error::Error;
 
 /// Bodies up to this size may use a part of the budget that larger ones may not.
-const SMALL_BYTES_MAX: usize = 128 << 10;
+const SMALL_BODY_BYTES_MAX: usize = 128 << 10;
 /// The most memory of a body that counts as small, with its decoded form. A report of 1,000 outcomes fits.
 const SMALL_DECODED_BYTES_MAX: usize = 1 << 20;
 
 /// The memory budget that `limits.body_budget` sets.
 pub(super) struct BodyBudget {
-    bytes: usize,
-    used: AtomicUsize,
+    total_bytes: usize,
+    used_bytes: AtomicUsize,
 }
 
 impl BodyBudget {
-    pub fn new(bytes: usize) -> BodyBudget {
-        BodyBudget { bytes, used: AtomicUsize::new(0) }
+    pub fn new(total_bytes: usize) -> BodyBudget {
+        BodyBudget { total_bytes, used_bytes: AtomicUsize::new(0) }
     }
 
-    pub fn used(&self) -> usize {
-        self.used.load(Relaxed)
+    pub fn used_bytes(&self) -> usize {
+        self.used_bytes.load(Relaxed)
     }
 
     /// Returns the cap on the memory that decoding charges to one request, including its body. One such request fits
     /// into the budget beside small ones, but two do not.
     fn request_bytes_max(&self) -> usize {
-        self.bytes / 16 * 10
+        self.total_bytes / 16 * 10
     }
 
     /// Returns the memory of unanswered messages at which a stream stops reading. It shrinks when the budget is half
     /// full, so that streams slow down instead of filling it.
     fn stream_window(&self) -> usize {
-        if self.used() < self.bytes / 2 { self.bytes / 24 } else { self.bytes / 1_024 }
+        if self.used_bytes() < self.total_bytes / 2 { self.total_bytes / 24 } else { self.total_bytes / 1_024 }
     }
 
     /// Reserves `bytes` for a body. Returns false if that would exceed the ceiling for this kind of body.
-    fn take(&self, bytes: usize, is_small: bool, trust: CallerTrust) -> bool {
+    fn try_reserve(&self, bytes: usize, is_small: bool, trust: CallerTrust) -> bool {
         let sixteenths = match (trust, is_small) {
             (CallerTrust::Anonymous, _) => 8,
-            (CallerTrust::Key, false) => 12,
+            (CallerTrust::ApiKey, false) => 12,
             (CallerTrust::Essential, false) => 13,
-            (CallerTrust::Key, true) => 15,
+            (CallerTrust::ApiKey, true) => 15,
             (CallerTrust::Essential, true) => 16,
         };
-        let ceiling = self.bytes / 16 * sixteenths;
-        self.used.fetch_update(Relaxed, Relaxed, |used| Some(used + bytes).filter(|used| *used <= ceiling)).is_ok()
+        let ceiling = self.total_bytes / 16 * sixteenths;
+        self.used_bytes
+            .fetch_update(Relaxed, Relaxed, |used| Some(used + bytes).filter(|used| *used <= ceiling))
+            .is_ok()
     }
 }
 
@@ -86,9 +88,9 @@ pub enum BodyRejection {
 
 /// Counts the body of one request until its last clone is dropped. Every request has one in its extensions.
 #[derive(Clone)]
-pub struct BodyMeter(Arc<Shared>);
+pub struct BodyMeter(Arc<SharedMeter>);
 
-struct Shared {
+struct SharedMeter {
     connection: Arc<Connection>,
     state: Mutex<MeterState>,
 }
@@ -104,7 +106,7 @@ struct MeterState {
     /// The memory of the earlier messages of a stream that are [`RetainedMessage`].
     retained_bytes: usize,
     /// The task that waits for `retained_bytes` to fall.
-    reader: Option<Waker>,
+    reader_waker: Option<Waker>,
     rejection: Option<BodyRejection>,
 }
 
@@ -122,38 +124,38 @@ impl BodyMeter {
             budgeted_bytes: 0,
             anonymous_charge: None,
             retained_bytes: 0,
-            reader: None,
+            reader_waker: None,
             rejection: None,
         };
-        BodyMeter(Arc::new(Shared { connection, state: Mutex::new(state) }))
+        BodyMeter(Arc::new(SharedMeter { connection, state: Mutex::new(state) }))
     }
 
     /// Records the result of authentication, for the request and its connection. Until then the caller is anonymous.
     pub fn set_trust(&self, trust: CallerTrust) {
         self.0.state.lock().trust = trust;
-        self.0.connection.protect(trust);
+        self.0.connection.protect_from_eviction(trust);
     }
 
     /// Counts more bytes of the body: received, announced or decompressed.
-    pub fn add(&self, bytes: usize) -> Result<(), BodyRejection> {
-        let taken = self.0.take(&mut self.0.state.lock(), bytes, bytes);
-        taken.map_err(|rejection| self.reject(rejection))
+    pub fn charge_body_bytes(&self, bytes: usize) -> Result<(), BodyRejection> {
+        let charged = self.0.charge(&mut self.0.state.lock(), bytes, bytes);
+        charged.map_err(|rejection| self.record_rejection(rejection))
     }
 
     /// Counts the memory that decoding adds to the body. It never makes a request too large for an idle node.
-    pub(super) fn add_decoded(&self, bytes: usize) -> Result<(), BodyRejection> {
+    pub(super) fn charge_decoded_bytes(&self, bytes: usize) -> Result<(), BodyRejection> {
         if bytes == 0 {
             return Ok(());
         }
         let mut state = self.0.state.lock();
-        let room = self.0.bodies().request_bytes_max().saturating_sub(state.budgeted_bytes);
-        let taken = self.0.take(&mut state, bytes.min(room), 0);
+        let room = self.0.body_budget().request_bytes_max().saturating_sub(state.budgeted_bytes);
+        let charged = self.0.charge(&mut state, bytes.min(room), 0);
         drop(state);
-        taken.map_err(|rejection| self.reject(rejection))
+        charged.map_err(|rejection| self.record_rejection(rejection))
     }
 
     /// Keeps the newest message of a stream counted while its handler reads further ones.
-    pub fn retain(&self) -> RetainedMessage {
+    pub fn retain_message(&self) -> RetainedMessage {
         let mut state = self.0.state.lock();
         let bytes = std::mem::take(&mut state.budgeted_bytes);
         state.retained_bytes += bytes;
@@ -162,8 +164,8 @@ impl BodyMeter {
 
     /// Moves the newest message of a stream to a meter of its own, and adds the memory of its decoded form. Unlike a
     /// [retained](Self::retain_message) message, it does not hold up the stream.
-    pub fn detach(&self, decoded_bytes: usize) -> Result<BodyMeter, BodyRejection> {
-        self.add_decoded(decoded_bytes)?;
+    pub fn detach_message(&self, decoded_bytes: usize) -> Result<BodyMeter, BodyRejection> {
+        self.charge_decoded_bytes(decoded_bytes)?;
         let bytes: usize = std::mem::take(&mut self.0.state.lock().budgeted_bytes);
         let detached: BodyMeter = BodyMeter::new(self.0.connection.clone());
         detached.0.state.lock().budgeted_bytes = bytes;
@@ -188,23 +190,23 @@ impl BodyMeter {
     /// Releases the previous message of a stream, and resolves when few enough are retained to read the next one.
     /// Nothing is released for anonymous callers, whose limit applies to the whole body.
     pub(super) fn poll_next_message(&self, cx: &Context<'_>) -> Poll<()> {
-        let bodies = self.0.bodies();
+        let budget = self.0.body_budget();
         let mut state = self.0.state.lock();
         if state.trust != CallerTrust::Anonymous {
-            bodies.used.fetch_sub(std::mem::take(&mut state.budgeted_bytes), Relaxed);
+            budget.used_bytes.fetch_sub(std::mem::take(&mut state.budgeted_bytes), Relaxed);
             state.body_bytes = 0;
         }
-        if state.retained_bytes < bodies.stream_window() {
+        if state.retained_bytes < budget.stream_window() {
             return Poll::Ready(());
         }
-        state.reader = Some(cx.waker().clone());
+        state.reader_waker = Some(cx.waker().clone());
         Poll::Pending
     }
 
-    pub(super) fn reject(&self, rejection: BodyRejection) -> BodyRejection {
+    pub(super) fn record_rejection(&self, rejection: BodyRejection) -> BodyRejection {
         self.0.state.lock().rejection = Some(rejection);
         self.0.connection.port.record_limit_hit(match rejection {
-            BodyRejection::TooLarge { .. } => PortLimit::AnonymousBody,
+            BodyRejection::TooLarge { .. } => PortLimit::AnonymousBodySize,
             BodyRejection::TooSlow => PortLimit::BodyTimeout,
             BodyRejection::BudgetFull => PortLimit::BodyBudget,
         });
@@ -212,13 +214,13 @@ impl BodyMeter {
     }
 }
 
-impl Shared {
-    fn bodies(&self) -> &BodyBudget {
-        &self.connection.port.bodies
+impl SharedMeter {
+    fn body_budget(&self) -> &BodyBudget {
+        &self.connection.port.body_budget
     }
 
     /// Charges `bytes` of memory, of which `more_body_bytes` belong to the body itself.
-    fn take(&self, state: &mut MeterState, bytes: usize, more_body_bytes: usize) -> Result<(), BodyRejection> {
+    fn charge(&self, state: &mut MeterState, bytes: usize, more_body_bytes: usize) -> Result<(), BodyRejection> {
         let connection = &self.connection;
         let body_bytes = state.body_bytes + more_body_bytes;
         let is_anonymous = state.trust == CallerTrust::Anonymous;
@@ -226,10 +228,10 @@ impl Shared {
         if is_anonymous && body_bytes > bytes_max {
             return Err(BodyRejection::TooLarge { bytes_max });
         }
-        let is_small = body_bytes <= SMALL_BYTES_MAX && state.budgeted_bytes + bytes <= SMALL_DECODED_BYTES_MAX;
+        let is_small = body_bytes <= SMALL_BODY_BYTES_MAX && state.budgeted_bytes + bytes <= SMALL_DECODED_BYTES_MAX;
         if is_anonymous && !connection.is_protected() {
             state.anonymous_charge.get_or_insert_with(|| connection.charge_memory(0)).grow(bytes);
-        } else if self.bodies().take(bytes, is_small, state.trust) {
+        } else if self.body_budget().try_reserve(bytes, is_small, state.trust) {
             state.budgeted_bytes += bytes;
         } else {
             return Err(BodyRejection::BudgetFull);
@@ -241,20 +243,20 @@ impl Shared {
 
 impl Drop for RetainedMessage {
     fn drop(&mut self) {
-        let bodies = self.meter.0.bodies();
+        let budget = self.meter.0.body_budget();
         let mut state = self.meter.0.state.lock();
-        bodies.used.fetch_sub(self.bytes, Relaxed);
+        budget.used_bytes.fetch_sub(self.bytes, Relaxed);
         state.retained_bytes -= self.bytes;
-        if let Some(reader) = state.reader.take() {
+        if let Some(reader) = state.reader_waker.take() {
             reader.wake();
         }
     }
 }
 
-impl Drop for Shared {
+impl Drop for SharedMeter {
     fn drop(&mut self) {
         let state = self.state.get_mut();
-        self.connection.port.bodies.used.fetch_sub(state.budgeted_bytes, Relaxed);
+        self.connection.port.body_budget.used_bytes.fetch_sub(state.budgeted_bytes, Relaxed);
     }
 }
 
@@ -264,7 +266,7 @@ pub fn too_large_message(bytes_max: usize) -> String {
     format!("expected at most {bytes_max} bytes from a caller without an API key")
 }
 
-pub fn budget_full() -> Error {
+pub fn budget_full_error() -> Error {
     Error::Overloaded { what: "the memory for request bodies", retry_after: Duration::from_secs(1) }
 }
 
@@ -273,7 +275,7 @@ impl From<BodyRejection> for Status {
         match rejection {
             BodyRejection::TooLarge { bytes_max } => Status::resource_exhausted(too_large_message(bytes_max)),
             BodyRejection::TooSlow => Status::deadline_exceeded(TOO_SLOW_MESSAGE),
-            BodyRejection::BudgetFull => budget_full().into(),
+            BodyRejection::BudgetFull => budget_full_error().into(),
         }
     }
 }
@@ -289,21 +291,21 @@ mod tests {
         let slot = port.admit().await;
         let mut meters = Vec::new();
         for (trust, kib, is_taken) in [
-            (CallerTrust::Key, 768, true),
-            (CallerTrust::Key, 129, false),
+            (CallerTrust::ApiKey, 768, true),
+            (CallerTrust::ApiKey, 129, false),
             (CallerTrust::Anonymous, 1, false),
-            (CallerTrust::Key, 128, true),
-            (CallerTrust::Key, 64, true),
-            (CallerTrust::Key, 1, false),
+            (CallerTrust::ApiKey, 128, true),
+            (CallerTrust::ApiKey, 64, true),
+            (CallerTrust::ApiKey, 1, false),
             (CallerTrust::Essential, 64, true),
             (CallerTrust::Essential, 1, false),
         ] {
             let meter = BodyMeter::new(slot.connection.clone());
             meter.set_trust(trust);
-            assert_eq!(meter.add(kib << 10).is_ok(), is_taken, "{trust:?} {kib}");
+            assert_eq!(meter.charge_body_bytes(kib << 10).is_ok(), is_taken, "{trust:?} {kib}");
             meters.push(meter);
         }
         drop(meters);
-        assert_eq!((port.bodies.used(), port.hits(PortLimit::BodyBudget)), (0, 4));
+        assert_eq!((port.body_budget.used_bytes(), port.limit_hits(PortLimit::BodyBudget)), (0, 4));
     }
 }

@@ -26,7 +26,7 @@ use std::sync::Arc;
 
 pub use connections::ConnectionSlot;
 pub(crate) use connections::Port;
-pub use messages::{FORWARD_PATH, PREFIX_BYTES, check_list_limits, list_limit_error};
+pub use messages::{FORWARD_PATH, GRPC_PREFIX_BYTES, check_list_limits, list_limit_error};
 pub use meter::{BodyMeter, RetainedMessage};
 pub(crate) use peers::PeerTransport;
 pub use request::MeteredBody;
@@ -48,7 +48,7 @@ pub enum CallerTrust {
     /// The caller has no API key. This includes signed-in users, since anyone can sign up.
     Anonymous,
     /// The caller has an API key, or the node requires none.
-    Key,
+    ApiKey,
     /// A node, an executor or an operator. A part of each limit is reserved for them.
     Essential,
 }
@@ -59,11 +59,11 @@ pub enum PortLimit {
     Connections,
     AnonymousConnections,
     AnonymousBudget,
-    FirstByte,
-    Idle,
+    FirstByteTimeout,
+    IdleTimeout,
     HeadSize,
     BodyTimeout,
-    AnonymousBody,
+    AnonymousBodySize,
     BodyBudget,
 }
 
@@ -73,11 +73,11 @@ impl PortLimit {
         (PortLimit::Connections, "connections_max"),
         (PortLimit::AnonymousConnections, "anonymous_connections_max"),
         (PortLimit::AnonymousBudget, "anonymous_budget"),
-        (PortLimit::FirstByte, "first_byte_timeout"),
-        (PortLimit::Idle, "idle_timeout"),
+        (PortLimit::FirstByteTimeout, "first_byte_timeout"),
+        (PortLimit::IdleTimeout, "idle_timeout"),
         (PortLimit::HeadSize, "head_size"),
         (PortLimit::BodyTimeout, "body_timeout"),
-        (PortLimit::AnonymousBody, "anonymous_body_max"),
+        (PortLimit::AnonymousBodySize, "anonymous_body_max"),
         (PortLimit::BodyBudget, "body_budget"),
     ];
 }
@@ -87,7 +87,7 @@ pub struct Ports {
     pub client: Arc<Port>,
     pub peers: Arc<Port>,
     pub admin: Arc<Port>,
-    bodies: Arc<BodyBudget>,
+    body_budget: Arc<BodyBudget>,
     /// The process's limit of open files.
     open_files: usize,
     /// The limit of the client port while the stores need no more than their quarter of the files.
@@ -99,22 +99,22 @@ impl Ports {
     pub fn new(config: &Config) -> Result<Ports, config::Error> {
         let limits = config.port_limits;
         let open_files = open_files_max();
-        let shares = FileShares::divide(open_files, 0);
-        let client = limits.connections_max.unwrap_or(shares.client.min(CLIENT_CONNECTIONS_DEFAULT));
-        if client > shares.client {
+        let quotas = ConnectionQuotas::from_open_files(open_files, 0);
+        let client = limits.connections_max.unwrap_or(quotas.client.min(CLIENT_CONNECTIONS_DEFAULT));
+        if client > quotas.client {
             return Err(config::Error::Unusable(format!(
                 "limits.connections_max = {client}: expected at most {}, because this process may open {open_files} files; \
                  raise LimitNOFILE= or `ulimit -Hn`",
-                shares.client
+                quotas.client
             )));
         }
-        let bodies = Arc::new(BodyBudget::new(limits.body_budget_bytes));
-        let port = |maximum, anonymous_max| Port::new(maximum, anonymous_max, limits, bodies.clone());
+        let body_budget = Arc::new(BodyBudget::new(limits.body_budget_bytes));
+        let port = |maximum, anonymous_max| Port::new(maximum, anonymous_max, limits, body_budget.clone());
         Ok(Ports {
             client: port(client, limits.anonymous_connections_max),
-            peers: port(shares.peers, PEER_HANDSHAKES_MAX),
-            admin: port(shares.admin, shares.admin),
-            bodies,
+            peers: port(quotas.peers, PEER_HANDSHAKES_MAX),
+            admin: port(quotas.admin, quotas.admin),
+            body_budget,
             open_files,
             client_connections_wanted: client,
         })
@@ -124,7 +124,10 @@ impl Ports {
     pub(crate) async fn reserve_store_files(&self, store_files: u64) {
         let store_files = usize::try_from(store_files).unwrap_or(usize::MAX);
         self.client
-            .resize(self.client_connections_wanted.min(FileShares::divide(self.open_files, store_files).client))
+            .resize(
+                self.client_connections_wanted
+                    .min(ConnectionQuotas::from_open_files(self.open_files, store_files).client),
+            )
             .await;
     }
 
@@ -132,9 +135,9 @@ impl Ports {
     pub fn write_metrics(&self, page: &mut MetricsPage) {
         let ports = [("client", &self.client), ("peers", &self.peers), ("admin", &self.admin)];
         let mut by_port = |name, help, value: fn(&Port) -> usize| {
-            page.gauge(name, help);
+            page.begin_gauge(name, help);
             for (label, port) in ports {
-                page.value(&[("port", label.into())], value(port) as f64);
+                page.add_sample(&[("port", label.into())], value(port) as f64);
             }
         };
         by_port(metrics::CONNECTIONS_OPEN, "Open connections. Labels: port.", Port::open_count);
@@ -145,21 +148,24 @@ impl Ports {
             Port::anonymous_count,
         );
         let budgets = [
-            ("body_budget", self.bodies.used(), self.client.limits.body_budget_bytes),
-            ("anonymous_budget", self.client.held_bytes(), self.client.limits.anonymous_budget_bytes),
+            ("body_budget", self.body_budget.used_bytes(), self.client.limits.body_budget_bytes),
+            ("anonymous_budget", self.client.charged_bytes(), self.client.limits.anonymous_budget_bytes),
         ];
-        page.gauge(metrics::BUDGET_USED, "Used part of a memory budget of the client port. Labels: budget.");
+        page.begin_gauge(metrics::BUDGET_USED, "Used part of a memory budget of the client port. Labels: budget.");
         for (budget, used, _) in budgets {
-            page.value(&[("budget", budget.into())], used as f64);
+            page.add_sample(&[("budget", budget.into())], used as f64);
         }
-        page.gauge(metrics::BUDGET_MAX, "Size of a memory budget of the client port. Labels: budget.");
+        page.begin_gauge(metrics::BUDGET_MAX, "Size of a memory budget of the client port. Labels: budget.");
         for (budget, _, maximum) in budgets {
-            page.value(&[("budget", budget.into())], maximum as f64);
+            page.add_sample(&[("budget", budget.into())], maximum as f64);
         }
-        page.counter(metrics::LIMIT_HITS, "Connections closed and requests rejected by a limit. Labels: port, limit.");
+        page.begin_counter(
+            metrics::LIMIT_HITS,
+            "Connections closed and requests rejected by a limit. Labels: port, limit.",
+        );
         for (label, port) in ports {
             for (limit, name) in PortLimit::ALL {
-                page.value(&[("port", label.into()), ("limit", name.into())], port.hits(limit) as f64);
+                page.add_sample(&[("port", label.into()), ("limit", name.into())], port.limit_hits(limit) as f64);
             }
         }
     }
@@ -168,15 +174,15 @@ impl Ports {
 /// The most connections that each port may have. The stores take another quarter of the files. If they need more, the
 /// client port gives way.
 #[derive(Debug, PartialEq, Eq)]
-struct FileShares {
+struct ConnectionQuotas {
     client: usize,
     peers: usize,
     admin: usize,
 }
 
-impl FileShares {
-    fn divide(open_files: usize, store_files: usize) -> FileShares {
-        FileShares {
+impl ConnectionQuotas {
+    fn from_open_files(open_files: usize, store_files: usize) -> ConnectionQuotas {
+        ConnectionQuotas {
             client: (open_files / 2)
                 .saturating_sub(128)
                 .saturating_sub(store_files.saturating_sub(open_files / 4))
@@ -201,12 +207,15 @@ mod tests {
 
     #[test]
     fn connections_leave_files_for_the_stores_and_the_log() {
-        assert_eq!(FileShares::divide(1_024, 0), FileShares { client: 384, peers: 64, admin: 32 });
+        assert_eq!(ConnectionQuotas::from_open_files(1_024, 0), ConnectionQuotas { client: 384, peers: 64, admin: 32 });
         for files in [256, 1_024, 20_000, 1 << 20] {
-            let FileShares { client, peers, admin } = FileShares::divide(files, files / 4);
+            let ConnectionQuotas { client, peers, admin } = ConnectionQuotas::from_open_files(files, files / 4);
             assert!(client + peers + admin + files / 4 + 100 <= files, "{files}");
         }
-        assert_eq!([256, 512, 2_048].map(|stores| FileShares::divide(1_024, stores).client), [384, 128, 16]);
+        assert_eq!(
+            [256, 512, 2_048].map(|stores| ConnectionQuotas::from_open_files(1_024, stores).client),
+            [384, 128, 16]
+        );
     }
 
     #[test]

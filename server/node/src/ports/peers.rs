@@ -31,11 +31,15 @@ impl PeerTransport {
         let unless_evicted = slot.connection.evicted.run_until_cancelled(handshake).await;
         let accepted = unless_evicted
             .ok_or(io::ErrorKind::ConnectionAborted)?
-            .inspect_err(|_| self.port.record_limit_hit(PortLimit::FirstByte))??;
+            .inspect_err(|_| self.port.record_limit_hit(PortLimit::FirstByteTimeout))??;
         // `node` is set if a certificate identifies the caller as a node.
-        let trust = if accepted.node.is_some() { CallerTrust::Essential } else { CallerTrust::Key };
-        let stream = GuardedStream::expecting(accepted.stream, slot, deadline, PREFACE_BYTES, trust);
-        Ok(AcceptedConnection { stream: Box::new(stream), node: accepted.node, guard: accepted.guard })
+        let trust = if accepted.authenticated_node.is_some() { CallerTrust::Essential } else { CallerTrust::ApiKey };
+        let stream = GuardedStream::expecting_first_bytes(accepted.stream, slot, deadline, PREFACE_BYTES, trust);
+        Ok(AcceptedConnection {
+            stream: Box::new(stream),
+            authenticated_node: accepted.authenticated_node,
+            guard: accepted.guard,
+        })
     }
 }
 

@@ -29,7 +29,7 @@ pub struct MeteredBody<B> {
     /// Set when the handler first has to wait.
     deadline: Option<Pin<Box<Sleep>>>,
     /// Received bytes that have not yet extended the deadline.
-    credit_bytes: usize,
+    bytes_since_extension: usize,
 }
 
 impl<B> MeteredBody<B> {
@@ -39,7 +39,7 @@ impl<B> MeteredBody<B> {
             meter,
             messages: MessageSplitter::for_path(path, message_bytes_max),
             deadline: None,
-            credit_bytes: 0,
+            bytes_since_extension: 0,
         }
     }
 
@@ -53,7 +53,7 @@ impl<B> MeteredBody<B> {
         let message = messages.next(&self.meter)?;
         if message.is_some() && messages.is_stream() {
             self.deadline = None;
-            self.credit_bytes = 0;
+            self.bytes_since_extension = 0;
         }
         Ok(message)
     }
@@ -63,10 +63,11 @@ impl<B> MeteredBody<B> {
             return Poll::Pending;
         }
         let deadline = self.deadline.get_or_insert_with(|| Box::pin(tokio::time::sleep(self.meter.body_timeout())));
-        if self.credit_bytes >= BYTES_PER_EXTRA_SECOND {
-            let later = deadline.deadline() + Duration::from_secs((self.credit_bytes / BYTES_PER_EXTRA_SECOND) as u64);
+        if self.bytes_since_extension >= BYTES_PER_EXTRA_SECOND {
+            let later =
+                deadline.deadline() + Duration::from_secs((self.bytes_since_extension / BYTES_PER_EXTRA_SECOND) as u64);
             deadline.as_mut().reset(later);
-            self.credit_bytes %= BYTES_PER_EXTRA_SECOND;
+            self.bytes_since_extension %= BYTES_PER_EXTRA_SECOND;
         }
         deadline.as_mut().poll(cx)
     }
@@ -89,7 +90,7 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Body for MeteredBody<
             }
             let Poll::Ready(frame) = Pin::new(&mut this.body).poll_frame(cx) else {
                 ready!(this.poll_deadline(cx));
-                return failed(this.meter.reject(BodyRejection::TooSlow).into());
+                return failed(this.meter.record_rejection(BodyRejection::TooSlow).into());
             };
             let data = match frame.transpose().map_err(Into::<BoxError>::into)?.map(Frame::into_data) {
                 Some(Ok(data)) => data,
@@ -99,9 +100,9 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Body for MeteredBody<
                 Some(Err(trailers)) => return Poll::Ready(Some(Ok(trailers))),
                 None => return Poll::Ready(None),
             };
-            this.credit_bytes += data.len();
+            this.bytes_since_extension += data.len();
             let Some(messages) = &mut this.messages else {
-                this.meter.add(data.len()).map_err(Status::from)?;
+                this.meter.charge_body_bytes(data.len()).map_err(Status::from)?;
                 return Poll::Ready(Some(Ok(Frame::data(data))));
             };
             messages.receive(data);
@@ -168,7 +169,7 @@ mod tests {
         }
 
         fn budgeted_bytes(&self) -> usize {
-            self.slot.connection.port.bodies.used()
+            self.slot.connection.port.body_budget.used_bytes()
         }
     }
 
@@ -190,11 +191,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_stream_waits_while_its_handler_retains_too_much() {
-        let mut upload = Upload::new(STREAM, CallerTrust::Key).await;
+        let mut upload = Upload::new(STREAM, CallerTrust::ApiKey).await;
         upload.send(&framed(0, &padding(30_000)).repeat(3));
         let mut retained = Vec::new();
         while upload.next().await.is_some() {
-            retained.push(upload.body.meter.retain());
+            retained.push(upload.body.meter.retain_message());
         }
         assert_eq!((retained.len(), upload.wait(HOUR).await, upload.budgeted_bytes() / 30_000), (2, None, 2));
         let (third, ()) = tokio::join!(biased; upload.body.frame(), async { retained.clear() });
@@ -204,7 +205,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_body_must_not_end_within_a_message() {
-        let mut upload = Upload::new(STREAM, CallerTrust::Key).await;
+        let mut upload = Upload::new(STREAM, CallerTrust::ApiKey).await;
         upload.send(&framed(0, &[0; 95])[..10]);
         upload.sender.close_channel();
         assert!(matches!(upload.body.frame().await, Some(Err(_))));
@@ -213,7 +214,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_slow_upload_gets_more_time_but_a_trickle_does_not() {
         for (part_bytes, expected) in [(BYTES_PER_EXTRA_SECOND, None), (1, Some(BodyRejection::TooSlow))] {
-            let mut upload = Upload::new("/v1/upload", CallerTrust::Key).await;
+            let mut upload = Upload::new("/v1/upload", CallerTrust::ApiKey).await;
             let mut rejection = upload.wait(Duration::from_secs(25)).await;
             for _ in 0..10 {
                 if rejection.is_none() {

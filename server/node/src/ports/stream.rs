@@ -12,7 +12,7 @@ use super::connections::MemoryCharge;
 use super::{CallerTrust, ConnectionSlot, PortLimit};
 
 /// The estimated size of the write buffers of a connection whose caller does not read.
-const BLOCKED_BYTES: usize = 768 << 10;
+const BLOCKED_WRITE_BYTES: usize = 768 << 10;
 
 /// A stream that fails when its caller stays silent, or when the port evicts it.
 pub struct GuardedStream {
@@ -21,8 +21,8 @@ pub struct GuardedStream {
     first_bytes: Option<FirstBytes>,
     evicted: Pin<Box<WaitForCancellationFutureOwned>>,
     /// Set while an anonymous caller does not read. The node then reads no further requests from it.
-    blocked: Option<MemoryCharge>,
-    reader: Option<Waker>,
+    blocked_write_charge: Option<MemoryCharge>,
+    reader_waker: Option<Waker>,
 }
 
 /// The first bytes, which must arrive in time.
@@ -35,11 +35,11 @@ struct FirstBytes {
 impl GuardedStream {
     /// Expects one byte before `deadline`.
     pub fn new(stream: Box<dyn raft::Connection>, slot: ConnectionSlot, deadline: Instant) -> GuardedStream {
-        GuardedStream::expecting(stream, slot, deadline, 1, CallerTrust::Anonymous)
+        GuardedStream::expecting_first_bytes(stream, slot, deadline, 1, CallerTrust::Anonymous)
     }
 
     /// Expects `bytes` before `deadline`, and then gives the connection the trust `earned_trust`.
-    pub(super) fn expecting(
+    pub(super) fn expecting_first_bytes(
         stream: Box<dyn raft::Connection>,
         slot: ConnectionSlot,
         deadline: Instant,
@@ -55,8 +55,8 @@ impl GuardedStream {
             }),
             evicted: Box::pin(slot.connection.evicted.clone().cancelled_owned()),
             slot,
-            blocked: None,
-            reader: None,
+            blocked_write_charge: None,
+            reader_waker: None,
         }
     }
 
@@ -64,7 +64,7 @@ impl GuardedStream {
         let Some(first_bytes) = &mut self.first_bytes else { return };
         first_bytes.missing_bytes = first_bytes.missing_bytes.saturating_sub(bytes);
         if first_bytes.missing_bytes == 0 {
-            self.slot.connection.protect(first_bytes.earned_trust);
+            self.slot.connection.protect_from_eviction(first_bytes.earned_trust);
             self.first_bytes = None;
         }
     }
@@ -72,12 +72,12 @@ impl GuardedStream {
     fn note_write(&mut self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
         let connection = &self.slot.connection;
         if written.is_ready() {
-            self.blocked = None;
-            if let Some(reader) = self.reader.take() {
+            self.blocked_write_charge = None;
+            if let Some(reader) = self.reader_waker.take() {
                 reader.wake();
             }
-        } else if self.blocked.is_none() && !connection.is_protected() {
-            self.blocked = Some(connection.charge_memory(BLOCKED_BYTES));
+        } else if self.blocked_write_charge.is_none() && !connection.is_protected() {
+            self.blocked_write_charge = Some(connection.charge_memory(BLOCKED_WRITE_BYTES));
         }
         written
     }
@@ -86,7 +86,7 @@ impl GuardedStream {
     fn poll_failure(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
         if self.first_bytes.as_mut().is_some_and(|first_bytes| first_bytes.deadline.as_mut().poll(cx).is_ready()) {
             self.first_bytes = None;
-            self.slot.connection.port.record_limit_hit(PortLimit::FirstByte);
+            self.slot.connection.port.record_limit_hit(PortLimit::FirstByteTimeout);
             return Poll::Ready(io::ErrorKind::TimedOut.into());
         }
         self.evicted.as_mut().poll(cx).map(|()| io::ErrorKind::ConnectionAborted.into())
@@ -96,8 +96,8 @@ impl GuardedStream {
 impl AsyncRead for GuardedStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
-        if self.blocked.is_some() {
-            self.reader = Some(cx.waker().clone());
+        if self.blocked_write_charge.is_some() {
+            self.reader_waker = Some(cx.waker().clone());
         } else if let Poll::Ready(read) = Pin::new(&mut self.stream).poll_read(cx, buffer) {
             self.note_read(buffer.filled().len() - before);
             return Poll::Ready(read);
@@ -152,11 +152,11 @@ mod tests {
         theirs.write_u8(7).await.expect("written");
         assert!(futures::poll!(pin!(ours.write_all(&[0; 5]))).is_pending());
         assert!(futures::poll!(pin!(ours.read_u8())).is_pending());
-        assert_eq!(port.held_bytes(), BLOCKED_BYTES);
+        assert_eq!(port.charged_bytes(), BLOCKED_WRITE_BYTES);
 
         theirs.read_u32().await.expect("read");
         ours.write_u8(0).await.expect("written");
-        assert_eq!((ours.read_u8().await.expect("read"), port.held_bytes()), (7, 0));
+        assert_eq!((ours.read_u8().await.expect("read"), port.charged_bytes()), (7, 0));
 
         ours.slot.connection.evicted.cancel();
         assert_eq!(ours.read_u8().await.expect_err("evicted").kind(), io::ErrorKind::ConnectionAborted);

@@ -8,9 +8,9 @@ use std::sync::{Arc, Weak};
 use scheduler::lane::{LaneId, Position};
 
 /// The number of changes that are always kept, for watches that resume.
-const KEPT_MIN: usize = 16_384;
+const KEPT_CHANGES_MIN: usize = 16_384;
 /// The most changes that are kept for a watch that is behind. They take about 40 MB.
-const KEPT_MAX: usize = 262_144;
+const KEPT_CHANGES_MAX: usize = 262_144;
 
 /// A change that a watch cannot find by scanning the triggers that became due.
 #[derive(Clone, Debug)]
@@ -34,9 +34,9 @@ pub enum ChangeKind {
 
 /// Keeps the changes after an index in the buffer, up to a limit, until dropped.
 #[derive(Debug)]
-pub struct ChangeHold(Arc<AtomicU64>);
+pub struct ChangePin(Arc<AtomicU64>);
 
-impl ChangeHold {
+impl ChangePin {
     /// Releases the changes up to this index.
     pub fn advance(&self, index: u64) {
         self.0.store(index, Ordering::Relaxed);
@@ -49,7 +49,7 @@ pub(crate) struct ChangeBuffer {
     changes: VecDeque<BufferedChange>,
     /// Some changes up to this index have been dropped.
     dropped_up_to: u64,
-    holds: Vec<Weak<AtomicU64>>,
+    pins: Vec<Weak<AtomicU64>>,
 }
 
 impl ChangeBuffer {
@@ -58,25 +58,25 @@ impl ChangeBuffer {
     }
 
     /// Empties the buffer, and marks all changes up to `index` as dropped.
-    pub fn restart(&mut self, index: u64) {
+    pub fn reset_at(&mut self, index: u64) {
         self.changes = VecDeque::new();
         self.dropped_up_to = index;
     }
 
     /// Keeps the changes after `index` until the result is dropped.
-    pub fn hold(&mut self, index: u64) -> ChangeHold {
-        let hold = ChangeHold(Arc::new(index.into()));
-        self.holds.retain(|hold| hold.strong_count() > 0);
-        self.holds.push(Arc::downgrade(&hold.0));
-        hold
+    pub fn pin_after(&mut self, index: u64) -> ChangePin {
+        let pin = ChangePin(Arc::new(index.into()));
+        self.pins.retain(|pin| pin.strong_count() > 0);
+        self.pins.push(Arc::downgrade(&pin.0));
+        pin
     }
 
     /// Drops the oldest changes that no watch needs. A watch that has already missed a change keeps none.
     pub fn trim(&mut self) {
-        let holds = self.holds.iter().filter_map(Weak::upgrade).map(|hold| hold.load(Ordering::Relaxed));
-        let held_after = holds.filter(|index| *index >= self.dropped_up_to).min().unwrap_or(u64::MAX);
+        let pins = self.pins.iter().filter_map(Weak::upgrade).map(|pin| pin.load(Ordering::Relaxed));
+        let pinned_after = pins.filter(|index| *index >= self.dropped_up_to).min().unwrap_or(u64::MAX);
         while let Some(oldest) = self.changes.front()
-            && self.changes.len() > if oldest.index > held_after { KEPT_MAX } else { KEPT_MIN }
+            && self.changes.len() > if oldest.index > pinned_after { KEPT_CHANGES_MAX } else { KEPT_CHANGES_MIN }
         {
             self.dropped_up_to = oldest.index;
             self.changes.pop_front();
@@ -97,15 +97,15 @@ mod tests {
     #[test]
     fn a_watch_that_stands_still_holds_memory_only_until_it_is_lost() {
         let mut changes = ChangeBuffer::default();
-        let _hold = changes.hold(0);
-        for index in 1..=KEPT_MAX as u64 + 2 {
+        let _hold = changes.pin_after(0);
+        for index in 1..=KEPT_CHANGES_MAX as u64 + 2 {
             changes.push(BufferedChange {
                 index,
                 kind: ChangeKind::Released { lane: LaneId::default(), after: Position::MIN },
             });
             changes.trim();
-            assert_eq!(changes.after(0).is_some(), index <= KEPT_MAX as u64);
+            assert_eq!(changes.after(0).is_some(), index <= KEPT_CHANGES_MAX as u64);
         }
-        assert_eq!(changes.changes.len(), KEPT_MIN);
+        assert_eq!(changes.changes.len(), KEPT_CHANGES_MIN);
     }
 }

@@ -10,43 +10,43 @@ use crate::error::Error;
 /// Clones share it.
 #[derive(Clone, Debug)]
 pub struct DiskGuard {
-    free: Arc<AtomicU64>,
-    min: u64,
+    free_bytes: Arc<AtomicU64>,
+    min_bytes: u64,
 }
 
 impl DiskGuard {
     /// Creates a guard that accepts writes until the first measurement.
     pub fn new(min_bytes: u64) -> DiskGuard {
-        DiskGuard { free: Arc::new(AtomicU64::new(u64::MAX)), min: min_bytes }
+        DiskGuard { free_bytes: Arc::new(AtomicU64::new(u64::MAX)), min_bytes }
     }
 
     /// Measures the file system that holds `dir`.
     pub fn measure(&self, dir: &Path) {
         match free_bytes(dir) {
-            Ok(free) => self.set(free),
+            Ok(free) => self.set_free_bytes(free),
             Err(error) => tracing::warn!(dir = %dir.display(), %error, "cannot measure the free disk space"),
         }
     }
 
     /// Returns the result of the latest measurement.
     pub fn free_bytes(&self) -> u64 {
-        self.free.load(Ordering::Relaxed)
+        self.free_bytes.load(Ordering::Relaxed)
     }
 
     /// Returns the free space above the minimum.
     pub fn spare_bytes(&self) -> u64 {
-        self.free_bytes().saturating_sub(self.min)
+        self.free_bytes().saturating_sub(self.min_bytes)
     }
 
     /// Records a measurement.
-    fn set(&self, free_bytes: u64) {
-        self.free.store(free_bytes, Ordering::Relaxed);
+    fn set_free_bytes(&self, free_bytes: u64) {
+        self.free_bytes.store(free_bytes, Ordering::Relaxed);
     }
 
     /// Fails with [`Error::DiskLow`] if the free space is below the minimum.
-    pub fn check(&self) -> Result<(), Error> {
+    pub fn check_free_space(&self) -> Result<(), Error> {
         let free_bytes = self.free_bytes();
-        if free_bytes < self.min { Err(Error::DiskLow { free_bytes, min_bytes: self.min }) } else { Ok(()) }
+        if free_bytes < self.min_bytes { Err(Error::DiskLow { free_bytes, min_bytes: self.min_bytes }) } else { Ok(()) }
     }
 }
 
@@ -72,17 +72,17 @@ mod tests {
     #[test]
     fn below_the_mark_writes_are_refused_until_there_is_room() {
         let guard = DiskGuard::new(1_000);
-        assert!(guard.check().is_ok());
-        guard.set(999);
-        assert!(matches!(guard.check(), Err(Error::DiskLow { free_bytes: 999, min_bytes: 1_000 })));
-        guard.set(1_000);
-        assert!(guard.check().is_ok());
+        assert!(guard.check_free_space().is_ok());
+        guard.set_free_bytes(999);
+        assert!(matches!(guard.check_free_space(), Err(Error::DiskLow { free_bytes: 999, min_bytes: 1_000 })));
+        guard.set_free_bytes(1_000);
+        assert!(guard.check_free_space().is_ok());
     }
 
     #[test]
     fn a_directory_that_exists_has_some_room() {
         let guard = DiskGuard::new(1);
         guard.measure(Path::new("/"));
-        assert!(guard.free_bytes() < u64::MAX && guard.check().is_ok());
+        assert!(guard.free_bytes() < u64::MAX && guard.check_free_space().is_ok());
     }
 }

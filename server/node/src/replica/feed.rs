@@ -17,7 +17,7 @@ use scheduler::wheel::Wheel;
 use tokio::sync::watch;
 
 use super::canary_topic;
-use super::change_buffer::{BufferedChange, ChangeBuffer, ChangeHold, ChangeKind};
+use super::change_buffer::{BufferedChange, ChangeBuffer, ChangeKind, ChangePin};
 use super::dispatcher_queue;
 use super::machine::RaftRows;
 use super::namespaces::NamespaceView;
@@ -32,13 +32,13 @@ pub struct ApplyProgress {
     /// The timestamp of that entry.
     pub watermark: Timestamp,
     /// The feature level in force after that entry.
-    pub level: u32,
+    pub feature_level: u32,
 }
 
 /// The published state of one replica.
-pub struct ReplicaFeed {
+pub struct PublishedState {
     partition: u32,
-    state: Mutex<FeedState>,
+    state: Mutex<LockedState>,
     progress: watch::Sender<ApplyProgress>,
     /// Notified when the list of topics is replaced.
     topics_changed: watch::Sender<()>,
@@ -50,8 +50,8 @@ pub struct ReplicaFeed {
     machine_count: watch::Sender<usize>,
 }
 
-struct FeedState {
-    dues: DueTracker,
+struct LockedState {
+    due_tracker: DueTracker,
     /// True between apply and publication. The store may then be ahead of the wheel, so no split may begin.
     is_applying: bool,
     dispatcher: Option<dispatcher_queue::Sender>,
@@ -59,13 +59,13 @@ struct FeedState {
     changes: ChangeBuffer,
 }
 
-impl ReplicaFeed {
+impl PublishedState {
     /// Creates an empty state for a partition. `recounter` counts the rows for splits of the wheel.
-    pub fn new(partition: u32, recounter: Recounter) -> Arc<ReplicaFeed> {
-        Arc::new(ReplicaFeed {
+    pub fn new(partition: u32, recounter: Recounter) -> Arc<PublishedState> {
+        Arc::new(PublishedState {
             partition,
-            state: Mutex::new(FeedState {
-                dues: DueTracker::default(),
+            state: Mutex::new(LockedState {
+                due_tracker: DueTracker::default(),
                 is_applying: false,
                 dispatcher: None,
                 topics: Arc::default(),
@@ -87,7 +87,7 @@ impl ReplicaFeed {
 
     /// Subscribes to the replica's progress. Subscribers are also notified, with an unchanged value, when the result of
     /// [`PublishedState::next_entry_needed`] may have changed.
-    pub fn progress(&self) -> watch::Receiver<ApplyProgress> {
+    pub fn watch_progress(&self) -> watch::Receiver<ApplyProgress> {
         self.progress.subscribe()
     }
 
@@ -122,39 +122,40 @@ impl ReplicaFeed {
             self.lock().is_applying = false;
             return;
         };
-        let progress = ApplyProgress { index: last.index, watermark: last.watermark, level: last.level };
-        let ApplyProgress { watermark: previous_watermark, level, .. } = *self.progress.borrow();
-        if level != 0 && last.level > level {
+        let progress =
+            ApplyProgress { index: last.index, watermark: last.watermark, feature_level: last.feature_level };
+        let ApplyProgress { watermark: previous_watermark, feature_level: level, .. } = *self.progress.borrow();
+        if level != 0 && last.feature_level > level {
             tracing::info!(
                 partition = self.partition,
                 from = level,
-                to = last.level,
+                to = last.feature_level,
                 "switched to a higher feature level"
             );
         }
         let mut state = self.lock();
         state.is_applying = false;
-        let mut released = Vec::new();
+        let mut released_lanes = Vec::new();
         let changes_topics = topics.len() != state.topics.len()
             || applied
                 .iter()
                 .any(|entry| entry.effects.iter().any(|effect| matches!(effect, Effect::LaneChanged { .. })));
         if changes_topics {
             let topics: Vec<Topic> = topics.iter().cloned().collect();
-            released = released_since(&state.topics, &topics, previous_watermark);
+            released_lanes = newly_released_lanes(&state.topics, &topics, previous_watermark);
             state.topics = Arc::new(topics);
             self.topics_changed.send_replace(());
         }
         self.namespaces.apply_entries(applied, &state.topics);
         self.notify_watchers(applied);
         let entries: Vec<AppliedEntry> = applied.drain(..).map(|entry| state.record_entry(entry)).collect();
-        for (lane, after) in released {
+        for (lane, after) in released_lanes {
             state.changes.push(BufferedChange { index: progress.index, kind: ChangeKind::Released { lane, after } });
         }
         state.changes.trim();
         self.begin_splits(&mut state, store);
         if let Some(dispatcher) = &mut state.dispatcher
-            && !dispatcher.send(entries, changes_topics || progress.level != level)
+            && !dispatcher.send(entries, changes_topics || progress.feature_level != level)
         {
             state.dispatcher = None;
         }
@@ -168,7 +169,7 @@ impl ReplicaFeed {
         let has_trigger_watchers = !self.trigger_watchers.is_empty();
         for entry in applied.iter() {
             for effect in &entry.effects {
-                let Effect::Changed { namespace, id } = effect else { continue };
+                let Effect::NotifyWatchers { namespace, id } = effect else { continue };
                 if id.contains(' ') {
                     self.record_watchers.notify(namespace, id, entry.index);
                 } else if has_trigger_watchers {
@@ -183,16 +184,19 @@ impl ReplicaFeed {
     where
         D: scheduler::domain::Domain,
     {
-        let progress =
-            ApplyProgress { index: machine.applied(), watermark: machine.watermark(), level: machine.level() };
+        let progress = ApplyProgress {
+            index: machine.applied_index(),
+            watermark: machine.watermark(),
+            feature_level: machine.feature_level(),
+        };
         let topics = Arc::new(machine.topics().iter().cloned().collect());
         self.namespaces.load(&RaftRows(store), &topics)?;
         let mut state = self.lock();
-        state.dues.restore(&RaftRows(store))?;
+        state.due_tracker.rebuild_from_rows(&RaftRows(store))?;
         state.is_applying = false;
         // Readers of the previous store cannot continue: the dispatcher ends with its term, and watches restart.
         state.dispatcher = None;
-        state.changes.restart(progress.index);
+        state.changes.reset_at(progress.index);
         state.topics = topics;
         self.topics_changed.send_replace(());
         self.begin_splits(&mut state, store);
@@ -201,11 +205,11 @@ impl ReplicaFeed {
     }
 
     /// Counts a state machine that publishes here, until [`detach_machine`](Self::detach_machine).
-    pub(super) fn attach(&self) {
+    pub(super) fn attach_machine(&self) {
         self.machine_count.send_modify(|count| *count += 1);
     }
 
-    pub(super) fn detach(&self) {
+    pub(super) fn detach_machine(&self) {
         self.machine_count.send_modify(|count| *count -= 1);
     }
 
@@ -222,9 +226,9 @@ impl ReplicaFeed {
             if *count == 0 {
                 self.namespaces.clear();
                 let mut state = self.lock();
-                state.dues.clear();
+                state.due_tracker.clear();
                 // Marks every change as dropped, so that no watch can continue.
-                state.changes.restart(u64::MAX);
+                state.changes.reset_at(u64::MAX);
                 state.is_applying = false;
                 state.dispatcher = None;
                 state.topics = Arc::default();
@@ -246,18 +250,18 @@ impl ReplicaFeed {
     }
 
     /// Returns when the next entry is needed to advance time.
-    pub fn next_entry(&self) -> NextEntry {
-        self.lock().dues.next_entry()
+    pub fn next_entry_needed(&self) -> NextEntry {
+        self.lock().due_tracker.next_entry_needed()
     }
 
     /// Returns the number of triggers that are due after the watermark, in all lanes, without canaries.
-    pub fn pending(&self) -> u64 {
+    pub fn pending_trigger_count(&self) -> u64 {
         let state = self.lock();
         let canary_topic = state.canary_topic();
-        let lanes = state.dues.wheel().pending_by_lane();
+        let lanes = state.due_tracker.wheel().pending_by_lane();
         let canaries: u64 =
             lanes.iter().filter(|(lane, _)| Some(lane.topic()) == canary_topic).map(|(_, count)| count).sum();
-        state.dues.wheel().pending().saturating_sub(canaries)
+        state.due_tracker.wheel().pending().saturating_sub(canaries)
     }
 
     /// Returns the number of triggers due in each of the 24 hours from `now`, without canaries. It is cheap, because it
@@ -265,7 +269,7 @@ impl ReplicaFeed {
     pub fn due_by_hour(&self, now: Timestamp) -> [u64; 24] {
         let state = self.lock();
         let canary_topic = state.canary_topic();
-        state.dues.wheel().by_hour(now, |lane| Some(lane.topic()) != canary_topic)
+        state.due_tracker.wheel().count_by_hour(now, |lane| Some(lane.topic()) != canary_topic)
     }
 
     /// Calls `read` on the wheel. Returns its result, the topics indexed by their local ids, and the matching snapshot
@@ -276,7 +280,7 @@ impl ReplicaFeed {
         read: impl Fn(&Wheel) -> T,
     ) -> Option<(T, Arc<Vec<Topic>>, raft::Snapshot)> {
         let state = self.lock();
-        (!state.is_applying).then(|| (read(state.dues.wheel()), state.topics.clone(), store.snapshot()))
+        (!state.is_applying).then(|| (read(state.due_tracker.wheel()), state.topics.clone(), store.snapshot()))
     }
 
     pub fn topics(&self) -> Arc<Vec<Topic>> {
@@ -284,7 +288,7 @@ impl ReplicaFeed {
     }
 
     /// Subscribes to changes of [`PublishedState::topics`].
-    pub(crate) fn topics_changed(&self) -> watch::Receiver<()> {
+    pub(crate) fn watch_topics(&self) -> watch::Receiver<()> {
         self.topics_changed.subscribe()
     }
 
@@ -300,16 +304,16 @@ impl ReplicaFeed {
     }
 
     /// Keeps the changes after `index` for a watch.
-    pub fn hold_changes_after(&self, index: u64) -> ChangeHold {
-        self.lock().changes.hold(index)
+    pub fn pin_changes_after(&self, index: u64) -> ChangePin {
+        self.lock().changes.pin_after(index)
     }
 
     /// Finishes a split of the wheel whose rows have been counted.
-    pub(crate) fn finish_split(self: &Arc<Self>, counting: SplitTask, counts: DueCounts, store: &raft::Store) {
+    pub(crate) fn finish_split(self: &Arc<Self>, split_task: SplitTask, counts: DueCounts, store: &raft::Store) {
         let mut state = self.lock();
-        let Some(drift) = state.dues.finish_split(counting, counts) else { return };
+        let Some(drift) = state.due_tracker.finish_split(split_task, counts) else { return };
         if !drift.0.is_empty() {
-            tracing::error!(partition = self.partition, split = ?counting.split, ?drift, "the wheel's counts did not match the rows");
+            tracing::error!(partition = self.partition, split = ?split_task.split, ?drift, "the wheel's counts did not match the rows");
             crate::metrics::increment(crate::metrics::WHEEL_DRIFT);
         }
         // During apply the store may be ahead of the wheel. `publish` then begins the splits.
@@ -321,27 +325,32 @@ impl ReplicaFeed {
         self.progress.send_modify(|_| {});
     }
 
-    fn begin_splits(self: &Arc<Self>, state: &mut FeedState, store: &raft::Store) {
+    fn begin_splits(self: &Arc<Self>, state: &mut LockedState, store: &raft::Store) {
         let mut snapshot = None;
-        for counting in state.dues.begin_splits() {
+        for split_task in state.due_tracker.begin_splits() {
             let snapshot = snapshot.get_or_insert_with(|| store.snapshot()).clone();
-            self.recounter.count(RecountRequest { feed: self.clone(), counting, snapshot, store: store.clone() });
+            self.recounter.request_count(RecountRequest {
+                published_state: self.clone(),
+                split_task,
+                snapshot,
+                store: store.clone(),
+            });
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, FeedState> {
+    fn lock(&self) -> MutexGuard<'_, LockedState> {
         self.state.lock().expect("a panic while feeding has been reported, and the state is lost")
     }
 }
 
-impl FeedState {
+impl LockedState {
     fn canary_topic(&self) -> Option<TopicId> {
         self.topics.iter().find(|topic| canary_topic::is_canary_topic(topic)).map(|topic| topic.id)
     }
 
     fn record_entry(&mut self, applied: Applied) -> AppliedEntry {
         let index = applied.index;
-        self.dues.handle_entry(applied, |namespace, id| {
+        self.due_tracker.handle_entry(applied, |namespace, id| {
             // Ids with a space belong to business records, which have their own watchers.
             if !id.contains(' ') {
                 self.changes.push(BufferedChange { index, kind: ChangeKind::Trigger { namespace, id } });
@@ -352,13 +361,13 @@ impl FeedState {
 
 /// Returns the lanes in which a resume or a rate limit has let overdue triggers fire, each with the position up to
 /// which it had fired before.
-fn released_since(old_topics: &[Topic], new_topics: &[Topic], watermark: Timestamp) -> Vec<(LaneId, Position)> {
+fn newly_released_lanes(old_topics: &[Topic], new_topics: &[Topic], watermark: Timestamp) -> Vec<(LaneId, Position)> {
     let mut released = Vec::new();
     // If a topic's id was reused, the new topic has no triggers that were held back.
     for (old, new) in old_topics.iter().zip(new_topics) {
         for class in [Class::High, Class::Normal, Class::Low] {
-            let fired_before = old.lanes[class as usize].fired_up_to(watermark);
-            if new.lanes[class as usize].fired_up_to(watermark) > fired_before {
+            let fired_before = old.lane_marks[class as usize].fired_up_to(watermark);
+            if new.lane_marks[class as usize].fired_up_to(watermark) > fired_before {
                 released.push((new.lane(class), fired_before));
             }
         }

@@ -10,15 +10,15 @@ use parking_lot::RwLock;
 use raft::{Batch, CommittedEntry, CompactionFilter, Halt};
 use scheduler::machine::{Applied, Machine};
 use scheduler::overlay::Overlay;
-use scheduler::record::retention::{self, Marks};
+use scheduler::record::retention::{self, RetentionMarks};
 use scheduler::reply::Reply;
-use scheduler::store::{Change, Read, StoreError};
+use scheduler::store::{Read, StoreError, WriteRef};
 use scheduler::time::Timestamp;
 
-use super::feed::ReplicaFeed;
+use super::feed::PublishedState;
 
 /// The test build `bosingakd-next` cannot apply an entry that contains this text.
-const POISON: &[u8] = b"POISON-ENTRY-DRILL";
+const POISON_MARKER: &[u8] = b"POISON-ENTRY-DRILL";
 
 /// The result of an entry, for its proposer.
 #[derive(Debug)]
@@ -32,20 +32,20 @@ pub struct EntryReplies {
 /// One partition's state machine.
 pub struct PartitionMachine {
     machine: Machine<Domains>,
-    feed: Arc<ReplicaFeed>,
-    marks: Arc<RwLock<Marks>>,
+    published_state: Arc<PublishedState>,
+    retention_marks: Arc<RwLock<RetentionMarks>>,
     /// Entries that are applied but not yet readable.
     unpublished: Vec<Applied>,
 }
 
 impl PartitionMachine {
     /// Creates a state machine that publishes its applied entries to `published_state`.
-    pub fn new(feed: Arc<ReplicaFeed>) -> PartitionMachine {
-        feed.attach();
+    pub fn new(published_state: Arc<PublishedState>) -> PartitionMachine {
+        published_state.attach_machine();
         PartitionMachine {
             machine: Machine::new(Domains),
-            feed,
-            marks: Arc::new(RwLock::new(Marks::default())),
+            published_state,
+            retention_marks: Arc::new(RwLock::new(RetentionMarks::default())),
             unpublished: Vec::new(),
         }
     }
@@ -53,7 +53,7 @@ impl PartitionMachine {
 
 impl Drop for PartitionMachine {
     fn drop(&mut self) {
-        self.feed.detach();
+        self.published_state.detach_machine();
     }
 }
 
@@ -66,13 +66,14 @@ impl raft::StateMachine for PartitionMachine {
         entries: &[CommittedEntry],
         batch: &mut Batch,
     ) -> Result<Vec<EntryReplies>, Halt> {
-        self.feed.begin_apply();
+        self.published_state.begin_apply();
         let started = std::time::Instant::now();
         let rows = RaftRows(store);
         let mut overlay = Overlay::new(&rows);
         let mut entry_replies = Vec::with_capacity(entries.len());
         for entry in entries {
-            if scheduler::upgrade::is_next_release() && entry.payload.windows(POISON.len()).any(|bytes| bytes == POISON)
+            if scheduler::upgrade::is_next_release()
+                && entry.payload.windows(POISON_MARKER.len()).any(|bytes| bytes == POISON_MARKER)
             {
                 return Err(Halt { index: entry.index, reason: "this test build halts on purpose".into() });
             }
@@ -97,44 +98,44 @@ impl raft::StateMachine for PartitionMachine {
         Ok(entry_replies)
     }
 
-    fn applied(&mut self, store: &raft::Store) {
-        self.feed.publish(store, &mut self.unpublished, self.machine.topics());
+    fn on_batch_written(&mut self, store: &raft::Store) {
+        self.published_state.publish(store, &mut self.unpublished, self.machine.topics());
     }
 
-    fn restored(&mut self, store: &raft::Store) -> Result<(), Halt> {
+    fn on_store_opened(&mut self, store: &raft::Store) -> Result<(), Halt> {
         self.unpublished.clear();
         let halt = |error: StoreError| Halt { index: 0, reason: error.to_string() };
-        self.machine.restored(&RaftRows(store)).map_err(halt)?;
-        self.feed.reload(store, &self.machine).map_err(halt)
+        self.machine.reload_from_store(&RaftRows(store)).map_err(halt)?;
+        self.published_state.reload(store, &self.machine).map_err(halt)
     }
 
-    fn flushed(&mut self, durable: &raft::Snapshot) {
-        match retention::marks(&RaftRows(durable)) {
-            Ok(marks) => *self.marks.write() = marks,
+    fn on_flushed(&mut self, durable: &raft::Snapshot) {
+        match retention::read_marks(&RaftRows(durable)) {
+            Ok(marks) => *self.retention_marks.write() = marks,
             // Keeping the older marks is safe: compaction only drops fewer rows.
             Err(error) => tracing::warn!(%error, "cannot read the retention marks for compaction"),
         }
     }
 
     fn compaction_filter(&self) -> Option<CompactionFilter> {
-        let marks = self.marks.clone();
-        Some(Arc::new(move |key: &[u8], value: &[u8]| marks.read().drops(key, value)))
+        let marks = self.retention_marks.clone();
+        Some(Arc::new(move |key: &[u8], value: &[u8]| marks.read().may_drop_row(key, value)))
     }
 }
 
 /// Puts the changes of an overlay into a batch.
 pub fn write_overlay(overlay: &Overlay<'_>, batch: &mut Batch) {
-    batch.reserve(overlay.bytes());
-    overlay.each_change(|change| write_change(change, batch));
+    batch.reserve(overlay.approximate_bytes());
+    overlay.for_each_change(|change| write_change(change, batch));
 }
 
 /// Puts one change into a batch.
-pub fn write_change(change: Change<'_>, batch: &mut Batch) {
+pub fn write_change(change: WriteRef<'_>, batch: &mut Batch) {
     match change {
-        Change::Put { key, value } => batch.put(key, value),
-        Change::Delete { key } => batch.delete(key),
-        Change::DeleteRange { from, to } => batch.delete_range(from, to),
-        Change::Add { key, delta } => batch.add(key, delta),
+        WriteRef::Put { key, value } => batch.put(key, value),
+        WriteRef::Delete { key } => batch.delete(key),
+        WriteRef::DeleteRange { from, to } => batch.delete_range(from, to),
+        WriteRef::Add { key, delta } => batch.add_to_counter(key, delta),
     }
 }
 

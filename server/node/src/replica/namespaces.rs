@@ -20,7 +20,7 @@ pub struct NamespaceView {
     /// Most namespaces have no settings.
     settings: Mutex<BTreeMap<String, Arc<NamespaceSettings>>>,
     /// The latest pause or resume of each namespace that has one with a stamp.
-    pauses: Mutex<BTreeMap<String, SetPause>>,
+    latest_pauses: Mutex<BTreeMap<String, SetPause>>,
     counts: Mutex<TriggerCounts>,
 }
 
@@ -42,18 +42,18 @@ impl NamespaceView {
     }
 
     /// Returns all namespaces that have settings.
-    pub fn all(&self) -> BTreeMap<String, Arc<NamespaceSettings>> {
+    pub fn all_settings(&self) -> BTreeMap<String, Arc<NamespaceSettings>> {
         self.settings.lock().clone()
     }
 
     /// Returns the latest pause or resume of each namespace, if it has a stamp.
-    pub fn pauses(&self) -> Vec<SetPause> {
-        self.pauses.lock().values().cloned().collect()
+    pub fn latest_pauses(&self) -> Vec<SetPause> {
+        self.latest_pauses.lock().values().cloned().collect()
     }
 
     /// Returns the number of a namespace's triggers that have not ended, without dead letters. Returns `None` if this
     /// node has no replica.
-    pub fn pending(&self, namespace: &str) -> Option<u64> {
+    pub fn pending_trigger_count(&self, namespace: &str) -> Option<u64> {
         let mut counts = self.counts.lock();
         if !counts.is_loaded {
             return None;
@@ -69,7 +69,7 @@ impl NamespaceView {
 
     pub(super) fn clear(&self) {
         self.settings.lock().clear();
-        self.pauses.lock().clear();
+        self.latest_pauses.lock().clear();
         *self.counts.lock() = TriggerCounts::default();
     }
 
@@ -78,12 +78,12 @@ impl NamespaceView {
         let mut by_topic = vec![0; topics.len()];
         for (topic, count) in topics.iter().zip(&mut by_topic) {
             for class in Class::ALL.into_iter().filter(|class| *class != Class::Dead) {
-                *count += read::lane_counts(rows, topic.lane(class))?.0;
+                *count += read::unfinished_and_completed_counts(rows, topic.lane(class))?.0;
             }
         }
         let stored = read::namespaces(rows)?;
         let stamped = stored.iter().filter(|row| row.pause_stamp > 0);
-        *self.pauses.lock() = stamped.map(|row| (row.namespace.clone(), row.stamped_pause())).collect();
+        *self.latest_pauses.lock() = stamped.map(|row| (row.namespace.clone(), row.to_pause_command())).collect();
         let stored = stored.into_iter();
         *self.settings.lock() = stored.filter_map(|row| Some((row.namespace, Arc::new(row.settings?)))).collect();
         *self.counts.lock() =
@@ -101,15 +101,15 @@ impl NamespaceView {
             match effect {
                 Effect::Inserted { lane, .. } => counts.add(*lane, 1),
                 Effect::Removed { lane, .. } | Effect::Ended { lane, .. } => counts.add(*lane, -1),
-                Effect::NamespaceChanged(row) => self.set(row),
+                Effect::NamespaceChanged(row) => self.update_from_row(row),
                 _ => {}
             }
         }
     }
 
-    fn set(&self, row: &Namespace) {
+    fn update_from_row(&self, row: &Namespace) {
         if row.pause_stamp > 0 {
-            self.pauses.lock().insert(row.namespace.clone(), row.stamped_pause());
+            self.latest_pauses.lock().insert(row.namespace.clone(), row.to_pause_command());
         }
         let mut by_namespace = self.settings.lock();
         match &row.settings {

@@ -16,7 +16,7 @@ pub struct RecordWatchers(Arc<Mutex<HashMap<RecordKey, watch::Sender<u64>>>>);
 /// A watcher of one record. Dropping it unregisters it.
 #[derive(Debug)]
 pub struct RecordWatcher {
-    records: RecordWatchers,
+    registry: RecordWatchers,
     key: RecordKey,
     changes: watch::Receiver<u64>,
 }
@@ -26,7 +26,7 @@ impl RecordWatchers {
     pub fn watch(&self, namespace: &str, id: &str) -> RecordWatcher {
         let key = (namespace.to_owned(), id.to_owned());
         let changes = self.0.lock().entry(key.clone()).or_default().subscribe();
-        RecordWatcher { records: self.clone(), key, changes }
+        RecordWatcher { registry: self.clone(), key, changes }
     }
 
     /// Notifies the watchers of a record. The entry at `index` changed it, and must be readable.
@@ -52,8 +52,8 @@ impl RecordWatchers {
 
 impl RecordWatcher {
     /// Returns the number of other watchers of the same record.
-    pub fn other_watchers(&self) -> usize {
-        self.records.0.lock().get(&self.key).map_or(0, |watchers| watchers.receiver_count() - 1)
+    pub fn other_watcher_count(&self) -> usize {
+        self.registry.0.lock().get(&self.key).map_or(0, |watchers| watchers.receiver_count() - 1)
     }
 
     /// Waits until the record has changed since the previous call, or since the watch started.
@@ -65,7 +65,7 @@ impl RecordWatcher {
 
 impl Drop for RecordWatcher {
     fn drop(&mut self) {
-        let mut by_record = self.records.0.lock();
+        let mut by_record = self.registry.0.lock();
         // The count still includes this watcher.
         if by_record.get(&self.key).is_some_and(|watchers| watchers.receiver_count() <= 1) {
             by_record.remove(&self.key);

@@ -4,14 +4,14 @@ use std::sync::{Arc, mpsc};
 
 use leader::dues::SplitTask;
 
-use super::feed::ReplicaFeed;
+use super::feed::PublishedState;
 use super::machine::RaftRows;
 
 /// A request to count the rows of one slot.
 pub struct RecountRequest {
     /// The state of the replica that receives the result.
-    pub feed: Arc<ReplicaFeed>,
-    pub counting: SplitTask,
+    pub published_state: Arc<PublishedState>,
+    pub split_task: SplitTask,
     /// The rows as they were when the split began.
     pub snapshot: raft::Snapshot,
     /// The current rows, for further splits.
@@ -27,19 +27,19 @@ impl Recounter {
     pub fn start() -> std::io::Result<Recounter> {
         let (sender, receiver) = mpsc::channel::<RecountRequest>();
         std::thread::Builder::new().name("recount".into()).spawn(move || {
-            for RecountRequest { feed, counting, snapshot, store } in receiver {
+            for RecountRequest { published_state, split_task, snapshot, store } in receiver {
 let started = std::time::Instant::now();
-let split = counting.split;
-                match counting.count(&RaftRows(&snapshot)) {
+let split = split_task.split;
+                match split_task.count_due_triggers(&RaftRows(&snapshot)) {
                     Ok(counts) => {
                         crate::metrics::record_recount(started.elapsed());
                         drop(snapshot);
-                        feed.finish_split(counting, counts, &store);
+                        published_state.finish_split(split_task, counts, &store);
                     }
                     // The slot stays coarse and always counts as possibly due. That costs extra work, but fires nothing
                     // late.
                     Err(error) => {
-                        tracing::error!(partition = feed.partition(), ?split, %error, "cannot count a slot of the wheel");
+                        tracing::error!(partition = published_state.partition(), ?split, %error, "cannot count a slot of the wheel");
                     }
                 }
             }
@@ -47,7 +47,7 @@ let split = counting.split;
         Ok(Recounter(sender))
     }
 
-    pub fn count(&self, request: RecountRequest) {
+    pub fn request_count(&self, request: RecountRequest) {
         // The thread only ends when every sender is gone.
         let _ = self.0.send(request);
     }

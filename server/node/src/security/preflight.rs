@@ -15,7 +15,7 @@ pub fn check_files(config: &Config) -> Result<(), Error> {
     if let Some(path) = &config.gift_key_file {
         let will_be_created = may_create_gift_key(config) && matches!(path.try_exists(), Ok(false));
         if !will_be_created {
-            Vault::open(path, false).map_err(unusable)?;
+            Vault::from_key_file(path, false).map_err(unusable)?;
         }
     }
     Ok(())
@@ -23,31 +23,31 @@ pub fn check_files(config: &Config) -> Result<(), Error> {
 
 /// Returns whether a missing gift key is created. A node that has other members, or joins them, needs their key.
 pub(crate) fn may_create_gift_key(config: &Config) -> bool {
-    config.members.len() <= 1 && !config.join
+    config.initial_members.len() <= 1 && !config.joins_existing_cluster
 }
 
 /// Rejects the bootstrap of a cluster that would be open to the network by accident. The error names the missing
 /// options. Nodes of existing clusters pass, so that an upgrade does not stop them.
 pub fn check_bootstrap(config: &Config) -> Result<(), Error> {
     let mut missing = String::new();
-    if is_exposed(config) && !config.tls_mode_is_set {
+    if is_exposed_to_network(config) && !config.tls_mode_is_set {
         missing += "\n  tls.mode = \"on\" with certificates, or \"off\" in a network that you trust";
     }
-    if is_client_port_exposed(config) && config.api_keys_file.is_none() && !config.anonymous {
+    if is_client_port_exposed(config) && config.api_keys_file.is_none() && !config.allows_anonymous_access {
         missing += "\n  api.keys_file, or api.anonymous = \"true\" to give every caller full access";
     }
-    if missing.is_empty() || config.join || raft::Config::is_used(&config.data) {
+    if missing.is_empty() || config.joins_existing_cluster || raft::Config::is_data_dir_used(&config.data_dir) {
         return Ok(());
     }
     Err(Error::Unusable(format!(
         "{} contains no cluster yet, and a new cluster that listens beyond loopback needs{missing}\n\
          `bosingak setup FOLDER --node 1=HOST` writes certificates, keys and a configuration",
-        config.data.display()
+        config.data_dir.display()
     )))
 }
 
 /// Returns whether other machines may reach the client port or the peer port.
-pub(crate) fn is_exposed(config: &Config) -> bool {
+pub(crate) fn is_exposed_to_network(config: &Config) -> bool {
     is_client_port_exposed(config) || !config.listen_peers.ip().to_canonical().is_loopback()
 }
 

@@ -23,7 +23,7 @@ use sha2::Sha256;
 
 const KEY_BYTES: usize = 32;
 /// The first byte of encrypted data. There is only one format.
-const FORMAT: u8 = 1;
+const FORMAT_VERSION: u8 = 1;
 const NONCE_BYTES: usize = 24;
 const HASH_BYTES: usize = 16;
 
@@ -32,10 +32,10 @@ const HASH_BYTES: usize = 16;
 pub struct Vault(Arc<DerivedKeys>);
 
 struct DerivedKeys {
-    seal: XChaCha20Poly1305,
-    lookup: Hmac<Sha256>,
-    nonce: Hmac<Sha256>,
-    secret: Hmac<Sha256>,
+    cipher: XChaCha20Poly1305,
+    lookup_mac: Hmac<Sha256>,
+    token_mac: Hmac<Sha256>,
+    derivation_mac: Hmac<Sha256>,
 }
 
 impl std::fmt::Debug for Vault {
@@ -52,12 +52,12 @@ pub struct DecryptError;
 impl Vault {
     /// Reads the key from a file of 64 hexadecimal digits. With `create`, a missing file is created, readable only by
     /// its owner.
-    pub fn open(path: &Path, create: bool) -> anyhow::Result<Vault> {
+    pub fn from_key_file(path: &Path, create: bool) -> anyhow::Result<Vault> {
         let with_path = |error: std::io::Error| anyhow::anyhow!("gift.key_file = {}: {error}", path.display());
         if create && !path.try_exists().map_err(with_path)? {
-            create_key(path).map_err(with_path)?;
+            create_key_file(path).map_err(with_path)?;
         }
-        let text = input::file::read(path).map_err(with_path)?;
+        let text = input::file::read_text(path).map_err(with_path)?;
         let key = FromHex::from_hex(input::text::normalize_ascii(&text)).ok();
         let key =
             key.ok_or_else(|| anyhow::anyhow!("gift.key_file = {}: expected 64 hexadecimal digits", path.display()))?;
@@ -68,70 +68,70 @@ impl Vault {
         let key = new_hmac(&key);
         let derived = |name: &str| -> [u8; KEY_BYTES] { mac(&key, &[b"bosingak", name.as_bytes()]) };
         Vault(Arc::new(DerivedKeys {
-            seal: XChaCha20Poly1305::new(&Key::from(derived("seal"))),
-            lookup: new_hmac(&derived("find")),
-            nonce: new_hmac(&derived("nonce")),
-            secret: new_hmac(&derived("draw")),
+            cipher: XChaCha20Poly1305::new(&Key::from(derived("seal"))),
+            lookup_mac: new_hmac(&derived("find")),
+            token_mac: new_hmac(&derived("nonce")),
+            derivation_mac: new_hmac(&derived("draw")),
         }))
     }
 
     /// Encrypts a text, bound to the names of its record.
-    pub fn seal(&self, names: &[&str], text: &str) -> Bytes {
-        self.seal_with(rand::random(), names, text.as_bytes())
+    pub fn encrypt_text(&self, names: &[&str], text: &str) -> Bytes {
+        self.encrypt_with_nonce(rand::random(), names, text.as_bytes())
     }
 
     /// Encrypts deterministically: the nonce is a keyed hash of the names, the id and the bytes. Decryption does not
     /// need the id, which only hides that two records have the same content.
-    pub(crate) fn seal_repeatably(&self, names: &[&str], id: &str, bytes: &[u8]) -> Bytes {
-        let hash = mac(&self.0.secret, &[b"repeatable nonce", &join_names(names), id.as_bytes(), bytes]);
-        self.seal_with(*hash.first_chunk().expect("24 of 32 bytes"), names, bytes)
+    pub(crate) fn encrypt_deterministically(&self, names: &[&str], id: &str, bytes: &[u8]) -> Bytes {
+        let hash = mac(&self.0.derivation_mac, &[b"repeatable nonce", &join_names(names), id.as_bytes(), bytes]);
+        self.encrypt_with_nonce(*hash.first_chunk().expect("24 of 32 bytes"), names, bytes)
     }
 
-    fn seal_with(&self, nonce: [u8; NONCE_BYTES], names: &[&str], bytes: &[u8]) -> Bytes {
+    fn encrypt_with_nonce(&self, nonce: [u8; NONCE_BYTES], names: &[&str], bytes: &[u8]) -> Bytes {
         let aad = join_names(names);
         let payload = Payload { msg: bytes, aad: &aad };
         // This fails only for 256 GiB or more.
-        let sealed = self.0.seal.encrypt(&XNonce::from(nonce), payload).unwrap_or_default();
-        [&[FORMAT][..], &nonce, &sealed].concat().into()
+        let ciphertext = self.0.cipher.encrypt(&XNonce::from(nonce), payload).unwrap_or_default();
+        [&[FORMAT_VERSION][..], &nonce, &ciphertext].concat().into()
     }
 
     /// Decrypts a text that was encrypted with this key and these names.
-    pub fn open_sealed(&self, names: &[&str], sealed: &[u8]) -> Result<String, DecryptError> {
-        String::from_utf8(self.open_bytes(names, sealed)?).map_err(|_| DecryptError)
+    pub fn decrypt_text(&self, names: &[&str], ciphertext: &[u8]) -> Result<String, DecryptError> {
+        String::from_utf8(self.decrypt_bytes(names, ciphertext)?).map_err(|_| DecryptError)
     }
 
     /// Decrypts bytes that were encrypted with this key and these names.
-    pub(crate) fn open_bytes(&self, names: &[&str], sealed: &[u8]) -> Result<Vec<u8>, DecryptError> {
-        let (format, rest) = sealed.split_first().ok_or(DecryptError)?;
+    pub(crate) fn decrypt_bytes(&self, names: &[&str], ciphertext: &[u8]) -> Result<Vec<u8>, DecryptError> {
+        let (format, rest) = ciphertext.split_first().ok_or(DecryptError)?;
         let (nonce, rest) = rest.split_first_chunk::<NONCE_BYTES>().ok_or(DecryptError)?;
-        if *format != FORMAT {
+        if *format != FORMAT_VERSION {
             return Err(DecryptError);
         }
         let aad = join_names(names);
-        self.0.seal.decrypt(&XNonce::from(*nonce), Payload { msg: rest, aad: &aad }).map_err(|_| DecryptError)
+        self.0.cipher.decrypt(&XNonce::from(*nonce), Payload { msg: rest, aad: &aad }).map_err(|_| DecryptError)
     }
 
     /// Derives secret bytes from the key and these names.
     pub fn derive_secret(&self, names: &[&str]) -> [u8; KEY_BYTES] {
-        mac(&self.0.secret, &[&join_names(names)])
+        mac(&self.0.derivation_mac, &[&join_names(names)])
     }
 
     /// Returns the keyed hash by which a secret is looked up.
-    pub fn hash(&self, names: &[&str], text: &str) -> Bytes {
-        let mac = mac(&self.0.lookup, &[&join_names(names), text.as_bytes()]);
+    pub fn keyed_hash(&self, names: &[&str], text: &str) -> Bytes {
+        let mac = mac(&self.0.lookup_mac, &[&join_names(names), text.as_bytes()]);
         Bytes::copy_from_slice(&mac[..HASH_BYTES])
     }
 
     /// Returns a token for these names that only this cluster can generate.
-    pub fn nonce(&self, names: &[&str]) -> String {
-        hex::encode(&mac(&self.0.nonce, &[&join_names(names)])[..HASH_BYTES])
+    pub fn signed_token(&self, names: &[&str]) -> String {
+        hex::encode(&mac(&self.0.token_mac, &[&join_names(names)])[..HASH_BYTES])
     }
 
     /// Returns whether `given` is the [`signed_token`](Self::signed_token) of these names. The comparison takes
     /// constant time.
-    pub fn is_nonce(&self, names: &[&str], given: &str) -> bool {
+    pub fn is_valid_token(&self, names: &[&str], given: &str) -> bool {
         use subtle::ConstantTimeEq;
-        self.nonce(names).as_bytes().ct_eq(given.as_bytes()).into()
+        self.signed_token(names).as_bytes().ct_eq(given.as_bytes()).into()
     }
 }
 
@@ -155,7 +155,7 @@ fn mac(key: &Hmac<Sha256>, parts: &[&[u8]]) -> [u8; KEY_BYTES] {
 }
 
 /// Writes a new key under another name first, so that an interrupted start leaves no empty key file.
-fn create_key(path: &Path) -> io::Result<()> {
+fn create_key_file(path: &Path) -> io::Result<()> {
     let temporary = path.with_extension(format!("{:016x}.part", rand::random::<u64>()));
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
     let written = file.write_all(hex::encode(rand::random::<[u8; KEY_BYTES]>()).as_bytes());
@@ -176,27 +176,27 @@ mod tests {
     #[test]
     fn decryption_needs_the_same_names_and_key() {
         let vault = Vault::new([7; 32]);
-        let sealed = vault.seal(&["shop", "g-1", "code"], "가나다");
-        assert_eq!(vault.open_sealed(&["shop", "g-1", "code"], &sealed).as_deref(), Ok("가나다"));
-        assert_eq!(vault.open_sealed(&["shop", "g-2", "code"], &sealed), Err(DecryptError));
-        assert_eq!(Vault::new([8; 32]).open_sealed(&["shop", "g-1", "code"], &sealed), Err(DecryptError));
+        let sealed = vault.encrypt_text(&["shop", "g-1", "code"], "가나다");
+        assert_eq!(vault.decrypt_text(&["shop", "g-1", "code"], &sealed).as_deref(), Ok("가나다"));
+        assert_eq!(vault.decrypt_text(&["shop", "g-2", "code"], &sealed), Err(DecryptError));
+        assert_eq!(Vault::new([8; 32]).decrypt_text(&["shop", "g-1", "code"], &sealed), Err(DecryptError));
         for at in 0..sealed.len() {
             let mut damaged = sealed.to_vec();
             damaged[at] ^= 1;
-            assert_eq!(vault.open_sealed(&["shop", "g-1", "code"], &damaged), Err(DecryptError), "byte {at}");
-            assert_eq!(vault.open_sealed(&["shop", "g-1", "code"], &sealed[..at]), Err(DecryptError));
+            assert_eq!(vault.decrypt_text(&["shop", "g-1", "code"], &damaged), Err(DecryptError), "byte {at}");
+            assert_eq!(vault.decrypt_text(&["shop", "g-1", "code"], &sealed[..at]), Err(DecryptError));
         }
-        assert_ne!(sealed, vault.seal(&["shop", "g-1", "code"], "가나다"), "nonces differ");
+        assert_ne!(sealed, vault.encrypt_text(&["shop", "g-1", "code"], "가나다"), "nonces differ");
     }
 
     #[test]
     fn hashes_are_the_same_again_and_nonces_are_checked() {
         let vault = Vault::new([7; 32]);
-        assert_eq!(vault.hash(&["shop"], "A"), vault.hash(&["shop"], "A"));
-        assert_ne!(vault.hash(&["shop"], "A"), vault.hash(&["other"], "A"));
-        let nonce = vault.nonce(&["g-1", "2"]);
-        assert!(vault.is_nonce(&["g-1", "2"], &nonce));
-        assert!(!vault.is_nonce(&["g-1", "3"], &nonce) && !vault.is_nonce(&["g-1", "2"], ""));
+        assert_eq!(vault.keyed_hash(&["shop"], "A"), vault.keyed_hash(&["shop"], "A"));
+        assert_ne!(vault.keyed_hash(&["shop"], "A"), vault.keyed_hash(&["other"], "A"));
+        let nonce = vault.signed_token(&["g-1", "2"]);
+        assert!(vault.is_valid_token(&["g-1", "2"], &nonce));
+        assert!(!vault.is_valid_token(&["g-1", "3"], &nonce) && !vault.is_valid_token(&["g-1", "2"], ""));
     }
 
     #[test]
@@ -204,13 +204,13 @@ mod tests {
         use std::os::unix::fs::PermissionsExt;
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("gift.key");
-        assert!(Vault::open(&path, false).is_err());
-        let sealed = Vault::open(&path, true).expect("made").seal(&[], "x");
-        assert_eq!(Vault::open(&path, true).expect("read").open_sealed(&[], &sealed).as_deref(), Ok("x"));
+        assert!(Vault::from_key_file(&path, false).is_err());
+        let sealed = Vault::from_key_file(&path, true).expect("made").encrypt_text(&[], "x");
+        assert_eq!(Vault::from_key_file(&path, true).expect("read").decrypt_text(&[], &sealed).as_deref(), Ok("x"));
         assert_eq!(std::fs::metadata(&path).expect("there").permissions().mode() & 0o777, 0o600);
         assert_eq!(std::fs::read_dir(dir.path()).expect("listed").count(), 1);
         std::fs::write(&path, "secret").expect("written");
-        let error = Vault::open(&path, true).expect_err("no key").to_string();
+        let error = Vault::from_key_file(&path, true).expect_err("no key").to_string();
         assert!(error.contains("64 hexadecimal digits"), "{error}");
     }
 }

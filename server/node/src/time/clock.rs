@@ -28,51 +28,55 @@ struct RealClock {
     /// The initial lag of the wall clock behind the system clock.
     initial_lag: Delay,
     /// The current lag. It never grows.
-    behind_ms: AtomicU64,
-    moved: watch::Sender<()>,
+    lag_ms: AtomicU64,
+    advanced: watch::Sender<()>,
 }
 
 #[derive(Debug)]
 struct VirtualClock {
     now: Mutex<ClockReading>,
     /// The real time of the last advance.
-    moved_at: Mutex<Instant>,
-    moved: watch::Sender<()>,
+    advanced_at: Mutex<Instant>,
+    advanced: watch::Sender<()>,
 }
 
 /// Returns the system time, whichever clock the node uses. Certificates are checked against it.
 pub fn system_time() -> std::time::SystemTime {
-    std::time::UNIX_EPOCH + Duration::from_millis(Clock::real().wall().as_millis())
+    std::time::UNIX_EPOCH + Duration::from_millis(Clock::real().wall_time().as_millis())
 }
 
 impl Clock {
     pub fn real() -> Clock {
-        Clock::behind(Delay::ZERO)
+        Clock::lagging_by(Delay::ZERO)
     }
 
     /// Returns a real clock whose wall time lags behind the system's until it [catches up](Clock::catch_up). Catching
     /// up does not affect the monotonic time, just as when an operator sets the system clock.
-    pub fn behind(behind: Delay) -> Clock {
-        let behind_ms = AtomicU64::new(behind.as_millis());
-        let moved = watch::Sender::new(());
-        Clock(ClockSource::Real(Arc::new(RealClock { started: Instant::now(), initial_lag: behind, behind_ms, moved })))
+    pub fn lagging_by(behind: Delay) -> Clock {
+        let lag_ms = AtomicU64::new(behind.as_millis());
+        let advanced = watch::Sender::new(());
+        Clock(ClockSource::Real(Arc::new(RealClock { started: Instant::now(), initial_lag: behind, lag_ms, advanced })))
     }
 
     /// Returns a virtual clock that shows `start` until it is advanced. Its monotonic time advances with its wall time.
     pub fn virtual_at(start: Timestamp) -> Clock {
-        let now = Mutex::new(ClockReading { wall: start, mono: Duration::ZERO });
-        let moved_at = Mutex::new(Instant::now());
-        Clock(ClockSource::Virtual(Arc::new(VirtualClock { now, moved_at, moved: watch::Sender::new(()) })))
+        let now = Mutex::new(ClockReading { wall: start, monotonic: Duration::ZERO });
+        let advanced_at = Mutex::new(Instant::now());
+        Clock(ClockSource::Virtual(Arc::new(VirtualClock { now, advanced_at, advanced: watch::Sender::new(()) })))
     }
 
     /// Returns the clock that the configuration selects.
     pub fn from_config(config: &Config) -> Clock {
-        if config.virtual_clock { Clock::virtual_now() } else { Clock::behind(delay(config.clock_behind)) }
+        if config.virtual_clock {
+            Clock::virtual_now()
+        } else {
+            Clock::lagging_by(duration_to_delay(config.clock_behind))
+        }
     }
 
     /// Returns a virtual clock that starts at the current time.
     pub fn virtual_now() -> Clock {
-        Clock::virtual_at(wall())
+        Clock::virtual_at(read_system_clock())
     }
 
     pub fn is_virtual(&self) -> bool {
@@ -92,9 +96,9 @@ impl Clock {
     pub fn catch_up(&self, amount: Delay) -> bool {
         let ClockSource::Real(clock) = &self.0 else { return false };
         let reduce_lag = |behind: u64| behind.checked_sub(amount.as_millis());
-        let caught_up = clock.behind_ms.fetch_update(Ordering::AcqRel, Ordering::Acquire, reduce_lag).is_ok();
+        let caught_up = clock.lag_ms.fetch_update(Ordering::AcqRel, Ordering::Acquire, reduce_lag).is_ok();
         if caught_up {
-            clock.moved.send_replace(());
+            clock.advanced.send_replace(());
         }
         caught_up
     }
@@ -102,23 +106,23 @@ impl Clock {
     /// Reads the wall time and the monotonic time.
     pub fn read(&self) -> ClockReading {
         match &self.0 {
-            ClockSource::Real(clock) => ClockReading { wall: clock.wall(), mono: clock.started.elapsed() },
+            ClockSource::Real(clock) => ClockReading { wall: clock.wall_time(), monotonic: clock.started.elapsed() },
             ClockSource::Virtual(clock) => *clock.now.lock(),
         }
     }
 
-    pub fn wall(&self) -> Timestamp {
+    pub fn wall_time(&self) -> Timestamp {
         self.read().wall
     }
 
-    pub fn mono(&self) -> Duration {
-        self.read().mono
+    pub fn monotonic_time(&self) -> Duration {
+        self.read().monotonic
     }
 
     /// Returns the real time since a virtual clock was last advanced, or `None` for a real clock.
     pub fn time_since_advance(&self) -> Option<Duration> {
         let ClockSource::Virtual(clock) = &self.0 else { return None };
-        Some(clock.moved_at.lock().elapsed())
+        Some(clock.advanced_at.lock().elapsed())
     }
 
     /// Advances a virtual clock to `to`, and wakes sleepers. A time in the past changes nothing. Returns false for a
@@ -130,13 +134,13 @@ impl Clock {
             let amount = to.since(now.wall);
             *now = ClockReading {
                 wall: now.wall.after(amount),
-                mono: now.mono + Duration::from_millis(amount.as_millis()),
+                monotonic: now.monotonic + Duration::from_millis(amount.as_millis()),
             };
             if amount > Delay::ZERO {
-                *clock.moved_at.lock() = Instant::now();
+                *clock.advanced_at.lock() = Instant::now();
             }
         }
-        clock.moved.send_replace(());
+        clock.advanced.send_replace(());
         true
     }
 
@@ -144,9 +148,9 @@ impl Clock {
     pub async fn sleep_until(&self, at: Timestamp) {
         match &self.0 {
             ClockSource::Real(clock) => {
-                let mut moved = clock.moved.subscribe();
+                let mut advanced = clock.advanced.subscribe();
                 loop {
-                    let time_left = at.since(clock.wall());
+                    let time_left = at.since(clock.wall_time());
                     if time_left == Delay::ZERO {
                         return;
                     }
@@ -154,34 +158,36 @@ impl Clock {
                     // resolution of one millisecond, and are never early by the monotonic clock. The sender lives as
                     // long as the clock.
                     let time_left = Duration::from_millis(time_left.as_millis().min(60_000));
-                    drop(tokio::time::timeout(time_left, moved.changed()).await);
+                    drop(tokio::time::timeout(time_left, advanced.changed()).await);
                 }
             }
-            ClockSource::Virtual(clock) => drop(clock.moved.subscribe().wait_for(|()| self.wall() >= at).await),
+            ClockSource::Virtual(clock) => drop(clock.advanced.subscribe().wait_for(|()| self.wall_time() >= at).await),
         }
     }
 
     /// Waits until the monotonic time is at least `at`.
-    pub async fn sleep_until_mono(&self, at: Duration) {
+    pub async fn sleep_until_monotonic(&self, at: Duration) {
         match &self.0 {
             ClockSource::Real(clock) => tokio::time::sleep_until((clock.started + at).into()).await,
-            ClockSource::Virtual(clock) => drop(clock.moved.subscribe().wait_for(|()| self.mono() >= at).await),
+            ClockSource::Virtual(clock) => {
+                drop(clock.advanced.subscribe().wait_for(|()| self.monotonic_time() >= at).await)
+            }
         }
     }
 }
 
 impl RealClock {
     fn current_lag(&self) -> Delay {
-        Delay::from_millis(self.behind_ms.load(Ordering::Acquire))
+        Delay::from_millis(self.lag_ms.load(Ordering::Acquire))
     }
 
-    fn wall(&self) -> Timestamp {
-        Timestamp::from_millis(wall().as_millis().saturating_sub(self.current_lag().as_millis()))
+    fn wall_time(&self) -> Timestamp {
+        Timestamp::from_millis(read_system_clock().as_millis().saturating_sub(self.current_lag().as_millis()))
     }
 }
 
 /// Sleeps until `at`, or forever if it is `None`.
-pub async fn sleep_until_some(at: Option<tokio::time::Instant>) {
+pub async fn sleep_until_or_forever(at: Option<tokio::time::Instant>) {
     match at {
         Some(at) => tokio::time::sleep_until(at).await,
         None => std::future::pending().await,
@@ -189,22 +195,22 @@ pub async fn sleep_until_some(at: Option<tokio::time::Instant>) {
 }
 
 /// Converts a duration to whole milliseconds, rounded down.
-pub(crate) fn delay(duration: Duration) -> Delay {
+pub(crate) fn duration_to_delay(duration: Duration) -> Delay {
     Delay::from_millis(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
 }
 
 /// Reads the system clock.
-fn wall() -> Timestamp {
+fn read_system_clock() -> Timestamp {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     Timestamp::from_millis(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }
 
 /// Sleeps until the process's age is the next multiple of `period`. Periodic tasks that use it wake together, and their
 /// requests share packets. That matters on an idle node, where waking a thread costs more than most tasks do.
-pub async fn sleep_until_beat(period: Duration) {
+pub async fn sleep_until_aligned_tick(period: Duration) {
     static ORIGIN: std::sync::LazyLock<Instant> = std::sync::LazyLock::new(Instant::now);
-    let beats = ORIGIN.elapsed().div_duration_f64(period).floor() + 1.0;
-    tokio::time::sleep_until((*ORIGIN + period.mul_f64(beats)).into()).await;
+    let ticks = ORIGIN.elapsed().div_duration_f64(period).floor() + 1.0;
+    tokio::time::sleep_until((*ORIGIN + period.mul_f64(ticks)).into()).await;
 }
 
 #[cfg(test)]
@@ -215,18 +221,21 @@ mod tests {
     async fn a_virtual_clock_moves_both_sides_and_only_forward() {
         let clock = Clock::virtual_at(Timestamp::from_millis(1_000));
         assert!(clock.advance_to(Timestamp::from_millis(5_000)));
-        assert_eq!(clock.read(), ClockReading { wall: Timestamp::from_millis(5_000), mono: Duration::from_secs(4) });
+        assert_eq!(
+            clock.read(),
+            ClockReading { wall: Timestamp::from_millis(5_000), monotonic: Duration::from_secs(4) }
+        );
         clock.advance_to(Timestamp::from_millis(2_000));
-        assert_eq!(clock.wall().as_millis(), 5_000);
+        assert_eq!(clock.wall_time().as_millis(), 5_000);
         assert!(!Clock::real().advance_to(Timestamp::MAX));
     }
 
     #[tokio::test]
     async fn a_clock_that_is_behind_runs_and_catches_up_at_most_with_the_machine() {
         let hour = Delay::from_secs(3_600);
-        let clock = Clock::behind(hour);
+        let clock = Clock::lagging_by(hour);
         let before = clock.read();
-        assert!(Clock::real().wall().since(before.wall) >= hour && !clock.is_virtual());
+        assert!(Clock::real().wall_time().since(before.wall) >= hour && !clock.is_virtual());
         let sleeper = tokio::spawn({
             let clock = clock.clone();
             let at = before.wall.after(hour);
@@ -236,7 +245,7 @@ mod tests {
         assert!(clock.catch_up(hour));
         sleeper.await.expect("no panic");
         assert_eq!(clock.lag(), Some(Delay::ZERO));
-        assert!(clock.mono() < Duration::from_secs(3_600), "the monotonic side is the machine's");
+        assert!(clock.monotonic_time() < Duration::from_secs(3_600), "the monotonic side is the machine's");
         assert!(!clock.catch_up(Delay::from_millis(1)));
         assert_eq!(Clock::real().lag(), None);
     }
@@ -248,8 +257,8 @@ mod tests {
             let clock = clock.clone();
             async move {
                 clock.sleep_until(Timestamp::from_millis(500)).await;
-                clock.sleep_until_mono(Duration::from_millis(700)).await;
-                clock.wall()
+                clock.sleep_until_monotonic(Duration::from_millis(700)).await;
+                clock.wall_time()
             }
         });
         clock.advance_to(Timestamp::from_millis(500));

@@ -14,7 +14,7 @@ pub enum Expectation<'a> {
     /// A name that the server does not use for itself.
     UnreservedName,
     /// A trigger that belongs to no gift, order or payment.
-    OwnTrigger,
+    NonBusinessTrigger,
     /// Any value but this one.
     DifferentValue,
 }
@@ -49,7 +49,7 @@ const UNIT_TEXTS: &[(RangeUnit, &str)] = &[
 
 impl RangeUnit {
     /// Returns the description of a value that is outside a range of this unit.
-    pub fn violation(self, range: RangeInclusive<usize>, actual: impl Display) -> String {
+    pub fn describe_violation(self, range: RangeInclusive<usize>, actual: impl Display) -> String {
         let (_, unit) = UNIT_TEXTS.iter().find(|(unit, _)| *unit == self).expect("every unit has a text");
         match range.into_inner() {
             (0, max) => format!("expected at most {max}{unit}, got {actual}"),
@@ -63,7 +63,7 @@ impl Expectation<'_> {
     pub fn parse(description: &str) -> Option<Expectation<'_>> {
         match description.trim_start_matches("expected ").split(", got ").next()? {
             rule if rule.contains("is reserved") => Some(Expectation::UnreservedName),
-            rule if rule.contains("of your own") => Some(Expectation::OwnTrigger),
+            rule if rule.contains("of your own") => Some(Expectation::NonBusinessTrigger),
             rule if rule.contains("other than") => Some(Expectation::DifferentValue),
             rule => parse_range(rule.trim_start_matches("keys of ")),
         }
@@ -88,7 +88,7 @@ mod tests {
     fn every_range_is_read_as_it_was_written() {
         for &(unit, _) in UNIT_TEXTS {
             for (range, min) in [(0..=64, "0"), (6..=64, "6")] {
-                let description = unit.violation(range, "a value that is reserved");
+                let description = unit.describe_violation(range, "a value that is reserved");
                 assert_eq!(Expectation::parse(&description), Some(Range { min, max: "64", unit }));
             }
         }
@@ -102,7 +102,7 @@ mod tests {
             ("expected keys of 1 to 63 characters, got 64", range("63", RangeUnit::Chars)),
             ("expected 1 to 64 characters of [A-Za-z0-9._-], got ?", range("64", RangeUnit::TopicChars)),
             ("expected a namespace other than bosingak, which is reserved", Some(UnreservedName)),
-            ("expected a trigger of your own; this one belongs to a gift", Some(OwnTrigger)),
+            ("expected a trigger of your own; this one belongs to a gift", Some(NonBusinessTrigger)),
             ("expected a number other than the recipient's current one", Some(DifferentValue)),
             ("expected 1 to 64 topics, got 0", None),
             ("expected 1s to 1h, got 2h", None),

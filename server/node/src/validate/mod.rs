@@ -34,7 +34,7 @@ pub const EXECUTOR_TOPICS_MAX: usize = 64;
 /// The prefix of the ids, topics and executor names that are reserved for the server.
 pub const RESERVED_PREFIX: &str = "bosingak.";
 /// The prefixes of the ids that the server generates for callers' work: occurrences of series, and debounced calls.
-const GENERATED_ID_PREFIXES: [&str; 2] = [domain::series::WORK_PREFIX, "bosingak.debounce."];
+const GENERATED_ID_PREFIXES: [&str; 2] = [domain::series::WORK_ID_PREFIX, "bosingak.debounce."];
 /// The namespace of the server's own triggers.
 pub const RESERVED_NAMESPACE: &str = "bosingak";
 
@@ -59,7 +59,7 @@ impl Violations {
     }
 
     /// Runs `checks`, and returns their value, or [`Error::Invalid`] with all invalid fields.
-    pub fn check<T>(checks: impl FnOnce(&mut Violations) -> T) -> Result<T, Error> {
+    pub fn collect<T>(checks: impl FnOnce(&mut Violations) -> T) -> Result<T, Error> {
         let mut violations = Violations::new();
         let value = checks(&mut violations);
         violations.finish(value)
@@ -79,13 +79,13 @@ impl Violations {
     }
 
     /// Checks the size of a field, such as its number of bytes or items.
-    fn count(&mut self, field: &str, count: usize, range: RangeInclusive<usize>, unit: RangeUnit) {
-        self.require(range.contains(&count), field, || unit.violation(range, count));
+    fn check_count(&mut self, field: &str, count: usize, range: RangeInclusive<usize>, unit: RangeUnit) {
+        self.require(range.contains(&count), field, || unit.describe_violation(range, count));
     }
 
     /// Records the invalid fields that another check found, and returns its value if it found none. Any other error is
     /// returned.
-    pub fn include<T>(&mut self, checked: Result<T, Error>) -> Result<Option<T>, Error> {
+    pub fn merge_result<T>(&mut self, checked: Result<T, Error>) -> Result<Option<T>, Error> {
         match checked {
             Err(Error::Invalid(violations)) => {
                 violations.into_iter().for_each(|violation| self.push(&violation.field, violation.description));
@@ -101,43 +101,43 @@ impl Violations {
     }
 
     /// Checks and returns a namespace. Empty means [`DEFAULT_NAMESPACE`].
-    pub fn namespace(&mut self, field: &str, namespace: String) -> String {
+    pub fn check_namespace(&mut self, field: &str, namespace: String) -> String {
         if namespace.is_empty() {
             return DEFAULT_NAMESPACE.into();
         }
         let allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
         self.require(namespace.len() <= NAME_CHARS_MAX && namespace.bytes().all(allowed), field, || {
-            RangeUnit::NamespaceChars.violation(1..=NAME_CHARS_MAX, quote_value(&namespace))
+            RangeUnit::NamespaceChars.describe_violation(1..=NAME_CHARS_MAX, quote_value(&namespace))
         });
         namespace
     }
 
     /// Checks the id of a trigger.
-    pub fn id(&mut self, field: &str, id: &str) {
+    pub fn check_trigger_id(&mut self, field: &str, id: &str) {
         let fits = (1..=ID_CHARS_MAX).contains(&id.len());
         self.require(fits && id.bytes().all(|byte| byte.is_ascii_graphic()), field, || {
-            RangeUnit::AsciiChars.violation(1..=ID_CHARS_MAX, quote_value(id))
+            RangeUnit::AsciiChars.describe_violation(1..=ID_CHARS_MAX, quote_value(id))
         });
     }
 
     /// Checks the name of a topic.
-    pub fn topic(&mut self, field: &str, topic: &str) {
+    pub fn check_topic(&mut self, field: &str, topic: &str) {
         let fits = (1..=NAME_CHARS_MAX).contains(&topic.len());
         let allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
         self.require(fits && topic.bytes().all(allowed), field, || {
-            RangeUnit::TopicChars.violation(1..=NAME_CHARS_MAX, quote_value(topic))
+            RangeUnit::TopicChars.describe_violation(1..=NAME_CHARS_MAX, quote_value(topic))
         });
     }
 
     /// Rejects the server's own namespace. Triggers in it would be missing from the counts that users see.
-    pub fn not_reserved_namespace(&mut self, field: &str, namespace: &str) {
+    pub fn reject_reserved_namespace(&mut self, field: &str, namespace: &str) {
         self.require(namespace != RESERVED_NAMESPACE, field, || {
             format!("expected a namespace other than {RESERVED_NAMESPACE}, which is reserved")
         });
     }
 
     /// Rejects a name that is reserved for the server.
-    pub fn not_reserved(&mut self, field: &str, name: &str) {
+    pub fn reject_reserved_name(&mut self, field: &str, name: &str) {
         self.require(!name.starts_with(RESERVED_PREFIX), field, || {
             format!(
                 "expected a name that does not begin with {RESERVED_PREFIX}, which is reserved, got {}",
@@ -148,29 +148,29 @@ impl Violations {
 
     /// Checks the id of an existing trigger like [`reject_reserved_name`](Self::reject_reserved_name), but allows the
     /// ids that the server generates for callers' work.
-    pub fn not_internal_id(&mut self, field: &str, id: &str) {
+    pub fn reject_internal_id(&mut self, field: &str, id: &str) {
         if !GENERATED_ID_PREFIXES.iter().any(|prefix| id.starts_with(prefix)) {
-            self.not_reserved(field, id);
+            self.reject_reserved_name(field, id);
         }
     }
 
     /// Checks a shard key. An empty one is valid, and means that the id is used.
-    pub fn shard_key(&mut self, field: &str, key: &str) {
-        self.count(field, key.len(), 0..=SHARD_KEY_BYTES_MAX, RangeUnit::Bytes);
+    pub fn check_shard_key(&mut self, field: &str, key: &str) {
+        self.check_count(field, key.len(), 0..=SHARD_KEY_BYTES_MAX, RangeUnit::Bytes);
     }
 
     /// Checks the length of a single-line name, and returns the normalized form that is stored. Returns an empty string
     /// if it is invalid.
-    pub fn name(&mut self, field: &str, given: &str, chars: RangeInclusive<usize>) -> String {
-        self.text(field, given, chars, input::text::normalize_line)
+    pub fn check_name(&mut self, field: &str, given: &str, chars: RangeInclusive<usize>) -> String {
+        self.check_and_normalize(field, given, chars, input::text::normalize_line)
     }
 
     /// Does the same as [`check_name`](Self::check_name) for a text that may have several lines.
-    pub fn message(&mut self, field: &str, given: &str, chars_max: usize) -> String {
-        self.text(field, given, 0..=chars_max, input::text::normalize_lines)
+    pub fn check_multiline_text(&mut self, field: &str, given: &str, chars_max: usize) -> String {
+        self.check_and_normalize(field, given, 0..=chars_max, input::text::normalize_lines)
     }
 
-    fn text(
+    fn check_and_normalize(
         &mut self,
         field: &str,
         given: &str,
@@ -179,16 +179,16 @@ impl Violations {
     ) -> String {
         let (min, max) = chars.into_inner();
         if given.len() > PAYLOAD_BYTES_MAX {
-            self.push(field, RangeUnit::Chars.violation(min..=max, format!("{} bytes", given.len())));
+            self.push(field, RangeUnit::Chars.describe_violation(min..=max, format!("{} bytes", given.len())));
             return String::new();
         }
         let text = normalize(given);
         // `count` is in visible characters, each of which may consist of many code points.
-        let count = input::text::count(&text);
+        let count = input::text::grapheme_count(&text);
         let code_points = text.chars().count();
         let code_points_max = max * CODE_POINTS_PER_CHAR;
         if !(min..=max).contains(&count) {
-            self.push(field, RangeUnit::Chars.violation(min..=max, count));
+            self.push(field, RangeUnit::Chars.describe_violation(min..=max, count));
         } else if code_points > code_points_max {
             self.push(
                 field,
@@ -202,25 +202,25 @@ impl Violations {
         String::new()
     }
 
-    pub fn payload(&mut self, field: &str, payload: &[u8]) {
-        self.count(field, payload.len(), 0..=PAYLOAD_BYTES_MAX, RangeUnit::Bytes);
-        self.not_sealed(field, payload);
+    pub fn check_payload(&mut self, field: &str, payload: &[u8]) {
+        self.check_count(field, payload.len(), 0..=PAYLOAD_BYTES_MAX, RangeUnit::Bytes);
+        self.reject_encryption_marker(field, payload);
     }
 
     /// Rejects a payload that would be mistaken for an encrypted ("sealed") one.
-    pub fn not_sealed(&mut self, field: &str, payload: &[u8]) {
-        self.require(!scheduler::command::sealed::is_sealed(payload), field, || {
+    pub fn reject_encryption_marker(&mut self, field: &str, payload: &[u8]) {
+        self.require(!scheduler::command::encrypted_payload::is_encrypted(payload), field, || {
             "expected a plain payload, got one that begins with the marker of sealed payloads".into()
         });
     }
 
-    pub fn labels(&mut self, field: &str, labels: &BTreeMap<String, String>) {
-        self.count(field, labels.len(), 0..=LABELS_MAX, RangeUnit::Labels);
+    pub fn check_labels(&mut self, field: &str, labels: &BTreeMap<String, String>) {
+        self.check_count(field, labels.len(), 0..=LABELS_MAX, RangeUnit::Labels);
         for (key, value) in labels.iter().take(LABELS_MAX) {
             self.require((1..=LABEL_KEY_CHARS_MAX).contains(&key.chars().count()), field, || {
                 format!("expected keys of 1 to {LABEL_KEY_CHARS_MAX} characters, got {}", quote_value(key))
             });
-            self.count(
+            self.check_count(
                 &format!("{field}[{}]", quote_value(key)),
                 value.chars().count(),
                 0..=LABEL_VALUE_CHARS_MAX,
@@ -230,39 +230,39 @@ impl Violations {
     }
 
     /// Checks the name of an executor.
-    pub fn executor(&mut self, field: &str, executor: &str) {
+    pub fn check_executor_name(&mut self, field: &str, executor: &str) {
         let fits = (1..=EXECUTOR_CHARS_MAX).contains(&executor.chars().count());
         self.require(fits && !executor.chars().any(char::is_control), field, || {
-            RangeUnit::Chars.violation(1..=EXECUTOR_CHARS_MAX, quote_value(executor))
+            RangeUnit::Chars.describe_violation(1..=EXECUTOR_CHARS_MAX, quote_value(executor))
         });
-        self.not_reserved(field, executor);
+        self.reject_reserved_name(field, executor);
     }
 
     /// Checks the topics that an executor subscribes to.
-    pub fn executor_topics(&mut self, field: &str, topics: &[String]) {
+    pub fn check_executor_topics(&mut self, field: &str, topics: &[String]) {
         self.require((1..=EXECUTOR_TOPICS_MAX).contains(&topics.len()), field, || {
             format!("expected 1 to {EXECUTOR_TOPICS_MAX} topics, got {}", topics.len())
         });
         for (i, topic) in topics.iter().enumerate().take(EXECUTOR_TOPICS_MAX) {
-            self.topic(&format!("{field}[{i}]"), topic);
-            self.not_reserved(&format!("{field}[{i}]"), topic);
+            self.check_topic(&format!("{field}[{i}]"), topic);
+            self.reject_reserved_name(&format!("{field}[{i}]"), topic);
         }
     }
 
     /// Checks the number of items in a batch.
-    pub fn batch(&mut self, field: &str, items: usize) {
-        self.count(field, items, 1..=BATCH_ITEMS_MAX, RangeUnit::Items);
+    pub fn check_batch_size(&mut self, field: &str, items: usize) {
+        self.check_count(field, items, 1..=BATCH_ITEMS_MAX, RangeUnit::Items);
     }
 
     /// Checks and returns a page size. 0 means 100.
-    pub fn page_size(&mut self, field: &str, size: u32) -> usize {
+    pub fn check_page_size(&mut self, field: &str, size: u32) -> usize {
         self.require(size <= 1_000, field, || format!("expected 1 to 1000, or 0 for 100, got {size}"));
         if size == 0 { 100 } else { size as usize }
     }
 
     /// Converts a request id into 16 bytes. A UUID is used as it is, any other text is hashed into a UUID, and an empty
     /// id stays empty.
-    pub fn request_id(&mut self, field: &str, text: &str) -> bytes::Bytes {
+    pub fn parse_request_id(&mut self, field: &str, text: &str) -> bytes::Bytes {
         if text.is_empty() {
             return bytes::Bytes::new();
         }
@@ -302,7 +302,7 @@ pub fn format_millis(ms: u64) -> String {
 }
 
 /// Formats the inclusive bounds of a duration. `u64::MAX` is no upper bound.
-pub fn format_range(min_ms: u64, max_ms: u64) -> String {
+pub fn format_duration_range(min_ms: u64, max_ms: u64) -> String {
     let min = format_millis(min_ms);
     if max_ms == u64::MAX { format!("at least {min}") } else { format!("{min} to {}", format_millis(max_ms)) }
 }
@@ -334,58 +334,61 @@ mod tests {
     #[test]
     fn names_have_their_alphabets_and_bounds() {
         for id in ["a", "seat-{concert-7}-A12", &"x".repeat(128)] {
-            assert!(fields(|v| v.id("id", id)).is_empty(), "{id}");
+            assert!(fields(|v| v.check_trigger_id("id", id)).is_empty(), "{id}");
         }
         for id in ["", "with space", "탁구", "tab\t", &"x".repeat(129)] {
-            assert_eq!(fields(|v| v.id("id", id)), ["items[3].id"], "{id}");
+            assert_eq!(fields(|v| v.check_trigger_id("id", id)), ["items[3].id"], "{id}");
         }
         for topic in ["", "a/b", "한글", &"x".repeat(65)] {
-            assert_eq!(fields(|v| v.topic("topic", topic)), ["items[3].topic"], "{topic}");
+            assert_eq!(fields(|v| v.check_topic("topic", topic)), ["items[3].topic"], "{topic}");
         }
         for namespace in ["Upper", "a_b", &"x".repeat(65)] {
-            assert_eq!(fields(|v| drop(v.namespace("namespace", namespace.into()))), ["items[3].namespace"]);
+            assert_eq!(fields(|v| drop(v.check_namespace("namespace", namespace.into()))), ["items[3].namespace"]);
         }
-        assert_eq!(Violations::new().namespace("namespace", String::new()), "default");
+        assert_eq!(Violations::new().check_namespace("namespace", String::new()), "default");
     }
 
-    /// Fails if `not_reserved` compares the whole name with the prefix.
+    /// Fails if `reject_reserved_name` compares the whole name with the prefix.
     #[test]
     fn the_servers_own_names_are_refused() {
         let canary = "bosingak.canary";
-        assert_eq!(fields(|v| v.not_reserved("topic", canary)), ["items[3].topic"]);
-        assert_eq!(fields(|v| v.not_reserved_namespace("namespace", "bosingak")), ["items[3].namespace"]);
-        assert!(fields(|v| v.not_reserved_namespace("namespace", "bosingak-shop")).is_empty());
-        assert_eq!(fields(|v| v.executor("executor", canary)), ["items[3].executor"]);
+        assert_eq!(fields(|v| v.reject_reserved_name("topic", canary)), ["items[3].topic"]);
+        assert_eq!(fields(|v| v.reject_reserved_namespace("namespace", "bosingak")), ["items[3].namespace"]);
+        assert!(fields(|v| v.reject_reserved_namespace("namespace", "bosingak-shop")).is_empty());
+        assert_eq!(fields(|v| v.check_executor_name("executor", canary)), ["items[3].executor"]);
         let topics = ["mine".to_owned(), canary.to_owned()];
-        assert_eq!(fields(|v| v.executor_topics("topics", &topics)), ["items[3].topics[1]"]);
+        assert_eq!(fields(|v| v.check_executor_topics("topics", &topics)), ["items[3].topics[1]"]);
         for name in ["bosingak", "bosingak-mine", "my.bosingak.canary"] {
-            assert!(fields(|v| v.not_reserved("topic", name)).is_empty(), "{name}");
+            assert!(fields(|v| v.reject_reserved_name("topic", name)).is_empty(), "{name}");
         }
     }
 
     #[test]
     fn sizes_are_bounded_to_the_byte() {
-        assert!(fields(|v| v.payload("payload", &vec![0; PAYLOAD_BYTES_MAX])).is_empty());
-        assert_eq!(fields(|v| v.payload("payload", &vec![0; PAYLOAD_BYTES_MAX + 1])), ["items[3].payload"]);
+        assert!(fields(|v| v.check_payload("payload", &vec![0; PAYLOAD_BYTES_MAX])).is_empty());
+        assert_eq!(fields(|v| v.check_payload("payload", &vec![0; PAYLOAD_BYTES_MAX + 1])), ["items[3].payload"]);
         let labels = |n: usize, value: usize| (0..n).map(|i| (format!("k{i}"), "v".repeat(value))).collect();
-        assert!(fields(|v| v.labels("labels", &labels(16, 255))).is_empty());
-        assert_eq!(fields(|v| v.labels("labels", &labels(17, 1))), ["items[3].labels"]);
-        assert_eq!(fields(|v| v.labels("labels", &labels(2, 256))).len(), 2);
-        assert_eq!(fields(|v| v.labels("labels", &[(String::new(), String::new())].into())), ["items[3].labels"]);
+        assert!(fields(|v| v.check_labels("labels", &labels(16, 255))).is_empty());
+        assert_eq!(fields(|v| v.check_labels("labels", &labels(17, 1))), ["items[3].labels"]);
+        assert_eq!(fields(|v| v.check_labels("labels", &labels(2, 256))).len(), 2);
+        assert_eq!(fields(|v| v.check_labels("labels", &[(String::new(), String::new())].into())), ["items[3].labels"]);
     }
 
     #[test]
     fn durations_are_shown_in_the_units_that_callers_type() {
         let given = |seconds, nanos| format_duration(&prost_types::Duration { seconds, nanos });
         assert_eq!([given(401 * 86_400, 0), given(0, 5_000_000), given(-1, 0)], ["401d", "5ms", "-1 s 0 ns"]);
-        assert_eq!([format_range(1_000, 43_200_000), format_range(1, u64::MAX)], ["1s to 12h", "at least 1ms"]);
+        assert_eq!(
+            [format_duration_range(1_000, 43_200_000), format_duration_range(1, u64::MAX)],
+            ["1s to 12h", "at least 1ms"]
+        );
     }
 
     #[test]
     fn a_request_id_is_a_uuid_or_any_short_text() {
         let taken = |text: &str| {
             let mut violations = Violations::new();
-            let id = violations.request_id("request_id", text);
+            let id = violations.parse_request_id("request_id", text);
             violations.finish(id).expect(text)
         };
         assert!(taken("").is_empty());
@@ -398,7 +401,7 @@ mod tests {
         assert_ne!(one, other);
         assert_eq!(one[6] >> 4, 8, "it says no time");
         for text in ["two words", "주문", &"x".repeat(129)] {
-            assert_eq!(fields(|v| drop(v.request_id("request_id", text))), ["items[3].request_id"]);
+            assert_eq!(fields(|v| drop(v.parse_request_id("request_id", text))), ["items[3].request_id"]);
         }
     }
 
@@ -406,13 +409,13 @@ mod tests {
         #[test]
         fn no_text_makes_it_panic(text in ".*") {
             fields(|v| {
-                v.id("id", &text);
-                v.topic("topic", &text);
-                v.executor("executor", &text);
-                v.shard_key("shard_key", &text);
-                drop(v.request_id("request_id", &text));
-                drop(v.namespace("namespace", text.clone()));
-                v.labels("labels", &[(text.clone(), text.clone())].into());
+                v.check_trigger_id("id", &text);
+                v.check_topic("topic", &text);
+                v.check_executor_name("executor", &text);
+                v.check_shard_key("shard_key", &text);
+                drop(v.parse_request_id("request_id", &text));
+                drop(v.check_namespace("namespace", text.clone()));
+                v.check_labels("labels", &[(text.clone(), text.clone())].into());
             });
             prop_assert!(truncate_error(text).chars().count() <= ERROR_CHARS_MAX);
         }

@@ -13,5 +13,6 @@ pub use scalars::{
     token_from_proto, token_to_proto,
 };
 pub use views::{
-    channel_from_proto, child_counts, dependency, late_trigger, local_time, progress, receipt, schedule_response, state,
+    channel_from_proto, child_counts_to_proto, dependency_to_proto, late_trigger_to_proto, local_time_to_proto,
+    progress_to_proto, receipt_to_proto, schedule_response, trigger_state_to_proto,
 };

@@ -120,7 +120,7 @@ reasons! {
 
 impl Reason {
     /// Returns the name that `ErrorInfo` carries.
-    pub fn text(self) -> &'static str {
+    pub fn api_name(self) -> &'static str {
         self.entry().1
     }
 

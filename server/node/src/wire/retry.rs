@@ -11,41 +11,43 @@ use crate::error::{Error, ExceededQuota};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RetryHorizon {
     /// Until the partition has a reachable leader.
-    OnNewLeader,
+    UntilNewLeader,
     /// For some seconds, while a person waits.
-    Soon,
+    ForSeconds,
     /// For as long as it takes, which may be until an operator acts.
-    Later,
+    Indefinitely,
 }
 
 impl Error {
     /// Returns whether the same request, with the same ids, may succeed if it is retried for that long.
     pub fn may_retry(&self, horizon: RetryHorizon) -> bool {
-        self.retry().is_some_and(|(needed, _)| needed <= horizon)
+        self.retry_horizon_and_delay().is_some_and(|(needed, _)| needed <= horizon)
     }
 
     /// Returns how long retries may be needed, and the delay before the first one.
-    pub(super) fn retry(&self) -> Option<(RetryHorizon, Duration)> {
+    pub(super) fn retry_horizon_and_delay(&self) -> Option<(RetryHorizon, Duration)> {
         let ms = Duration::from_millis;
         Some(match self {
-            Error::NotLeader { .. } | Error::LeaderUnreachable { .. } => (RetryHorizon::OnNewLeader, ms(50)),
-            Error::NoQuorum { .. } => (RetryHorizon::OnNewLeader, ms(200)),
-            Error::NotMember | Error::OutcomeUnknown { .. } | Error::ShuttingDown => (RetryHorizon::Soon, ms(50)),
-            Error::Overloaded { retry_after, .. } => (RetryHorizon::Soon, *retry_after),
+            Error::NotLeader { .. } | Error::LeaderUnreachable { .. } => (RetryHorizon::UntilNewLeader, ms(50)),
+            Error::NoQuorum { .. } => (RetryHorizon::UntilNewLeader, ms(200)),
+            Error::NotMember | Error::OutcomeUnknown { .. } | Error::ShuttingDown => (RetryHorizon::ForSeconds, ms(50)),
+            Error::Overloaded { retry_after, .. } => (RetryHorizon::ForSeconds, *retry_after),
             Error::TooManyTries { retry_after }
             | Error::QuotaExceeded { exceeded: ExceededQuota::Rate { retry_after, .. }, .. } => {
-                (RetryHorizon::Later, *retry_after)
+                (RetryHorizon::Indefinitely, *retry_after)
             }
-            Error::PaymentNotReached { .. } | Error::UpgradeUnfinished { .. } => (RetryHorizon::Later, ms(1_000)),
-            Error::ClockHeld { .. } | Error::MembershipBusy { .. } => (RetryHorizon::Later, ms(1_000)),
-            Error::DiskLow { .. } => (RetryHorizon::Later, ms(5_000)),
+            Error::PaymentNotReached { .. } | Error::UpgradeUnfinished { .. } => {
+                (RetryHorizon::Indefinitely, ms(1_000))
+            }
+            Error::ClockHeld { .. } | Error::MembershipBusy { .. } => (RetryHorizon::Indefinitely, ms(1_000)),
+            Error::DiskLow { .. } => (RetryHorizon::Indefinitely, ms(5_000)),
             Error::Domain { refusal, .. } => match refusal.reason() {
-                domain::Reason::NoRoom => (RetryHorizon::Soon, ms(50)),
-                domain::Reason::Locked => (RetryHorizon::Later, ms(refusal.left_ms)),
+                domain::Reason::NoRoomForTriggers => (RetryHorizon::ForSeconds, ms(50)),
+                domain::Reason::TerminalLocked => (RetryHorizon::Indefinitely, ms(refusal.lock_remaining_ms)),
                 _ => return None,
             },
             // The status has its own delay, and reaches the client unchanged.
-            Error::Remote(status) => (retry_of_remote(status)?, Duration::ZERO),
+            Error::Remote(status) => (remote_retry_horizon(status)?, Duration::ZERO),
             Error::Invalid(_) | Error::Refused { .. } | Error::WrongState { .. } => return None,
             Error::Unauthenticated { .. }
             | Error::Denied { .. }
@@ -60,14 +62,14 @@ impl Error {
     }
 }
 
-fn retry_of_remote(status: &tonic::Status) -> Option<RetryHorizon> {
+fn remote_retry_horizon(status: &tonic::Status) -> Option<RetryHorizon> {
     let remote_reason = reason_of(status).unwrap_or_default();
-    let is_one_of = |reasons: &[Reason]| reasons.iter().any(|reason| reason.text() == remote_reason);
+    let is_one_of = |reasons: &[Reason]| reasons.iter().any(|reason| reason.api_name() == remote_reason);
     if is_one_of(&[Reason::NotLeader, Reason::NoQuorum, Reason::ShuttingDown]) {
-        Some(RetryHorizon::OnNewLeader)
+        Some(RetryHorizon::UntilNewLeader)
     } else if is_one_of(&[Reason::OutcomeUnknown, Reason::Overloaded]) {
-        Some(RetryHorizon::Soon)
+        Some(RetryHorizon::ForSeconds)
     } else {
-        (status.code() == Code::Unavailable).then_some(RetryHorizon::Later)
+        (status.code() == Code::Unavailable).then_some(RetryHorizon::Indefinitely)
     }
 }

@@ -4,7 +4,7 @@ use scheduler::command::{LocalTime, Token};
 use scheduler::time::{Delay, Timestamp};
 
 use crate::time::zones::TimeZones;
-use crate::validate::{Violations, format_duration, format_range};
+use crate::validate::{Violations, format_duration, format_duration_range};
 
 /// Converts a timestamp to its protocol type.
 pub fn timestamp_to_proto(at: Timestamp) -> prost_types::Timestamp {
@@ -42,7 +42,7 @@ pub fn local_time_from_proto(
         date_time: resolved.date_time,
         zone: resolved.zone,
         policy: resolved.policy as u32,
-        tzdb: resolved.tzdb,
+        tzdb_version: resolved.tzdb_version,
     };
     Some((resolved.timestamp.as_millis(), local))
 }
@@ -76,8 +76,10 @@ pub fn delay_from_proto(
     match ms.filter(|ms| (range.0..=range.1).contains(ms)) {
         Some(ms) => Delay::from_millis(ms),
         None => {
-            violations
-                .push(field, format!("expected {}, got {}", format_range(range.0, range.1), format_duration(given)));
+            violations.push(
+                field,
+                format!("expected {}, got {}", format_duration_range(range.0, range.1), format_duration(given)),
+            );
             Delay::ZERO
         }
     }

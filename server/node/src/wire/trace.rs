@@ -9,7 +9,7 @@ use crate::error::Error;
 use crate::validate::Violations;
 
 /// The name of the header, over HTTP and gRPC.
-pub const HEADER: &str = "traceparent";
+pub const TRACEPARENT_HEADER: &str = "traceparent";
 
 /// A trace id, and the span that made a call. It is always formatted as version 00.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,7 +34,7 @@ impl TraceParent {
     /// Returns the trace context of a call. A malformed header is ignored, because libraries and proxies add it without
     /// the caller's knowledge.
     pub fn from_headers(headers: &HeaderMap) -> Option<TraceParent> {
-        TraceParent::parse(headers.get(HEADER)?.to_str().ok()?)
+        TraceParent::parse(headers.get(TRACEPARENT_HEADER)?.to_str().ok()?)
     }
 }
 
@@ -48,7 +48,7 @@ impl fmt::Display for TraceParent {
 
 impl Violations {
     /// Checks the field `traceparent` of a request, and returns the form that is stored. Empty means none.
-    pub fn traceparent(&mut self, text: &str) -> String {
+    pub fn check_traceparent(&mut self, text: &str) -> String {
         if text.is_empty() {
             return String::new();
         }
@@ -62,7 +62,7 @@ impl Violations {
 
 /// Does the same as [`Violations::check_traceparent`], for a request whose other fields are checked elsewhere.
 pub fn check_traceparent(text: &str) -> Result<String, Error> {
-    Violations::check(|violations| violations.traceparent(text))
+    Violations::collect(|violations| violations.check_traceparent(text))
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use super::{delay_to_proto, timestamp_to_proto, token_to_proto};
 use crate::error::Error;
 
 /// Converts a receipt: a trigger's outcome, with the log index and time at which it was decided.
-pub fn receipt(partition: u32, receipt: &Receipt) -> v1::Receipt {
+pub fn receipt_to_proto(partition: u32, receipt: &Receipt) -> v1::Receipt {
     v1::Receipt {
         partition,
         log_index: receipt.log_index,
@@ -21,8 +21,8 @@ pub fn receipt(partition: u32, receipt: &Receipt) -> v1::Receipt {
         due: Some(timestamp_to_proto(receipt.due)),
         fired: receipt.fired.map(|fired| timestamp_to_proto(fired.time)),
         fired_index: receipt.fired.map_or(0, |fired| fired.index),
-        outcome: outcome(receipt.outcome) as i32,
-        decided: Some(timestamp_to_proto(receipt.decided)),
+        outcome: outcome_to_proto(receipt.outcome) as i32,
+        decided: Some(timestamp_to_proto(receipt.decided_at)),
         executor: receipt.executor.clone(),
         attempt: receipt.attempt,
         token: receipt.token.map(token_to_proto),
@@ -34,20 +34,20 @@ pub fn receipt(partition: u32, receipt: &Receipt) -> v1::Receipt {
     }
 }
 
-pub fn child_counts(counts: ChildCounts) -> v1::ChildCounts {
+pub fn child_counts_to_proto(counts: ChildCounts) -> v1::ChildCounts {
     let ChildCounts { closed, pending, completed, failed, cancelled } = counts;
     v1::ChildCounts { closed, total: counts.total(), pending, completed, failed, cancelled }
 }
 
 /// Converts the result of a dependency. It does not decrypt the output.
-pub fn dependency(dependency: Dependency) -> v1::Dependency {
-    let state = dependency.outcome().map(state).unwrap_or_default() as i32;
+pub fn dependency_to_proto(dependency: Dependency) -> v1::Dependency {
+    let state = dependency.outcome().map(trigger_state_to_proto).unwrap_or_default() as i32;
     let Dependency { id, output, output_omitted, .. } = dependency;
     v1::Dependency { id, state, output, output_omitted }
 }
 
 /// Converts a trigger that was late in a partition that this node led.
-pub fn late_trigger(node: u64, partition: u32, late: &LateTrigger) -> admin::LateTrigger {
+pub fn late_trigger_to_proto(node: u64, partition: u32, late: &LateTrigger) -> admin::LateTrigger {
     let cause = match late.cause {
         LateCause::NoLeader => admin::LateCause::NoLeader,
         LateCause::Consensus => admin::LateCause::Consensus,
@@ -70,16 +70,16 @@ pub fn late_trigger(node: u64, partition: u32, late: &LateTrigger) -> admin::Lat
     }
 }
 
-pub fn progress(progress: &WorkProgress) -> v1::Progress {
+pub fn progress_to_proto(progress: &WorkProgress) -> v1::Progress {
     v1::Progress { done: progress.done, total: progress.total, message: progress.message.clone() }
 }
 
-pub fn local_time(local: command::LocalTime) -> v1::LocalTime {
+pub fn local_time_to_proto(local: command::LocalTime) -> v1::LocalTime {
     v1::LocalTime {
         date_time: local.date_time,
         time_zone: local.zone,
         policy: i32::try_from(local.policy).unwrap_or_default(),
-        tzdb_version: local.tzdb,
+        tzdb_version: local.tzdb_version,
     }
 }
 
@@ -91,8 +91,8 @@ pub fn schedule_response(
     reply: Reply,
 ) -> Result<v1::ScheduleResponse, Error> {
     let (stored, replayed, local, existed) = match reply {
-        Reply::Scheduled { receipt, replayed, local } => (receipt, replayed, local, false),
-        Reply::Existed { receipt, replayed, local } => (receipt, replayed, local, true),
+        Reply::Scheduled { receipt, replayed, local_time: local } => (receipt, replayed, local, false),
+        Reply::Existed { receipt, replayed, local_time: local } => (receipt, replayed, local, true),
         other => return Err(crate::error::unexpected_reply("Schedule", other)),
     };
     Ok(v1::ScheduleResponse {
@@ -100,16 +100,16 @@ pub fn schedule_response(
         id,
         due: Some(timestamp_to_proto(stored.due)),
         generation: stored.generation.number(),
-        receipt: Some(receipt(partition, &stored)),
+        receipt: Some(receipt_to_proto(partition, &stored)),
         replayed,
-        local_time: local.map(local_time),
+        local_time: local.map(local_time_to_proto),
         existed,
-        state: state(stored.outcome) as i32,
+        state: trigger_state_to_proto(stored.outcome) as i32,
     })
 }
 
 /// Returns the public state for an outcome.
-pub fn state(outcome: Outcome) -> v1::TriggerState {
+pub fn trigger_state_to_proto(outcome: Outcome) -> v1::TriggerState {
     match outcome {
         Outcome::Scheduled => v1::TriggerState::Scheduled,
         // It has fired, and waits for its next attempt.
@@ -121,7 +121,7 @@ pub fn state(outcome: Outcome) -> v1::TriggerState {
     }
 }
 
-fn outcome(outcome: Outcome) -> v1::Outcome {
+fn outcome_to_proto(outcome: Outcome) -> v1::Outcome {
     match outcome {
         Outcome::Scheduled => v1::Outcome::Scheduled,
         Outcome::Fired => v1::Outcome::Fired,

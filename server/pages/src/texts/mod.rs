@@ -135,10 +135,10 @@ impl Texts {
 
 /// Replaces each `{name}` in a text with its value. Values are not scanned for placeholders, because a sender could be
 /// named `{message}`.
-pub(crate) fn fill(text: &str, values: &[(&str, &str)]) -> String {
+pub(crate) fn fill_placeholders(text: &str, values: &[(&str, &str)]) -> String {
     let mut filled = String::with_capacity(text.len());
     let mut rest = text;
-    while let Some((before, name, after)) = placeholder(rest) {
+    while let Some((before, name, after)) = split_at_placeholder(rest) {
         filled.push_str(before);
         if let Some((_, value)) = values.iter().find(|(key, _)| *key == name) {
             filled.push_str(value);
@@ -149,7 +149,7 @@ pub(crate) fn fill(text: &str, values: &[(&str, &str)]) -> String {
 }
 
 /// Splits a text at its first placeholder, into the text before it, its name, and the text after it.
-fn placeholder(text: &str) -> Option<(&str, &str, &str)> {
+fn split_at_placeholder(text: &str) -> Option<(&str, &str, &str)> {
     let (before, rest) = text.split_once('{')?;
     let (name, after) = rest.split_once('}')?;
     Some((before, name, after))
@@ -162,7 +162,7 @@ mod tests {
     fn placeholders(text: &str) -> Vec<&str> {
         let mut names = Vec::new();
         let mut rest = text;
-        while let Some((_, name, after)) = placeholder(rest) {
+        while let Some((_, name, after)) = split_at_placeholder(rest) {
             names.push(name);
             rest = after;
         }
@@ -199,9 +199,9 @@ mod tests {
 
     #[test]
     fn inserted_values_are_not_expanded() {
-        assert_eq!(fill("{a} and {b}", &[("a", "{b}"), ("b", "B")]), "{b} and B");
-        assert_eq!(fill("no braces", &[("a", "A")]), "no braces");
-        assert_eq!(fill("{a}{a}", &[("a", "A")]), "AA");
-        assert_eq!(fill("open { end", &[]), "open { end");
+        assert_eq!(fill_placeholders("{a} and {b}", &[("a", "{b}"), ("b", "B")]), "{b} and B");
+        assert_eq!(fill_placeholders("no braces", &[("a", "A")]), "no braces");
+        assert_eq!(fill_placeholders("{a}{a}", &[("a", "A")]), "AA");
+        assert_eq!(fill_placeholders("open { end", &[]), "open { end");
     }
 }

@@ -16,8 +16,8 @@ use axum::http::{HeaderMap, header::ACCEPT_LANGUAGE};
 use axum::response::Response;
 use axum::routing::{get, post};
 use pages::{
-    CodeView, ConfirmView, Failure, Field, FieldError, GiftState, GiftView, Language, Page, Problem, ProductView,
-    TransferView, paths,
+    CodeView, ConfirmView, Failure, FieldError, FieldProblem, GiftState, GiftView, Language, Page, ProductView,
+    TransferField, TransferView, paths,
 };
 use parking_lot::{Mutex, MutexGuard};
 
@@ -77,14 +77,15 @@ impl Rooms {
     }
 
     fn spend(&mut self, form: &BTreeMap<String, String>) -> bool {
-        form.get(paths::NONCE).is_some_and(|nonce| self.nonces.remove(nonce))
+        form.get(paths::NONCE_FIELD).is_some_and(|nonce| self.nonces.remove(nonce))
     }
 }
 
 fn language(query: Option<&str>, headers: &HeaderMap) -> Language {
-    let asked = form_urlencoded::parse(query.unwrap_or_default().as_bytes()).find(|(name, _)| name == paths::LANG);
+    let asked =
+        form_urlencoded::parse(query.unwrap_or_default().as_bytes()).find(|(name, _)| name == paths::LANG_PARAMETER);
     let header = headers.get(ACCEPT_LANGUAGE).and_then(|value| value.to_str().ok());
-    pages::negotiate(asked.as_ref().map(|(_, value)| value.as_ref()), header)
+    pages::negotiate_language(asked.as_ref().map(|(_, value)| value.as_ref()), header)
 }
 
 /// The parts of a request that every page needs.
@@ -135,9 +136,9 @@ async fn show(Visit { house, token, language }: Visit) -> Response {
         _ => Failure::NotFound,
     };
     let Some(gift) = rooms.gifts.get(token.as_str()) else {
-        return respond(pages::failure("달빛 상점", language, failure));
+        return respond(pages::render_failure("달빛 상점", language, failure));
     };
-    respond(pages::gift(&GiftView { language, nonce, ..gift.clone() }).unwrap())
+    respond(pages::render_gift(&GiftView { language, nonce, ..gift.clone() }).unwrap())
 }
 
 async fn accept(Visit { house, token, language }: Visit, body: Bytes) -> Response {
@@ -145,18 +146,18 @@ async fn accept(Visit { house, token, language }: Visit, body: Bytes) -> Respons
     let fresh = rooms.spend(&fields(&body));
     let nonce = rooms.nonce();
     let Some(gift) = rooms.gifts.get_mut(token.as_str()) else {
-        return respond(pages::failure("달빛 상점", language, Failure::NotFound));
+        return respond(pages::render_failure("달빛 상점", language, Failure::NotFound));
     };
     if !fresh {
-        let notice = Some(pages::Notice::Stale);
-        return respond(pages::gift(&GiftView { language, nonce, notice, ..gift.clone() }).unwrap());
+        let notice = Some(pages::Notice::StaleForm);
+        return respond(pages::render_gift(&GiftView { language, nonce, notice, ..gift.clone() }).unwrap());
     }
     if let GiftState::Arrived { expires_at } = gift.state {
         let code = CodeView { text: DIGITS.into(), digits_only: true };
         gift.state = GiftState::Accepted { code, expires_at, can_transfer: true };
         rooms.changes.push(format!("accepted {token}"));
     }
-    respond(pages::see_other(paths::BASE, &token, language).unwrap())
+    respond(pages::redirect_to_gift(paths::BASE, &token, language).unwrap())
 }
 
 async fn form(Visit { house, token, language }: Visit) -> Response {
@@ -174,43 +175,44 @@ fn write(
 ) -> Page {
     let nonce = rooms.nonce();
     let Some(gift) = rooms.gifts.get(token) else {
-        return pages::failure("달빛 상점", language, Failure::NotFound);
+        return pages::render_failure("달빛 상점", language, Failure::NotFound);
     };
     let text = |name: &str| typed.get(name).cloned().unwrap_or_default();
     let view = TransferView {
         token: token.into(),
-        base: paths::BASE.into(),
+        base_url: paths::BASE.into(),
         seller: "달빛 상점".into(),
         language,
         product: gift.product.clone(),
         nonce,
         notice: None,
-        name: text(paths::NAME),
-        contact: text(paths::CONTACT),
+        name: text(paths::NAME_FIELD),
+        contact: text(paths::CONTACT_FIELD),
         errors,
     };
-    pages::transfer(&view).unwrap()
+    pages::render_transfer_form(&view).unwrap()
 }
 
 async fn look(Visit { house, token, language }: Visit, body: Bytes) -> Response {
     let typed = fields(&body);
     let mut rooms = house.rooms();
     let Some(gift) = rooms.gifts.get(token.as_str()) else {
-        return respond(pages::failure("달빛 상점", language, Failure::NotFound));
+        return respond(pages::render_failure("달빛 상점", language, Failure::NotFound));
     };
     let product = gift.product.clone();
-    if typed.contains_key(paths::EDIT) {
+    if typed.contains_key(paths::EDIT_FIELD) {
         return respond(write(&mut rooms, &token, language, &typed, Vec::new()));
     }
-    let (name, contact) = (typed.get(paths::NAME).unwrap().trim(), typed.get(paths::CONTACT).unwrap().trim());
+    let (name, contact) =
+        (typed.get(paths::NAME_FIELD).unwrap().trim(), typed.get(paths::CONTACT_FIELD).unwrap().trim());
     let mut errors = Vec::new();
     if name.is_empty() {
-        errors.push(FieldError { field: Field::Name, problem: Problem::Missing });
+        errors.push(FieldError { field: TransferField::Name, problem: FieldProblem::Missing });
     }
     if contact.is_empty() {
-        errors.push(FieldError { field: Field::Contact, problem: Problem::Missing });
+        errors.push(FieldError { field: TransferField::Contact, problem: FieldProblem::Missing });
     } else if !contact.contains('@') && contact.bytes().filter(u8::is_ascii_digit).count() < 9 {
-        errors.push(FieldError { field: Field::Contact, problem: Problem::NotAContact });
+        errors.push(FieldError { field: TransferField::Contact, problem: FieldProblem::NotAContact });
     }
     if !errors.is_empty() {
         return respond(write(&mut rooms, &token, language, &typed, errors));
@@ -218,9 +220,9 @@ async fn look(Visit { house, token, language }: Visit, body: Bytes) -> Response 
     let (name, contact, nonce) = (name.into(), contact.into(), rooms.nonce());
     let base = paths::BASE.into();
     respond(
-        pages::confirm_transfer(&ConfirmView {
+        pages::render_transfer_confirmation(&ConfirmView {
             token,
-            base,
+            base_url: base,
             seller: "달빛 상점".into(),
             language,
             product,
@@ -239,9 +241,9 @@ async fn transfer(Visit { house, token, language }: Visit, body: Bytes) -> Respo
         && let Some(gift) = rooms.gifts.get_mut(token.as_str())
     {
         gift.state = GiftState::Transferred;
-        rooms.changes.push(format!("transferred {token} to {}", typed[paths::NAME]));
+        rooms.changes.push(format!("transferred {token} to {}", typed[paths::NAME_FIELD]));
     }
-    respond(pages::see_other(paths::BASE, &token, language).unwrap())
+    respond(pages::redirect_to_gift(paths::BASE, &token, language).unwrap())
 }
 
 fn gifts() -> BTreeMap<&'static str, GiftView> {
@@ -261,7 +263,7 @@ fn gifts() -> BTreeMap<&'static str, GiftView> {
         ("refunded", GiftState::Refunded),
         ("transferred", GiftState::Transferred),
         ("cancelled", GiftState::Cancelled),
-        ("not-yet", GiftState::NotYet),
+        ("not-yet", GiftState::NotSentYet),
     ];
     states.into_iter().map(|(token, state)| (token, one(token, state))).collect()
 }
@@ -269,7 +271,7 @@ fn gifts() -> BTreeMap<&'static str, GiftView> {
 fn one(token: &'static str, state: GiftState) -> GiftView {
     let mut gift = GiftView {
         token: token.into(),
-        base: paths::BASE.into(),
+        base_url: paths::BASE.into(),
         seller: "달빛 상점".into(),
         language: Language::Korean,
         zone: "Asia/Seoul".into(),

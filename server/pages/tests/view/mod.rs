@@ -20,7 +20,7 @@ pub fn product() -> ProductView {
 pub fn with(state: GiftState) -> GiftView {
     GiftView {
         token: TOKEN.into(),
-        base: pages::paths::BASE.into(),
+        base_url: pages::paths::BASE.into(),
         seller: "달빛 <상점>".into(),
         language: Language::Korean,
         zone: "Asia/Seoul".into(),

@@ -23,7 +23,7 @@ const SHOWN_FIELDS: &[&str] = &[
 pub(super) fn value_text(field: &FieldDescriptor, value: &Value) -> Option<String> {
     match value {
         Value::String(_) if is_personal(field) => Some("*".to_owned()),
-        Value::String(text) if is_shown(field) => Some(quoted(text)),
+        Value::String(text) if is_shown(field) => Some(quote_if_needed(text)),
         Value::Bool(flag) => Some(flag.to_string()),
         Value::U32(number) => Some(number.to_string()),
         Value::U64(number) => Some(number.to_string()),
@@ -39,7 +39,7 @@ pub(super) fn value_text(field: &FieldDescriptor, value: &Value) -> Option<Strin
 }
 
 /// Shortens a text, and quotes it if it could be mistaken for several items in an entry's list of fields.
-pub(super) fn quoted(text: &str) -> String {
+pub(super) fn quote_if_needed(text: &str) -> String {
     let text = truncate(text, TEXT_CHARS_MAX);
     let is_plain = !text.is_empty() && !text.chars().any(|c| c.is_whitespace() || c.is_control() || "\",".contains(c));
     if is_plain { text.to_owned() } else { format!("{text:?}") }
@@ -107,7 +107,7 @@ mod tests {
     #[test]
     fn every_string_of_a_change_is_shown_or_known_to_be_hidden() {
         let (mut seen, mut hidden) = (BTreeSet::new(), BTreeSet::new());
-        let methods = protojson::POOL.services().flat_map(|service| service.methods().collect::<Vec<_>>());
+        let methods = protojson::DESCRIPTOR_POOL.services().flat_map(|service| service.methods().collect::<Vec<_>>());
         let is_read = |name: &str| ["Get", "List", "Watch", "Preview"].iter().any(|verb| name.starts_with(verb));
         for method in methods.filter(|method| !is_read(method.name())) {
             hidden_in(&method.input(), &mut seen, &mut hidden);

@@ -7,11 +7,11 @@
 //!
 //! The **subject** of an entry lists the fields of the request, such as `sale_id=tour order_id=7`.
 
-mod audited;
 mod fields;
-mod names;
+mod id_lookups;
 mod pending;
-mod replaced;
+mod replaced_record;
+mod request_audit;
 mod shop_returns;
 mod store;
 mod subject;
@@ -34,12 +34,12 @@ use scheduler::time::Timestamp;
 use tokio::sync::Notify;
 use tonic::Status;
 
-pub use audited::{RequestAudit, StreamTotals};
-pub use pending::copy_pending;
-pub(crate) use undeclared::{FailureReason, audited_method};
+pub use pending::copy_pending_entries;
+pub use request_audit::{RequestAudit, StreamTotals};
+pub(crate) use undeclared::{FailureReason, undeclared_method_to_audit};
 
 use crate::auth::caller::Caller;
-use crate::auth::customers::Customers;
+use crate::auth::commerce_lookups::CommerceLookups;
 use crate::calls::{CallHandler, LeaderHandler};
 use pending::PendingEntries;
 use shop_returns::ShopReturnLimits;
@@ -47,26 +47,26 @@ use shop_returns::ShopReturnLimits;
 /// The timeout of a write. It is short, because operators must be able to act while partition 0 is down.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The most entries that a node keeps for partition 0.
-const PENDING_MAX: usize = 10_000;
+const PENDING_ENTRIES_MAX: usize = 10_000;
 /// The delay before a pending entry is sent again.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 /// Log collectors select audit entries by this target, so it does not follow the module path.
 const LOG_TARGET: &str = "server::audit";
-const OK: &str = "OK";
+const OUTCOME_OK: &str = "OK";
 
 /// Writes and lists audit entries.
 #[derive(Clone)]
 pub(crate) struct AuditLog {
     pub node: Node,
-    pub customers: Arc<dyn Customers>,
+    pub commerce: Arc<dyn CommerceLookups>,
     retry_queue: Arc<RetryQueue>,
-    shop_returns: Arc<ShopReturnLimits>,
+    shop_return_limits: Arc<ShopReturnLimits>,
 }
 
 /// The entries that partition 0 did not store in time, and that are sent again.
 struct RetryQueue {
     pending: Mutex<PendingEntries>,
-    added: Notify,
+    entry_added: Notify,
     /// The earliest timestamp for the next pending entry. Each gets a unique one, by which partition 0 recognizes an
     /// entry that is sent twice.
     next_time_ms: AtomicU64,
@@ -100,11 +100,11 @@ pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: C
 
 impl AuditLog {
     /// Returns the audit log of a node, and sends its pending entries until the node stops.
-    pub(crate) fn new(node: Node, customers: Arc<dyn Customers>) -> AuditLog {
-        node.queries().serve::<names::VoucherQuery>();
-        let pending = Mutex::new(PendingEntries::open(&node.config().data, PENDING_MAX));
-        let retry_queue = Arc::new(RetryQueue { pending, added: Notify::new(), next_time_ms: AtomicU64::new(0) });
-        let log = AuditLog { node, customers, retry_queue, shop_returns: Arc::default() };
+    pub(crate) fn new(node: Node, commerce: Arc<dyn CommerceLookups>) -> AuditLog {
+        node.queries().serve::<id_lookups::CodeLookupQuery>();
+        let pending = Mutex::new(PendingEntries::open(&node.config().data_dir, PENDING_ENTRIES_MAX));
+        let retry_queue = Arc::new(RetryQueue { pending, entry_added: Notify::new(), next_time_ms: AtomicU64::new(0) });
+        let log = AuditLog { node, commerce, retry_queue, shop_return_limits: Arc::default() };
         let sender = log.clone();
         tokio::spawn(async move {
             tokio::select! {
@@ -116,7 +116,7 @@ impl AuditLog {
     }
 
     /// Writes the entry, runs a declared call, and writes its outcome.
-    pub(crate) async fn run_with_entry<T>(
+    pub(crate) async fn run_audited<T>(
         &self,
         entry: AuditEntry,
         call: Call,
@@ -137,7 +137,7 @@ impl AuditLog {
         calls: &[Arc<CallHandler>],
         call: Call,
     ) -> AuditEntry {
-        let Some(request) = decode_dynamic(handler.call.request, request) else { return AuditEntry::default() };
+        let Some(request) = decode_dynamic(handler.declaration.request, request) else { return AuditEntry::default() };
         let mut entry =
             subject::entry_for_request(&request, self.read_replacement(&request, calls, call).await.as_ref());
         self.add_user_to_subject(&mut entry, &request, call).await;
@@ -159,7 +159,7 @@ impl AuditLog {
     /// if it is stored.
     async fn write_audit(&self, mut entry: AuditEntry, timeout: Duration) -> AuditEntry {
         write_to_node_log(&entry);
-        let began_ms = self.node.clock().wall().as_millis();
+        let began_ms = self.node.clock().wall_time().as_millis();
         // An entry with a time but no number is still pending on this node. The version with its outcome must replace
         // it there, instead of going to partition 0 directly.
         let is_pending = entry.number == 0 && entry.time.is_some();
@@ -185,7 +185,7 @@ impl AuditLog {
                 "cannot store an audit entry; it exists only in this log"
             );
         }
-        self.retry_queue.added.notify_one();
+        self.retry_queue.entry_added.notify_one();
         entry
     }
 
@@ -198,10 +198,10 @@ impl AuditLog {
     /// Sends the pending entries to partition 0, oldest first, until dropped.
     async fn send_pending(&self) {
         loop {
-            match self.with_pending(PendingEntries::first).await.flatten() {
-                None => self.retry_queue.added.notified().await,
+            match self.with_pending(PendingEntries::oldest).await.flatten() {
+                None => self.retry_queue.entry_added.notified().await,
                 Some(entry) if self.send_to_leader(&entry, self.node.config().call_timeout).await.is_some() => {
-                    self.with_pending(move |pending| pending.remove(&entry)).await;
+                    self.with_pending(move |pending| pending.remove_if_unchanged(&entry)).await;
                 }
                 Some(_) => tokio::time::sleep(RETRY_AFTER).await,
             }
@@ -226,7 +226,7 @@ fn write_to_node_log(entry: &AuditEntry) {
 
 /// Decodes a request. `type_name` is the full name of its type.
 fn decode_dynamic(type_name: &str, request: Bytes) -> Option<DynamicMessage> {
-    DynamicMessage::decode(protojson::describe(type_name).ok()?, request).ok()
+    DynamicMessage::decode(protojson::message_descriptor(type_name).ok()?, request).ok()
 }
 
 fn to_dynamic<M: Name>(message: &M) -> Option<DynamicMessage> {
@@ -234,7 +234,7 @@ fn to_dynamic<M: Name>(message: &M) -> Option<DynamicMessage> {
 }
 
 fn outcome_of_call<T>(answer: &Result<T, Error>) -> String {
-    answer.as_ref().map_or_else(|error| outcome_of_status(&error.clone().into()), |_| OK.to_owned())
+    answer.as_ref().map_or_else(|error| outcome_of_status(&error.clone().into()), |_| OUTCOME_OK.to_owned())
 }
 
 fn outcome_of_status(status: &Status) -> String {

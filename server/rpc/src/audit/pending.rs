@@ -50,7 +50,7 @@ impl PendingEntries {
     }
 
     /// Returns the oldest entry. An unreadable file is skipped until the next start.
-    pub fn first(&mut self) -> Option<AuditEntry> {
+    pub fn oldest(&mut self) -> Option<AuditEntry> {
         loop {
             let name = self.file_names.first()?;
             match self.read(name) {
@@ -62,7 +62,7 @@ impl PendingEntries {
     }
 
     /// Removes an entry that partition 0 has stored, unless it has got its outcome meanwhile.
-    pub fn remove(&mut self, stored: &AuditEntry) {
+    pub fn remove_if_unchanged(&mut self, stored: &AuditEntry) {
         let name = file_name_of(stored);
         if self.read(&name).is_ok_and(|entry| entry == *stored) {
             // A file that remains is sent again after a restart, which has no effect.
@@ -81,7 +81,7 @@ impl PendingEntries {
 ///
 /// An entry with a number only adds the outcome to one that partition 0 has stored under that number. It is left out,
 /// because the other directory may not have that stored entry.
-pub fn copy_pending(from: &Path, to: &Path) -> io::Result<()> {
+pub fn copy_pending_entries(from: &Path, to: &Path) -> io::Result<()> {
     // The limit does not matter, because nothing is added to the source.
     let source = PendingEntries::open(from, 0);
     let mut target = PendingEntries::open(to, usize::MAX);
@@ -111,14 +111,14 @@ mod tests {
         pending.put(&entry(9, "")).unwrap();
         assert!(pending.put(&entry(11, "")).is_err());
         pending.put(&entry(9, "OK")).unwrap();
-        pending.remove(&entry(9, ""));
+        pending.remove_if_unchanged(&entry(9, ""));
 
         fs::write(data_dir.path().join(FOLDER).join("0"), "damaged").unwrap();
         let mut pending = PendingEntries::open(data_dir.path(), 2);
         for expected in [entry(9, "OK"), entry(10, "")] {
-            assert_eq!(pending.first().as_ref(), Some(&expected));
-            pending.remove(&expected);
+            assert_eq!(pending.oldest().as_ref(), Some(&expected));
+            pending.remove_if_unchanged(&expected);
         }
-        assert_eq!(PendingEntries::open(data_dir.path(), 2).first(), None);
+        assert_eq!(PendingEntries::open(data_dir.path(), 2).oldest(), None);
     }
 }

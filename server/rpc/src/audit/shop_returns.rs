@@ -13,10 +13,10 @@ use prost::Message;
 use proto::admin::v1::AuditEntry;
 use proto::sale::v1::ReturnVoucherResponse;
 
-use super::{AuditLog, OK, outcome_of_call, write_to_node_log};
+use super::{AuditLog, OUTCOME_OK, outcome_of_call, write_to_node_log};
 
 /// The most returns without effect that a node stores for a key in one day.
-const WITHOUT_EFFECT_MAX: u32 = 100;
+const DAILY_NO_OP_RETURNS_MAX: u32 = 100;
 const DAY_MS: u64 = 86_400_000;
 
 /// For each shop key, a day and the number of its stored returns that are not known to have undone a use.
@@ -25,20 +25,20 @@ pub(super) struct ShopReturnLimits(Mutex<HashMap<String, (u64, u32)>>);
 
 impl ShopReturnLimits {
     /// Counts a return before it runs, because its caller may disconnect. Returns false if the key is at its limit.
-    fn try_count(&self, key: &str, day: u64) -> bool {
+    fn try_count(&self, key_id: &str, day: u64) -> bool {
         let mut keys = self.0.lock();
-        let (counted_day, count) = keys.entry(key.to_owned()).or_default();
+        let (counted_day, count) = keys.entry(key_id.to_owned()).or_default();
         if *counted_day != day {
             *counted_day = day;
             *count = 0;
         }
-        let has_room = *count < WITHOUT_EFFECT_MAX;
+        let has_room = *count < DAILY_NO_OP_RETURNS_MAX;
         *count += u32::from(has_room);
         has_room
     }
 
-    fn uncount(&self, key: &str) {
-        if let Some((_, count)) = self.0.lock().get_mut(key) {
+    fn uncount(&self, key_id: &str) {
+        if let Some((_, count)) = self.0.lock().get_mut(key_id) {
             *count = count.saturating_sub(1);
         }
     }
@@ -48,25 +48,25 @@ impl AuditLog {
     /// Like [`run_audited`](Self::run_audited), for a `ReturnVoucher` call with a shop's API key. Beyond the key's
     /// limit, the entry is stored after the call, and only if that has undone a use. The node's log still has every
     /// call.
-    pub(crate) async fn run_shop_return(
+    pub(crate) async fn run_audited_shop_return(
         &self,
         entry: AuditEntry,
         call: Call,
         answer: impl Future<Output = Result<Bytes, Error>>,
     ) -> Result<Bytes, Error> {
-        let key = entry.key_id.clone();
-        let day = self.node.clock().wall().as_millis() / DAY_MS;
-        if self.shop_returns.try_count(&key, day) {
-            let answer = self.run_with_entry(entry, call, answer).await;
-            if has_effect(&answer) {
-                self.shop_returns.uncount(&key);
+        let key_id = entry.key_id.clone();
+        let day = self.node.clock().wall_time().as_millis() / DAY_MS;
+        if self.shop_return_limits.try_count(&key_id, day) {
+            let answer = self.run_audited(entry, call, answer).await;
+            if has_undone_use(&answer) {
+                self.shop_return_limits.uncount(&key_id);
             }
             return answer;
         }
         write_to_node_log(&entry);
         let answer = answer.await;
-        if has_effect(&answer) {
-            self.write_audit(AuditEntry { outcome: OK.to_owned(), ..entry }, call.time_left() / 2).await;
+        if has_undone_use(&answer) {
+            self.write_audit(AuditEntry { outcome: OUTCOME_OK.to_owned(), ..entry }, call.time_left() / 2).await;
         } else {
             write_to_node_log(&AuditEntry { outcome: outcome_of_call(&answer), ..entry });
         }
@@ -74,7 +74,7 @@ impl AuditLog {
     }
 }
 
-fn has_effect(answer: &Result<Bytes, Error>) -> bool {
+fn has_undone_use(answer: &Result<Bytes, Error>) -> bool {
     answer
         .as_ref()
         .is_ok_and(|bytes| ReturnVoucherResponse::decode(bytes.clone()).is_ok_and(|response| !response.replayed))

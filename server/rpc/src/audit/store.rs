@@ -33,8 +33,8 @@ impl LeaderHandler<v1::WriteAuditRequest> for AuditLog {
             operator,
             outcome,
         })?;
-        let command = audit::Write { entry, retention_ms: self.audit_retention_ms() };
-        let written = context.partition.commit_despite_disk::<Audit>(context.namespace, command).await?;
+        let command = audit::WriteEntry { entry, retention_ms: self.audit_retention_ms() };
+        let written = context.replica.commit_even_if_disk_low::<Audit>(context.namespace, command).await?;
         Ok(v1::WriteAuditResponse { entry: Some(entry_to_proto(written.answer)) })
     }
 }
@@ -46,7 +46,7 @@ impl LeaderHandler<v1::ListAuditRequest> for AuditLog {
         message: v1::ListAuditRequest,
     ) -> Result<v1::ListAuditResponse, Error> {
         let mut violations = Violations::new();
-        let mut budget = PageBudget::new(violations.page_size("page_size", message.page_size));
+        let mut budget = PageBudget::new(violations.check_page_size("page_size", message.page_size));
         let since = message.since.map_or(0, |since| timestamp_from_proto(&mut violations, "since", &since).as_millis());
         let page_start =
             message.page_token.split_once('.').and_then(|(time, number)| time.parse().ok().zip(number.parse().ok()));
@@ -54,13 +54,13 @@ impl LeaderHandler<v1::ListAuditRequest> for AuditLog {
             "expected the next_page_token of the previous page".into()
         });
         violations.finish(())?;
-        let retained_from = context.partition.current_time().as_millis().saturating_sub(self.audit_retention_ms());
+        let retained_from = context.replica.current_time().as_millis().saturating_sub(self.audit_retention_ms());
         // Entries are ordered by (time, number).
         let from = (since.max(retained_from), 0).max(page_start.unwrap_or_default());
-        let entries = context.partition.read(|rows| audit::list(rows, from, budget.items + 1)).await?;
+        let entries = context.replica.read_linearizable(|rows| audit::list(rows, from, budget.items_left + 1)).await?;
         let mut page = v1::ListAuditResponse::default();
         for entry in entries {
-            if budget.items == 0 || !budget.try_add(&entry) {
+            if budget.items_left == 0 || !budget.try_add(&entry) {
                 page.next_page_token = format!("{}.{}", entry.time, entry.number);
                 break;
             }

@@ -15,12 +15,12 @@ use input::text::truncate;
 use proto::admin::v1::AuditEntry;
 use protojson::prost_reflect::{DynamicMessage, FieldDescriptor, Value};
 
-use super::fields::{TEXT_CHARS_MAX, quoted, shows_map_entries, value_text};
+use super::fields::{TEXT_CHARS_MAX, quote_if_needed, shows_map_entries, value_text};
 
 /// The longest subject. It has room for the prices and stocks of the largest sale.
 const SUBJECT_CHARS_MAX: usize = 8_192;
 /// The most values that are shown for one field of a list's items.
-const VALUES_MAX: usize = 5;
+const DISTINCT_VALUES_MAX: usize = 5;
 
 /// A path and its value. The value is empty for a message without fields.
 type SubjectPart = (String, String);
@@ -36,7 +36,7 @@ pub(super) struct Replacement {
 #[derive(Clone, Copy)]
 enum ListStyle {
     /// Not at all.
-    Counted,
+    CountOnly,
     /// The first distinct values of each field: `items[*].topic=mail,push`.
     Summarized,
     /// Each field of each item, under the item's id: `items[seat].stock=10`.
@@ -64,14 +64,14 @@ pub(super) struct DistinctValues(Vec<String>);
 
 impl DistinctValues {
     pub fn add(&mut self, value: &str) {
-        if self.0.len() <= VALUES_MAX && !self.0.iter().any(|known| known == value) {
+        if self.0.len() <= DISTINCT_VALUES_MAX && !self.0.iter().any(|known| known == value) {
             self.0.push(value.to_owned());
         }
     }
 
-    pub fn text(&self) -> String {
-        let shown = self.0.iter().take(VALUES_MAX).map(String::as_str);
-        shown.chain((self.0.len() > VALUES_MAX).then_some("...")).collect::<Vec<_>>().join(",")
+    pub fn to_comma_list(&self) -> String {
+        let shown = self.0.iter().take(DISTINCT_VALUES_MAX).map(String::as_str);
+        shown.chain((self.0.len() > DISTINCT_VALUES_MAX).then_some("...")).collect::<Vec<_>>().join(",")
     }
 }
 
@@ -94,7 +94,7 @@ fn join_within_limit(parts: &[SubjectPart]) -> String {
 
 /// Returns the fields of a replacement, and the items that it changes. A changed field has its earlier value.
 fn changes_of(replacement: &Replacement) -> Vec<SubjectPart> {
-    let mut parts = parts_of(&replacement.after, ListStyle::Counted);
+    let mut parts = parts_of(&replacement.after, ListStyle::CountOnly);
     let after = parts_of(&replacement.after, ListStyle::Itemized);
     let before = replacement.before.as_ref().map(|record| parts_of(record, ListStyle::Itemized)).unwrap_or_default();
     let old_values: BTreeMap<&str, &str> = before.iter().map(|(path, value)| (&**path, &**value)).collect();
@@ -118,15 +118,16 @@ fn changes_of(replacement: &Replacement) -> Vec<SubjectPart> {
             changes.push((path.clone(), "removed".to_owned()));
         // Protobuf omits a field with its default value, so a missing field has become 0, false or unset.
         } else {
-            let zero = is_amount(path).then_some("0");
-            let empty = zero.unwrap_or(if old_value == "true" { "false" } else { "unset" });
-            changes.push((path.clone(), format!("{empty} (was {old_value})")));
+            let zero = is_price_or_stock(path).then_some("0");
+            let cleared_value = zero.unwrap_or(if old_value == "true" { "false" } else { "unset" });
+            changes.push((path.clone(), format!("{cleared_value} (was {old_value})")));
         }
     }
     // New items could use up the subject's length limit. So changes to existing items come first, and within each group
     // prices and stocks come first.
-    changes
-        .sort_by_key(|(path, _)| (item_of(path).is_some_and(|item| !old_values.contains_key(item)), !is_amount(path)));
+    changes.sort_by_key(|(path, _)| {
+        (item_path_of(path).is_some_and(|item| !old_values.contains_key(item)), !is_price_or_stock(path))
+    });
     let summary_len = parts.len();
     for (path, change) in changes {
         match parts[..summary_len].iter_mut().find(|(known, _)| *known == path) {
@@ -138,12 +139,12 @@ fn changes_of(replacement: &Replacement) -> Vec<SubjectPart> {
 }
 
 /// Returns whether a field is a price or a stock. For other numbers, 0 selects a default.
-fn is_amount(path: &str) -> bool {
+fn is_price_or_stock(path: &str) -> bool {
     path.ends_with("_won") || path.ends_with(".stock")
 }
 
 /// Returns `items[seat]` for `items[seat].stock`.
-fn item_of(path: &str) -> Option<&str> {
+fn item_path_of(path: &str) -> Option<&str> {
     path.find(']').map(|end| &path[..=end])
 }
 
@@ -161,7 +162,7 @@ fn push_fields(message: &DynamicMessage, prefix: &str, list_style: ListStyle, pa
             (None, Value::List(items)) => {
                 parts.push((path.clone(), format!("({})", items.len())));
                 match list_style {
-                    ListStyle::Counted => {}
+                    ListStyle::CountOnly => {}
                     ListStyle::Summarized => summarize(&field, items, &path, parts),
                     ListStyle::Itemized => itemize(&field, items, &path, parts),
                 }
@@ -171,8 +172,11 @@ fn push_fields(message: &DynamicMessage, prefix: &str, list_style: ListStyle, pa
                 let shown = entries.iter().filter(|_| shows_map_entries(&field));
                 let sorted: BTreeMap<_, _> =
                     shown.filter_map(|(key, value)| key.as_str().zip(value.as_str())).collect();
-                parts
-                    .extend(sorted.into_iter().map(|(key, value)| (format!("{path}[{}]", quoted(key)), quoted(value))));
+                parts.extend(
+                    sorted
+                        .into_iter()
+                        .map(|(key, value)| (format!("{path}[{}]", quote_if_needed(key)), quote_if_needed(value))),
+                );
             }
             // An empty message can be a choice, such as the action of a bulk change.
             (None, Value::Message(inner)) if inner.fields().next().is_none() => parts.push((path, String::new())),
@@ -186,7 +190,7 @@ fn summarize(field: &FieldDescriptor, items: &[Value], path: &str, parts: &mut V
     let mut summary: Vec<(String, DistinctValues)> = Vec::new();
     for item in items {
         let item_parts = match item {
-            Value::Message(inner) => parts_of(inner, ListStyle::Counted),
+            Value::Message(inner) => parts_of(inner, ListStyle::CountOnly),
             _ => value_text(field, item).map(|text| (String::new(), text)).into_iter().collect(),
         };
         for (name, value) in item_parts {
@@ -199,7 +203,7 @@ fn summarize(field: &FieldDescriptor, items: &[Value], path: &str, parts: &mut V
     }
     for (name, values) in summary {
         let dot = if name.is_empty() { "" } else { "." };
-        parts.push((format!("{path}[*]{dot}{name}"), values.text()));
+        parts.push((format!("{path}[*]{dot}{name}"), values.to_comma_list()));
     }
 }
 

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use axum::extract::Request;
 use axum::http::Method;
 use axum::response::Response;
-use node::ports::PREFIX_BYTES;
+use node::ports::GRPC_PREFIX_BYTES;
 use node::security::api_keys::Role;
 use proto::admin::v1::AuditEntry;
 use proto::calls::CALLS;
@@ -15,7 +15,7 @@ use protojson::prost_reflect::MethodDescriptor;
 use tonic::Status;
 
 use super::fields::TEXT_CHARS_MAX;
-use super::{AuditLog, OK, RequestAudit, WRITE_TIMEOUT, decode_dynamic, outcome_of_status, subject};
+use super::{AuditLog, OUTCOME_OK, RequestAudit, WRITE_TIMEOUT, decode_dynamic, outcome_of_status, subject};
 use crate::auth::caller::Caller;
 
 /// The reason of an HTTP error, as an extension of its response.
@@ -23,7 +23,7 @@ use crate::auth::caller::Caller;
 pub(crate) struct FailureReason(pub &'static str);
 
 /// Returns the method with this path, if the call must be audited and does not pass through `gateway`.
-pub(crate) fn audited_method(caller: &Caller, path: &str, is_http: bool) -> Option<MethodDescriptor> {
+pub(crate) fn undeclared_method_to_audit(caller: &Caller, path: &str, is_http: bool) -> Option<MethodDescriptor> {
     // A declaration without a verb has no HTTP route, so an HTTP request for that method has a hand-written one.
     let is_declared = || CALLS.iter().any(|call| call.path == path && !(is_http && call.verb.is_empty()));
     let is_person = caller.is_operator() || caller.is_staff();
@@ -31,14 +31,16 @@ pub(crate) fn audited_method(caller: &Caller, path: &str, is_http: bool) -> Opti
         return None;
     }
     let (service, name) = path.strip_prefix('/')?.split_once('/')?;
-    let service =
-        protojson::describe("bosingak.admin.v1.AuditEntry").ok()?.parent_pool().get_service_by_name(service)?;
+    let service = protojson::message_descriptor("bosingak.admin.v1.AuditEntry")
+        .ok()?
+        .parent_pool()
+        .get_service_by_name(service)?;
     service.methods().find(|method| method.name() == name)
 }
 
 impl AuditLog {
     /// Writes the entry, handles a request, and writes its outcome.
-    pub(crate) async fn run_undeclared<F: Future<Output = Result<Response, Infallible>>>(
+    pub(crate) async fn run_audited_undeclared<F: Future<Output = Result<Response, Infallible>>>(
         &self,
         method: MethodDescriptor,
         address: Option<IpAddr>,
@@ -53,34 +55,36 @@ impl AuditLog {
         } else if !method.is_client_streaming() {
             // The port has already limited and decompressed the message.
             let framed_message =
-                match axum::body::to_bytes(body, PREFIX_BYTES + self.node.config().message_bytes_max).await {
+                match axum::body::to_bytes(body, GRPC_PREFIX_BYTES + self.node.config().message_bytes_max).await {
                     Ok(framed_message) => framed_message,
                     Err(error) => return Ok(Status::from_error(error.into_inner()).into_http()),
                 };
             let request = decode_dynamic(
                 method.input().full_name(),
-                framed_message.slice(PREFIX_BYTES.min(framed_message.len())..),
+                framed_message.slice(GRPC_PREFIX_BYTES.min(framed_message.len())..),
             );
             details = request.map(|request| subject::entry_for_request(&request, None)).unwrap_or_default();
             body = framed_message.into();
         }
         details.method = method.name().to_owned();
-        let audited =
-            RequestAudit::new(self.clone(), self.with_caller(&Caller::of(&head.extensions), address, details));
+        let audit = RequestAudit::new(
+            self.clone(),
+            self.with_caller(&Caller::from_extensions(&head.extensions), address, details),
+        );
         // The handler of an HTTP request with a body writes the entry, once it has read that body.
         if !(is_http && head.method == Method::POST) {
-            audited.write_once(&[]).await;
+            audit.write_once(&[]).await;
         }
-        head.extensions.insert(audited.clone());
+        head.extensions.insert(audit.clone());
         let response = handle(Request::from_parts(head, body)).await?;
-        let entry = audited.write_once(&[]).await.unwrap_or_default();
+        let entry = audit.write_once(&[]).await.unwrap_or_default();
         let outcome = match (Status::from_header_map(response.headers()), response.status().as_u16()) {
             (Some(status), _) => outcome_of_status(&status),
             (None, status @ 400..) => match response.extensions().get::<FailureReason>() {
                 Some(FailureReason(reason)) => (*reason).to_owned(),
                 None => format!("HTTP_{status}"),
             },
-            (None, _) => OK.to_owned(),
+            (None, _) => OUTCOME_OK.to_owned(),
         };
         self.write_audit(AuditEntry { outcome, ..entry }, WRITE_TIMEOUT).await;
         Ok(response)

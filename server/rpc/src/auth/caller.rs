@@ -17,7 +17,7 @@ pub enum Caller {
     /// A caller that needs no key for this call.
     #[default]
     Anonymous,
-    Key(Arc<ApiKey>),
+    ApiKey(Arc<ApiKey>),
     /// Another node, on behalf of the key with this id. The id is empty if the original caller had no key.
     Node(&'static str),
     /// A user whose session was checked.
@@ -27,14 +27,14 @@ pub enum Caller {
 }
 
 impl Caller {
-    pub fn of(extensions: &Extensions) -> Caller {
+    pub fn from_extensions(extensions: &Extensions) -> Caller {
         extensions.get().cloned().unwrap_or_default()
     }
 
     /// Returns the id of the caller's key, or an empty string without a key.
     pub fn key_id(&self) -> &'static str {
         match self {
-            Caller::Key(key) => key.id,
+            Caller::ApiKey(key) => key.id,
             Caller::Node(id) => id,
             Caller::Anonymous | Caller::User(_) | Caller::Public(_) => "",
         }
@@ -42,12 +42,12 @@ impl Caller {
 
     /// Returns the role of the caller's key, if it has one.
     pub fn role(&self) -> Option<Role> {
-        let Caller::Key(key) = self else { return None };
+        let Caller::ApiKey(key) = self else { return None };
         Some(key.role)
     }
 
     pub fn is_operator(&self) -> bool {
-        matches!(self, Caller::Key(key) if key.role == Role::Operator)
+        matches!(self, Caller::ApiKey(key) if key.role == Role::Operator)
     }
 
     /// Returns whether the caller is an end user's app or browser, and not a back-end service.
@@ -58,18 +58,18 @@ impl Caller {
     /// Puts a signed-in user's id into a field that names a user. Rejects the id of another user.
     pub fn bind_user_id(&self, id: &mut String) -> Result<(), Error> {
         let Caller::User(token) = self else { return Ok(()) };
-        if !id.is_empty() && *id != token.user {
+        if !id.is_empty() && *id != token.user_id {
             return Err(Error::Forbidden {
                 why: "the user in the request is not the user of the session token".into(),
             });
         }
-        id.clone_from(&token.user);
+        id.clone_from(&token.user_id);
         Ok(())
     }
 
     /// Returns the namespace and topic restrictions of the caller's key, if it has any.
-    pub fn scope(&self) -> Option<&KeyScope> {
-        let Caller::Key(key) = self else { return None };
+    pub fn key_scope(&self) -> Option<&KeyScope> {
+        let Caller::ApiKey(key) = self else { return None };
         Some(&key.scope).filter(|scope| **scope != KeyScope::default())
     }
 
@@ -77,7 +77,7 @@ impl Caller {
     pub fn check_namespace(&self, namespace: &str) -> Result<(), Error> {
         let namespace = namespace_or_default(namespace);
         match self {
-            Caller::Key(key) if !key.scope.has_namespace(namespace) => {
+            Caller::ApiKey(key) if !key.scope.allows_namespace(namespace) => {
                 Err(Error::Forbidden { why: self.report_out_of_scope("namespaces", &key.scope.namespaces) })
             }
             Caller::User(token) if token.namespace != namespace => {
@@ -98,8 +98,8 @@ impl Caller {
 
     /// Rejects the call unless the key allows one of these topics.
     pub fn check_any_topic(&self, topics: &[&str]) -> Result<(), Error> {
-        match self.scope() {
-            Some(scope) if !topics.iter().any(|topic| scope.has_topic(topic)) => {
+        match self.key_scope() {
+            Some(scope) if !topics.iter().any(|topic| scope.allows_topic(topic)) => {
                 Err(Error::TopicDenied { why: self.report_out_of_scope("topics", &scope.topics) })
             }
             _ => Ok(()),
@@ -123,6 +123,6 @@ impl<S: Send + Sync> FromRequestParts<S> for Caller {
     type Rejection = Infallible;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Caller, Infallible> {
-        Ok(Caller::of(&parts.extensions))
+        Ok(Caller::from_extensions(&parts.extensions))
     }
 }

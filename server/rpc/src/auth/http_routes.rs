@@ -7,7 +7,7 @@ use crate::routes::{ROUTES, WATCH_PLACE};
 
 /// The paths that need no API key: health checks, API documentation, gift pages, whose URLs are secrets, the waiting
 /// room, and the console, which has its own sign-in.
-const OPEN_PATHS: &[&str] = &[
+const PATHS_WITHOUT_CREDENTIALS: &[&str] = &[
     "/",
     "/console",
     "/console/{*rest}",
@@ -28,12 +28,12 @@ const OPEN_PATHS: &[&str] = &[
 /// Returns whether this method accepts a line token, a user's credential for a sale's waiting line, instead of an API
 /// key.
 pub(crate) fn takes_line_token(method: &str) -> bool {
-    method == WATCH_PLACE.method || CALLS.iter().any(|call| call.line_token && call.path == method)
+    method == WATCH_PLACE.grpc_method || CALLS.iter().any(|call| call.line_token && call.path == method)
 }
 
 /// Returns whether a path needs no credentials.
-pub fn is_open(path: &str) -> bool {
-    OPEN_PATHS.iter().any(|pattern| matches_pattern(pattern, path))
+pub fn needs_no_credentials(path: &str) -> bool {
+    PATHS_WITHOUT_CREDENTIALS.iter().any(|pattern| matches_pattern(pattern, path))
 }
 
 /// Returns whether a path matches a pattern. `{name}` matches one segment, and `{*rest}` all remaining ones.
@@ -63,7 +63,7 @@ pub(crate) fn namespace_of(path: &str) -> Option<&str> {
 }
 
 /// Returns the gRPC method of an HTTP request, or `None` for an unknown route.
-pub fn method_of(verb: &Method, path: &str) -> Option<&'static str> {
+pub fn grpc_method_of(verb: &Method, path: &str) -> Option<&'static str> {
     // Calls over gRPC skip the search.
     if !path.starts_with("/v1/") {
         return None;
@@ -71,7 +71,7 @@ pub fn method_of(verb: &Method, path: &str) -> Option<&'static str> {
     // HEAD is a GET without its body (RFC 9110, section 9.3.2).
     let verb = if verb == Method::HEAD { "GET" } else { verb.as_str() };
     let declared = CALLS.iter().map(|call| (call.verb, call.route, call.path));
-    let mut routes = ROUTES.iter().map(|route| (route.verb(), route.path, route.method)).chain(declared);
+    let mut routes = ROUTES.iter().map(|route| (route.http_method(), route.path, route.grpc_method)).chain(declared);
     routes
         .find(|(route_verb, route, _)| *route_verb == verb && matches_pattern(route, path))
         .map(|(_, _, method)| method)
@@ -83,21 +83,25 @@ mod tests {
 
     #[test]
     fn a_path_names_its_method() {
-        assert!(method_of(&Method::HEAD, "/v1/cluster").is_some());
-        assert!(method_of(&Method::DELETE, "/v1/cluster").is_none());
-        let get = method_of(&Method::GET, "/v1/namespaces/shop/triggers/a%2Fb");
+        assert!(grpc_method_of(&Method::HEAD, "/v1/cluster").is_some());
+        assert!(grpc_method_of(&Method::DELETE, "/v1/cluster").is_none());
+        let get = grpc_method_of(&Method::GET, "/v1/namespaces/shop/triggers/a%2Fb");
         assert_eq!(get, Some("/bosingak.v1.SchedulerService/Get"));
         for none in
             ["/v1/namespaces/shop/triggers/", "/v1/namespaces/shop/triggers/a/b", "/v1/namespaces/shop", "v1/cluster"]
         {
-            assert_eq!(method_of(&Method::GET, none), None, "{none}");
+            assert_eq!(grpc_method_of(&Method::GET, none), None, "{none}");
         }
         assert!(
-            is_open("/docs/swagger-ui.css")
-                && is_open("/docs/")
-                && is_open("/openapi.json")
-                && is_open("/problems/TOO_LATE")
+            needs_no_credentials("/docs/swagger-ui.css")
+                && needs_no_credentials("/docs/")
+                && needs_no_credentials("/openapi.json")
+                && needs_no_credentials("/problems/TOO_LATE")
         );
-        assert!(!is_open("/v1/cluster") && !is_open("/problems/a/b") && !is_open("/consoles"));
+        assert!(
+            !needs_no_credentials("/v1/cluster")
+                && !needs_no_credentials("/problems/a/b")
+                && !needs_no_credentials("/consoles")
+        );
     }
 }

@@ -25,7 +25,7 @@ const RULES: &[(&str, &[&str], MaskRule)] = &[
     ("gift.v1.Gift", &["id", "shop"], show_all),
     // The errors of providers may quote an address.
     ("gift.v1.Gift", &["message", "trouble"], hide_text),
-    ("gift.v1.GiftEvent", &["what"], without_note),
+    ("gift.v1.GiftEvent", &["what"], hide_note),
     ("gift.v1.SearchGiftsResponse", &["next_page_token"], show_all),
     ("gift.v1.ListGiftsResponse", &["next_page_token"], show_all),
     ("gift.v1.FindGiftsResponse", &["next_page_token"], show_all),
@@ -40,7 +40,7 @@ const RULES: &[(&str, &[&str], MaskRule)] = &[
     // A user's id is often an e-mail address or a phone number.
     ("sale.v1.Order", &["user_id", "given_by"], mask::name),
     ("sale.v1.Order", &["rejection"], hide_text),
-    ("sale.v1.OrderEvent", &["what"], without_note),
+    ("sale.v1.OrderEvent", &["what"], hide_note),
     ("sale.v1.Voucher", &["shop", "seat"], show_all),
     ("sale.v1.Voucher", &["code"], hide_text),
     ("sale.v1.Voucher", &["holder_id"], mask::name),
@@ -61,7 +61,7 @@ pub(super) fn hide_text(text: &str) -> String {
 
 /// Hides the note in an event text of the form `EVENT: NOTE`. The server writes the event, but an operator types the
 /// note, which may contain anything.
-fn without_note(text: &str) -> String {
+fn hide_note(text: &str) -> String {
     text.split_once(": ").map_or_else(|| text.to_owned(), |(event, _)| format!("{event}: {HIDDEN}"))
 }
 
@@ -73,21 +73,21 @@ pub fn masked<M: Name + Default>(message: &M) -> M {
 
 /// Masks an encoded message. `message_type` is the full name of its type.
 pub(super) fn mask_encoded(message_type: &str, bytes: Bytes) -> Result<Bytes, Error> {
-    let mut message = reflect(message_type, bytes)?;
+    let mut message = decode_dynamic_response(message_type, bytes)?;
     mask_message(&mut message);
     Ok(message.encode_to_vec().into())
 }
 
 /// Decodes a response so that its fields can be changed by name.
-pub(super) fn reflect(message_type: &str, bytes: Bytes) -> Result<DynamicMessage, Error> {
-    let message_type = protojson::describe(message_type).map_err(|error| Error::Internal(error.expected))?;
+pub(super) fn decode_dynamic_response(message_type: &str, bytes: Bytes) -> Result<DynamicMessage, Error> {
+    let message_type = protojson::message_descriptor(message_type).map_err(|error| Error::Internal(error.expected))?;
     DynamicMessage::decode(message_type, bytes).map_err(|error| Error::Internal(error.to_string()))
 }
 
 fn mask_message(message: &mut DynamicMessage) {
     message.take_unknown_fields().for_each(drop);
-    let present: Vec<FieldDescriptor> = message.fields().map(|(field, _)| field).collect();
-    for field in present {
+    let set_fields: Vec<FieldDescriptor> = message.fields().map(|(field, _)| field).collect();
+    for field in set_fields {
         match rule_of(&field) {
             None if has_text(&field) => message.clear_field(&field),
             rule => mask_value(message.get_field_mut(&field), rule.unwrap_or(hide_text)),
@@ -143,7 +143,7 @@ mod tests {
         let mut reachable = BTreeSet::new();
         for call in proto::calls::CALLS {
             if call.roles.contains(&"support") && !call.roles.contains(&"reader") {
-                collect(&protojson::describe(call.response).expect("a message"), &mut reachable);
+                collect(&protojson::message_descriptor(call.response).expect("a message"), &mut reachable);
             }
         }
         let ruled = RULES.iter().flat_map(|(message_name, fields, _)| {

@@ -14,7 +14,7 @@ use super::caller::Caller;
 use crate::calls::{CallHandler, decode_request};
 
 /// A version that no sale has. A request that expects it succeeds only if it changes nothing.
-const NO_VERSION: u64 = u64::MAX;
+const IMPOSSIBLE_VERSION: u64 = u64::MAX;
 
 /// A use of a topic: the id of the item (empty for the sale itself), the name of its field, and the topic.
 type TopicUse<'a> = (&'a str, &'a str, &'a str);
@@ -26,7 +26,7 @@ type TopicChange<'a> = (&'static str, TopicUse<'a>);
 ///
 /// The request is compared with the stored sale, and then applies only to that version. So the leader needs no
 /// knowledge of the key. If the sale changes in between, the comparison is repeated.
-pub(crate) async fn put_sale(
+pub(crate) async fn put_sale_as_marketer(
     calls: &[Arc<CallHandler>],
     caller: &Caller,
     message: Bytes,
@@ -45,13 +45,13 @@ pub(crate) async fn put_sale(
             Err(error) if Reason::NotFound.matches(&error) || Reason::InvalidField.matches(&error) => None,
             Err(error) => return Err(error),
         };
-        let (conditional, changed) = compare(&request, stored.as_ref());
-        changed.into_iter().try_for_each(|change| check_change(caller, change))?;
+        let (conditional_request, topic_changes) = pin_version_and_diff_topics(&request, stored.as_ref());
+        topic_changes.into_iter().try_for_each(|change| check_change(caller, change))?;
         let was_changed_meanwhile = |error: &Error| {
             Reason::VersionMismatch.matches(error) && request.expected_version == 0
                 || Reason::AlreadyExists.matches(error) && !request.create_only
         };
-        match put.answer(conditional.encode_to_vec().into(), call).await {
+        match put.answer(conditional_request.encode_to_vec().into(), call).await {
             Err(error) if was_changed_meanwhile(&error) && !call.time_left().is_zero() => {}
             answer => return answer,
         }
@@ -59,21 +59,26 @@ pub(crate) async fn put_sale(
 }
 
 fn check_change(caller: &Caller, (verb, (item, field, topic)): TopicChange<'_>) -> Result<(), Error> {
-    caller.check_campaign_topic(topic).map_err(|denial| {
+    caller.check_marketer_topic(topic).map_err(|denial| {
         // The request has not been validated yet.
         let [item, topic] = [item, topic].map(|name| input::text::truncate(name, 64));
-        let owner = if item.is_empty() { "the sale".to_owned() } else { format!("the item {item:?}") };
-        Error::TopicDenied { why: format!("the request would {verb} the {field} {topic:?} of {owner}, but {denial}") }
+        let sale_or_item = if item.is_empty() { "the sale".to_owned() } else { format!("the item {item:?}") };
+        Error::TopicDenied {
+            why: format!("the request would {verb} the {field} {topic:?} of {sale_or_item}, but {denial}"),
+        }
     })
 }
 
 /// Returns the request with a precondition that the sale is still `stored`, and the topics that it would set or remove.
 /// An `expected_version` of 0 means any version.
-fn compare<'a>(request: &'a PutSaleRequest, stored: Option<&'a Sale>) -> (PutSaleRequest, Vec<TopicChange<'a>>) {
+fn pin_version_and_diff_topics<'a>(
+    request: &'a PutSaleRequest,
+    stored: Option<&'a Sale>,
+) -> (PutSaleRequest, Vec<TopicChange<'a>>) {
     let version = stored.map_or(0, |sale| sale.version);
     let is_stale = ![0, version].contains(&request.expected_version);
     if is_stale || request.create_only && stored.is_some() {
-        return (PutSaleRequest { expected_version: NO_VERSION, ..request.clone() }, Vec::new());
+        return (PutSaleRequest { expected_version: IMPOSSIBLE_VERSION, ..request.clone() }, Vec::new());
     }
     let before = topic_uses(stored);
     let after = topic_uses(request.sale.as_ref());
@@ -119,7 +124,7 @@ mod tests {
             (&[["b", "", ""]], &["remove check", "remove events"]),
         ] {
             let request = PutSaleRequest { sale: Some(sale(items)), ..Default::default() };
-            let changed = compare(&request, Some(&stored)).1.into_iter();
+            let changed = pin_version_and_diff_topics(&request, Some(&stored)).1.into_iter();
             let changed: Vec<String> = changed.map(|(verb, (.., topic))| format!("{verb} {topic}")).collect();
             assert_eq!(changed, expected, "{items:?}");
         }
@@ -130,7 +135,7 @@ mod tests {
         let with = |topic: &str| Sale { rejection_topic: topic.into(), ..sale(&[]) };
         let (request, stored) = (PutSaleRequest { sale: Some(with("mail")), ..Default::default() }, with("missed"));
         let expected = [("set", ("", "rejection_topic", "mail")), ("remove", ("", "rejection_topic", "missed"))];
-        assert_eq!(compare(&request, Some(&stored)).1, expected);
+        assert_eq!(pin_version_and_diff_topics(&request, Some(&stored)).1, expected);
     }
 
     #[test]
@@ -140,12 +145,15 @@ mod tests {
             ((0, false), Some(&stored), (7, false)),
             ((7, false), Some(&stored), (7, false)),
             // An operator could create this version after the comparison.
-            ((8, false), Some(&stored), (NO_VERSION, false)),
-            ((0, true), Some(&stored), (NO_VERSION, true)),
+            ((8, false), Some(&stored), (IMPOSSIBLE_VERSION, false)),
+            ((0, true), Some(&stored), (IMPOSSIBLE_VERSION, true)),
             ((0, false), None, (0, true)),
-            ((1, false), None, (NO_VERSION, false)),
+            ((1, false), None, (IMPOSSIBLE_VERSION, false)),
         ] {
-            let (sent, _) = compare(&PutSaleRequest { expected_version, create_only, ..Default::default() }, stored);
+            let (sent, _) = pin_version_and_diff_topics(
+                &PutSaleRequest { expected_version, create_only, ..Default::default() },
+                stored,
+            );
             assert_eq!((sent.expected_version, sent.create_only), expected, "{expected_version} {create_only}");
         }
     }

@@ -6,21 +6,21 @@ use node::error::Error;
 use sha2::{Digest, Sha256};
 
 /// The first part of every token. It cannot be mistaken for a key id, which has no capital letters.
-const TOKEN_ID: &str = "User";
+const TOKEN_PREFIX: &str = "User";
 
 /// A session token: `User.NAMESPACE.USER.SECRET`.
 pub struct SessionToken {
     pub namespace: String,
-    pub user: String,
+    pub user_id: String,
     /// The hash slot that stores the user.
-    pub slot: u16,
+    pub hash_slot: u16,
     /// The whole token, including its secret.
     pub text: String,
 }
 
 impl SessionToken {
     pub fn generate(namespace: &str, user: &str) -> String {
-        format!("{TOKEN_ID}.{namespace}.{user}.{}", hex::encode(rand::random::<[u8; 32]>()))
+        format!("{TOKEN_PREFIX}.{namespace}.{user}.{}", hex::encode(rand::random::<[u8; 32]>()))
     }
 
     /// Returns the hash under which a token is stored. The secret is random, so the hash needs no salt.
@@ -29,23 +29,23 @@ impl SessionToken {
     }
 
     /// Returns the session token in an `authorization` header, or `None` if the header holds something else.
-    pub fn in_header(value: &[u8]) -> Option<&str> {
+    pub fn find_in_header(value: &[u8]) -> Option<&str> {
         let (scheme, credentials) = std::str::from_utf8(value).ok()?.split_once(' ')?;
-        (scheme.eq_ignore_ascii_case("bearer") && credentials.trim_start().split('.').next() == Some(TOKEN_ID))
+        (scheme.eq_ignore_ascii_case("bearer") && credentials.trim_start().split('.').next() == Some(TOKEN_PREFIX))
             .then_some(credentials)
     }
 
     pub fn parse(text: &str) -> Result<SessionToken, Error> {
         let text = text.trim();
-        if let [TOKEN_ID, namespace, user, secret] = text.splitn(4, '.').collect::<Vec<_>>()[..]
-            && let Some(slot) = slot_of_id(user)
+        if let [TOKEN_PREFIX, namespace, user, secret] = text.splitn(4, '.').collect::<Vec<_>>()[..]
+            && let Some(hash_slot) = hash_slot_of_user_id(user)
             && namespace.len() <= 64
             && secret.len() == 64
         {
             return Ok(SessionToken {
                 namespace: namespace.to_owned(),
-                user: user.to_owned(),
-                slot,
+                user_id: user.to_owned(),
+                hash_slot,
                 text: text.to_owned(),
             });
         }
@@ -55,16 +55,16 @@ impl SessionToken {
 
 impl std::fmt::Debug for SessionToken {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Token of {}", self.user)
+        write!(f, "Token of {}", self.user_id)
     }
 }
 
 /// Returns the hash slot of a login's keyed hash.
-pub fn slot_of_login(hash: &[u8]) -> u16 {
+pub fn hash_slot_of_login(hash: &[u8]) -> u16 {
     u16::from_be_bytes([hash[0], hash[1]]) >> 4
 }
 
 /// Returns the hash slot of a user id, or `None` if the text is no user id.
-pub fn slot_of_id(id: &str) -> Option<u16> {
-    Some(slot_of_login(&<[u8; 16]>::from_hex(id.strip_prefix("u_")?).ok()?))
+pub fn hash_slot_of_user_id(id: &str) -> Option<u16> {
+    Some(hash_slot_of_login(&<[u8; 16]>::from_hex(id.strip_prefix("u_")?).ok()?))
 }

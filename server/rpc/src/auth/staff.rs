@@ -14,7 +14,7 @@ use proto::calls::{CALLS, Call};
 use proto::v1::{
     BulkAction, BulkChange, IfExists, ListCampaignsRequest, ListCampaignsResponse, ScheduleRequest, Trigger,
 };
-use protojson::POOL;
+use protojson::DESCRIPTOR_POOL;
 use protojson::prost_reflect::{DynamicMessage, Value};
 
 use super::caller::Caller;
@@ -26,7 +26,7 @@ static POLICIES: LazyLock<BTreeMap<&str, StaffPolicy>> =
     LazyLock::new(|| CALLS.iter().map(|call| (call.path, read_policy(call))).collect());
 
 fn read_policy(call: &Call) -> StaffPolicy {
-    let extension = POOL.get_extension_by_name("bosingak.call.v1.call").expect("described");
+    let extension = DESCRIPTOR_POOL.get_extension_by_name("bosingak.call.v1.call").expect("described");
     let declaration: declared::Call = to_typed(&describe_method(call.path).options().get_extension(&extension));
     declaration.staff.unwrap_or_default()
 }
@@ -44,7 +44,7 @@ impl Caller {
 
     /// Returns whether the caller's key is denied a right.
     pub fn is_denied(&self, right: Right) -> bool {
-        matches!(self, Caller::Key(key) if key.denied.contains(&right))
+        matches!(self, Caller::ApiKey(key) if key.denied_rights.contains(&right))
     }
 
     /// Rejects an action that needs a right which the caller's key is denied.
@@ -70,16 +70,16 @@ impl Caller {
             let why = "the role marketer cannot set depends_on, parent, children or concurrency".into();
             return Err(Error::Forbidden { why });
         }
-        self.check_campaign_topic(&request.topic)
+        self.check_marketer_topic(&request.topic)
     }
 
     /// Rejects a topic that a marketer's key does not list. Other roles pass.
-    pub fn check_campaign_topic(&self, topic: &str) -> Result<(), Error> {
+    pub fn check_marketer_topic(&self, topic: &str) -> Result<(), Error> {
         match self {
-            Caller::Key(key) if key.role == Role::Marketer && key.scope.topics.is_empty() => {
+            Caller::ApiKey(key) if key.role == Role::Marketer && key.scope.topics.is_empty() => {
                 Err(Error::TopicDenied { why: format!("the key {} has no topics", key.id) })
             }
-            Caller::Key(key) if key.role == Role::Marketer => self.check_any_topic(&[topic]),
+            Caller::ApiKey(key) if key.role == Role::Marketer => self.check_any_topic(&[topic]),
             _ => Ok(()),
         }
     }
@@ -94,7 +94,7 @@ pub(crate) fn check_request(caller: &Caller, call: &Call, request: &Bytes) -> Re
         declared::Right::FullData => Right::FullData,
         declared::Right::RefundsBeyondTerms => Right::RefundsBeyondTerms,
     };
-    let request = reflect_request(call, request)?;
+    let request = decode_dynamic_request(call, request)?;
     let is_set = |field: &String| request.has_field_by_name(field);
     let needs_right = (policy.if_set.is_empty() || is_set(&policy.if_set)) && !policy.unless_set.iter().any(is_set);
     if needs_right { caller.check_right(right, &policy.action) } else { Ok(()) }
@@ -103,20 +103,20 @@ pub(crate) fn check_request(caller: &Caller, call: &Call, request: &Bytes) -> Re
 fn check_topics(caller: &Caller, call: &Call, request: &Bytes) -> Result<(), Error> {
     match topic_rule(call) {
         TopicRule::Schedule => {
-            caller.check_schedule(&super::restarts::without_restart(decode_request(request.clone())?))
+            caller.check_schedule(&super::marketer_restarts::without_restart(decode_request(request.clone())?))
         }
         // Without a topic, the handler lists those of the key.
         TopicRule::Campaigns => match decode_request::<ListCampaignsRequest>(request.clone())?.topic.as_str() {
-            "" if caller.scope().is_some_and(|scope| !scope.topics.is_empty()) => Ok(()),
-            topic => caller.check_campaign_topic(topic),
+            "" if caller.key_scope().is_some_and(|scope| !scope.topics.is_empty()) => Ok(()),
+            topic => caller.check_marketer_topic(topic),
         },
         TopicRule::Bulk => {
             let change: BulkChange =
-                to_typed(&reflect_request(call, request)?.get_field_by_name("change").expect("declared"));
+                to_typed(&decode_dynamic_request(call, request)?.get_field_by_name("change").expect("declared"));
             if caller.role() == Some(Role::Marketer) && change.action() == BulkAction::Abort {
                 return Err(Error::Forbidden { why: "a marketer's key cannot abort triggers".into() });
             }
-            caller.check_campaign_topic(&change.filter.unwrap_or_default().topic)
+            caller.check_marketer_topic(&change.filter.unwrap_or_default().topic)
         }
         // A trigger is checked in the response, and a sale by `sale_topics`.
         TopicRule::Trigger | TopicRule::Sale | TopicRule::Unspecified => Ok(()),
@@ -132,19 +132,19 @@ pub(crate) fn restrict_response(caller: &Caller, call: &Call, mut response: Byte
     }
     let policy = &POLICIES[call.path];
     if !policy.hide.is_empty() {
-        let mut message = personal_data::reflect(call.response, response)?;
+        let mut message = personal_data::decode_dynamic_response(call.response, response)?;
         clear_path(&mut message, &policy.hide);
         response = message.encode_to_vec().into();
     }
     match policy.topics() {
         // The handler filters by the key's topics too, but finds no restriction if the key has just been removed.
         TopicRule::Campaigns => edit_response(response, |message: &mut ListCampaignsResponse| {
-            let is_allowed = |topic: &str| caller.scope().is_none_or(|scope| scope.has_topic(topic));
+            let is_allowed = |topic: &str| caller.key_scope().is_none_or(|scope| scope.allows_topic(topic));
             message.campaigns.retain(|campaign| is_allowed(&campaign.topic));
             message.topics.retain(|topic| is_allowed(&topic.name));
         }),
         TopicRule::Trigger => {
-            let mut other_fields = personal_data::reflect(call.response, response)?;
+            let mut other_fields = personal_data::decode_dynamic_response(call.response, response)?;
             // The trigger is field 1 of the response.
             let mut trigger = other_fields.take_field_by_number(1).as_ref().map(to_typed).unwrap_or_default();
             restrict_trigger(caller, &mut trigger)?;
@@ -172,7 +172,7 @@ fn clear_path(message: &mut DynamicMessage, path: &str) {
 }
 
 /// Decodes a request so that its fields can be read by name.
-fn reflect_request(call: &Call, request: &Bytes) -> Result<DynamicMessage, Error> {
+fn decode_dynamic_request(call: &Call, request: &Bytes) -> Result<DynamicMessage, Error> {
     DynamicMessage::decode(describe_method(call.path).input(), request.clone())
         .map_err(|error| Error::invalid("request", format!("expected a {}: {error}", call.request)))
 }
@@ -196,7 +196,7 @@ fn restrict_trigger(caller: &Caller, trigger: &mut Trigger) -> Result<(), Error>
             dependency.output_omitted |= !std::mem::take(&mut dependency.output).is_empty();
         }
     }
-    caller.check_campaign_topic(&trigger.topic)
+    caller.check_marketer_topic(&trigger.topic)
 }
 
 #[cfg(test)]
@@ -227,7 +227,7 @@ mod tests {
 
     #[test]
     fn every_request_of_support_was_reviewed() {
-        let any = protojson::describe("bosingak.gift.v1.Gift").expect("a message");
+        let any = protojson::message_descriptor("bosingak.gift.v1.Gift").expect("a message");
         let mut found = Vec::new();
         for service in any.parent_pool().services() {
             for method in service.methods() {

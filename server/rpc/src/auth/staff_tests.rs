@@ -35,7 +35,7 @@ fn caller(&(id, entry): &(&str, &str)) -> Caller {
     let Ok(CallerIdentity::Key(key)) = keys.identify_caller(Some(format!("Bearer {id}.secret").as_bytes())) else {
         panic!("{id}")
     };
-    Caller::Key(key)
+    Caller::ApiKey(key)
 }
 
 /// Returns a message in which the selected fields and all fields below them are set, except numbers and maps.

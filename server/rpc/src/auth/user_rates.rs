@@ -20,7 +20,7 @@ use crate::rate_limit::RateLimit;
 const CALL_BURST: Duration = Duration::from_secs(10);
 const MINUTE: Duration = Duration::from_secs(60);
 /// The size of each limit's table: 2 MiB.
-const CELLS: usize = 1 << 18;
+const LIMIT_TABLE_CELLS: usize = 1 << 18;
 
 /// The limits of one node.
 pub(crate) struct UserRateLimits {
@@ -46,8 +46,10 @@ enum PurchaseKind {
 impl UserRateLimits {
     pub fn new(config: &Config) -> UserRateLimits {
         UserRateLimits {
-            calls: config.user_calls_per_second.map(|rate| RateLimit::new(rate, CALL_BURST, CELLS)),
-            purchases: config.user_purchases_per_minute.map(|rate| RateLimit::per(MINUTE, rate, MINUTE, CELLS)),
+            calls: config.user_calls_per_second.map(|rate| RateLimit::new(rate, CALL_BURST, LIMIT_TABLE_CELLS)),
+            purchases: config
+                .user_purchases_per_minute
+                .map(|rate| RateLimit::with_period(MINUTE, rate, MINUTE, LIMIT_TABLE_CELLS)),
             started_at: Instant::now(),
         }
     }
@@ -57,8 +59,8 @@ impl UserRateLimits {
     pub fn count_call(&self, token: &SessionToken, method: &str) -> Result<(), Error> {
         // A thief could use up the limit with a stolen token. The user must still be able to end that session.
         let Some(limit) = self.calls.as_ref().filter(|_| method != LogOutRequest::CALL.path) else { return Ok(()) };
-        limit.take(limit_key(token), self.started_at.elapsed()).map_err(|retry_after| {
-            node::metrics::record_user_limit("calls");
+        limit.try_acquire(limit_key(token), self.started_at.elapsed()).map_err(|retry_after| {
+            node::metrics::record_user_rate_limited("calls");
             Error::Overloaded { what: "this user's quota of calls (api.user_calls_per_second)", retry_after }
         })
     }
@@ -76,8 +78,8 @@ impl UserRateLimits {
             PayOrderRequest::METHOD => PurchaseKind::Payment,
             _ => return Ok(None),
         };
-        limit.take(limit_key(token), self.started_at.elapsed()).map_err(|retry_after| {
-            node::metrics::record_user_limit("purchases");
+        limit.try_acquire(limit_key(token), self.started_at.elapsed()).map_err(|retry_after| {
+            node::metrics::record_user_rate_limited("purchases");
             Error::Overloaded { what: "this user's quota of purchases (api.user_purchases_per_minute)", retry_after }
         })?;
         Ok(Some(CountedPurchase { limit, token, kind }))
@@ -86,16 +88,16 @@ impl UserRateLimits {
 
 impl CountedPurchase<'_> {
     /// Removes the purchase from the count if the response shows that it was a duplicate, or was rejected without work.
-    pub fn refund_if_free(self, answer: &Result<Bytes, Error>) {
+    pub fn uncount_if_no_effect(self, answer: &Result<Bytes, Error>) {
         const NOT_TRIED: [Reason; 4] = [Reason::NotLeader, Reason::NoQuorum, Reason::Overloaded, Reason::QuotaExceeded];
-        let was_free = match answer {
+        let had_no_effect = match answer {
             Ok(response) => self.is_replayed(response.clone()),
             Err(Error::Internal(_)) => false,
             // Buyers retry until a sale opens or a seat is free. The leader rejects those tries without a log entry.
             Err(error) if self.kind == PurchaseKind::Order => !Reason::OutcomeUnknown.matches(error),
             Err(error) => NOT_TRIED.iter().any(|reason| reason.matches(error)),
         };
-        if was_free {
+        if had_no_effect {
             self.limit.refund(limit_key(self.token));
         }
     }
@@ -110,5 +112,5 @@ impl CountedPurchase<'_> {
 }
 
 fn limit_key(token: &SessionToken) -> (&str, &str) {
-    (&token.namespace, &token.user)
+    (&token.namespace, &token.user_id)
 }

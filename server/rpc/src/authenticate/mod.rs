@@ -17,7 +17,7 @@ use futures::FutureExt;
 use node::cluster::forward;
 use node::error::Error;
 use node::ports::{BodyMeter, CallerTrust};
-use node::security::api_keys::{CallerIdentity, Role, intern, roles};
+use node::security::api_keys::{CallerIdentity, Role, intern_key_id, roles};
 use tonic::Status;
 use tower::Service;
 
@@ -26,7 +26,7 @@ use crate::auth::caller::Caller;
 use crate::auth::session_token::SessionToken;
 use crate::auth::{host, http_routes};
 use crate::gateway::Gateway;
-use crate::rate_limit::address::AddressLimit;
+use crate::rate_limit::address::AddressRateLimit;
 use crate::{audit, http};
 
 /// Health checks need no credentials, because load balancers have none.
@@ -36,7 +36,7 @@ const HEALTH_SERVICE: &str = "/grpc.health.v1.Health/";
 pub fn authenticate(router: Router, gateway: Arc<Gateway>) -> Router {
     let config = gateway.node.config();
     let public_namespaces = config.public_namespaces.clone().into();
-    let public_rate_limit = config.gift_page_rate.map(AddressLimit::new);
+    let public_rate_limit = config.gift_page_rate.map(AddressRateLimit::new);
     let authenticator =
         Arc::new(Authenticator { gateway, public_namespaces, public_rate_limit, started_at: Instant::now() });
     router.layer(tower::layer::layer_fn(move |mut route: Route| {
@@ -45,7 +45,7 @@ pub fn authenticate(router: Router, gateway: Arc<Gateway>) -> Router {
             if authenticator.needs_checks(&request) {
                 authenticator.clone().check_and_serve(request, route.clone()).boxed().left_future()
             } else {
-                authenticator.report_trust(&request, &Caller::Anonymous);
+                authenticator.set_caller_trust(&request, &Caller::Anonymous);
                 route.call(request).right_future()
             }
         })
@@ -57,7 +57,7 @@ struct Authenticator {
     /// `api.public_namespaces`.
     public_namespaces: Arc<[String]>,
     /// The rate limit of each address for public calls without a key.
-    public_rate_limit: Option<AddressLimit>,
+    public_rate_limit: Option<AddressRateLimit>,
     started_at: Instant,
 }
 
@@ -66,67 +66,71 @@ impl Authenticator {
     fn needs_checks(&self, request: &Request) -> bool {
         self.gateway.node.api_keys().has_file()
             || session_token(request.headers()).is_some()
-            || self.is_for_another_host(request)
+            || self.has_disallowed_host(request)
             || !self.gateway.node.is_member()
     }
 
-    fn is_for_another_host(&self, request: &Request) -> bool {
+    fn has_disallowed_host(&self, request: &Request) -> bool {
         let config = self.gateway.node.config();
         config.loopback_hosts_only && !host::is_allowed(request, &config.dev_hosts)
     }
 
     async fn check_and_serve(self: Arc<Self>, request: Request, route: Route) -> Result<Response, Infallible> {
-        if self.is_for_another_host(&request) {
+        if self.has_disallowed_host(&request) {
             let host = request.headers().get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
             let why = format!(
                 "bosingakd dev does not accept the host \"{host:.253}\": use localhost or an IP address, or start it \
                  with --allow-host NAME"
             );
-            return Ok(rejection(&request, Error::Forbidden { why }));
+            return Ok(rejection_response(&request, Error::Forbidden { why }));
         }
         let (head, body) = request.into_parts();
-        let mapped_method = http_routes::method_of(&head.method, head.uri.path());
+        let mapped_method = http_routes::grpc_method_of(&head.method, head.uri.path());
         let identified = self.identify(&head, mapped_method).await;
         let mut request = Request::from_parts(head, body);
         let caller = match identified {
             Ok(caller) => caller,
-            Err(error) => return Ok(rejection(&request, error)),
+            Err(error) => return Ok(rejection_response(&request, error)),
         };
-        self.report_trust(&request, &caller);
+        self.set_caller_trust(&request, &caller);
         let method = mapped_method.unwrap_or(request.uri().path());
-        if needs_a_member(method) && !self.gateway.node.is_member() {
-            return Ok(rejection(&request, Error::NotMember));
+        if requires_cluster_member(method) && !self.gateway.node.is_member() {
+            return Ok(rejection_response(&request, Error::NotMember));
         }
         let is_long_lived = streams::is_long_lived(method);
-        let audited_method = audit::audited_method(&caller, method, mapped_method.is_some());
+        let audited_method = audit::undeclared_method_to_audit(&caller, method, mapped_method.is_some());
         request.extensions_mut().insert(caller);
         let Some(method) = audited_method else { return self.call_route(request, route, is_long_lived).await };
         let address = client_address_of(&self.gateway.node, request.extensions(), request.headers());
         Box::pin(
-            self.gateway
-                .audit
-                .run_undeclared(method, address, request, |request| self.call_route(request, route, is_long_lived)),
+            self.gateway.audit.run_audited_undeclared(method, address, request, |request| {
+                self.call_route(request, route, is_long_lived)
+            }),
         )
         .await
     }
 
     /// Selects the port limits that apply to the request and its connection.
-    fn report_trust(&self, request: &Request, caller: &Caller) {
+    fn set_caller_trust(&self, request: &Request, caller: &Caller) {
         let node = &self.gateway.node;
         let path = request.uri().path();
-        let needs_keys = node.api_keys().has_file() && !node.config().anonymous;
+        let needs_keys = node.api_keys().has_file() && !node.config().allows_anonymous_access;
         let trust = match caller {
             Caller::Node(_) => CallerTrust::Essential,
-            Caller::Key(key) if matches!(key.role, Role::Operator | Role::Executor) => CallerTrust::Essential,
+            Caller::ApiKey(key) if matches!(key.role, Role::Operator | Role::Executor) => CallerTrust::Essential,
             // A flood of schedules must not take the capacity that is reserved for work.
-            Caller::Key(key) if key.role == Role::Application && is_for_executors_or_operators(path) => {
+            Caller::ApiKey(key) if key.role == Role::Application && is_for_executors_or_operators(path) => {
                 CallerTrust::Essential
             }
-            Caller::Key(_) => CallerTrust::Key,
+            Caller::ApiKey(_) => CallerTrust::ApiKey,
             Caller::User(_) | Caller::Public(_) => return,
-            Caller::Anonymous if needs_keys || path.starts_with(HEALTH_SERVICE) || http_routes::is_open(path) => return,
+            Caller::Anonymous
+                if needs_keys || path.starts_with(HEALTH_SERVICE) || http_routes::needs_no_credentials(path) =>
+            {
+                return;
+            }
             Caller::Anonymous if is_for_executors_or_operators(path) => CallerTrust::Essential,
-            Caller::Anonymous => CallerTrust::Key,
+            Caller::Anonymous => CallerTrust::ApiKey,
         };
         if let Some(meter) = request.extensions().get::<BodyMeter>() {
             meter.set_trust(trust);
@@ -140,7 +144,7 @@ impl Authenticator {
         is_long_lived: bool,
     ) -> Result<Response, Infallible> {
         if is_long_lived {
-            return Box::pin(streams::serve(&self.gateway, request, route)).await;
+            return Box::pin(streams::serve_until_revoked(&self.gateway, request, route)).await;
         }
         route.call(request).await
     }
@@ -150,35 +154,35 @@ impl Authenticator {
     async fn identify(&self, head: &Parts, mapped_method: Option<&str>) -> Result<Caller, Error> {
         let node = &self.gateway.node;
         let path = head.uri.path();
-        if path.starts_with(HEALTH_SERVICE) || http_routes::is_open(path) {
+        if path.starts_with(HEALTH_SERVICE) || http_routes::needs_no_credentials(path) {
             return Ok(Caller::Anonymous);
         }
         // The handler checks the line token.
         if mapped_method.is_some_and(http_routes::takes_line_token)
-            && http::WaitingLineToken::of(&head.headers, &head.uri).0.is_some()
+            && http::WaitingLineToken::from_header_or_query(&head.headers, &head.uri).0.is_some()
         {
             return Ok(Caller::Anonymous);
         }
         // Only operators may call an unknown route. They get a "no such call" error.
         let method = mapped_method.unwrap_or(path);
         let mut credentials = head.headers.get(AUTHORIZATION).map(|value| value.as_bytes());
-        let is_public = || roles::is_declared_for("public", method);
+        let is_public = || roles::is_role_declared("public", method);
         match session_token(&head.headers) {
             // Apps send their old token with a new login.
-            Some(_) if is_public() && !roles::is_for_users(method) => credentials = None,
+            Some(_) if is_public() && !roles::allows_session_token(method) => credentials = None,
             Some(token) => return Box::pin(self.identify_user(token, method, path)).await,
             None => {}
         }
         if credentials.is_none()
             && node.api_keys().has_file()
-            && !node.config().anonymous
+            && !node.config().allows_anonymous_access
             && !self.public_namespaces.is_empty()
             && is_public()
         {
             return self.admit_public(head);
         }
         // From here on a key is needed.
-        if credentials.is_none() && node.config().anonymous {
+        if credentials.is_none() && node.config().allows_anonymous_access {
             node::metrics::increment(node::metrics::CALLS_WITHOUT_KEY);
             return Ok(Caller::Anonymous);
         }
@@ -187,17 +191,17 @@ impl Authenticator {
         }
         let caller = match node.api_keys().identify_caller(credentials)? {
             CallerIdentity::Node => {
-                let id = head.headers.get(forward::KEY_ID).and_then(|id| id.to_str().ok());
-                return Ok(Caller::Node(id.map_or("", intern)));
+                let id = head.headers.get(forward::API_KEY_ID_HEADER).and_then(|id| id.to_str().ok());
+                return Ok(Caller::Node(id.map_or("", intern_key_id)));
             }
             CallerIdentity::Key(key) if !key.role.may_call(method) => {
                 tracing::warn!(key = key.id, role = key.role.name(), method, "a call was denied");
                 return Err(Error::Denied { role: key.role.name(), method: method.trim_start_matches('/').into() });
             }
-            CallerIdentity::Key(key) => Caller::Key(key),
+            CallerIdentity::Key(key) => Caller::ApiKey(key),
             CallerIdentity::Anonymous => Caller::Anonymous,
         };
-        if caller.scope().is_some() && !roles::checks_namespace(method) {
+        if caller.key_scope().is_some() && !roles::allows_namespace_limited_key(method) {
             caller.check_all_namespaces()?;
         }
         check_path_namespace(caller, path)
@@ -205,13 +209,13 @@ impl Authenticator {
 
     async fn identify_user(&self, token: &str, method: &str, path: &str) -> Result<Caller, Error> {
         let token = SessionToken::parse(token)?;
-        self.gateway.customers.check_session(&token).await?;
-        if !roles::is_for_users(method) {
+        self.gateway.commerce.check_session(&token).await?;
+        if !roles::allows_session_token(method) {
             return Err(Error::Denied { role: "user", method: method.trim_start_matches('/').into() });
         }
-        self.gateway.rates.count_call(&token, method)?;
+        self.gateway.user_rate_limits.count_call(&token, method)?;
         if streams::is_long_lived(method) {
-            self.gateway.customers.check_room_for_stream(&token)?;
+            self.gateway.commerce.check_stream_limit(&token)?;
         }
         check_path_namespace(Caller::User(Arc::new(token)), path)
     }
@@ -220,9 +224,8 @@ impl Authenticator {
         if let Some((public_rate_limit, address)) =
             self.public_rate_limit.as_ref().zip(client_address_of(&self.gateway.node, &head.extensions, &head.headers))
         {
-            public_rate_limit.take(address, self.started_at.elapsed()).map_err(|retry_after| Error::Overloaded {
-                what: "this address's share of public calls",
-                retry_after,
+            public_rate_limit.try_acquire(address, self.started_at.elapsed()).map_err(|retry_after| {
+                Error::Overloaded { what: "this address's share of public calls", retry_after }
             })?;
         }
         check_path_namespace(Caller::Public(self.public_namespaces.clone()), head.uri.path())
@@ -230,7 +233,7 @@ impl Authenticator {
 }
 
 /// Returns whether only a member of the cluster can answer a method. Any other node would answer from outdated data.
-fn needs_a_member(method: &str) -> bool {
+fn requires_cluster_member(method: &str) -> bool {
     let answered_by_all = ["/bosingak.admin.v1.ClusterService/Status", node::health::forwarding::IDENTIFY_PATH];
     method.starts_with("/bosingak.") && !answered_by_all.contains(&method)
 }
@@ -250,10 +253,10 @@ fn check_path_namespace(caller: Caller, path: &str) -> Result<Caller, Error> {
 }
 
 fn session_token(headers: &HeaderMap) -> Option<&str> {
-    SessionToken::in_header(headers.get(AUTHORIZATION)?.as_bytes())
+    SessionToken::find_in_header(headers.get(AUTHORIZATION)?.as_bytes())
 }
 
-fn rejection(request: &Request, error: Error) -> Response {
+fn rejection_response(request: &Request, error: Error) -> Response {
     if http::is_grpc_request(request.headers()) {
         return Status::from(error).into_http();
     }

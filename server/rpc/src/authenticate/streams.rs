@@ -40,9 +40,13 @@ pub(super) fn is_long_lived(method: &str) -> bool {
 }
 
 /// Serves a long-lived call until the caller loses its rights.
-pub(super) async fn serve(gateway: &Gateway, request: Request, mut route: Route) -> Result<Response, Infallible> {
-    let caller = Caller::of(request.extensions());
-    let Some(revoked) = gateway.revocation(&caller) else { return route.call(request).await };
+pub(super) async fn serve_until_revoked(
+    gateway: &Gateway,
+    request: Request,
+    mut route: Route,
+) -> Result<Response, Infallible> {
+    let caller = Caller::from_extensions(request.extensions());
+    let Some(revoked) = gateway.watch_revocation(&caller) else { return route.call(request).await };
     let revoked = revoked.shared();
     let path = request.uri().path().to_owned();
     if path.starts_with("/v1/") {
@@ -50,19 +54,22 @@ pub(super) async fn serve(gateway: &Gateway, request: Request, mut route: Route)
         if request.method() == http::Method::POST {
             return route.call(request).await;
         }
-        return Ok(end_body_with(route.call(request).await?, revoked.map(move |error| problem_event(error, &path))));
+        return Ok(interrupt_body_with(
+            route.call(request).await?,
+            revoked.map(move |error| problem_event(error, &path)),
+        ));
     }
     // End the request too: a caller that reads no responses would never see the error, and could keep sending.
     let request = request.map(|body| Body::new(StreamBody::new(BodyStream::new(body).take_until(revoked.clone()))));
     tokio::select! {
         biased;
         error = revoked.clone() => Ok(Status::from(error).into_http()),
-        response = route.call(request) => Ok(end_body_with(response?, revoked.map(trailers))),
+        response = route.call(request) => Ok(interrupt_body_with(response?, revoked.map(error_trailers))),
     }
 }
 
 /// Yields the items of a stream until `last` resolves, and then its result as the last item.
-pub fn end_with<T>(items: impl Stream<Item = T>, last: impl Future<Output = T>) -> impl Stream<Item = T> {
+pub fn interrupt_with<T>(items: impl Stream<Item = T>, last: impl Future<Output = T>) -> impl Stream<Item = T> {
     let mut open = Some((Box::pin(items), Box::pin(last)));
     stream::poll_fn(move |cx| {
         let Some((items, last)) = &mut open else { return Poll::Ready(None) };
@@ -72,15 +79,15 @@ pub fn end_with<T>(items: impl Stream<Item = T>, last: impl Future<Output = T>) 
     })
 }
 
-fn end_body_with(response: Response, last: impl Future<Output = Frame<Bytes>> + Send + 'static) -> Response {
+fn interrupt_body_with(response: Response, last: impl Future<Output = Frame<Bytes>> + Send + 'static) -> Response {
     // Errors and upgrades have no stream in their body.
     if response.status() != http::StatusCode::OK || response.headers().contains_key("grpc-status") {
         return response;
     }
-    response.map(|body| Body::new(StreamBody::new(end_with(BodyStream::new(body), last.map(Ok)))))
+    response.map(|body| Body::new(StreamBody::new(interrupt_with(BodyStream::new(body), last.map(Ok)))))
 }
 
-fn trailers(error: Error) -> Frame<Bytes> {
+fn error_trailers(error: Error) -> Frame<Bytes> {
     let mut trailers = HeaderMap::new();
     // The code is added first, and cannot fail.
     let _ = Status::from(error).add_header(&mut trailers);

@@ -5,7 +5,7 @@
 //! for all of them: it validates the namespace, forwards to the leader, and applies the timeout. `grpc` and
 //! `http::declared` have the transports. A declared call without an implementation does not compile.
 
-mod served;
+mod call_handler;
 mod unary;
 
 use std::sync::Arc;
@@ -18,8 +18,8 @@ use node::partition::{Partition, Replica};
 use node::validate::Violations;
 use proto::calls::{Place, Request};
 
-pub use served::CallHandler;
-pub use unary::{MessageStream, answer, answer_call};
+pub use call_handler::CallHandler;
+pub use unary::{MessageStream, answer_unary_grpc, answer_within_deadline};
 
 /// Answers the calls of one or more services. [`handler!`](crate::handler) implements it.
 pub trait Handler: Clone + Send + Sync + 'static {
@@ -30,7 +30,7 @@ pub trait Handler: Clone + Send + Sync + 'static {
 
     /// Returns the partition of the gift that the token in a recipient's secret URL identifies. Services without such
     /// URLs keep this default.
-    fn partition_of_link(&self, _namespace: &str, _token: &str) -> Result<&Partition, Error> {
+    fn partition_of_gift_token(&self, _namespace: &str, _token: &str) -> Result<&Partition, Error> {
         Err(Error::Internal("this service has no links".into()))
     }
 }
@@ -45,8 +45,8 @@ pub trait LeaderHandler<R: Request>: Handler {
     ) -> impl Future<Output = Result<R::Response, Error>> + Send;
 
     /// Returns the feature level that the request's fields need. A leader of the previous release would ignore
-    /// new ones. `handle_on_leader` must also call `require_level`.
-    fn level_needed(_message: &R) -> u32 {
+    /// new ones. `handle_on_leader` must also call `require_feature_level`.
+    fn feature_level_needed(_message: &R) -> u32 {
         scheduler::upgrade::LEVEL_PREVIOUS
     }
 
@@ -61,21 +61,21 @@ pub trait LeaderHandler<R: Request>: Handler {
             let partition = match message.place() {
                 Place::Record(id) => self.node().partition_of(&namespace, id),
                 Place::Code(code) => {
-                    let code = crate::codes::parse_field(code)?;
-                    self.node().partition_of_slot(code.slot)
+                    let code = crate::codes::parse_code_field(code)?;
+                    self.node().partition_of_hash_slot(code.hash_slot)
                 }
-                Place::Link(token) => self.partition_of_link(&namespace, token)?,
+                Place::Link(token) => self.partition_of_gift_token(&namespace, token)?,
                 Place::Settings => self.node().partition(0)?,
                 Place::Anywhere => return Err(Error::Internal(format!("{} has no partition", R::CALL.path))),
             };
-            self.node().check_builds_support(partition, Self::level_needed(&message))?;
-            if let Some(answer) = self.node().forward_to_leader(partition, &message, call).await? {
+            self.node().check_all_nodes_support_level(partition, Self::feature_level_needed(&message))?;
+            if let Some(answer) = self.node().forward_unless_leader(partition, &message, call).await? {
                 return Ok(answer);
             }
             // A new leader does not know the time yet. Wait for it, but keep a tenth of the timeout for the error.
-            partition.catch_up_within(call.time_left() * 9 / 10).await?;
+            partition.wait_until_leader_ready_within(call.time_left() * 9 / 10).await?;
             self.handle_on_leader(
-                LeaderContext { partition: &partition.replica()?, namespace: &namespace, call },
+                LeaderContext { replica: &partition.require_local_replica()?, namespace: &namespace, call },
                 message,
             )
             .await
@@ -98,7 +98,7 @@ pub trait AnyNodeHandler<R: Request>: Handler {
 #[derive(Clone, Copy)]
 pub struct LeaderContext<'a> {
     /// The replica of the partition. This node leads it, or has only just lost the leadership.
-    pub partition: &'a Replica,
+    pub replica: &'a Replica,
     /// The validated namespace.
     pub namespace: &'a str,
     /// The deadline and the metadata of the call.
@@ -115,12 +115,12 @@ fn validated_namespace<R: Request>(message: &mut R) -> Result<String, Error> {
     if given == scheduler::record::EVERY_NAMESPACE && R::CALL.service == "bosingak.v1.NamespaceService" {
         return Ok(given);
     }
-    Violations::check(|v| v.namespace("namespace", given))
+    Violations::collect(|v| v.check_namespace("namespace", given))
 }
 
 /// Returns the descriptor of the method `/package.Service/Method`, which must exist.
 pub(crate) fn describe_method(path: &str) -> protojson::prost_reflect::MethodDescriptor {
     let (service, name) = path[1..].split_once('/').expect("a method's path");
-    let service = protojson::POOL.get_service_by_name(service).expect("described");
+    let service = protojson::DESCRIPTOR_POOL.get_service_by_name(service).expect("described");
     service.methods().find(|method| method.name() == name).expect("described")
 }

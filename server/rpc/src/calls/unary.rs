@@ -11,7 +11,7 @@ use tonic::{Request, Response, Status};
 pub type MessageStream<T> = std::pin::Pin<Box<dyn futures::Stream<Item = Result<T, Status>> + Send>>;
 
 /// Answers a unary gRPC call.
-pub async fn answer<T, R>(
+pub async fn answer_unary_grpc<T, R>(
     node: &Node,
     method: &'static str,
     request: Request<T>,
@@ -19,12 +19,12 @@ pub async fn answer<T, R>(
 ) -> Result<Response<R>, Status> {
     let (metadata, _, message) = request.into_parts();
     let call = Call::new(&metadata, node.config().call_timeout);
-    answer_call(method, message, call, handle).await.map(Response::new)
+    answer_within_deadline(method, message, call, handle).await.map(Response::new)
 }
 
 /// Runs a unary call of either transport within its deadline, counts it under the name of the gRPC method, and converts
 /// its error to a status.
-pub async fn answer_call<T, R>(
+pub async fn answer_within_deadline<T, R>(
     method: &'static str,
     message: T,
     call: Call,

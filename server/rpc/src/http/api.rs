@@ -8,7 +8,7 @@ use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
 
 use super::Problem;
-use super::exchange::Deadline;
+use super::exchange::RequestTimeout;
 use crate::calls;
 use crate::gateway::Gateway;
 
@@ -17,38 +17,38 @@ pub const WATCHES_MAX: usize = 1_000;
 
 /// The state of a group of routes, whose calls the handler `H` answers. Clones share it.
 #[derive(Clone)]
-pub struct Api<H = ()> {
+pub struct HttpState<H = ()> {
     pub handler: H,
     pub gateway: Arc<Gateway>,
     /// One permit for each of the [`WATCHES_MAX`] watches.
-    pub watches: Arc<Semaphore>,
-    pub sockets: TaskTracker,
+    pub watch_permits: Arc<Semaphore>,
+    pub websocket_tasks: TaskTracker,
 }
 
-impl Api {
+impl HttpState {
     /// Returns the shared state, without a handler.
-    pub fn new(gateway: Arc<Gateway>, sockets: TaskTracker) -> Api {
-        Api { handler: (), gateway, watches: Arc::new(Semaphore::new(WATCHES_MAX)), sockets }
+    pub fn new(gateway: Arc<Gateway>, websocket_tasks: TaskTracker) -> HttpState {
+        HttpState { handler: (), gateway, watch_permits: Arc::new(Semaphore::new(WATCHES_MAX)), websocket_tasks }
     }
 
     /// Returns the state for the routes of a handler.
-    pub fn with<H: Clone>(&self, handler: &H) -> Api<H> {
-        let Api { gateway, watches, sockets, .. } = self.clone();
-        Api { handler: handler.clone(), gateway, watches, sockets }
+    pub fn with_handler<H: Clone>(&self, handler: &H) -> HttpState<H> {
+        let HttpState { gateway, watch_permits, websocket_tasks, .. } = self.clone();
+        HttpState { handler: handler.clone(), gateway, watch_permits, websocket_tasks }
     }
 }
 
-impl<H> Api<H> {
+impl<H> HttpState<H> {
     /// Runs `handle` within the deadline, and counts the call under the name of the gRPC method. Forwarding to the
     /// leader is up to `handle`.
-    pub async fn call<T, R>(
+    pub async fn answer_within_deadline<T, R>(
         &self,
         method: &'static str,
-        deadline: Deadline,
+        timeout: RequestTimeout,
         message: T,
         handle: impl AsyncFnOnce(T, Call) -> Result<R, Error>,
     ) -> Result<R, Problem> {
-        let call = Call::with_timeout(deadline.capped_at(self.gateway.node.config().call_timeout));
-        calls::answer_call(method, message, call, handle).await.map_err(Problem::from)
+        let call = Call::with_timeout(timeout.capped_at(self.gateway.node.config().call_timeout));
+        calls::answer_within_deadline(method, message, call, handle).await.map_err(Problem::from)
     }
 }

@@ -19,7 +19,7 @@ use super::problem::Problem;
 pub const HEADER: HeaderName = HeaderName::from_static("idempotency-key");
 
 /// Set to `true` on a response that is replayed for a retry.
-pub const REPLAYED: HeaderName = HeaderName::from_static("idempotency-replayed");
+pub const REPLAYED_HEADER: HeaderName = HeaderName::from_static("idempotency-replayed");
 
 const CHARS_MAX: usize = 128;
 
@@ -34,13 +34,13 @@ impl<S: Send + Sync> FromRequestParts<S> for IdempotencyKey {
         let mut given = parts.headers.get_all(HEADER).iter();
         let Some(value) = given.next() else { return Ok(IdempotencyKey(None)) };
         if given.next().is_some() {
-            return Err(Problem::field("Idempotency-Key", "expected one header, got several"));
+            return Err(Problem::invalid_field("Idempotency-Key", "expected one header, got several"));
         }
         let text = String::from_utf8_lossy(value.as_bytes());
         let bare = text.strip_prefix('"').and_then(|text| text.strip_suffix('"')).unwrap_or(&text);
         if !(1..=CHARS_MAX).contains(&bare.len()) || !bare.bytes().all(|b| b.is_ascii_graphic()) {
             let expected = format!("expected 1 to {CHARS_MAX} printable ASCII characters without spaces");
-            return Err(Problem::field("Idempotency-Key", expected));
+            return Err(Problem::invalid_field("Idempotency-Key", expected));
         }
         Ok(IdempotencyKey(Some(bare.to_owned())))
     }
@@ -49,13 +49,13 @@ impl<S: Send + Sync> FromRequestParts<S> for IdempotencyKey {
 impl IdempotencyKey {
     /// Returns `id`, or the key if `id` is empty. Fails if both are given and differ. If neither is given, the result
     /// is empty, and every retry creates another record.
-    pub fn or_id(self, id: String) -> Result<String, Problem> {
+    pub fn merge_with_id(self, id: String) -> Result<String, Problem> {
         match self.0 {
             None => Ok(id),
             Some(key) if id.is_empty() || id == key => Ok(key),
             Some(_) => {
                 let expected = "expected the same value as the id, or no header: the id already identifies a retry";
-                Err(Problem::field("Idempotency-Key", expected))
+                Err(Problem::invalid_field("Idempotency-Key", expected))
             }
         }
     }
@@ -86,9 +86,9 @@ mod tests {
 
     #[tokio::test]
     async fn an_id_may_be_left_out_and_not_contradicted() {
-        assert_eq!(key("a").await.expect("a key").or_id(String::new()).expect("the key"), "a");
-        assert_eq!(key("a").await.expect("a key").or_id("a".into()).expect("both"), "a");
-        assert_eq!(IdempotencyKey(None).or_id("a".into()).expect("the id"), "a");
-        assert!(key("a").await.expect("a key").or_id("b".into()).is_err());
+        assert_eq!(key("a").await.expect("a key").merge_with_id(String::new()).expect("the key"), "a");
+        assert_eq!(key("a").await.expect("a key").merge_with_id("a".into()).expect("both"), "a");
+        assert_eq!(IdempotencyKey(None).merge_with_id("a".into()).expect("the id"), "a");
+        assert!(key("a").await.expect("a key").merge_with_id("b".into()).is_err());
     }
 }

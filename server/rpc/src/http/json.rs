@@ -28,9 +28,9 @@ const COMPRESSIONS: &[&str] = &["gzip", "deflate", "br", "zstd", "compress"];
 pub struct JsonResponse(pub Vec<u8>);
 
 impl JsonResponse {
-    pub fn of(message: &impl Name) -> Result<JsonResponse, Problem> {
+    pub fn from_message(message: &impl Name) -> Result<JsonResponse, Problem> {
         let mut json = Vec::new();
-        protojson::write_response(message, &mut json)?;
+        protojson::write_http_json(message, &mut json)?;
         Ok(JsonResponse(json))
     }
 }
@@ -46,21 +46,25 @@ impl IntoResponse for JsonResponse {
 /// The media type must be JSON even if there is no body. That prevents cross-site request forgery: a page of another
 /// site cannot make a browser send this type.
 #[derive(Clone, Debug)]
-pub struct Json(pub String);
+pub struct JsonBody(pub String);
 
-impl Json {
-    pub fn message<M: Name + Default>(&self) -> Result<M, Problem> {
+impl JsonBody {
+    pub fn parse_message<M: Name + Default>(&self) -> Result<M, Problem> {
         Ok(protojson::parse(&self.0)?)
     }
 }
 
-impl<S: Send + Sync> FromRequest<S> for Json {
+impl<S: Send + Sync> FromRequest<S> for JsonBody {
     type Rejection = Problem;
 
     async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
         let Some(charset) = json_charset(request.headers()) else {
             let expected = "expected application/json, even if there is no body";
-            return Err(Problem::transport(StatusCode::UNSUPPORTED_MEDIA_TYPE, "Content-Type", expected));
+            return Err(Problem::invalid_field_with_status(
+                StatusCode::UNSUPPORTED_MEDIA_TYPE,
+                "Content-Type",
+                expected,
+            ));
         };
         let decompressed_bytes_max = is_gzip(request.headers())?.then(|| decompression_limit(&request));
         let meter = request.extensions().get::<BodyMeter>().cloned();
@@ -73,7 +77,7 @@ impl<S: Send + Sync> FromRequest<S> for Json {
                 StatusCode::PAYLOAD_TOO_LARGE => format!("expected at most {BODY_BYTES_MAX} bytes"),
                 _ => format!("expected a complete body: {rejection}"),
             };
-            Problem::transport(status, "body", expected)
+            Problem::invalid_field_with_status(status, "body", expected)
         })?;
         let received_bytes = body.len();
         let body = match decompressed_bytes_max {
@@ -81,15 +85,15 @@ impl<S: Send + Sync> FromRequest<S> for Json {
             _ => body,
         };
         if let Some(meter) = meter.filter(|_| body.len() > received_bytes) {
-            meter.add(body.len() - received_bytes)?;
+            meter.charge_body_bytes(body.len() - received_bytes)?;
         }
         let text = input::file::decode_with_charset(&body, &charset).ok_or_else(|| {
-            Problem::field(
+            Problem::invalid_field(
                 "body",
                 "expected UTF-8; declare any other encoding, as in Content-Type: application/json; charset=euc-kr",
             )
         })?;
-        Ok(Json(text.into_owned()))
+        Ok(JsonBody(text.into_owned()))
     }
 }
 
@@ -104,15 +108,15 @@ fn is_gzip(headers: &HeaderMap) -> Result<bool, Problem> {
         ["gzip" | "x-gzip"] => Ok(true),
         _ => {
             let expected = format!("expected gzip or no compression, got {given}");
-            Err(Problem::transport(StatusCode::UNSUPPORTED_MEDIA_TYPE, "Content-Encoding", expected))
+            Err(Problem::invalid_field_with_status(StatusCode::UNSUPPORTED_MEDIA_TYPE, "Content-Encoding", expected))
         }
     }
 }
 
 fn decompression_limit(request: &Request) -> usize {
-    match WaitingLineToken::of(request.headers(), request.uri()).0 {
-        Some(_) => gzip::SMALL_BYTES_MAX,
-        None => gzip::limit_for(&Caller::of(request.extensions()), BODY_BYTES_MAX),
+    match WaitingLineToken::from_header_or_query(request.headers(), request.uri()).0 {
+        Some(_) => gzip::CUSTOMER_REQUEST_BYTES_MAX,
+        None => gzip::limit_for(&Caller::from_extensions(request.extensions()), BODY_BYTES_MAX),
     }
 }
 
@@ -122,7 +126,7 @@ fn decompress(body: &[u8], bytes_max: usize) -> Result<Bytes, Problem> {
             gzip::Error::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
             gzip::Error::Invalid(_) => StatusCode::BAD_REQUEST,
         };
-        Problem::transport(status, "body", error.to_string())
+        Problem::invalid_field_with_status(status, "body", error.to_string())
     })
 }
 
@@ -164,21 +168,24 @@ impl<S: Send + Sync, T: DeserializeOwned + Send> FromRequestParts<S> for Path<T>
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
         let extracted = axum::extract::Path::<T>::from_request_parts(parts, state).await;
         extracted.map(|axum::extract::Path(names)| Path(names)).map_err(|rejection: PathRejection| {
-            Problem::field("path", format!("expected percent-encoded UTF-8: {}", rejection.body_text()))
+            Problem::invalid_field("path", format!("expected percent-encoded UTF-8: {}", rejection.body_text()))
         })
     }
 }
 
 /// Copies a path parameter into a field of the body, which must be empty or equal to it.
-pub fn take_from_path(given: &mut String, in_path: &str, field: impl Display) -> Result<(), Problem> {
-    check_as_in_path(given, in_path, field)?;
+pub fn fill_from_path(given: &mut String, in_path: &str, field: impl Display) -> Result<(), Problem> {
+    check_matches_path(given, in_path, field)?;
     in_path.clone_into(given);
     Ok(())
 }
 
-pub(super) fn check_as_in_path(given: &str, in_path: &str, field: impl Display) -> Result<(), Problem> {
+pub(super) fn check_matches_path(given: &str, in_path: &str, field: impl Display) -> Result<(), Problem> {
     if !given.is_empty() && given != in_path {
-        return Err(Problem::field(field.to_string(), format!("expected {in_path:?} as in the path, or nothing")));
+        return Err(Problem::invalid_field(
+            field.to_string(),
+            format!("expected {in_path:?} as in the path, or nothing"),
+        ));
     }
     Ok(())
 }
@@ -193,8 +200,8 @@ fn serde_problem(fallback_field: &str, path: &serde_path_to_error::Path, message
         || message.contains("to fit in target");
     // This is serde_html_form's error for several values of a field that is no list.
     if message == "unsupported value" {
-        return protojson::Error::twice(&path).into();
+        return protojson::Error::conflicting_values(&path).into();
     }
     let message = if is_number { "expected a whole number" } else { message };
-    Problem::field(if path == "." || path == "?" { fallback_field.to_owned() } else { path }, message)
+    Problem::invalid_field(if path == "." || path == "?" { fallback_field.to_owned() } else { path }, message)
 }

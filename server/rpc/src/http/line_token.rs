@@ -11,7 +11,7 @@ pub struct WaitingLineToken(pub Option<String>);
 
 impl WaitingLineToken {
     /// Reads the header `Line-Token`, or `?token=`, because EventSource and WebSocket cannot set headers.
-    pub fn of(headers: &HeaderMap, uri: &Uri) -> WaitingLineToken {
+    pub fn from_header_or_query(headers: &HeaderMap, uri: &Uri) -> WaitingLineToken {
         let in_header = headers.get("line-token").and_then(|value| value.to_str().ok());
         // Tokens have no characters that a query escapes.
         let in_query = || uri.query()?.split('&').find_map(|pair| pair.strip_prefix("token="));

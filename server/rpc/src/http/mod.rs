@@ -32,7 +32,7 @@ use tonic::Status;
 use utoipa::OpenApi;
 use utoipa_swagger_ui::SwaggerUi;
 
-pub use api::{Api, WATCHES_MAX};
+pub use api::{HttpState, WATCHES_MAX};
 pub use json::BODY_BYTES_MAX;
 pub use line_token::WaitingLineToken;
 pub use origins::allow_origins;
@@ -57,15 +57,15 @@ pub use problem::{FieldError, Problem};
 )]
 struct DocumentHeader;
 
-fn document() -> utoipa::openapi::OpenApi {
-    DocumentHeader::openapi().merge_from(declared::document())
+fn openapi_document() -> utoipa::openapi::OpenApi {
+    DocumentHeader::openapi().merge_from(declared::openapi_document())
 }
 
 /// Returns everything that is served over HTTP, without a fallback: the declared calls, the routes `handwritten`, the
 /// OpenAPI document, and the `pages` for people, which have their own middleware.
-pub fn router(api: Api, handwritten: Router, pages: Router) -> Router {
+pub fn router(api: HttpState, handwritten: Router, pages: Router) -> Router {
     // Most nodes are never asked for the document, and building it would take a quarter of their startup.
-    static DOCUMENT: LazyLock<Vec<u8>> = LazyLock::new(|| serde_json::to_vec(&document()).expect("plain data"));
+    static DOCUMENT: LazyLock<Vec<u8>> = LazyLock::new(|| serde_json::to_vec(&openapi_document()).expect("plain data"));
     let serve_document = || ready(([(CONTENT_TYPE, "application/json")], DOCUMENT.as_slice()));
     // A relative address also works under a path prefix.
     let swagger_config = utoipa_swagger_ui::Config::from("../openapi.json");
@@ -76,7 +76,7 @@ pub fn router(api: Api, handwritten: Router, pages: Router) -> Router {
         .route("/openapi.json", get(serve_document))
         .merge(SwaggerUi::new("/docs").config(swagger_config))
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
-        .layer(axum::middleware::from_fn(exchange::request_id_and_errors))
+        .layer(axum::middleware::from_fn(exchange::add_request_id_and_error_body))
         .merge(pages)
         .layer(axum::middleware::from_fn(prefix::add_to_response))
 }

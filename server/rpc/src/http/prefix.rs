@@ -15,7 +15,7 @@ const PREFIX_BYTES_MAX: usize = 256;
 
 /// Adds the prefix to `Location`, and makes it the server of the OpenAPI document.
 pub(super) async fn add_to_response(request: Request, next: Next) -> Response {
-    let Some(prefix) = prefix(request.headers()).map(str::to_owned) else { return next.run(request).await };
+    let Some(prefix) = forwarded_prefix(request.headers()).map(str::to_owned) else { return next.run(request).await };
     let is_document = request.uri().path() == "/openapi.json";
     let mut response = next.run(request).await;
     let location = response.headers().get(LOCATION).and_then(|value| value.to_str().ok());
@@ -23,10 +23,14 @@ pub(super) async fn add_to_response(request: Request, next: Next) -> Response {
     if let Some(location) = location.and_then(|path| HeaderValue::try_from(path).ok()) {
         response.headers_mut().insert(LOCATION, location);
     }
-    if is_document && response.status() == StatusCode::OK { with_server(response, &prefix).await } else { response }
+    if is_document && response.status() == StatusCode::OK {
+        with_openapi_server_url(response, &prefix).await
+    } else {
+        response
+    }
 }
 
-async fn with_server(response: Response, prefix: &str) -> Response {
+async fn with_openapi_server_url(response: Response, prefix: &str) -> Response {
     let (mut head, body) = response.into_parts();
     let Ok(bytes) = axum::body::to_bytes(body, usize::MAX).await else {
         return StatusCode::INTERNAL_SERVER_ERROR.into_response();
@@ -41,7 +45,7 @@ async fn with_server(response: Response, prefix: &str) -> Response {
 }
 
 /// Returns the prefix without a final slash. Anything but a plain path is ignored: it could lead to another site.
-fn prefix(headers: &HeaderMap) -> Option<&str> {
+fn forwarded_prefix(headers: &HeaderMap) -> Option<&str> {
     let prefix = headers.get(FORWARDED_PREFIX)?.to_str().ok()?.trim_end_matches('/');
     let is_plain = |segment: &str| {
         !matches!(segment, "" | "." | "..")
@@ -69,7 +73,7 @@ mod tests {
         ] {
             let mut headers = HeaderMap::new();
             headers.insert(FORWARDED_PREFIX, HeaderValue::from_static(given));
-            assert_eq!(prefix(&headers), expected, "{given}");
+            assert_eq!(forwarded_prefix(&headers), expected, "{given}");
         }
     }
 }

@@ -9,7 +9,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use node::error::{Error, describe_fields};
 use node::error_limits;
-use node::ports::meter::{BodyRejection, TOO_SLOW_MESSAGE, budget_full, too_large_message};
+use node::ports::meter::{BodyRejection, TOO_SLOW_MESSAGE, budget_full_error, too_large_message};
 use node::wire::status::{self, REASONS, Reason};
 use prost::Message;
 use serde::{Serialize, Serializer};
@@ -83,17 +83,17 @@ pub struct FieldError {
 
 impl Problem {
     /// Returns a problem with one invalid field.
-    pub fn field(field: impl Into<String>, expected: impl Into<String>) -> Problem {
+    pub fn invalid_field(field: impl Into<String>, expected: impl Into<String>) -> Problem {
         Error::invalid(field, expected).into()
     }
 
     /// Returns a problem with one invalid field, for an error that has its own HTTP status.
-    pub fn transport(status: StatusCode, field: &str, expected: impl Into<String>) -> Problem {
-        Problem { status: status.as_u16(), ..Problem::field(field, expected) }
+    pub fn invalid_field_with_status(status: StatusCode, field: &str, expected: impl Into<String>) -> Problem {
+        Problem { status: status.as_u16(), ..Problem::invalid_field(field, expected) }
     }
 
     /// Returns the problem for an error response that has only a status.
-    pub(super) fn of_status(status: StatusCode, request_line: &str) -> Problem {
+    pub(super) fn from_http_status(status: StatusCode, request_line: &str) -> Problem {
         let error = match status {
             StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED => Error::NoSuchCall { what: request_line.into() },
             status if status.is_client_error() => Error::invalid("request", status.to_string()),
@@ -104,7 +104,7 @@ impl Problem {
 
     /// Renames the fields, for routes whose names differ from those of the protocol.
     #[must_use]
-    pub fn with_fields(mut self, mut rename: impl FnMut(&str) -> String) -> Problem {
+    pub fn with_renamed_fields(mut self, mut rename: impl FnMut(&str) -> String) -> Problem {
         self.errors.iter_mut().for_each(|error| error.field = rename(&error.field));
         self
     }
@@ -112,10 +112,10 @@ impl Problem {
     /// Adds the path and the id of the request.
     #[must_use]
     pub fn for_request(mut self, instance: &str, request_id: &str) -> Problem {
-        if self.reason == Reason::InvalidField.text() && !self.errors.is_empty() {
+        if self.reason == Reason::InvalidField.api_name() && !self.errors.is_empty() {
             // Rebuild the text, so that it also uses the HTTP names of the fields.
             let fields = self.errors.iter().map(|error| (error.field.as_str(), error.expected.as_str()));
-            let omitted = self.metadata_value(status::OMITTED_FIELDS).and_then(|count| count.parse().ok());
+            let omitted = self.metadata_value(status::OMITTED_FIELDS_KEY).and_then(|count| count.parse().ok());
             self.detail = describe_fields(fields, omitted.unwrap_or(0));
         }
         let instance = error_limits::shorten(instance, error_limits::MESSAGE_BYTES_MAX).into();
@@ -123,7 +123,7 @@ impl Problem {
     }
 
     pub(super) fn is_internal(&self) -> bool {
-        self.reason == Reason::Internal.text()
+        self.reason == Reason::Internal.api_name()
     }
 
     pub fn reason(&self) -> &'static str {
@@ -179,7 +179,7 @@ impl From<Error> for Problem {
 /// Converts the error of one item in a batch.
 impl From<pb::Status> for Problem {
     fn from(status: pb::Status) -> Problem {
-        Problem::from(status::from_message(status))
+        Problem::from(status::from_status_message(status))
     }
 }
 
@@ -225,7 +225,7 @@ impl From<Status> for Problem {
                 "bosingak.v1.Receipt" => {
                     problem.receipt = proto::v1::Receipt::decode(value)
                         .ok()
-                        .and_then(|receipt| protojson::response(&receipt).ok())
+                        .and_then(|receipt| protojson::to_http_json(&receipt).ok())
                         .map(Box::new);
                 }
                 _ => {}
@@ -307,10 +307,12 @@ impl From<BodyRejection> for Problem {
     fn from(rejection: BodyRejection) -> Problem {
         match rejection {
             BodyRejection::TooLarge { bytes_max } => {
-                Problem::transport(StatusCode::PAYLOAD_TOO_LARGE, "body", too_large_message(bytes_max))
+                Problem::invalid_field_with_status(StatusCode::PAYLOAD_TOO_LARGE, "body", too_large_message(bytes_max))
             }
-            BodyRejection::TooSlow => Problem::transport(StatusCode::REQUEST_TIMEOUT, "body", TOO_SLOW_MESSAGE),
-            BodyRejection::BudgetFull => budget_full().into(),
+            BodyRejection::TooSlow => {
+                Problem::invalid_field_with_status(StatusCode::REQUEST_TIMEOUT, "body", TOO_SLOW_MESSAGE)
+            }
+            BodyRejection::BudgetFull => budget_full_error().into(),
         }
     }
 }

@@ -13,7 +13,7 @@ use tokio_tungstenite::tungstenite::error::{Error as SocketError, ProtocolError}
 use super::Problem;
 
 /// The time that a client has to read the close frame and to reply.
-const CLOSE_WITHIN: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The number of pings in a row that a client may leave unanswered.
 const UNANSWERED_PINGS_MAX: u32 = 2;
 
@@ -45,7 +45,7 @@ pub async fn serve(mut socket: WebSocket, mut messages: BoxStream<'static, Messa
                     continue;
                 }
                 Some(Err(error)) => {
-                    let Some(frame) = close_after_bad_input(error) else { return };
+                    let Some(frame) = close_frame_for_read_error(error) else { return };
                     is_readable = false;
                     frame
                 }
@@ -67,15 +67,15 @@ pub async fn serve(mut socket: WebSocket, mut messages: BoxStream<'static, Messa
     }
     if is_readable {
         // Reading completes the closing handshake, whichever side began it.
-        let _ = timeout(CLOSE_WITHIN, async { while let Some(Ok(_)) = socket.recv().await {} }).await;
+        let _ = timeout(CLOSE_TIMEOUT, async { while let Some(Ok(_)) = socket.recv().await {} }).await;
     } else {
         // Dropping a connection with unread input resets it, which can discard the close frame at the client.
-        tokio::time::sleep(CLOSE_WITHIN).await;
+        tokio::time::sleep(CLOSE_TIMEOUT).await;
     }
 }
 
 /// Returns the close frame for a failed read, or `None` if the connection is lost.
-fn close_after_bad_input(error: axum::Error) -> Option<Message> {
+fn close_frame_for_read_error(error: axum::Error) -> Option<Message> {
     match *error.into_inner().downcast::<SocketError>().ok()? {
         SocketError::Capacity(_) => Some(close_frame(close_code::SIZE, "the message is too large")),
         SocketError::Utf8(_) => Some(close_frame(close_code::INVALID, "the text is not UTF-8")),
@@ -100,7 +100,7 @@ mod tests {
             (Error::Unauthenticated { why: "revoked" }, close_frame(1008, "UNAUTHENTICATED")),
             (Error::Internal("a bug".into()), close_frame(1011, "INTERNAL")),
             (Error::OutcomeUnknown { reason: "no leader".into() }, close_frame(1013, "OUTCOME_UNKNOWN")),
-            (Error::Overloaded { what: "a queue", retry_after: CLOSE_WITHIN }, close_frame(1013, "OVERLOADED")),
+            (Error::Overloaded { what: "a queue", retry_after: CLOSE_TIMEOUT }, close_frame(1013, "OVERLOADED")),
         ] {
             assert_eq!(close_frame_for(&error), expected);
         }

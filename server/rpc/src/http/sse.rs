@@ -10,7 +10,7 @@ use futures::stream::{self, BoxStream, Stream, StreamExt};
 use node::error::Error;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::{Api, Problem, WATCHES_MAX};
+use super::{HttpState, Problem, WATCHES_MAX};
 
 /// The first state of a record, and its later changes.
 pub type StartedWatch<T> = (Option<T>, BoxStream<'static, Result<T, Error>>);
@@ -20,7 +20,7 @@ pub struct WatchPermit(OwnedSemaphorePermit);
 
 impl WatchPermit {
     /// Returns the same items, as a stream that holds the permit until it is dropped.
-    pub fn hold<T>(self, items: impl Stream<Item = T> + Send + 'static) -> BoxStream<'static, T> {
+    pub fn attach_to<T>(self, items: impl Stream<Item = T> + Send + 'static) -> BoxStream<'static, T> {
         Box::pin(items.inspect(move |_| {
             let _held = &self.0;
         }))
@@ -28,19 +28,19 @@ impl WatchPermit {
 
     /// Waits for the first item, so that an error at the start becomes an HTTP error and not an event. Returns the
     /// first item, and the rest as a stream that holds the permit.
-    pub async fn start<T>(
+    pub async fn await_first_item<T>(
         self,
         items: impl Stream<Item = Result<T, Error>> + Send + 'static,
     ) -> Result<StartedWatch<T>, Problem> {
-        let mut items = self.hold(items);
+        let mut items = self.attach_to(items);
         Ok((items.next().await.transpose()?, items))
     }
 }
 
-impl<H> Api<H> {
+impl<H> HttpState<H> {
     /// Takes a permit, or rejects the watch with OVERLOADED.
-    pub fn watch_permit(&self) -> Result<WatchPermit, Problem> {
-        self.watches.clone().try_acquire_owned().map(WatchPermit).map_err(|_| {
+    pub fn try_acquire_watch_permit(&self) -> Result<WatchPermit, Problem> {
+        self.watch_permits.clone().try_acquire_owned().map(WatchPermit).map_err(|_| {
             // Only at debug level: thousands of users in a waiting line are rejected, and they poll instead.
             tracing::debug!(max = WATCHES_MAX, "rejected a watch over HTTP: too many are open");
             too_many_watches()
@@ -49,7 +49,7 @@ impl<H> Api<H> {
 
     /// Responds with an event for `first` and for each item of `rest`. An error becomes a `problem` event about `path`.
     /// An idle stream gets a comment as a heartbeat.
-    pub fn events<T, E: Into<Problem>>(
+    pub fn event_stream_response<T, E: Into<Problem>>(
         &self,
         path: String,
         first: Option<T>,

@@ -2,7 +2,7 @@
 //! bytes of a connection tell them apart. The limits are in [`node::ports`].
 
 mod response;
-mod unread;
+mod unread_body;
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -17,7 +17,7 @@ use node::Node;
 use node::error::Error;
 use node::ports::{BodyMeter, ConnectionSlot, FORWARD_PATH, GuardedStream, MeteredBody, PortLimit};
 use node::security::tls::ClientTransport;
-use node::time::clock::sleep_until_some;
+use node::time::clock::sleep_until_or_forever;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -29,15 +29,15 @@ use crate::forwarded::ConnectionDrain;
 
 const TIME_HEADER: http::HeaderName = http::HeaderName::from_static(proto::TIME_HEADER);
 /// The time that calls have to finish when their connection closes, unless `shutdown.grace` is longer.
-const GRACE: Duration = Duration::from_secs(30);
+const CLOSE_GRACE_MIN: Duration = Duration::from_secs(30);
 /// The time that a caller has to read its last responses when the node stops.
-const LAST_RESPONSE_WITHIN: Duration = Duration::from_secs(2);
+const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The lifetime of a plain connection when TLS is required.
 const PLAINTEXT_AGE_MAX: Duration = Duration::from_secs(10);
 /// The largest request line and headers of HTTP/1.1. hyper limits those of HTTP/2 to 16 KiB.
 const HEAD_BYTES_MAX: usize = 64 << 10;
 /// The maximum number of calls in flight on one connection.
-const CALLS_MAX: u32 = 16_384;
+const CALLS_PER_CONNECTION_MAX: u32 = 16_384;
 /// The pause after a failed accept. Without a free file descriptor the next one would fail at once.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
@@ -97,10 +97,10 @@ async fn serve_connection(
             return Ok((Box::new(stream) as Box<dyn raft::Connection>, None));
         }
         let accepted = tokio::time::timeout_at(deadline, node.tls().accept_client(stream)).await;
-        let (stream, arrival) = accepted.inspect_err(|_| port.record_limit_hit(PortLimit::FirstByte))??;
-        Ok::<_, std::io::Error>((stream, Some(arrival)))
+        let (stream, transport) = accepted.inspect_err(|_| port.record_limit_hit(PortLimit::FirstByteTimeout))??;
+        Ok::<_, std::io::Error>((stream, Some(transport)))
     };
-    let (stream, arrival) = match closing.run_until_cancelled(handshake).await {
+    let (stream, transport) = match closing.run_until_cancelled(handshake).await {
         Some(Ok(accepted)) => accepted,
         Some(Err(error)) => {
             tracing::debug!(%error, "a handshake failed");
@@ -108,12 +108,14 @@ async fn serve_connection(
         }
         None => return,
     };
-    let (router, age_max, missing_certificate) = match &arrival {
+    let (router, age_max, missing_certificate) = match &transport {
         Some(ClientTransport::Secure(missing_certificate)) => (router, age_max, *missing_certificate),
         Some(ClientTransport::Plain { .. }) | None => (router, age_max, None),
-        Some(ClientTransport::Refused) => (Router::new().fallback(reject_plaintext), Some(PLAINTEXT_AGE_MAX), None),
+        Some(ClientTransport::PlainRejected) => {
+            (Router::new().fallback(reject_plaintext), Some(PLAINTEXT_AGE_MAX), None)
+        }
     };
-    let grace = GRACE.max(node.config().shutdown_grace);
+    let grace = CLOSE_GRACE_MIN.max(node.config().shutdown_grace);
     let idle_watch = connection.clone();
     let drain = ConnectionDrain::default();
     let request_drain: ConnectionDrain = drain.clone();
@@ -128,7 +130,7 @@ async fn serve_connection(
         let mut router = router.clone();
         let node = node.clone();
         let connection = connection.clone();
-        let call_guard = request_drain.calls.token();
+        let call_guard = request_drain.running_calls.token();
         // Boxed, because every layer below moves it.
         Box::pin(async move {
             let _call_guard = call_guard;
@@ -138,11 +140,11 @@ async fn serve_connection(
             let meter = BodyMeter::new(connection.clone());
             let (mut head, body) = request.into_parts();
             head.extensions.insert(meter.clone());
-            let (body, body_progress) = unread::track(body, head.version);
+            let (body, body_progress) = unread_body::track(body, head.version);
             let body = MeteredBody::new(body, head.uri.path(), meter.clone(), node.config().message_bytes_max);
             let answer = router.call(http::Request::from_parts(head, body));
             let mut response = response::count_until_sent(answer.await?, in_flight);
-            body_progress.announce_close(&mut response);
+            body_progress.announce_close_if_unread(&mut response);
             if response.status() == http::StatusCode::SWITCHING_PROTOCOLS {
                 connection.mark_upgraded();
             }
@@ -155,8 +157,8 @@ async fn serve_connection(
     let stream = GuardedStream::new(stream, slot, deadline);
     let expired = async {
         tokio::select! {
-            () = sleep_until_some(age_max.map(|age| Instant::now() + age)) => {}
-            () = idle_watch.wait_until_idle() => port.record_limit_hit(PortLimit::Idle),
+            () = sleep_until_or_forever(age_max.map(|age| Instant::now() + age)) => {}
+            () = idle_watch.wait_until_idle() => port.record_limit_hit(PortLimit::IdleTimeout),
         }
     };
     let mut serving = pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
@@ -165,7 +167,7 @@ async fn serve_connection(
         biased;
         result = serving.as_mut() => result.inspect_err(|error| match error.downcast_ref::<hyper::Error>() {
             Some(error) if error.is_parse_too_large() => port.record_limit_hit(PortLimit::HeadSize),
-            Some(error) if error.is_timeout() => port.record_limit_hit(PortLimit::Idle),
+            Some(error) if error.is_timeout() => port.record_limit_hit(PortLimit::IdleTimeout),
             _ => {}
         }),
         _ = closing.run_until_cancelled(expired) => {
@@ -173,7 +175,7 @@ async fn serve_connection(
             drain.begun.cancel();
             tokio::select! {
                 result = tokio::time::timeout(grace, serving) => result.unwrap_or(Ok(())),
-                () = last_responses_timed_out(&closing, &drain.calls) => Ok(()),
+                () = last_responses_timed_out(&closing, &drain.running_calls) => Ok(()),
             }
         }
     };
@@ -189,7 +191,7 @@ async fn last_responses_timed_out(closing: &CancellationToken, handlers: &TaskTr
     handlers.close();
     loop {
         handlers.wait().await;
-        tokio::time::sleep(LAST_RESPONSE_WITHIN).await;
+        tokio::time::sleep(LAST_RESPONSE_TIMEOUT).await;
         if handlers.is_empty() {
             return;
         }
@@ -218,7 +220,7 @@ fn connection_builder(idle_timeout: Duration) -> Builder<TokioExecutor> {
         .initial_stream_window_size(1 << 20)
         .initial_connection_window_size(16 << 20)
         // After a stall, all calls that timed out meanwhile are read at once. By default 20 of them end the connection.
-        .max_pending_accept_reset_streams(CALLS_MAX as usize)
-        .max_concurrent_streams(CALLS_MAX);
+        .max_pending_accept_reset_streams(CALLS_PER_CONNECTION_MAX as usize)
+        .max_concurrent_streams(CALLS_PER_CONNECTION_MAX);
     builder
 }

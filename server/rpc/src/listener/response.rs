@@ -28,7 +28,7 @@ struct CountedBody {
 /// The library queues data after it has dropped the body, so the count has to travel with the data.
 struct CountedData {
     data: Bytes,
-    _held: MemoryCharge,
+    _charge: MemoryCharge,
 }
 
 impl AsRef<[u8]> for CountedData {
@@ -44,8 +44,8 @@ impl Body for CountedBody {
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
         let frame = Pin::new(&mut self.body).poll_frame(cx);
         let counted = |data: Bytes| {
-            let held = self.request.connection().charge_memory(STREAM_BYTES + data.len());
-            Bytes::from_owner(CountedData { data, _held: held })
+            let charge = self.request.connection().charge_memory(STREAM_BYTES + data.len());
+            Bytes::from_owner(CountedData { data, _charge: charge })
         };
         frame.map_ok(|frame| frame.map_data(counted))
     }

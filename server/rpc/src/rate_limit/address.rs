@@ -10,22 +10,22 @@ const CELLS: usize = 1 << 15;
 const BURST: Duration = Duration::from_secs(10);
 
 /// A rate limit for each IP address.
-pub struct AddressLimit(super::RateLimit);
+pub struct AddressRateLimit(super::RateLimit);
 
-impl AddressLimit {
+impl AddressRateLimit {
     /// Returns a limit with this rate, and a burst of ten seconds at that rate.
-    pub fn new(per_second: NonZeroU32) -> AddressLimit {
-        AddressLimit(super::RateLimit::new(per_second, BURST, CELLS))
+    pub fn new(per_second: NonZeroU32) -> AddressRateLimit {
+        AddressRateLimit(super::RateLimit::new(per_second, BURST, CELLS))
     }
 
     /// Counts a request, or returns the time until the next one is allowed.
-    pub fn take(&self, client: IpAddr, now: Duration) -> Result<(), Duration> {
-        self.0.take(key(client), now)
+    pub fn try_acquire(&self, client: IpAddr, now: Duration) -> Result<(), Duration> {
+        self.0.try_acquire(client_key(client), now)
     }
 }
 
 /// Returns the key of a client: its IPv4 address, or its IPv6 /64 prefix, because one client owns a whole /64.
-fn key(address: IpAddr) -> u64 {
+fn client_key(address: IpAddr) -> u64 {
     match address.to_canonical() {
         IpAddr::V4(address) => u64::from(address.to_bits()),
         IpAddr::V6(address) => (address.to_bits() >> 64) as u64,
@@ -40,12 +40,12 @@ mod tests {
         IpAddr::V4(std::net::Ipv4Addr::from_bits(number))
     }
 
-    fn limit(per_second: u32) -> AddressLimit {
-        AddressLimit::new(NonZeroU32::new(per_second).expect("not 0"))
+    fn limit(per_second: u32) -> AddressRateLimit {
+        AddressRateLimit::new(NonZeroU32::new(per_second).expect("not 0"))
     }
 
-    fn taken(limit: &AddressLimit, client: IpAddr, now: Duration) -> usize {
-        (0..1_000).take_while(|_| limit.take(client, now).is_ok()).count()
+    fn taken(limit: &AddressRateLimit, client: IpAddr, now: Duration) -> usize {
+        (0..1_000).take_while(|_| limit.try_acquire(client, now).is_ok()).count()
     }
 
     #[test]
@@ -53,7 +53,7 @@ mod tests {
         let (limit, client) = (limit(5), of(7));
         let start = Duration::from_secs(3);
         assert_eq!(taken(&limit, client, start), 50);
-        let wait = limit.take(client, start).expect_err("refused");
+        let wait = limit.try_acquire(client, start).expect_err("refused");
         assert_eq!(wait, Duration::from_millis(200));
         // The rejected request was not counted.
         assert_eq!(taken(&limit, client, start + wait), 1);
@@ -70,7 +70,7 @@ mod tests {
             taken(&limit, of(busy), now);
         }
         // Each of 2,000 other clients shares both cells with busy ones with a probability of 1 in 25,000.
-        let refused = (1_000..3_000).filter(|other| limit.take(of(*other), now).is_err()).count();
+        let refused = (1_000..3_000).filter(|other| limit.try_acquire(of(*other), now).is_err()).count();
         assert!(refused <= 5, "{refused}");
     }
 

@@ -28,11 +28,11 @@ impl RateLimit {
     /// Returns a limit with this rate, and a burst of `burst` at that rate. A cell takes 8 bytes. There should be more
     /// cells than busy clients.
     pub fn new(per_second: NonZeroU32, burst: Duration, cells: usize) -> RateLimit {
-        RateLimit::per(Duration::from_secs(1), per_second, burst, cells)
+        RateLimit::with_period(Duration::from_secs(1), per_second, burst, cells)
     }
 
     /// Works like [`new`](Self::new), for `count` calls in each `period`.
-    pub(crate) fn per(period: Duration, count: NonZeroU32, burst: Duration, cells: usize) -> RateLimit {
+    pub(crate) fn with_period(period: Duration, count: NonZeroU32, burst: Duration, cells: usize) -> RateLimit {
         RateLimit {
             interval_ns: period.as_nanos() as u64 / u64::from(count.get()),
             burst,
@@ -43,7 +43,7 @@ impl RateLimit {
 
     /// Counts a request. Over the limit, it counts nothing and returns the time until the next request is allowed.
     /// `now` is measured from any fixed start.
-    pub fn take(&self, client: impl Hash, now: Duration) -> Result<(), Duration> {
+    pub fn try_acquire(&self, client: impl Hash, now: Duration) -> Result<(), Duration> {
         let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
         let now = nanos(now);
         let hashes = self.hashes.each_ref().map(|hash| hash.hash_one(&client) as usize);

@@ -21,7 +21,7 @@ pub struct Route {
     /// The path, with its parameters in braces.
     pub path: &'static str,
     /// The gRPC method, as `/package.Service/Method`.
-    pub method: &'static str,
+    pub grpc_method: &'static str,
     /// Whether the OpenAPI document offers the header `Last-Event-ID`, with which a client resumes a stream.
     pub is_resumable: bool,
     pub query_parameters: fn() -> Vec<Parameter>,
@@ -115,7 +115,7 @@ pub(crate) const ROUTES: &[Route] = &[
 ];
 
 const fn route(style: RouteStyle, operation_id: &'static str, path: &'static str, method: &'static str) -> Route {
-    Route { style, operation_id, path, method, is_resumable: false, query_parameters: Vec::new }
+    Route { style, operation_id, path, grpc_method: method, is_resumable: false, query_parameters: Vec::new }
 }
 
 impl Route {
@@ -131,12 +131,12 @@ impl Route {
         matches!(self.style, Body | LongRunning)
     }
 
-    pub fn verb(&self) -> &'static str {
+    pub fn http_method(&self) -> &'static str {
         if self.has_body() { "POST" } else { "GET" }
     }
 
     /// Returns a router that answers this route with `handler`.
-    pub fn serve<T: 'static, S: Clone + Send + Sync + 'static>(
+    pub fn router<T: 'static, S: Clone + Send + Sync + 'static>(
         &self,
         handler: impl Handler<T, S>,
         state: &S,

@@ -16,7 +16,7 @@ use scheduler::read::{self, TriggerView};
 use scheduler::reply::{Refusal, Reply};
 use tokio::sync::oneshot;
 
-use super::passes::{BulkPass, needs_passes, without_awaited};
+use super::passes::{BulkPass, needs_several_passes, retain_safe_to_end};
 use super::plan::{BulkAction, BulkEffect, BulkPlan};
 use super::token::{BulkToken, encode_cursor};
 use super::total::{self, ChangeTally};
@@ -64,64 +64,67 @@ impl BulkHandler {
         message: &v1::ApplyBulkRequest,
         call: Call,
     ) -> Result<v1::ApplyBulkResponse, Error> {
-        let preview = BulkToken::read("token", &message.token, plan)?;
-        let mut progress =
-            BulkToken { marks: preview.marks, ..BulkToken::read("page_token", &message.page_token, plan)? };
-        if progress.marks.len() != self.node.partitions().len() {
+        let preview = BulkToken::parse_for_plan("token", &message.token, plan)?;
+        let mut progress = BulkToken {
+            preview_marks: preview.preview_marks,
+            ..BulkToken::parse_for_plan("page_token", &message.page_token, plan)?
+        };
+        if progress.preview_marks.len() != self.node.partitions().len() {
             return Err(Error::invalid("token", "expected the token from the last page of a preview"));
         }
         if message.page_token.is_empty() {
             progress.tally = Some(ChangeTally::default());
         }
         let partition = self.node.partition(progress.partition)?;
-        if let Some(response) = self.node.forward_to_leader(partition, message, call).await? {
+        if let Some(response) = self.node.forward_unless_leader(partition, message, call).await? {
             return Ok(response);
         }
-        let partition = &partition.replica()?;
+        let partition = &partition.require_local_replica()?;
         let _permit = self.acquire_page_permit()?;
         if message.page_token.is_empty() {
-            shifts::record(partition, plan, message, false).await?;
+            shifts::record_start_or_end(partition, plan, message, false).await?;
         }
-        let mark = progress.marks[progress.partition as usize].clone();
+        let preview_mark = progress.preview_marks[progress.partition as usize].clone();
         // Without the count of the preview there is no total.
-        let mut tally = progress.tally.filter(|_| mark.counted.is_some());
+        let mut tally = progress.tally.filter(|_| preview_mark.counted.is_some());
         let mut next_pass = None;
         let (mut response, cursor) = if let Some(tally) = tally.as_mut().filter(|tally| tally.is_recounting()) {
             let query = total::recount_query(plan);
-            let page = partition.read(|rows| read::list(rows, &query, progress.cursor())).await?;
-            tally
-                .add_recounted(page.items.iter().filter(|view| total::looks_changed(plan, view, &mark)).count() as u64);
+            let page = partition.read_linearizable(|rows| read::list(rows, &query, progress.cursor())).await?;
+            tally.add_recounted(
+                page.items.iter().filter(|view| total::looks_changed(plan, view, &preview_mark)).count() as u64,
+            );
             (v1::ApplyBulkResponse::default(), page.next.map(encode_cursor))
         } else {
-            let is_first_page = progress.pass() == BulkPass::Only && progress.after.is_empty();
-            let has_linked_work = || partition.read_local(|rows| needs_passes(rows, plan));
-            if is_first_page && has_linked_work()? {
-                progress.set_pass(partition.read(|rows| BulkPass::opening(rows, plan)).await?);
+            let is_first_page = progress.pass() == BulkPass::Only && progress.encoded_cursor.is_empty();
+            let has_blocked_triggers = || partition.read_local(|rows| needs_several_passes(rows, plan));
+            if is_first_page && has_blocked_triggers()? {
+                progress.set_pass(partition.read_linearizable(|rows| BulkPass::initial_with_links(rows, plan)).await?);
             }
             let (response, cursor) = self.change_page(plan, partition, &mut progress).await?;
-            progress.has_changed |= response.changed > 0;
+            progress.has_pass_changed_any |= response.changed > 0;
             if cursor.is_none() {
-                next_pass = progress.pass().next(plan, progress.has_changed, has_linked_work()?);
+                next_pass = progress.pass().next(plan, progress.has_pass_changed_any, has_blocked_triggers()?);
                 progress.pass = next_pass.unwrap_or_default().into();
-                progress.has_changed = false;
+                progress.has_pass_changed_any = false;
             }
             (response, cursor)
         };
         if let Some(tally) = &mut tally {
             tally.add_page(response.changed, response.fired + response.outstanding);
             if cursor.is_none() && next_pass.is_none() {
-                tally.end_pass(mark.counted());
+                tally.finish_partition_or_recount(preview_mark.counted());
             }
         }
         progress.tally = tally;
         let starts_recount = cursor.is_none() && tally.is_some_and(|tally| tally.is_recounting());
         response.next_page_token = if starts_recount || next_pass.is_some() {
-            BulkToken { after: Default::default(), ..progress }.to_text()
+            BulkToken { encoded_cursor: Default::default(), ..progress }.to_text()
         } else {
-            progress.next(cursor, self.node.config().partitions)
+            progress.next_page_token(cursor, self.node.config().partition_count)
         };
         if response.next_page_token.is_empty() {
-            shifts::record(partition, plan, message, true).await?;
+            shifts::record_start_or_end(partition, plan, message, true).await?;
             response.changed_total = tally.map(|tally| tally.total);
         }
         Ok(response)
@@ -135,25 +138,26 @@ impl BulkHandler {
         progress: &mut BulkToken,
     ) -> Result<(v1::ApplyBulkResponse, Option<Bytes>), Error> {
         let pass = progress.pass();
-        let (items, mut next) = partition.read(|rows| pass.read_page(rows, plan, &progress.after)).await?;
+        let (items, mut next) =
+            partition.read_linearizable(|rows| pass.read_page(rows, plan, &progress.encoded_cursor)).await?;
         if pass.goes_backwards(plan) {
-            if next.is_some() && progress.postpone_page() {
+            if next.is_some() && progress.try_postpone_page() {
                 return Ok((v1::ApplyBulkResponse::default(), next));
             }
-            next = progress.previous_page();
+            next = progress.pop_postponed_page();
         }
         let mut response = v1::ApplyBulkResponse::default();
-        let mark = &progress.marks[progress.partition as usize];
+        let mark = &progress.preview_marks[progress.partition as usize];
         let mut views = Vec::new();
         for view in items {
             match plan.effect_on(&view, mark) {
                 BulkEffect::Change if pass.includes(plan, &view) => views.push(view),
-                BulkEffect::Fired => response.fired += u64::from(pass.counts_fired()),
-                BulkEffect::Change | BulkEffect::Keep | BulkEffect::Pending | BulkEffect::Ignore => {}
+                BulkEffect::FiredAfterPreview => response.fired += u64::from(pass.counts_fired()),
+                BulkEffect::Change | BulkEffect::Protected | BulkEffect::WillStillRun | BulkEffect::Ignore => {}
             }
         }
         if plan.ends_triggers() && pass == BulkPass::First {
-            views = partition.read_local(|rows| without_awaited(rows, plan, mark, views))?;
+            views = partition.read_local(|rows| retain_safe_to_end(rows, plan, mark, views))?;
         }
         if plan.action == BulkAction::Skip {
             let held = self.await_stop_and_find_held(partition, plan, &views).await?;
@@ -164,7 +168,7 @@ impl BulkHandler {
         let is_counted = |view: &TriggerView| {
             pass.counts_fired()
                 && !matches!(plan.action, BulkAction::Skip | BulkAction::Abort)
-                && view.blocked.is_none()
+                && view.blocked_by.is_none()
         };
         let counted: Vec<bool> = views.iter().map(is_counted).collect();
         for (reply, is_counted) in propose(plan, partition, pass, views).await?.into_iter().zip(counted) {
@@ -192,18 +196,20 @@ impl BulkHandler {
     ) -> Result<Vec<bool>, Error> {
         let dispatcher = partition.wait_for_dispatcher().await?;
         loop {
-            views.iter().try_for_each(|view| plan.check_paused(partition, view))?;
+            views.iter().try_for_each(|view| plan.require_paused_for_skip(partition, view))?;
             let (reply, dispatch_state) = oneshot::channel();
             dispatcher.send(partition.number(), DispatchEvent::Status(reply)).await?;
-            let dispatch_state = dispatch_state.await.map_err(|_| partition.not_leader())?;
+            let dispatch_state = dispatch_state.await.map_err(|_| partition.not_leader_error())?;
             let is_stopped = |view: &TriggerView| {
                 dispatch_state
                     .dispatcher
                     .lanes
                     .iter()
-                    .any(|lane| lane.lane == view.lane && lane.cause == Some(WaitCause::Paused))
+                    .any(|lane| lane.lane == view.lane && lane.wait_cause == Some(WaitCause::Paused))
             };
-            if crate::topics::backlog::knows_leases(&self.node, &dispatch_state) && views.iter().all(is_stopped) {
+            if crate::topics::backlog::has_lease_grace_ended(&self.node, &dispatch_state)
+                && views.iter().all(is_stopped)
+            {
                 break;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -211,7 +217,7 @@ impl BulkHandler {
         let (reply, held) = oneshot::channel();
         let rows = views.iter().map(|view| (view.lane, view.position)).collect();
         dispatcher.send(partition.number(), DispatchEvent::DeliveryStates { rows, reply }).await?;
-        Ok(held.await.map_err(|_| partition.not_leader())?.into_iter().map(|row| row.is_held).collect())
+        Ok(held.await.map_err(|_| partition.not_leader_error())?.into_iter().map(|row| row.is_held).collect())
     }
 }
 
@@ -228,15 +234,15 @@ async fn propose(
     if pass != BulkPass::Only && !views.is_empty() {
         // An entry unblocks triggers only after its commands, so none of these can release another.
         let mut commands = Commands::default();
-        views.into_iter().for_each(|view| commands.append(Commands::of(plan.command(view))));
-        return partition.proposer().propose_all(commands)?.replies().await;
+        views.into_iter().for_each(|view| commands.append(Commands::of(plan.command_for(view))));
+        return partition.proposer().propose_bulk(commands)?.wait().await;
     }
     // Queue all commands before awaiting any, so that they share log entries and keep their order.
     let proposed: Result<Vec<_>, _> =
-        views.into_iter().map(|view| partition.proposer().propose(plan.command(view))).collect();
+        views.into_iter().map(|view| partition.proposer().propose(plan.command_for(view))).collect();
     let mut replies = Vec::new();
     for proposal in proposed? {
-        replies.push(proposal.answer().await?.reply);
+        replies.push(proposal.wait().await?.reply);
     }
     Ok(replies)
 }
@@ -245,7 +251,7 @@ async fn propose(
 async fn abort(partition: &Replica, view: TriggerView) -> Result<Reply, Error> {
     let TriggerView { namespace, id, generation, .. } = view;
     let command = Abort { namespace, id, expected_generation: generation.number(), ..Abort::default() };
-    match crate::triggers::fired::abort(partition, command, generation).await {
+    match crate::triggers::abort_and_retry::abort(partition, command, generation).await {
         Ok((receipt, true)) => Ok(Reply::Decided(receipt)),
         Ok((receipt, false)) => Ok(Reply::AlreadyDecided(receipt)),
         Err(Error::Refused { refusal, .. }) => Ok(Reply::Refused(refusal)),

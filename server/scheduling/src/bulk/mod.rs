@@ -9,10 +9,10 @@
 //! its version.
 
 mod apply;
+mod concurrency_queues;
 mod passes;
 mod plan;
 mod preview;
-mod queues;
 mod shifts;
 mod token;
 mod total;
@@ -24,7 +24,7 @@ use node::Node;
 use node::error::Error;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-pub(crate) use passes::has_blocked;
+pub(crate) use passes::has_blocked_trigger;
 
 /// Answers the calls about bulk changes.
 #[derive(Clone)]
@@ -37,12 +37,12 @@ pub(crate) struct BulkHandler {
 rpc::handler!(BulkHandler: BulkService);
 
 /// The number of pages that a node processes concurrently.
-const PAGES_MAX: usize = 4;
+const CONCURRENT_PAGES_MAX: usize = 4;
 
 impl BulkHandler {
     pub(crate) fn new(node: Node) -> BulkHandler {
         node.queries().serve::<shifts::RecentShiftsQuery>();
-        BulkHandler { node, page_permits: Arc::new(Semaphore::new(PAGES_MAX)) }
+        BulkHandler { node, page_permits: Arc::new(Semaphore::new(CONCURRENT_PAGES_MAX)) }
     }
 
     fn acquire_page_permit(&self) -> Result<SemaphorePermit<'_>, Error> {

@@ -21,12 +21,12 @@ use scheduler::read::{self, Cursor, ListQuery, Obstacles, TriggerView};
 use scheduler::record::Topic;
 use scheduler::store::{Read, StoreError};
 
+use super::concurrency_queues;
 use super::plan::{BulkAction, BulkEffect, BulkPlan};
-use super::queues;
 use super::token::{PreviewMark, encode_cursor};
 
 /// The most rows that a page reads.
-const ROWS_MAX: usize = 20_000;
+const PAGE_ROWS_MAX: usize = 20_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
@@ -49,9 +49,9 @@ pub(super) enum BulkPass {
 impl BulkPass {
     /// Returns the pass that begins a change of linked triggers. One page is sorted as a whole, so only a larger shift
     /// has to read the queues.
-    pub fn opening(rows: &dyn Read, plan: &BulkPlan) -> Result<BulkPass, StoreError> {
+    pub fn initial_with_links(rows: &dyn Read, plan: &BulkPlan) -> Result<BulkPass, StoreError> {
         let is_large_shift = matches!(plan.action, BulkAction::Shift(_))
-            && read::list_by_time(rows, &plan.query, None, ROWS_MAX)?.next.is_some();
+            && read::list_by_time(rows, &plan.query, None, PAGE_ROWS_MAX)?.next.is_some();
         Ok(if is_large_shift { BulkPass::Queues } else { BulkPass::First })
     }
 
@@ -72,17 +72,18 @@ impl BulkPass {
         cursor: &[u8],
     ) -> Result<(Vec<TriggerView>, Option<Bytes>), StoreError> {
         if self == BulkPass::Queues {
-            return queues::read_page(rows, plan, cursor);
+            return concurrency_queues::read_page(rows, plan, cursor);
         }
         let after = Cursor::from_bytes(cursor);
-        let query = ListQuery { blocked: plan.query.blocked || self.goes_backwards(plan), ..plan.query.clone() };
+        let query =
+            ListQuery { only_blocked: plan.query.only_blocked || self.goes_backwards(plan), ..plan.query.clone() };
         if self == BulkPass::Only && plan.action != BulkAction::Requeue {
             return read::list(rows, &query, after).map(|page| (page.items, page.next.map(encode_cursor)));
         }
         // A cursor from a node of release 0.4.0 is in the order of lanes, so the pass begins again.
         let after = after.filter(|after| after.lane == LaneId::default()).map(|after| after.position);
-        let mut page = read::list_by_time(rows, &query, after, ROWS_MAX)?;
-        page.items.sort_by_key(|view| Some(view.content.as_ref()?.links.as_ref()?.place()));
+        let mut page = read::list_by_time(rows, &query, after, PAGE_ROWS_MAX)?;
+        page.items.sort_by_key(|view| Some(view.content.as_ref()?.links.as_ref()?.queue_position()));
         Ok((page.items, page.next.map(|position| encode_cursor(Cursor { lane: LaneId::default(), position }))))
     }
 
@@ -110,7 +111,7 @@ impl BulkPass {
 
 /// Removes the triggers of a page that a selected trigger outside it waits for, directly or through others. Cancelling
 /// them would let that trigger fire. Links have no cycles, so a pass always finds some that it can cancel.
-pub(super) fn without_awaited(
+pub(super) fn retain_safe_to_end(
     rows: &dyn Read,
     plan: &BulkPlan,
     mark: &PreviewMark,
@@ -118,7 +119,7 @@ pub(super) fn without_awaited(
 ) -> Result<Vec<TriggerView>, StoreError> {
     let is_selected = |view: &TriggerView| plan.matches(view) && plan.effect_on(view, mark) == BulkEffect::Change;
     // The obstacles of the selected triggers that were read, and for each of them the triggers that it waits for.
-    let mut obstacles: BTreeMap<&str, _> = views.iter().map(|view| (&view.id[..], view.blocked.clone())).collect();
+    let mut obstacles: BTreeMap<&str, _> = views.iter().map(|view| (&view.id[..], view.blocked_by.clone())).collect();
     let mut awaited: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for view in &views {
         let Some(links) = view.content.as_ref().and_then(|content| content.links.as_ref()) else { continue };
@@ -126,10 +127,10 @@ pub(super) fn without_awaited(
         for waiter_id in waiter_ids.filter(|waiter_id| !waiter_id.is_empty()) {
             if !obstacles.contains_key(waiter_id) {
                 let waiter = read::get(rows, &view.namespace, waiter_id)?;
-                obstacles.insert(waiter_id, waiter.filter(is_selected).and_then(|waiter| waiter.blocked));
+                obstacles.insert(waiter_id, waiter.filter(is_selected).and_then(|waiter| waiter.blocked_by));
             }
             let waits_for_view = |blocked_by: &Obstacles| {
-                blocked_by.dependencies.contains(&view.id) || blocked_by.children && waiter_id == links.parent
+                blocked_by.dependencies.contains(&view.id) || blocked_by.waits_for_children && waiter_id == links.parent
             };
             if obstacles[waiter_id].as_ref().is_some_and(waits_for_view) {
                 awaited.entry(waiter_id).or_default().push(&view.id);
@@ -146,18 +147,18 @@ pub(super) fn without_awaited(
 }
 
 /// Returns whether a change needs more than one pass. Dead letters do not move, and a skip leaves blocked triggers.
-pub(super) fn needs_passes(rows: &dyn Read, plan: &BulkPlan) -> Result<bool, StoreError> {
+pub(super) fn needs_several_passes(rows: &dyn Read, plan: &BulkPlan) -> Result<bool, StoreError> {
     let ListQuery { namespace, topic: name, .. } = &plan.query;
     let is_wanted =
         |topic: &Topic| topic.namespace == *namespace && name.as_ref().is_none_or(|wanted| *wanted == topic.name);
     Ok(matches!(plan.action, BulkAction::Cancel | BulkAction::Abort | BulkAction::Shift(_))
-        && has_blocked(rows, is_wanted)?)
+        && has_blocked_trigger(rows, is_wanted)?)
 }
 
 /// Returns whether one of the wanted topics has a blocked trigger.
-pub(crate) fn has_blocked(rows: &dyn Read, is_wanted: impl Fn(&Topic) -> bool) -> Result<bool, StoreError> {
+pub(crate) fn has_blocked_trigger(rows: &dyn Read, is_wanted: impl Fn(&Topic) -> bool) -> Result<bool, StoreError> {
     for topic in read::topics(rows)?.iter().filter(|topic| is_wanted(topic)) {
-        if read::lane_counts(rows, topic.lane(Class::Blocked))?.0 > 0 {
+        if read::unfinished_and_completed_counts(rows, topic.lane(Class::Blocked))?.0 > 0 {
             return Ok(true);
         }
     }

@@ -8,7 +8,7 @@ use prost::Message;
 use proto::v1;
 use scheduler::command::{self, Abort, Cancel, Kind, Requeue, Reschedule, Skip, When};
 use scheduler::lane::Class;
-use scheduler::machine::HORIZON;
+use scheduler::machine::SCHEDULING_HORIZON;
 use scheduler::read::{ListQuery, TriggerView};
 use scheduler::reply::Outcome;
 use sha2::{Digest, Sha256};
@@ -20,7 +20,7 @@ use crate::triggers::list::filter_to_query;
 /// The number of triggers in a page, which is also the number of commands in flight.
 const PAGE_TRIGGERS: usize = 500;
 /// The prefix of the timers that clean up after debounced calls. A preview would count each such call twice.
-const DEBOUNCE_TIMER: &str = "bosingak.debounce-timer.";
+const DEBOUNCE_TIMER_PREFIX: &str = "bosingak.debounce-timer.";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum BulkAction {
@@ -39,11 +39,11 @@ pub(super) enum BulkEffect {
     Change,
     /// It belongs to a gift, an order or another record, is debounced, or is the timer of a series. A skip also
     /// keeps blocked triggers.
-    Keep,
+    Protected,
     /// It fired after the preview.
-    Fired,
+    FiredAfterPreview,
     /// It will still run, because the action does not apply to its state. An abort would stop it.
-    Pending,
+    WillStillRun,
     Ignore,
 }
 
@@ -51,7 +51,7 @@ pub(super) struct BulkPlan {
     pub action: BulkAction,
     pub query: ListQuery,
     /// The hash of the namespace and the change, which ties a token to this plan.
-    pub digest: u64,
+    pub change_hash: u64,
 }
 
 impl BulkPlan {
@@ -59,8 +59,8 @@ impl BulkPlan {
         let change = change.cloned().unwrap_or_default();
         let hash =
             Sha256::new().chain_update(namespace).chain_update([0]).chain_update(change.encode_to_vec()).finalize();
-        let digest = hash[..8].iter().fold(0, |digest, byte| digest << 8 | u64::from(*byte));
-        Violations::check(|v| v.not_reserved_namespace("namespace", namespace))?;
+        let change_hash = hash[..8].iter().fold(0, |digest, byte| digest << 8 | u64::from(*byte));
+        Violations::collect(|v| v.reject_reserved_namespace("namespace", namespace))?;
         let mut v = Violations::with_prefix("change.");
         let is_shift = change.action() == v1::BulkAction::Shift;
         v.require(is_shift || change.by.is_none(), "by", || "expected only with the action SHIFT".into());
@@ -71,8 +71,12 @@ impl BulkPlan {
             v1::BulkAction::Requeue => BulkAction::Requeue,
             v1::BulkAction::Drop => BulkAction::Drop,
             v1::BulkAction::Shift => {
-                let shift =
-                    delay_from_proto(&mut v, "by", &change.by.unwrap_or_default(), MillisRange(1, HORIZON.as_millis()));
+                let shift = delay_from_proto(
+                    &mut v,
+                    "by",
+                    &change.by.unwrap_or_default(),
+                    MillisRange(1, SCHEDULING_HORIZON.as_millis()),
+                );
                 BulkAction::Shift(shift.as_millis() as i64 * if change.earlier { -1 } else { 1 })
             }
             v1::BulkAction::Unspecified => {
@@ -98,14 +102,14 @@ impl BulkPlan {
         v.require(filter.states.is_empty(), "filter.states", || {
             "expected none: the action determines the states".into()
         });
-        v.not_reserved("filter.topic", &filter.topic);
+        v.reject_reserved_name("filter.topic", &filter.topic);
         let mut query = ListQuery { limit: PAGE_TRIGGERS, ..filter_to_query(&mut v, namespace.to_owned(), filter) };
         if matches!(action, BulkAction::Requeue | BulkAction::Drop) {
             query.states = vec![Outcome::DeadLettered];
         }
         let is_empty = query.due_from.zip(query.due_to).is_some_and(|(from, to)| to <= from);
         v.require(!is_empty, "filter.due_to", || "expected a time after due_from".into());
-        v.finish(BulkPlan { action, query, digest })
+        v.finish(BulkPlan { action, query, change_hash })
     }
 
     /// Returns whether the change ends triggers that others may wait for.
@@ -136,54 +140,57 @@ impl BulkPlan {
     pub fn effect_on(&self, view: &TriggerView, mark: &PreviewMark) -> BulkEffect {
         let is_unfinished = matches!(view.state, Outcome::Scheduled | Outcome::Fired | Outcome::Retrying);
         let belongs_to_record =
-            view.id.starts_with(RESERVED_PREFIX) && !view.id.starts_with(domain::series::WORK_PREFIX);
+            view.id.starts_with(RESERVED_PREFIX) && !view.id.starts_with(domain::series::WORK_ID_PREFIX);
         match self.action {
-            _ if view.generation.index() > mark.index => BulkEffect::Ignore,
-            BulkAction::Requeue | BulkAction::Drop => self.judge_dead_letter(view, mark),
+            _ if view.generation.log_index() > mark.applied_index => BulkEffect::Ignore,
+            BulkAction::Requeue | BulkAction::Drop => self.effect_on_dead_letter(view, mark),
             // The server's own topics cannot be paused.
             BulkAction::Skip
-                if is_unfinished && view.due.as_millis() <= mark.time && !view.topic.starts_with(RESERVED_PREFIX) =>
+                if is_unfinished
+                    && view.due.as_millis() <= mark.watermark_ms
+                    && !view.topic.starts_with(RESERVED_PREFIX) =>
             {
                 if view.lane.class() == Class::Blocked {
-                    BulkEffect::Keep
+                    BulkEffect::Protected
                 } else {
                     BulkEffect::Change
                 }
             }
-            BulkAction::Skip if is_unfinished && !belongs_to_record => BulkEffect::Pending,
+            BulkAction::Skip if is_unfinished && !belongs_to_record => BulkEffect::WillStillRun,
             BulkAction::Skip => BulkEffect::Ignore,
-            _ if view.id.starts_with(DEBOUNCE_TIMER) => BulkEffect::Ignore,
-            _ if is_unfinished && belongs_to_record => BulkEffect::Keep,
+            _ if view.id.starts_with(DEBOUNCE_TIMER_PREFIX) => BulkEffect::Ignore,
+            _ if is_unfinished && belongs_to_record => BulkEffect::Protected,
             BulkAction::Abort if is_unfinished => BulkEffect::Change,
             BulkAction::Abort => BulkEffect::Ignore,
             _ if view.state == Outcome::Scheduled => BulkEffect::Change,
-            _ if !belongs_to_record && view.receipt.fired.is_some_and(|fired| fired.index > mark.index) => {
-                BulkEffect::Fired
+            _ if !belongs_to_record && view.receipt.fired.is_some_and(|fired| fired.index > mark.applied_index) => {
+                BulkEffect::FiredAfterPreview
             }
-            _ if is_unfinished => BulkEffect::Pending,
+            _ if is_unfinished => BulkEffect::WillStillRun,
             _ => BulkEffect::Ignore,
         }
     }
 
-    fn judge_dead_letter(&self, view: &TriggerView, mark: &PreviewMark) -> BulkEffect {
+    fn effect_on_dead_letter(&self, view: &TriggerView, mark: &PreviewMark) -> BulkEffect {
         // A dropped dead letter keeps its state, but leaves the lane. Dead-lettering does not change the generation.
-        if view.lane.class() != Class::Dead || view.receipt.log_index > mark.index {
+        if view.lane.class() != Class::Dead || view.receipt.log_index > mark.applied_index {
             return BulkEffect::Ignore;
         }
         // Reuse the validation of the single calls, which decides which internal triggers a caller may change.
         let id = view.id.clone();
         let is_allowed = if self.action == BulkAction::Requeue {
-            convert::requeue(v1::RequeueDeadLetterRequest { id, ..Default::default() }).is_ok()
+            convert::requeue_command(v1::RequeueDeadLetterRequest { id, ..Default::default() }).is_ok()
         } else {
-            convert::drop_letter(v1::DropDeadLetterRequest { id, ..Default::default() }).is_ok()
+            convert::drop_dead_letter_command(v1::DropDeadLetterRequest { id, ..Default::default() }).is_ok()
         };
-        if is_allowed { BulkEffect::Change } else { BulkEffect::Keep }
+        if is_allowed { BulkEffect::Change } else { BulkEffect::Protected }
     }
 
     /// Rejects a skip if the trigger's topic is not paused.
-    pub fn check_paused(&self, partition: &Replica, view: &TriggerView) -> Result<(), Error> {
-        let is_paused =
-            || partition.feed().topics().get(view.topic_id.0 as usize).is_some_and(|topic| topic.is_paused());
+    pub fn require_paused_for_skip(&self, partition: &Replica, view: &TriggerView) -> Result<(), Error> {
+        let is_paused = || {
+            partition.published_state().topics().get(view.topic_id.0 as usize).is_some_and(|topic| topic.is_paused())
+        };
         if self.action == BulkAction::Skip && !is_paused() {
             Err(Error::NotPaused { topic: view.topic.clone() })
         } else {
@@ -191,7 +198,7 @@ impl BulkPlan {
         }
     }
 
-    pub fn command(&self, view: TriggerView) -> Kind {
+    pub fn command_for(&self, view: TriggerView) -> Kind {
         let namespace = view.namespace;
         let id = view.id;
         let expected_generation = view.generation.number();
@@ -201,14 +208,15 @@ impl BulkPlan {
             BulkAction::Shift(shift) => {
                 let links = view.content.as_ref().and_then(|content| content.links.as_ref());
                 let is_shift = links.is_some_and(|links| links.concurrency.is_some());
-                let own_due = view.due.as_millis().saturating_sub(view.content.map_or(0, |stored| stored.blocked_ms));
-                let when = Some(When::At(own_due.saturating_add_signed(shift)));
+                let due_before_blocking =
+                    view.due.as_millis().saturating_sub(view.content.map_or(0, |stored| stored.blocked_ms));
+                let when = Some(When::At(due_before_blocking.saturating_add_signed(shift)));
                 Kind::Reschedule(Reschedule {
                     namespace,
                     id,
                     expected_generation,
                     when,
-                    is_shift,
+                    is_bulk_shift: is_shift,
                     ..Default::default()
                 })
             }

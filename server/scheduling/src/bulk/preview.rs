@@ -12,7 +12,7 @@ use super::token::{BulkToken, PreviewMark, encode_cursor};
 use super::{BulkHandler, shifts};
 
 /// The number of sample triggers in a preview.
-const SAMPLES: usize = 20;
+const SAMPLES_MAX: usize = 20;
 
 impl AnyNodeHandler<v1::PreviewBulkRequest> for BulkHandler {
     async fn handle_on_any_node(
@@ -33,7 +33,7 @@ impl AnyNodeHandler<v1::PreviewBulkRequest> for BulkHandler {
             sum.left_pending += page.left_pending;
             sum.first.extend(page.first);
             sum.first.sort_by_key(|sample| sample.due.map(|due| (due.seconds, due.nanos)));
-            sum.first.truncate(SAMPLES);
+            sum.first.truncate(SAMPLES_MAX);
             if page.next_page_token.is_empty() || call.forwarded || call.time_left() < time_reserve {
                 let next_page_token = page.next_page_token;
                 let token = page.token;
@@ -52,28 +52,34 @@ impl BulkHandler {
         message: &v1::PreviewBulkRequest,
         call: Call,
     ) -> Result<v1::PreviewBulkResponse, Error> {
-        let mut progress = BulkToken::read("page_token", &message.page_token, plan)?;
+        let mut progress = BulkToken::parse_for_plan("page_token", &message.page_token, plan)?;
         let partition = self.node.partition(progress.partition)?;
-        if let Some(response) = self.node.forward_to_leader(partition, message, call).await? {
+        if let Some(response) = self.node.forward_unless_leader(partition, message, call).await? {
             return Ok(response);
         }
-        let partition = &partition.replica()?;
+        let partition = &partition.require_local_replica()?;
         let _permit = self.acquire_page_permit()?;
         let query = ListQuery { states: plan.previewed_states(), ..plan.query.clone() };
-        let (status, page) =
-            partition.read(|rows| Ok((read::meta(rows)?, read::list(rows, &query, progress.cursor())?))).await?;
-        if progress.marks.len() == progress.partition as usize {
-            progress.marks.push(PreviewMark { index: status.applied, time: status.watermark_ms, counted: Some(0) });
+        let (status, page) = partition
+            .read_linearizable(|rows| Ok((read::meta(rows)?, read::list(rows, &query, progress.cursor())?)))
+            .await?;
+        if progress.preview_marks.len() == progress.partition as usize {
+            progress.preview_marks.push(PreviewMark {
+                applied_index: status.applied_index,
+                watermark_ms: status.watermark_ms,
+                counted: Some(0),
+            });
         }
         let mut response = v1::PreviewBulkResponse::default();
         for view in page.items {
-            let mark = &progress.marks[progress.partition as usize];
+            let mark = &progress.preview_marks[progress.partition as usize];
             match plan.effect_on(&view, mark) {
-                BulkEffect::Change | BulkEffect::Fired if may_be_counted(&view, mark) => {}
+                BulkEffect::Change | BulkEffect::FiredAfterPreview if may_be_counted_already(&view, mark) => {}
                 // A trigger that fired during the preview is counted, because the change will count it as fired.
-                BulkEffect::Change | BulkEffect::Fired => {
-                    plan.check_paused(partition, &view)?;
-                    progress.oldest = Some(progress.oldest.unwrap_or(u64::MAX).min(view.created.as_millis()));
+                BulkEffect::Change | BulkEffect::FiredAfterPreview => {
+                    plan.require_paused_for_skip(partition, &view)?;
+                    progress.oldest_created_ms =
+                        Some(progress.oldest_created_ms.unwrap_or(u64::MAX).min(view.created.as_millis()));
                     *response.topics.entry(view.topic.clone()).or_default() += 1;
                     response.first.push(v1::BulkSample {
                         id: view.id,
@@ -81,27 +87,32 @@ impl BulkHandler {
                         due: Some(wire::timestamp_to_proto(view.due)),
                     });
                 }
-                BulkEffect::Keep => {
+                BulkEffect::Protected => {
                     response.kept += 1;
                     if matches!(plan.action, BulkAction::Cancel | BulkAction::Abort | BulkAction::Shift(_)) {
-                        response.kept_debounced += u64::from(view.id.starts_with(domain::debounce::PREFIX));
+                        response.kept_debounced += u64::from(view.id.starts_with(domain::debounce::TRIGGER_ID_PREFIX));
                         response.kept_series += u64::from(view.topic == domain::series::TIMER_TOPIC);
                     }
                 }
-                BulkEffect::Pending => response.left_pending += 1,
+                BulkEffect::WillStillRun => response.left_pending += 1,
                 BulkEffect::Ignore => {}
             }
         }
         // Here `first` still has a sample for every counted trigger of the page.
-        if let Some(counted) = &mut progress.marks[progress.partition as usize].counted {
+        if let Some(counted) = &mut progress.preview_marks[progress.partition as usize].counted {
             *counted = counted.saturating_add(response.first.len() as u64);
         }
-        response.next_page_token = progress.next(page.next.map(encode_cursor), self.node.config().partitions);
+        response.next_page_token =
+            progress.next_page_token(page.next.map(encode_cursor), self.node.config().partition_count);
         if response.next_page_token.is_empty() {
-            response.token =
-                BulkToken { digest: progress.digest, marks: progress.marks, ..BulkToken::default() }.to_text();
+            response.token = BulkToken {
+                change_hash: progress.change_hash,
+                preview_marks: progress.preview_marks,
+                ..BulkToken::default()
+            }
+            .to_text();
             response.earlier_shifts =
-                shifts::earlier_shifts(&self.node, partition, plan, progress.oldest, call).await?;
+                shifts::earlier_shifts(&self.node, partition, plan, progress.oldest_created_ms, call).await?;
         }
         Ok(response)
     }
@@ -109,8 +120,8 @@ impl BulkHandler {
 
 /// Returns whether an earlier page may have counted this trigger while it was still blocked. A list reads the blocked
 /// lane first, so a trigger that is unblocked during the preview can appear twice.
-fn may_be_counted(view: &TriggerView, mark: &PreviewMark) -> bool {
+fn may_be_counted_already(view: &TriggerView, mark: &PreviewMark) -> bool {
     // A trigger that had to wait is due one millisecond after it was unblocked.
     let has_waited = view.content.as_ref().is_some_and(|content| content.blocked_ms > 0);
-    has_waited && view.due.as_millis().saturating_sub(1) > mark.time && mark.counted() > 0
+    has_waited && view.due.as_millis().saturating_sub(1) > mark.watermark_ms && mark.counted() > 0
 }

@@ -14,10 +14,10 @@ use proto::v1;
 
 use super::plan::{BulkAction, BulkPlan};
 use super::token::BulkToken;
-use crate::convert::time_field;
+use crate::convert::timestamp_field_from_ms;
 
 /// Records the start of a shift in the first partition, or its end in the last one.
-pub(super) async fn record(
+pub(super) async fn record_start_or_end(
     partition: &Replica,
     plan: &BulkPlan,
     message: &v1::ApplyBulkRequest,
@@ -26,11 +26,21 @@ pub(super) async fn record(
     if !matches!(plan.action, BulkAction::Shift(_)) {
         return Ok(());
     }
-    let preview = BulkToken::read("token", &message.token, plan)?;
-    if preview.marks.iter().any(|mark| mark.counted != Some(0)) {
-        let token = BulkToken { digest: preview.digest, marks: preview.marks, ..BulkToken::default() }.to_text();
+    let preview = BulkToken::parse_for_plan("token", &message.token, plan)?;
+    if preview.preview_marks.iter().any(|mark| mark.counted != Some(0)) {
+        let token = BulkToken {
+            change_hash: preview.change_hash,
+            preview_marks: preview.preview_marks,
+            ..BulkToken::default()
+        }
+        .to_text();
         let change = message.change.as_ref().map(Message::encode_to_vec).unwrap_or_default().into();
-        partition.commit_despite_disk::<Shifts>(&plan.query.namespace, Command { token, change, is_finished }).await?;
+        partition
+            .commit_even_if_disk_low::<Shifts>(
+                &plan.query.namespace,
+                Command { preview_token: token, change, is_finished },
+            )
+            .await?;
     }
     Ok(())
 }
@@ -53,19 +63,23 @@ pub(super) async fn earlier_shifts(
     let describe = |shift: Shift| {
         let change = v1::BulkChange::decode(shift.change).ok().filter(|change| may_overlap(plan, change))?;
         // A restore into more partitions makes a token useless.
-        let token = BulkToken::parse(&shift.token).filter(|token| token.marks.len() == node.partitions().len())?;
+        let token = BulkToken::parse(&shift.preview_token)
+            .filter(|token| token.preview_marks.len() == node.partitions().len())?;
         // A shift never moves triggers that were created after its preview.
-        if oldest_created_ms
-            .is_some_and(|oldest_created_ms| token.marks.iter().all(|mark| mark.time < oldest_created_ms))
-        {
+        if oldest_created_ms.is_some_and(|oldest_created_ms| {
+            token.preview_marks.iter().all(|mark| mark.watermark_ms < oldest_created_ms)
+        }) {
             return None;
         }
-        let finished =
-            ended.shifts.iter().find(|recorded| recorded.token == shift.token).and_then(|recorded| recorded.finished);
+        let finished = ended
+            .shifts
+            .iter()
+            .find(|recorded| recorded.preview_token == shift.preview_token)
+            .and_then(|recorded| recorded.finished_at);
 
-        let started = time_field(shift.recorded);
-        let finished = finished.and_then(time_field);
-        Some(v1::BulkShift { change: Some(change), token: shift.token, started, finished })
+        let started = timestamp_field_from_ms(shift.recorded_at);
+        let finished = finished.and_then(timestamp_field_from_ms);
+        Some(v1::BulkShift { change: Some(change), token: shift.preview_token, started, finished })
     };
     Ok(started.shifts.into_iter().rev().filter_map(describe).collect())
 }

@@ -13,15 +13,15 @@ use super::plan::BulkPlan;
 use super::total::ChangeTally;
 
 /// The most pages that a backward pass covers. A later pass changes the rest.
-const POSTPONED_MAX: usize = 2_048;
+const POSTPONED_PAGES_MAX: usize = 2_048;
 
 /// The position of a partition's log at the time of the preview.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(super) struct PreviewMark {
     #[prost(uint64, tag = "1")]
-    pub index: u64,
+    pub applied_index: u64,
     #[prost(uint64, tag = "2")]
-    pub time: u64,
+    pub watermark_ms: u64,
     /// The triggers that the preview counted in this partition. Unset in a token that release 0.2.0 returned.
     #[prost(uint64, optional, tag = "3")]
     pub counted: Option<u64>,
@@ -33,16 +33,16 @@ pub(super) struct PreviewMark {
 pub(super) struct BulkToken {
     /// The hash of the namespace and the change.
     #[prost(uint64, tag = "1")]
-    pub digest: u64,
+    pub change_hash: u64,
     /// One mark for each partition that the preview has reached.
     #[prost(message, repeated, tag = "2")]
-    pub marks: Vec<PreviewMark>,
+    pub preview_marks: Vec<PreviewMark>,
     /// The partition of the next page.
     #[prost(uint32, tag = "3")]
     pub partition: u32,
     /// The cursor in that partition; empty at its beginning.
     #[prost(bytes = "bytes", tag = "4")]
-    pub after: Bytes,
+    pub encoded_cursor: Bytes,
     /// The counts of the earlier pages of a change. Unset in a token that release 0.2.0 returned.
     #[prost(message, optional, tag = "5")]
     pub tally: Option<ChangeTally>,
@@ -51,16 +51,16 @@ pub(super) struct BulkToken {
     pub pass: i32,
     /// Whether that pass has changed a trigger.
     #[prost(bool, tag = "7")]
-    pub has_changed: bool,
+    pub has_pass_changed_any: bool,
     /// The earliest creation time of the triggers that a preview has counted so far, in milliseconds.
     #[prost(uint64, optional, tag = "8")]
-    pub oldest: Option<u64>,
+    pub oldest_created_ms: Option<u64>,
     /// The cursors of the pages that a backward pass has not changed yet.
     #[prost(bytes = "bytes", repeated, tag = "9")]
-    pub postponed: Vec<Bytes>,
+    pub postponed_cursors: Vec<Bytes>,
     /// Whether a backward pass has found its last page.
     #[prost(bool, tag = "10")]
-    pub is_returning: bool,
+    pub has_turned_back: bool,
 }
 
 pub(super) fn encode_cursor(cursor: Cursor) -> Bytes {
@@ -69,12 +69,13 @@ pub(super) fn encode_cursor(cursor: Cursor) -> Bytes {
 
 impl BulkToken {
     /// Parses a token, which must belong to this plan. An empty text means the first page.
-    pub fn read(field: &str, text: &str, plan: &BulkPlan) -> Result<BulkToken, Error> {
+    pub fn parse_for_plan(field: &str, text: &str, plan: &BulkPlan) -> Result<BulkToken, Error> {
         if text.is_empty() {
-            return Ok(BulkToken { digest: plan.digest, ..BulkToken::default() });
+            return Ok(BulkToken { change_hash: plan.change_hash, ..BulkToken::default() });
         }
-        let belongs_to_plan =
-            |token: &BulkToken| token.digest == plan.digest && token.partition as usize <= token.marks.len();
+        let belongs_to_plan = |token: &BulkToken| {
+            token.change_hash == plan.change_hash && token.partition as usize <= token.preview_marks.len()
+        };
         BulkToken::parse(text).filter(belongs_to_plan).ok_or_else(|| {
             Error::invalid(field, "expected the token of an earlier response for the same filter and change")
         })
@@ -89,31 +90,35 @@ impl BulkToken {
     }
 
     pub fn cursor(&self) -> Option<Cursor> {
-        Cursor::from_bytes(&self.after)
+        Cursor::from_bytes(&self.encoded_cursor)
     }
 
     /// Stores the cursor of the current page, so that a backward pass changes it later. Returns `false` if the page
     /// must be changed now: the pass has turned back, or the token is full.
-    pub fn postpone_page(&mut self) -> bool {
-        let postpones = !self.is_returning && self.postponed.len() < POSTPONED_MAX;
+    pub fn try_postpone_page(&mut self) -> bool {
+        let postpones = !self.has_turned_back && self.postponed_cursors.len() < POSTPONED_PAGES_MAX;
         if postpones {
-            self.postponed.push(self.after.clone());
+            self.postponed_cursors.push(self.encoded_cursor.clone());
         }
         postpones
     }
 
     /// Returns the cursor of the page before the current one, in a backward pass.
-    pub fn previous_page(&mut self) -> Option<Bytes> {
-        let previous = self.postponed.pop();
-        self.is_returning = previous.is_some();
+    pub fn pop_postponed_page(&mut self) -> Option<Bytes> {
+        let previous = self.postponed_cursors.pop();
+        self.has_turned_back = previous.is_some();
         previous
     }
 
     /// Returns the token of the next page, or an empty string after the last page. Without a cursor, the next page is
     /// the first one of the next partition.
-    pub fn next(&self, cursor: Option<Bytes>, partitions: u32) -> String {
+    pub fn next_page_token(&self, cursor: Option<Bytes>, partitions: u32) -> String {
         let partition = self.partition + u32::from(cursor.is_none());
         let after = cursor.unwrap_or_default();
-        if partition < partitions { BulkToken { partition, after, ..self.clone() }.to_text() } else { String::new() }
+        if partition < partitions {
+            BulkToken { partition, encoded_cursor: after, ..self.clone() }.to_text()
+        } else {
+            String::new()
+        }
     }
 }

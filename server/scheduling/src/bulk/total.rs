@@ -45,7 +45,7 @@ impl ChangeTally {
 
     /// Ends a pass over a partition in which the preview counted `previewed` triggers. Starts a recount if one is
     /// needed.
-    pub fn end_pass(&mut self, previewed: u64) {
+    pub fn finish_partition_or_recount(&mut self, previewed: u64) {
         let changed_max = previewed.saturating_sub(self.unchanged);
         if self.confirmed < changed_max && !self.is_recounting() {
             self.recounted = Some(0);
@@ -60,7 +60,7 @@ impl ChangeTally {
 /// times or unblock triggers. An ended trigger also loses its requested due time.
 pub(super) fn recount_query(plan: &BulkPlan) -> ListQuery {
     let query =
-        ListQuery { labels: Vec::new(), blocked: false, dead_letters: None, due_to: None, ..plan.query.clone() };
+        ListQuery { labels: Vec::new(), only_blocked: false, dead_letters: None, due_to: None, ..plan.query.clone() };
     match plan.action {
         BulkAction::Cancel => ListQuery { states: vec![Outcome::Cancelled], ..query },
         BulkAction::Abort => ListQuery { states: vec![Outcome::Cancelled, Outcome::Aborted], ..query },
@@ -74,14 +74,14 @@ pub(super) fn looks_changed(plan: &BulkPlan, view: &TriggerView, mark: &PreviewM
     // An ended trigger has no content.
     let content = view.content.as_ref();
     let has_labels = content.is_none_or(|content| plan.query.labels.iter().all(|label| content.labels.contains(label)));
-    let is_new_version = view.generation.index() > mark.index;
-    let has_ended_since = !is_new_version && view.receipt.log_index > mark.index;
+    let is_new_version = view.generation.log_index() > mark.applied_index;
+    let has_ended_since = !is_new_version && view.receipt.log_index > mark.applied_index;
     let was_moved_since = is_new_version
-        && view.created.as_millis() <= mark.time
-        && content.is_none_or(|content| content.moved_plus_one > 0);
+        && view.created.as_millis() <= mark.watermark_ms
+        && content.is_none_or(|content| content.changed_at_plus_one > 0);
     // Unblocking can have delayed a trigger beyond the filter's `due_to`, and an ended trigger no longer has its
     // requested time. That can only affect a trigger that was due when it ended.
-    let may_be_delayed = view.due.since(view.receipt.decided).as_millis() <= 1;
+    let may_be_delayed = view.due.since(view.receipt.decided_at).as_millis() <= 1;
     let has_ended_since = has_ended_since && (may_be_delayed || plan.query.due_to.is_none_or(|to| view.due < to));
     has_labels
         && match plan.action {
@@ -104,11 +104,11 @@ mod tests {
         {
             let mut tally = ChangeTally { total: 100, ..ChangeTally::default() };
             tally.add_page(confirmed, unchanged);
-            tally.end_pass(10);
+            tally.finish_partition_or_recount(10);
             assert_eq!(tally.is_recounting(), recount.is_some());
             if let Some(count) = recount {
                 tally.add_recounted(count);
-                tally.end_pass(10);
+                tally.finish_partition_or_recount(10);
             }
             assert_eq!(tally, ChangeTally { total: 100 + total, ..ChangeTally::default() });
         }

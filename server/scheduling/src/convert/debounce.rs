@@ -8,16 +8,16 @@ use node::wire::{MillisRange, delay_from_proto};
 use proto::v1;
 use scheduler::command::Schedule;
 
-use super::requests::schedule;
+use super::requests::validate_schedule;
 
 /// The label that holds the debounce id, so that its triggers can be listed.
-const LABEL: &str = "debounce";
+const DEBOUNCE_LABEL: &str = "debounce";
 
 /// Validates a Debounce request.
-pub fn debounce(mut request: v1::DebounceRequest, zones: &TimeZones) -> Result<Call, Error> {
+pub fn debounce_command(mut request: v1::DebounceRequest, zones: &TimeZones) -> Result<Call, Error> {
     let mut v = Violations::new();
-    let is_id = domain::tag::is_valid(&request.id);
-    v.require(is_id, "id", || format!("expected {}", domain::tag::EXPECTED));
+    let is_valid_id = domain::tag_id::is_valid(&request.id);
+    v.require(is_valid_id, "id", || format!("expected {}", domain::tag_id::EXPECTED_FORMAT));
     let quiet_ms = match &request.quiet {
         Some(quiet) => delay_from_proto(&mut v, "quiet", quiet, MillisRange(QUIET_MS_MIN, QUIET_MS_MAX)).as_millis(),
         None => {
@@ -29,20 +29,20 @@ pub fn debounce(mut request: v1::DebounceRequest, zones: &TimeZones) -> Result<C
         Some(wait) => delay_from_proto(&mut v, "max_wait", wait, MillisRange(quiet_ms, WAIT_MS_MAX)).as_millis(),
         None => 10 * quiet_ms,
     };
-    let request_id = v.request_id("request_id", &request.request_id);
-    if request.labels.len() >= LABELS_MAX || request.labels.contains_key(LABEL) {
-        v.push("labels", format!("expected at most {} labels, and none called {LABEL}", LABELS_MAX - 1));
+    let request_id = v.parse_request_id("request_id", &request.request_id);
+    if request.labels.len() >= LABELS_MAX || request.labels.contains_key(DEBOUNCE_LABEL) {
+        v.push("labels", format!("expected at most {} labels, and none called {DEBOUNCE_LABEL}", LABELS_MAX - 1));
         request.labels.clear();
     }
-    if is_id {
-        request.labels.insert(LABEL.to_owned(), request.id.clone());
+    if is_valid_id {
+        request.labels.insert(DEBOUNCE_LABEL.to_owned(), request.id.clone());
         if request.shard_key.is_empty() {
             request.shard_key = request.id;
         }
     }
     // The content is validated like a Schedule request. Apply replaces the id and the due time.
     let content = v1::ScheduleRequest {
-        id: LABEL.to_owned(),
+        id: DEBOUNCE_LABEL.to_owned(),
         when: Some(v1::When { when: Some(v1::when::When::After(Default::default())) }),
         topic: request.topic,
         shard_key: request.shard_key,
@@ -54,7 +54,8 @@ pub fn debounce(mut request: v1::DebounceRequest, zones: &TimeZones) -> Result<C
         traceparent: request.traceparent,
         ..Default::default()
     };
-    let content = v.include(schedule(content, zones, ""))?.map(|checked| checked.command).unwrap_or_default();
+    let content =
+        v.merge_result(validate_schedule(content, zones, ""))?.map(|checked| checked.command).unwrap_or_default();
     let trigger = Schedule { namespace: String::new(), id: String::new(), when: None, fingerprint: 0, ..content };
-    v.finish(Call { trigger, quiet_ms, max_wait_ms, request: request_id })
+    v.finish(Call { trigger, quiet_ms, max_wait_ms, request_id })
 }

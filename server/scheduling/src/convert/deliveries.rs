@@ -6,8 +6,8 @@ use bytes::Bytes;
 use node::error::Error;
 use node::validate::{self, Violations};
 use node::wire::{
-    MillisRange, child_counts, delay_from_proto, delay_to_proto, dependency, receipt, status, timestamp_to_proto,
-    token_from_proto, token_to_proto,
+    MillisRange, child_counts_to_proto, delay_from_proto, delay_to_proto, dependency_to_proto, receipt_to_proto,
+    status, timestamp_to_proto, token_from_proto, token_to_proto,
 };
 use prost::Message;
 use proto::v1;
@@ -25,23 +25,36 @@ const DAY_MS: u64 = 86_400_000;
 const PROGRESS_CHARS_MAX: usize = 200;
 
 /// Converts deliveries to messages for an executor.
-pub fn deliveries(partition: u32, deliveries: Vec<Delivery>) -> Vec<v1::Delivery> {
-    deliveries.into_iter().map(|item| delivery(partition, item)).collect()
+pub fn deliveries_to_proto(partition: u32, deliveries: Vec<Delivery>) -> Vec<v1::Delivery> {
+    deliveries.into_iter().map(|item| delivery_to_proto(partition, item)).collect()
 }
 
-fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
+fn delivery_to_proto(partition: u32, delivery: Delivery) -> v1::Delivery {
     // The row has been decoded before. If that fails now, the delivery has no content.
     let record = Trigger::decode(delivery.row.value.clone()).unwrap_or_default();
-    let inherited = delivery.is_inherited(record.progress.as_ref());
+    let inherited = delivery.is_in_doubt_only_by_failover(record.progress.as_ref());
     let no_earlier_effect = delivery.has_no_earlier_effect(record.progress.as_ref());
-    let Delivery { topic, row, token: fencing, lease, first, is_offer, needs_drain, .. } = delivery;
-    let due = record.progress.as_ref().map_or(row.position.due, |progress| Timestamp::from_millis(progress.due));
+    let Delivery {
+        topic,
+        row,
+        token: fencing,
+        lease_duration: lease,
+        is_certainly_first: first,
+        is_offer,
+        needs_drain,
+        ..
+    } = delivery;
+    let due =
+        record.progress.as_ref().map_or(row.position.due, |progress| Timestamp::from_millis(progress.first_due_ms));
     let requested_due = record.requested_due(due).map(timestamp_to_proto);
     let idempotency_key = record.idempotency_key(&topic.namespace, &row.id, row.position.generation);
     let max_run_ms = topic.settings.max_run_ms;
     let shard_key = if record.shard_key.is_empty() { row.id.to_string() } else { record.shard_key };
     let (counts, dependencies) = match record.links {
-        Some(links) => (links.final_counts.map(child_counts), links.dependencies.into_iter().map(dependency).collect()),
+        Some(links) => (
+            links.final_child_counts.map(child_counts_to_proto),
+            links.dependencies.into_iter().map(dependency_to_proto).collect(),
+        ),
         None => (None, Vec::new()),
     };
     v1::Delivery {
@@ -67,7 +80,7 @@ fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
         offer: is_offer,
         drain: needs_drain,
         max_run_time: (max_run_ms > 0).then(|| delay_to_proto(Delay::from_millis(max_run_ms))),
-        created: Some(timestamp_to_proto(Timestamp::from_millis(record.created))),
+        created: Some(timestamp_to_proto(Timestamp::from_millis(record.created_ms))),
         no_earlier_effect,
         inherited,
         child_counts: counts,
@@ -82,8 +95,8 @@ pub fn parse_lease(lease: v1::HeldLease, field: &str) -> Result<HeldLease, Error
 
 fn check_lease(lease: v1::HeldLease) -> Result<HeldLease, Error> {
     let mut v = Violations::new();
-    let namespace = v.namespace("namespace", lease.namespace);
-    v.id("id", &lease.id);
+    let namespace = v.check_namespace("namespace", lease.namespace);
+    v.check_trigger_id("id", &lease.id);
     v.require(lease.token.is_some(), "token", || "expected the token of the delivery, got none".into());
     v.require(lease.attempt > 0, "attempt", || "expected the attempt of the delivery, from 1".into());
     v.finish(HeldLease {
@@ -92,16 +105,16 @@ fn check_lease(lease: v1::HeldLease) -> Result<HeldLease, Error> {
         generation: Generation::from_number(lease.generation),
         token: lease.token.map(token_from_proto).unwrap_or_default(),
         attempt: lease.attempt,
-        progress: lease.progress.map(progress_of),
+        progress: lease.progress.map(progress_from_proto),
     })
 }
 
-fn progress_of(v1::Progress { done, total, message }: v1::Progress) -> Arc<WorkProgress> {
+fn progress_from_proto(v1::Progress { done, total, message }: v1::Progress) -> Arc<WorkProgress> {
     Arc::new(WorkProgress { done, total, message: message.chars().take(PROGRESS_CHARS_MAX).collect() })
 }
 
 /// Converts a lease to its message in a response, which has no progress.
-pub fn lease_message(lease: HeldLease) -> v1::HeldLease {
+pub fn lease_to_proto(lease: HeldLease) -> v1::HeldLease {
     v1::HeldLease {
         namespace: lease.namespace.to_string(),
         id: lease.id.to_string(),
@@ -131,19 +144,23 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome,
     let mut v = Violations::new();
     let result = match outcome.outcome {
         Some(ProtoOutcome::Success(success)) => {
-            v.require(success.result.is_some() || !domain::results::is_needed(&lease.id), "success.result", || {
-                "expected a result: a gift or an order waits for it".into()
-            });
-            let done = success.result.map(|result| super::results::done(&lease.id, &result)).transpose();
-            let done = done.unwrap_or_else(|expected| {
+            v.require(
+                success.result.is_some() || !domain::results::is_result_required(&lease.id),
+                "success.result",
+                || "expected a result: a gift or an order waits for it".into(),
+            );
+            let business_result =
+                success.result.map(|result| super::results::parse_business_result(&lease.id, &result)).transpose();
+            let business_result = business_result.unwrap_or_else(|expected| {
                 v.push("success.result", expected);
                 None
             });
             // The triggers of gifts and orders keep no output, because an erasure of personal data would not reach it.
-            let keeps_output = !success.output.is_empty() && domain::triggers::TriggerOwner::of(&lease.id).is_none();
+            let keeps_output =
+                !success.output.is_empty() && domain::triggers::TriggerOwner::from_trigger_id(&lease.id).is_none();
             let output = if keeps_output { success.output } else { Bytes::new() };
-            v.payload("success.output", &output);
-            done.unwrap_or(WorkResult::Success { business: Bytes::new(), output })
+            v.check_payload("success.output", &output);
+            business_result.unwrap_or(WorkResult::Success { business: Bytes::new(), output })
         }
         Some(ProtoOutcome::Retry(failure)) => {
             let after = failure
@@ -169,7 +186,7 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome,
             };
             let reason =
                 if snooze.reason.is_empty() { "snoozed".to_owned() } else { validate::truncate_error(snooze.reason) };
-            match domain::triggers::TriggerOwner::of(&lease.id) {
+            match domain::triggers::TriggerOwner::from_trigger_id(&lease.id) {
                 // Older handlers of gifts and orders give no cause. They detect a possible duplicate by the attempt
                 // number, so their snooze has to count as an attempt.
                 Some(_) if cause == v1::SnoozeCause::Unspecified => WorkResult::Retry { error: reason, after, hints },
@@ -186,11 +203,11 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome,
 }
 
 /// Converts the results of outcomes to messages for an executor.
-pub fn outcome_results(partition: u32, results: Vec<OutcomeResult>) -> Vec<v1::OutcomeResult> {
-    results.into_iter().map(|result| outcome_result(partition, result)).collect()
+pub fn outcome_results_to_proto(partition: u32, results: Vec<OutcomeResult>) -> Vec<v1::OutcomeResult> {
+    results.into_iter().map(|result| outcome_result_to_proto(partition, result)).collect()
 }
 
-fn outcome_result(partition: u32, result: OutcomeResult) -> v1::OutcomeResult {
+fn outcome_result_to_proto(partition: u32, result: OutcomeResult) -> v1::OutcomeResult {
     let (verdict, error) = match result.verdict {
         Verdict::Accepted => (v1::OutcomeVerdict::Accepted, None),
         Verdict::AlreadyDecided => (v1::OutcomeVerdict::AlreadyDecided, None),
@@ -204,17 +221,17 @@ fn outcome_result(partition: u32, result: OutcomeResult) -> v1::OutcomeResult {
     v1::OutcomeResult {
         sequence: result.sequence,
         verdict: verdict as i32,
-        receipt: result.receipt.map(|stored| receipt(partition, &stored)),
-        error: error.map(status::rpc_status),
+        receipt: result.receipt.map(|stored| receipt_to_proto(partition, &stored)),
+        error: error.map(status::to_status_message),
     }
 }
 
 /// Returns the result for an outcome that was rejected, or did not reach the leader.
-pub fn outcome_failed(sequence: u64, error: Error) -> v1::OutcomeResult {
+pub fn outcome_error_result(sequence: u64, error: Error) -> v1::OutcomeResult {
     v1::OutcomeResult {
         sequence,
         verdict: v1::OutcomeVerdict::Error as i32,
         receipt: None,
-        error: Some(status::rpc_status(error)),
+        error: Some(status::to_status_message(error)),
     }
 }

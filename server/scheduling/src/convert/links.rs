@@ -2,14 +2,14 @@
 
 use std::mem::take;
 
-use node::replica::routing::tag;
+use node::replica::routing::hash_tag;
 use node::validate::{ID_CHARS_MAX, LABELS_MAX, Violations, quote_value};
 use proto::v1;
 use scheduler::command::{Children, Concurrency, Links};
 use scheduler::record::links::PARENT_LABEL;
 
 /// The label that the server adds, so that lists and bulk changes can select the triggers of a key.
-const KEY_LABEL: &str = "concurrency-key";
+const CONCURRENCY_KEY_LABEL: &str = "concurrency-key";
 
 /// Writes the defaults into a request with links, so that its fingerprint does not depend on whether it has them.
 pub(super) fn fill_defaults(v: &mut Violations, request: &mut v1::ScheduleRequest) {
@@ -48,19 +48,21 @@ pub(super) fn take_links(v: &mut Violations, request: &mut v1::ScheduleRequest) 
         check_linked_id(v, "parent", id, parent);
     }
     if let Some(Concurrency { limit, .. }) = links.concurrency.as_ref().filter(|_| !key.is_empty()) {
-        v.id("concurrency.key", key);
-        v.require(*limit <= Links::KEY_LIMIT_MAX, "concurrency.limit", || {
-            format!("expected 1 to {}, got {limit}", Links::KEY_LIMIT_MAX)
+        v.check_trigger_id("concurrency.key", key);
+        v.require(*limit <= Links::CONCURRENCY_LIMIT_MAX, "concurrency.limit", || {
+            format!("expected 1 to {}, got {limit}", Links::CONCURRENCY_LIMIT_MAX)
         });
     }
-    let added = [(PARENT_LABEL, parent.as_str()), (KEY_LABEL, key)].into_iter().filter(|(_, value)| !value.is_empty());
+    let link_labels = [(PARENT_LABEL, parent.as_str()), (CONCURRENCY_KEY_LABEL, key)]
+        .into_iter()
+        .filter(|(_, value)| !value.is_empty());
     let label_count = request.labels.len();
-    let labels_max = LABELS_MAX - added.clone().count();
+    let labels_max = LABELS_MAX - link_labels.clone().count();
     v.require(label_count <= labels_max || label_count > LABELS_MAX, "labels", || {
         format!("expected at most {labels_max} labels, because the server adds those of the links, got {label_count}")
     });
     // An invalid link is reported on its own field.
-    for (name, value) in added.filter(|(_, value)| label_count <= labels_max && value.len() <= ID_CHARS_MAX) {
+    for (name, value) in link_labels.filter(|(_, value)| label_count <= labels_max && value.len() <= ID_CHARS_MAX) {
         let is_new = request.labels.insert(name.to_owned(), value.to_owned()).is_none();
         v.require(is_new, "labels", || format!("expected no label {name} beside that link: the server adds it"));
     }
@@ -83,11 +85,11 @@ fn check_dependencies(v: &mut Violations, id: &str, links: &Links) {
 }
 
 fn check_linked_id(v: &mut Violations, field: &str, id: &str, other: &str) {
-    v.not_reserved(field, other);
+    v.reject_reserved_name(field, other);
     v.require(other != id || id.is_empty(), field, || {
         "expected the id of another trigger, got the trigger's own".into()
     });
-    v.id(field, other);
+    v.check_trigger_id(field, other);
 }
 
 /// Checks that the id and all links have the same `{tag}`. Only that puts them into one partition.
@@ -101,16 +103,16 @@ fn check_same_tag(v: &mut Violations, id: &str, links: &Links, key: &str) {
     v.require(!id.is_empty(), "id", || {
         format!("expected an id for a trigger with links, such as {}, got none", example_id("job", first))
     });
-    v.require(id.is_empty() || first.is_empty() || tag(id) == tag(first), first_field, || {
-        let [own_tag, other_tag] = [id, first].map(|text| quote_value(tag(text)));
+    v.require(id.is_empty() || first.is_empty() || hash_tag(id) == hash_tag(first), first_field, || {
+        let [own_tag, other_tag] = [id, first].map(|text| quote_value(hash_tag(text)));
         format!(
             "expected the tag of the trigger's id, {own_tag}, got the tag {other_tag}; a tag is the part in braces, so \
              give the trigger an id such as {}",
             example_id("job", first)
         )
     });
-    for (field, other) in linked.into_iter().filter(|(_, other)| tag(other) != tag(first)) {
-        let [first_tag, other_tag] = [first, other].map(|text| quote_value(tag(text)));
+    for (field, other) in linked.into_iter().filter(|(_, other)| hash_tag(other) != hash_tag(first)) {
+        let [first_tag, other_tag] = [first, other].map(|text| quote_value(hash_tag(text)));
         let advice = if field == "concurrency.key" { "use a key" } else { "schedule that trigger with an id" };
         let example = example_id(&other.replace(['{', '}'], ""), first);
         v.push(
@@ -122,10 +124,10 @@ fn check_same_tag(v: &mut Violations, id: &str, links: &Links, key: &str) {
 
 /// Returns another valid id with the tag of `other`, or a general example if there is none.
 fn example_id(name: &str, other: &str) -> String {
-    let mut id = format!("{name}-{{{}}}", tag(other));
+    let mut id = format!("{name}-{{{}}}", hash_tag(other));
     if id == other {
         id += "-2";
     }
-    let is_valid = tag(&id) == tag(other) && Violations::check(|v| v.id("id", &id)).is_ok();
+    let is_valid = hash_tag(&id) == hash_tag(other) && Violations::collect(|v| v.check_trigger_id("id", &id)).is_ok();
     if is_valid { id } else { "job-{order-1}".into() }
 }

@@ -4,29 +4,31 @@
 
 pub(crate) mod debounce;
 pub(crate) mod deliveries;
+mod fingerprint;
 mod links;
 mod requests;
 mod results;
-pub(crate) mod rounded;
-mod sent;
+pub(crate) mod rounded_payloads;
 mod topics;
 pub(crate) mod transact;
 
 use node::error::Error;
 
-pub use debounce::debounce;
-pub use deliveries::{deliveries, lease_message, outcome_failed, outcome_results, parse_lease, parse_outcome};
+pub use debounce::debounce_command;
+pub use deliveries::{
+    deliveries_to_proto, lease_to_proto, outcome_error_result, outcome_results_to_proto, parse_lease, parse_outcome,
+};
+pub use fingerprint::EncodedRequest;
 pub use requests::{
-    ValidatedSchedule, cancel, close_children, drop_letter, requeue, reschedule, run_now, schedule, topic_settings,
-    when_of,
+    ValidatedSchedule, cancel_command, close_children_command, drop_dead_letter_command, parse_when, requeue_command,
+    reschedule_command, run_now_command, updated_topic_settings, validate_schedule,
 };
 pub(crate) use requests::{parse_priority, parse_retry_policy};
-pub use sent::EncodedRequest;
-pub use topics::topic;
-pub use transact::transact;
+pub use topics::topic_to_proto;
+pub use transact::transact_command;
 
 /// Converts Unix milliseconds to a timestamp field of a message.
-pub(crate) fn time_field(ms: u64) -> Option<prost_types::Timestamp> {
+pub(crate) fn timestamp_field_from_ms(ms: u64) -> Option<prost_types::Timestamp> {
     Some(node::wire::timestamp_to_proto(scheduler::time::Timestamp::from_millis(ms)))
 }
 

@@ -10,8 +10,8 @@ use proto::v1;
 use scheduler::command::{self, IfExists, TopicSettings, When};
 use scheduler::lane::Class;
 
+use super::fingerprint::EncodedRequest;
 use super::links;
-use super::sent::EncodedRequest;
 
 /// Longest delay from now, in milliseconds: the horizon of ten years and some leap days.
 const AFTER_MS_MAX: u64 = 3_653 * 86_400_000;
@@ -19,57 +19,64 @@ const AFTER_MS_MAX: u64 = 3_653 * 86_400_000;
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 86_400_000;
 
-pub(super) const NO_REQUEST_ID: &str = "expected a request id with if_exists RESTART, so that a retry does not run the job again (over HTTP: Idempotency-Key)";
+pub(super) const RESTART_NEEDS_REQUEST_ID: &str = "expected a request id with if_exists RESTART, so that a retry does not run the job again (over HTTP: Idempotency-Key)";
 
 /// A validated Schedule request.
 #[derive(Clone, Debug)]
 pub struct ValidatedSchedule {
     pub command: command::Schedule,
     /// The original request, for recognizing a retry.
-    pub original: EncodedRequest,
+    pub original_request: EncodedRequest,
 }
 
 /// Validates a Schedule request. `prefix` is put before the paths of invalid fields, such as `items[3].`.
-pub fn schedule(request: v1::ScheduleRequest, zones: &TimeZones, prefix: &str) -> Result<ValidatedSchedule, Error> {
+pub fn validate_schedule(
+    request: v1::ScheduleRequest,
+    zones: &TimeZones,
+    prefix: &str,
+) -> Result<ValidatedSchedule, Error> {
     let mut v = Violations::with_prefix(prefix);
     if request.restarts() {
         v.require(!request.id.is_empty(), "id", || "expected the id of the trigger to restart, got none".into());
-        v.require(!request.request_id.is_empty(), "request_id", || NO_REQUEST_ID.into());
+        v.require(!request.request_id.is_empty(), "request_id", || RESTART_NEEDS_REQUEST_ID.into());
     }
-    checked_schedule(v, request, zones)
+    validate_schedule_fields(v, request, zones)
 }
 
 /// Works like [`validate_schedule`], for an operation of a transaction, which uses the request id of the transaction.
-pub(super) fn schedule_operation(request: v1::ScheduleRequest, zones: &TimeZones) -> Result<ValidatedSchedule, Error> {
-    checked_schedule(Violations::new(), request, zones)
+pub(super) fn validate_schedule_operation(
+    request: v1::ScheduleRequest,
+    zones: &TimeZones,
+) -> Result<ValidatedSchedule, Error> {
+    validate_schedule_fields(Violations::new(), request, zones)
 }
 
-fn checked_schedule(
+fn validate_schedule_fields(
     mut v: Violations,
     mut request: v1::ScheduleRequest,
     zones: &TimeZones,
 ) -> Result<ValidatedSchedule, Error> {
     // These fields are not content, so they are removed before the request is hashed.
     let if_exists = parse_if_exists(&mut v, take(&mut request.if_exists));
-    let request_id = v.request_id("request_id", &take(&mut request.request_id));
-    let traceparent = v.traceparent(&take(&mut request.traceparent));
+    let request_id = v.parse_request_id("request_id", &take(&mut request.request_id));
+    let traceparent = v.check_traceparent(&take(&mut request.traceparent));
     let has_links = request.has_links();
     if has_links {
         links::fill_defaults(&mut v, &mut request);
     }
     let original = EncodedRequest::of(&request);
     let links = has_links.then(|| links::take_links(&mut v, &mut request));
-    let namespace = v.namespace("namespace", request.namespace);
-    v.not_reserved_namespace("namespace", &namespace);
+    let namespace = v.check_namespace("namespace", request.namespace);
+    v.reject_reserved_namespace("namespace", &namespace);
     let id = if request.id.is_empty() { uuid::Uuid::now_v7().to_string() } else { request.id };
-    v.id("id", &id);
-    v.not_reserved("id", &id);
-    v.topic("topic", &request.topic);
-    v.not_reserved("topic", &request.topic);
-    v.shard_key("shard_key", &request.shard_key);
-    v.payload("payload", &request.payload);
-    v.labels("labels", &request.labels);
-    let (when, local) = when_of(&mut v, request.when, zones);
+    v.check_trigger_id("id", &id);
+    v.reject_reserved_name("id", &id);
+    v.check_topic("topic", &request.topic);
+    v.reject_reserved_name("topic", &request.topic);
+    v.check_shard_key("shard_key", &request.shard_key);
+    v.check_payload("payload", &request.payload);
+    v.check_labels("labels", &request.labels);
+    let (when, local) = parse_when(&mut v, request.when, zones);
     let priority = parse_priority(&mut v, request.priority);
     let retry = request.retry.map(|retry| parse_retry_policy(&mut v, "retry", &retry));
     let skip_when_later_ms = match request.late.and_then(|late| late.skip_when_later_than) {
@@ -91,9 +98,9 @@ fn checked_schedule(
         retry,
         skip_when_later_ms,
         fingerprint: original.fingerprint(),
-        local,
+        local_time: local,
         if_exists: if_exists.into(),
-        request: if matches!(if_exists, IfExists::Replace | IfExists::Restart) {
+        request_id: if matches!(if_exists, IfExists::Replace | IfExists::Restart) {
             request_id
         } else {
             Default::default()
@@ -101,90 +108,98 @@ fn checked_schedule(
         traceparent,
         links,
     };
-    v.finish(ValidatedSchedule { command, original })
+    v.finish(ValidatedSchedule { command, original_request: original })
 }
 
 /// Validates a Cancel request. `prefix` is put before the paths of invalid fields.
-pub fn cancel(request: v1::CancelRequest, prefix: &str) -> Result<command::Cancel, Error> {
+pub fn cancel_command(request: v1::CancelRequest, prefix: &str) -> Result<command::Cancel, Error> {
     let v1::CancelRequest { namespace, id, expected_generation, request_id } = request;
     let mut v = Violations::with_prefix(prefix);
-    let namespace = v.namespace("namespace", namespace);
-    v.id("id", &id);
-    v.not_internal_id("id", &id);
-    let request = v.request_id("request_id", &request_id);
-    v.finish(command::Cancel { namespace, id, expected_generation, request })
+    let namespace = v.check_namespace("namespace", namespace);
+    v.check_trigger_id("id", &id);
+    v.reject_internal_id("id", &id);
+    let request = v.parse_request_id("request_id", &request_id);
+    v.finish(command::Cancel { namespace, id, expected_generation, request_id: request })
 }
 
 /// Validates a CloseChildren request.
-pub fn close_children(request: v1::CloseChildrenRequest) -> Result<command::CloseChildren, Error> {
+pub fn close_children_command(request: v1::CloseChildrenRequest) -> Result<command::CloseChildren, Error> {
     let v1::CloseChildrenRequest { namespace, id, expected_generation, request_id } = request;
     let mut v = Violations::new();
-    let namespace = v.namespace("namespace", namespace);
-    v.id("id", &id);
-    v.not_reserved("id", &id);
-    let request = v.request_id("request_id", &request_id);
-    v.finish(command::CloseChildren { namespace, id, expected_generation, request })
+    let namespace = v.check_namespace("namespace", namespace);
+    v.check_trigger_id("id", &id);
+    v.reject_reserved_name("id", &id);
+    let request = v.parse_request_id("request_id", &request_id);
+    v.finish(command::CloseChildren { namespace, id, expected_generation, request_id: request })
 }
 
 /// Validates a Reschedule request.
-pub fn reschedule(request: v1::RescheduleRequest, zones: &TimeZones) -> Result<command::Reschedule, Error> {
+pub fn reschedule_command(request: v1::RescheduleRequest, zones: &TimeZones) -> Result<command::Reschedule, Error> {
     let v1::RescheduleRequest { namespace, id, expected_generation, request_id, when } = request;
     let mut v = Violations::new();
-    let namespace = v.namespace("namespace", namespace);
-    v.id("id", &id);
-    v.not_reserved("id", &id);
-    let request = v.request_id("request_id", &request_id);
-    let (when, local) = when_of(&mut v, when, zones);
-    v.finish(command::Reschedule { namespace, id, expected_generation, request, when, local, is_shift: false })
+    let namespace = v.check_namespace("namespace", namespace);
+    v.check_trigger_id("id", &id);
+    v.reject_reserved_name("id", &id);
+    let request = v.parse_request_id("request_id", &request_id);
+    let (when, local) = parse_when(&mut v, when, zones);
+    v.finish(command::Reschedule {
+        namespace,
+        id,
+        expected_generation,
+        request_id: request,
+        when,
+        local_time: local,
+        is_bulk_shift: false,
+    })
 }
 
 /// Validates a RunNow request.
-pub fn run_now(request: v1::RunNowRequest) -> Result<command::RunNow, Error> {
+pub fn run_now_command(request: v1::RunNowRequest) -> Result<command::RunNow, Error> {
     let v1::RunNowRequest { namespace, id, expected_generation, request_id } = request;
     let mut v = Violations::new();
-    let namespace = v.namespace("namespace", namespace);
-    v.id("id", &id);
-    v.not_reserved("id", &id);
-    let request = v.request_id("request_id", &request_id);
-    v.finish(command::RunNow { namespace, id, expected_generation, request })
+    let namespace = v.check_namespace("namespace", namespace);
+    v.check_trigger_id("id", &id);
+    v.reject_reserved_name("id", &id);
+    let request = v.parse_request_id("request_id", &request_id);
+    v.finish(command::RunNow { namespace, id, expected_generation, request_id: request })
 }
 
 /// Validates a RequeueDeadLetter request. An internal trigger can be requeued only if it is safe to run again, such as
 /// the reminder or the expiry of a gift.
-pub fn requeue(request: v1::RequeueDeadLetterRequest) -> Result<command::Requeue, Error> {
+pub fn requeue_command(request: v1::RequeueDeadLetterRequest) -> Result<command::Requeue, Error> {
     let v1::RequeueDeadLetterRequest { namespace, id, expected_generation, request_id } = request;
     let mut v = Violations::new();
-    let namespace = v.namespace("namespace", namespace);
-    v.id("id", &id);
-    if domain::triggers::TriggerOwner::of(&id).is_none() {
-        v.not_internal_id("id", &id);
+    let namespace = v.check_namespace("namespace", namespace);
+    v.check_trigger_id("id", &id);
+    if domain::triggers::TriggerOwner::from_trigger_id(&id).is_none() {
+        v.reject_internal_id("id", &id);
     } else if let Err(advice) = domain::triggers::check_requeue(&id) {
         v.push("id", format!("expected a dead letter that is safe to run again; drop this one, and {advice}"));
     }
-    let request = v.request_id("request_id", &request_id);
-    v.finish(command::Requeue { namespace, id, expected_generation, request })
+    let request = v.parse_request_id("request_id", &request_id);
+    v.finish(command::Requeue { namespace, id, expected_generation, request_id: request })
 }
 
 /// Validates a DropDeadLetter request.
-pub fn drop_letter(request: v1::DropDeadLetterRequest) -> Result<command::Drop, Error> {
+pub fn drop_dead_letter_command(request: v1::DropDeadLetterRequest) -> Result<command::Drop, Error> {
     let v1::DropDeadLetterRequest { namespace, id, expected_generation, request_id, reason: _ } = request;
     let mut v = Violations::new();
-    let namespace = v.namespace("namespace", namespace);
-    v.id("id", &id);
+    let namespace = v.check_namespace("namespace", namespace);
+    v.check_trigger_id("id", &id);
     // A series replaces a timer that was dead-lettered, so nothing depends on it.
     let is_timer = domain::series::series_of_timer(&id).is_some();
-    if !is_timer && domain::triggers::TriggerOwner::of(&id).is_none() {
-        v.not_internal_id("id", &id);
+    if !is_timer && domain::triggers::TriggerOwner::from_trigger_id(&id).is_none() {
+        v.reject_internal_id("id", &id);
     } else if let Err(advice) = domain::triggers::check_drop(&id) {
         v.push("id", format!("expected a dead letter that nothing waits for; {advice}"));
     }
-    let request = v.request_id("request_id", &request_id);
-    v.finish(command::Drop { namespace, id, expected_generation, request })
+    let request = v.parse_request_id("request_id", &request_id);
+    v.finish(command::Drop { namespace, id, expected_generation, request_id: request })
 }
 
 /// Validates `limits`, and returns the settings with these changes. Cluster-wide limits are stored as totals.
 /// `node::cluster::shares::even_share` divides them among the partitions.
-pub fn topic_settings(before: &TopicSettings, limits: &v1::TopicLimits) -> Result<TopicSettings, Error> {
+pub fn updated_topic_settings(before: &TopicSettings, limits: &v1::TopicLimits) -> Result<TopicSettings, Error> {
     let mut v = Violations::with_prefix("limits.");
     let mut after = before.clone();
     if let Some(lease) = &limits.lease {
@@ -198,7 +213,7 @@ pub fn topic_settings(before: &TopicSettings, limits: &v1::TopicLimits) -> Resul
         set_unless_zero(&mut policy.jitter_percent_plus_one, requested.jitter_percent_plus_one);
         set_unless_zero(&mut policy.initial_backoff_ms, requested.initial_backoff_ms);
         // A maximum that still has its default grows with the initial backoff, so that the caller need not set both.
-        if scheduler::record::default_settings()
+        if scheduler::record::default_topic_settings()
             .retry
             .is_some_and(|default| default.max_backoff_ms == policy.max_backoff_ms)
         {
@@ -238,7 +253,7 @@ fn set_unless_zero<T: Default + PartialEq>(setting: &mut T, requested: T) {
 }
 
 /// Validates a due time. For a local time, also returns how it was resolved.
-pub fn when_of(
+pub fn parse_when(
     v: &mut Violations,
     requested: Option<v1::When>,
     zones: &TimeZones,
@@ -338,7 +353,7 @@ mod tests {
     }
 
     fn fields(request: v1::ScheduleRequest) -> Vec<String> {
-        match schedule(request, &TimeZones::bundled(), "items[2].") {
+        match validate_schedule(request, &TimeZones::bundled(), "items[2].") {
             Err(Error::Invalid(found)) => found.into_iter().map(|one| one.field).collect(),
             other => panic!("{other:?}"),
         }
@@ -349,16 +364,16 @@ mod tests {
         let update = |before: &TopicSettings, seconds| {
             let initial_backoff = Some(prost_types::Duration { seconds, nanos: 0 });
             let retry = Some(v1::RetryPolicy { initial_backoff, ..Default::default() });
-            topic_settings(before, &v1::TopicLimits { retry, ..Default::default() })
+            updated_topic_settings(before, &v1::TopicLimits { retry, ..Default::default() })
         };
-        let raised = update(&scheduler::record::default_settings(), 300).unwrap();
+        let raised = update(&scheduler::record::default_topic_settings(), 300).unwrap();
         assert_eq!(raised.retry.unwrap().max_backoff_ms, 300_000);
         assert!(update(&raised, 301).is_err());
     }
 
     #[test]
     fn a_request_becomes_a_command() {
-        let found = schedule(request(), &TimeZones::bundled(), "").expect("allowed").command;
+        let found = validate_schedule(request(), &TimeZones::bundled(), "").expect("allowed").command;
         assert_eq!((found.namespace.as_str(), found.when), ("default", Some(When::At(1_000_000))));
         assert_eq!(found.priority, Class::Normal as u32);
     }
@@ -386,20 +401,20 @@ mod tests {
     #[test]
     fn every_dead_letter_of_a_business_can_be_requeued_or_dropped() {
         use domain::triggers::Purpose::*;
-        use domain::triggers::{Purpose, id, id_of_shop};
+        use domain::triggers::{Purpose, id, shop_alert_id};
         let allowed = |id: String| {
-            let requeued = requeue(v1::RequeueDeadLetterRequest { id: id.clone(), ..Default::default() });
-            (requeued.is_ok(), drop_letter(v1::DropDeadLetterRequest { id, ..Default::default() }).is_ok())
+            let requeued = requeue_command(v1::RequeueDeadLetterRequest { id: id.clone(), ..Default::default() });
+            (requeued.is_ok(), drop_dead_letter_command(v1::DropDeadLetterRequest { id, ..Default::default() }).is_ok())
         };
         for purpose in Purpose::ALL {
             let expected = match purpose {
-                Notify | Event | Approve | End | Housekeeping | Offer => (true, true),
-                Pay | Query | Refund | Send | Find => (false, true),
-                Remind | Expire | EndPlace => (true, false),
+                Notify | GiftEvent | ApproveOrder | EndOrderHold | Housekeeping | ExpireOffers => (true, true),
+                ConfirmPayment | QueryPayment | Refund | Send | CheckSend => (false, true),
+                Remind | Expire | EndPlaceInLine => (true, false),
             };
             assert_eq!(["g-1", "s=o"].map(|subject| allowed(id(subject, purpose, 7))), [expected; 2], "{purpose:?}");
         }
-        assert_eq!(allowed(id_of_shop("jongno", 7)), (true, true));
+        assert_eq!(allowed(shop_alert_id("jongno", 7)), (true, true));
         assert_eq!(allowed("bosingak.canary.1".into()), (false, false));
     }
 
@@ -418,13 +433,13 @@ mod tests {
     fn limits_left_unset_keep_their_value() {
         let before = TopicSettings { lease_ms: 30_000, retention_ms: 5, concurrency_total: 9, ..Default::default() };
         let limits = v1::TopicLimits { rate_per_second: Some(10), ..Default::default() };
-        let after = topic_settings(&before, &limits).expect("allowed");
+        let after = updated_topic_settings(&before, &limits).expect("allowed");
         assert_eq!((after.lease_ms, after.retention_ms, after.concurrency_total), (30_000, 5, 9));
         assert_eq!(after.rate_per_second_total, 10);
         let limits =
             v1::TopicLimits { lease: Some(prost_types::Duration { seconds: 0, nanos: 1 }), ..Default::default() };
         assert!(
-            matches!(topic_settings(&before, &limits), Err(Error::Invalid(found)) if found[0].field == "limits.lease")
+            matches!(updated_topic_settings(&before, &limits), Err(Error::Invalid(found)) if found[0].field == "limits.lease")
         );
     }
 
@@ -433,9 +448,13 @@ mod tests {
         let settings = TopicSettings { rate_per_second_total: 10, concurrency_total: 9, ..Default::default() };
         let shares: Vec<TopicSettings> = (0..4).map(|partition| even_share(&settings, partition, 4)).collect();
         assert_eq!(shares.iter().map(|share| share.rate_milli_per_second).sum::<u64>(), 10_000);
-        assert_eq!(shares.iter().map(|share| share.concurrency_max).sum::<u32>(), 9);
+        assert_eq!(shares.iter().map(|share| share.concurrency_per_partition).sum::<u32>(), 9);
         let few = TopicSettings { concurrency_total: 1, ..Default::default() };
-        assert!((0..4).all(|partition| even_share(&few, partition, 4).concurrency_max == 1));
-        assert_eq!(even_share(&TopicSettings::default(), 0, 4).concurrency_max, 0, "unlimited stays unlimited");
+        assert!((0..4).all(|partition| even_share(&few, partition, 4).concurrency_per_partition == 1));
+        assert_eq!(
+            even_share(&TopicSettings::default(), 0, 4).concurrency_per_partition,
+            0,
+            "unlimited stays unlimited"
+        );
     }
 }

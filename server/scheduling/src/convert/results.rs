@@ -1,6 +1,6 @@
 //! Converts the results that executors report to domain commands.
 
-use domain::gift::{ResolveSend, SendCheckResult, SendLater, SendUnknown, Sent};
+use domain::gift::{ReportSent, ResolveSend, SendCheckResult, SendLater, SendUnknown};
 use domain::notification::NotificationReport;
 use domain::payment::{Outcome, RefundOutcome, SettlePayment, SettleRefund};
 use domain::{Kind, results};
@@ -13,7 +13,7 @@ use proto::payment::v1 as payment;
 use scheduler::dispatcher::WorkResult;
 
 /// The message types that are accepted as results.
-const RESULTS: &str = "bosingak.payment.v1.PaymentOutcome, bosingak.payment.v1.RefundOutcome, bosingak.gift.v1.Sent, \
+const RESULT_TYPE_NAMES: &str = "bosingak.payment.v1.PaymentOutcome, bosingak.payment.v1.RefundOutcome, bosingak.gift.v1.Sent, \
                        bosingak.gift.v1.SendLater, bosingak.gift.v1.SendUnknown, bosingak.gift.v1.SendFound, \
                        bosingak.notification.v1.Told";
 
@@ -22,11 +22,11 @@ const RESULT_BYTES_MAX: usize = 128 << 10;
 
 /// Converts the result of a trigger, which must be about the same gift as the trigger. The error states what was
 /// expected.
-pub(crate) fn done(trigger: &str, result: &Any) -> Result<WorkResult, String> {
+pub(crate) fn parse_business_result(trigger_id: &str, result: &Any) -> Result<WorkResult, String> {
     if result.value.len() > RESULT_BYTES_MAX {
         return Err(format!("expected at most {RESULT_BYTES_MAX} bytes, got {}", result.value.len()));
     }
-    results::done(trigger, result_to_command(result)?)
+    results::to_work_result(trigger_id, result_to_command(result)?)
 }
 
 /// Decodes a result by its type name. `SendFound` is the result of asking the provider whether a gift was sent, and
@@ -38,7 +38,7 @@ fn result_to_command(result: &Any) -> Result<Kind, String> {
         "bosingak.payment.v1.RefundOutcome" => Kind::SettleRefund(settle_refund(decode_result(result)?)),
         "bosingak.gift.v1.Sent" => {
             let v1::Sent { gift, round, channel, provider_id } = decode_result(result)?;
-            Kind::Sent(Sent { gift, round, channel: channel_from_proto(channel).into(), provider_id })
+            Kind::Sent(ReportSent { gift, round, channel: channel_from_proto(channel).into(), provider_id })
         }
         "bosingak.gift.v1.SendLater" => {
             let v1::SendLater { gift, round, error, outage, after_ms, turn } = decode_result(result)?;
@@ -59,25 +59,28 @@ fn result_to_command(result: &Any) -> Result<Kind, String> {
             let by = "provider".to_owned();
             Kind::ResolveSend(ResolveSend {
                 gift,
-                found: kind.into(),
+                check_result: kind.into(),
                 provider_id,
-                by,
+                reported_by: by,
                 is_account_error: account,
                 nonce: 0,
             })
         }
         "bosingak.notification.v1.Told" => {
             let notification::Told { gift, channel, provider_id, moot } = decode_result(result)?;
-            Kind::Told(NotificationReport {
+            Kind::ReportNotification(NotificationReport {
                 gift,
-                number: 0,
+                trigger_number: 0,
                 channel: channel_from_proto(channel).into(),
                 provider_id,
                 is_obsolete: moot,
             })
         }
         other => {
-            return Err(format!("expected one of {RESULTS}, got {:?}", other.chars().take(64).collect::<String>()));
+            return Err(format!(
+                "expected one of {RESULT_TYPE_NAMES}, got {:?}",
+                other.chars().take(64).collect::<String>()
+            ));
         }
     })
 }
@@ -135,13 +138,13 @@ mod tests {
     fn every_result_is_a_command_about_its_own_gift() {
         // Field 1 of each is the gift.
         let about_g = vec![0x0a, 1, b'g'];
-        for name in RESULTS.split(", ") {
+        for name in RESULT_TYPE_NAMES.split(", ") {
             let result = any(name, about_g.clone());
-            assert!(done(&trigger("g"), &result).is_ok(), "{name}");
-            let error = done(&trigger("h"), &result).expect_err("another gift's");
+            assert!(parse_business_result(&trigger("g"), &result).is_ok(), "{name}");
+            let error = parse_business_result(&trigger("h"), &result).expect_err("another gift's");
             assert!(error.contains("expected a result about \"h\""), "{error}");
-            assert!(done("mine", &result).is_err(), "{name}");
-            assert!(done(&trigger("g"), &any(name, vec![0xff])).is_err(), "{name}");
+            assert!(parse_business_result("mine", &result).is_err(), "{name}");
+            assert!(parse_business_result(&trigger("g"), &any(name, vec![0xff])).is_err(), "{name}");
         }
     }
 
@@ -150,22 +153,26 @@ mod tests {
     fn a_notification_result_belongs_to_its_trigger() {
         let told = notification::Told { gift: "g".into(), provider_id: "m".into(), ..Default::default() };
         let result = any("bosingak.notification.v1.Told", told.encode_to_vec());
-        let Ok(WorkResult::Success { business, .. }) = done(&trigger("g"), &result) else { panic!("a command") };
+        let Ok(WorkResult::Success { business, .. }) = parse_business_result(&trigger("g"), &result) else {
+            panic!("a command")
+        };
         let expected = NotificationReport {
             gift: "g".into(),
-            number: 7,
+            trigger_number: 7,
             provider_id: "m".into(),
             ..NotificationReport::default()
         };
-        assert_eq!(domain::Command::decode(business).expect("read").kind, Some(Kind::Told(expected)));
+        assert_eq!(domain::Command::decode(business).expect("read").kind, Some(Kind::ReportNotification(expected)));
     }
 
     #[test]
     fn other_results_are_rejected() {
-        let error = done(&trigger("g"), &any("bosingak.gift.v1.Gift", Vec::new())).expect_err("no result");
+        let error =
+            parse_business_result(&trigger("g"), &any("bosingak.gift.v1.Gift", Vec::new())).expect_err("no result");
         assert!(error.contains("bosingak.gift.v1.Sent") && error.contains("bosingak.gift.v1.Gift"), "{error}");
-        assert!(done(&trigger("g"), &Any::default()).is_err());
-        let error = done(&trigger("g"), &any("bosingak.gift.v1.Sent", vec![0; 2 << 20])).expect_err("too large");
+        assert!(parse_business_result(&trigger("g"), &Any::default()).is_err());
+        let error = parse_business_result(&trigger("g"), &any("bosingak.gift.v1.Sent", vec![0; 2 << 20]))
+            .expect_err("too large");
         assert!(error.contains("131072 bytes, got 2097152"), "{error}");
     }
 }

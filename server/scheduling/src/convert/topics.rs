@@ -6,7 +6,7 @@ use scheduler::command::TopicSettings;
 use scheduler::time::Delay;
 
 /// Returns the message for a topic, without its counts.
-pub fn topic(namespace: String, name: String, settings: &TopicSettings, version: u64) -> v1::Topic {
+pub fn topic_to_proto(namespace: String, name: String, settings: &TopicSettings, version: u64) -> v1::Topic {
     let ms = |ms: u64| Some(delay_to_proto(Delay::from_millis(ms)));
     v1::Topic {
         namespace,

@@ -1,7 +1,7 @@
 //! Converts a Transact request to a command.
 
 use node::error::Error;
-use node::replica::routing::tag;
+use node::replica::routing::hash_tag;
 use node::security::api_keys::namespace_or_default;
 use node::time::zones::TimeZones;
 use node::validate::{Violations, quote_value};
@@ -10,17 +10,19 @@ use proto::v1;
 use proto::v1::operation::Operation as ProtoOperation;
 use scheduler::command::{Change, Operation, Transact};
 
-use super::requests::{NO_REQUEST_ID, cancel, reschedule, run_now, schedule_operation};
+use super::requests::{
+    RESTART_NEEDS_REQUEST_ID, cancel_command, reschedule_command, run_now_command, validate_schedule_operation,
+};
 
 /// The maximum total size of the operations.
-const BYTES_MAX: usize = 256 << 10;
+const OPERATIONS_BYTES_MAX: usize = 256 << 10;
 
 /// Validates a Transact request.
-pub fn transact(request: v1::TransactRequest, zones: &TimeZones) -> Result<Transact, Error> {
+pub fn transact_command(request: v1::TransactRequest, zones: &TimeZones) -> Result<Transact, Error> {
     check_size(&request.operations)?;
     let mut v = Violations::new();
-    let request_id = v.request_id("request_id", &request.request_id);
-    let traceparent = v.traceparent(&request.traceparent);
+    let request_id = v.parse_request_id("request_id", &request.request_id);
+    let traceparent = v.check_traceparent(&request.traceparent);
     check_ids(&mut v, &request.operations);
     let mut operations = Vec::with_capacity(request.operations.len());
     for (index, requested) in request.operations.into_iter().enumerate() {
@@ -30,11 +32,11 @@ pub fn transact(request: v1::TransactRequest, zones: &TimeZones) -> Result<Trans
             continue;
         };
         let restarts = matches!(&requested, ProtoOperation::Schedule(request) if request.restarts());
-        v.require(!restarts || !request.request_id.is_empty(), "request_id", || NO_REQUEST_ID.into());
-        let change = v.include(check_operation(requested, &path, &request.namespace, &traceparent, zones))?;
+        v.require(!restarts || !request.request_id.is_empty(), "request_id", || RESTART_NEEDS_REQUEST_ID.into());
+        let change = v.merge_result(check_operation(requested, &path, &request.namespace, &traceparent, zones))?;
         operations.push(Operation { change });
     }
-    v.finish(Transact { operations, request: request_id })
+    v.finish(Transact { operations, request_id })
 }
 
 fn check_size(operations: &[v1::Operation]) -> Result<(), Error> {
@@ -43,7 +45,9 @@ fn check_size(operations: &[v1::Operation]) -> Result<(), Error> {
     let max = Transact::OPERATIONS_MAX;
     v.require((1..=max).contains(&count), "operations", || format!("expected 1 to {max} operations, got {count}"));
     let bytes: usize = operations.iter().map(Message::encoded_len).sum();
-    v.require(bytes <= BYTES_MAX, "operations", || format!("expected at most {BYTES_MAX} bytes in all, got {bytes}"));
+    v.require(bytes <= OPERATIONS_BYTES_MAX, "operations", || {
+        format!("expected at most {OPERATIONS_BYTES_MAX} bytes in all, got {bytes}")
+    });
     v.finish(())
 }
 
@@ -55,9 +59,9 @@ fn check_ids(v: &mut Violations, operations: &[v1::Operation]) {
     let Some(&(_, first)) = indexed_ids.first() else { return };
     for (count, &(index, id)) in indexed_ids.iter().enumerate() {
         let path = format!("operations[{index}]");
-        v.require(tag(id) == tag(first), &path, || {
-            let wanted = quote_value(tag(first));
-            let found = quote_value(tag(id));
+        v.require(hash_tag(id) == hash_tag(first), &path, || {
+            let wanted = quote_value(hash_tag(first));
+            let found = quote_value(hash_tag(id));
             format!("expected an id with the tag {wanted}, got the tag {found}; the tag of pay-{{order-1}} is order-1")
         });
         if let Some((other, _)) = indexed_ids[..count].iter().find(|(_, earlier)| *earlier == id) {
@@ -97,12 +101,12 @@ fn check_operation(
             if request.traceparent.is_empty() {
                 traceparent.clone_into(&mut request.traceparent);
             }
-            schedule_operation(request, zones).map(|checked| Change::Schedule(checked.command))
+            validate_schedule_operation(request, zones).map(|checked| Change::Schedule(checked.command))
         }
-        ProtoOperation::Cancel(request) => cancel(request, "").map(Change::Cancel),
-        ProtoOperation::Reschedule(request) => reschedule(request, zones).map(Change::Reschedule),
-        ProtoOperation::RunNow(request) => run_now(request).map(Change::RunNow),
+        ProtoOperation::Cancel(request) => cancel_command(request, "").map(Change::Cancel),
+        ProtoOperation::Reschedule(request) => reschedule_command(request, zones).map(Change::Reschedule),
+        ProtoOperation::RunNow(request) => run_now_command(request).map(Change::RunNow),
     };
-    let change = v.include(checked)?;
+    let change = v.merge_result(checked)?;
     v.finish(change)?.ok_or_else(|| Error::Internal("an operation was rejected without a reason".into()))
 }

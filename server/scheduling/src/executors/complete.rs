@@ -18,25 +18,26 @@ use super::ExecutorHandler;
 use crate::convert;
 
 impl ExecutorHandler {
-    pub(crate) async fn complete_all(
+    pub(crate) async fn complete_outcomes(
         &self,
         message: v1::CompleteRequest,
         caller: &Caller,
         mut call: Call,
     ) -> Result<v1::CompleteResponse, Error> {
         let mut violations = Violations::new();
-        violations.executor("executor", &message.executor);
-        violations.batch("outcomes", message.outcomes.len());
+        violations.check_executor_name("executor", &message.executor);
+        violations.check_batch_size("outcomes", message.outcomes.len());
         violations.finish(())?;
         // The outcome of a worker that has nothing else to do is not urgent, so the leader may defer it to its next
         // entry.
         if !call.forwarded {
-            call.can_wait = message.outcomes.len() == 1 && self.watches.has_idle_workers(&message.executor);
+            call.is_deferrable =
+                message.outcomes.len() == 1 && self.readiness_watches.is_worker_idle(&message.executor);
         }
         let omit_receipts = message.omit_receipts;
         let executor: Arc<str> = message.executor.as_str().into();
-        let mut results: Vec<Option<v1::OutcomeResult>> = match caller.scope().is_some() {
-            true => self.refuse_outcomes(caller, &message.outcomes).await,
+        let mut results: Vec<Option<v1::OutcomeResult>> = match caller.key_scope().is_some() {
+            true => self.scope_rejections(caller, &message.outcomes).await,
             false => vec![None; message.outcomes.len()],
         };
         let sequences: Vec<u64> = message.outcomes.iter().map(|outcome| outcome.sequence).collect();
@@ -54,13 +55,13 @@ impl ExecutorHandler {
         }
         let results = results.into_iter().zip(sequences).map(|(result, sequence)| {
             let missing = || Error::OutcomeUnknown { reason: "no result in time".into() };
-            let mut result = result.unwrap_or_else(|| convert::outcome_failed(sequence, missing()));
+            let mut result = result.unwrap_or_else(|| convert::outcome_error_result(sequence, missing()));
             result.sequence = sequence;
             result.receipt.take_if(|_| omit_receipts);
             result
         });
         let results: Vec<_> = results.collect();
-        self.node.fitness().check_batch(results.iter().map(|result| result.error.as_ref()))?;
+        self.node.fitness().fail_batch_if_unfit(results.iter().map(|result| result.error.as_ref()))?;
         Ok(v1::CompleteResponse { results })
     }
 
@@ -77,7 +78,7 @@ impl ExecutorHandler {
         let fail_all = |error: Error| -> Vec<(usize, v1::OutcomeResult)> {
             indexes
                 .iter()
-                .map(|(index, sequence)| (*index, convert::outcome_failed(*sequence, error.clone())))
+                .map(|(index, sequence)| (*index, convert::outcome_error_result(*sequence, error.clone())))
                 .collect()
         };
         let partition = match self.node.partition(partition) {
@@ -85,7 +86,7 @@ impl ExecutorHandler {
             Err(error) => return fail_all(error),
         };
         if !partition.proposer().is_leading() {
-            let error = partition.not_leader();
+            let error = partition.not_leader_error();
             let Some(leader) = call.forwarding_address(&error) else { return fail_all(error) };
             let channel = match self.node.forwarder().channel(&leader) {
                 Ok(channel) => channel,
@@ -95,7 +96,7 @@ impl ExecutorHandler {
             let message = v1::CompleteRequest { executor: executor.to_string(), outcomes, omit_receipts };
             let mut client = ExecutorServiceClient::new(channel);
             let response = client.complete(call.forwarded_request(message)).map_err(forward::error_from_status).boxed();
-            return match self.node.fitness().await_leader(partition, response).await {
+            return match self.node.fitness().await_leader_response(partition, response).await {
                 Ok(response) => indexes.into_iter().zip(response.into_inner().results).collect(),
                 Err(error) => fail_all(error),
             };
@@ -107,7 +108,7 @@ impl ExecutorHandler {
             // Use the index as the sequence number, because a caller may send the same number twice.
             match convert::parse_outcome(outcome, index as u64) {
                 Ok(outcome) => valid_outcomes.push(outcome),
-                Err(error) => results.push((index, convert::outcome_failed(sequence, error))),
+                Err(error) => results.push((index, convert::outcome_error_result(sequence, error))),
             }
         }
         let rejections = self.admit_outputs(partition.number(), &mut valid_outcomes).await;
@@ -120,13 +121,13 @@ impl ExecutorHandler {
             let (reply, response) = oneshot::channel();
             let executor = executor.clone();
             let report =
-                DispatchEvent::ReportByCall { executor, outcomes: valid_outcomes, can_wait: call.can_wait, reply };
+                DispatchEvent::ReportByCall { executor, outcomes: valid_outcomes, can_wait: call.is_deferrable, reply };
             dispatcher.send(partition.number(), report).await?;
             response.await.map_err(|_| Error::OutcomeUnknown { reason: "leadership was lost".into() })
         };
         match decided.await {
             Ok(decided) => {
-                let decided = convert::outcome_results(partition.number(), decided);
+                let decided = convert::outcome_results_to_proto(partition.number(), decided);
                 results.extend(decided.into_iter().map(|result| (result.sequence as usize, result)));
                 results
             }

@@ -14,7 +14,7 @@ pub(super) struct CutOffRejector {
 }
 
 impl CutOffRejector {
-    pub fn check(&self, node: &Node) -> Result<(), Error> {
+    pub fn reject_alternately_if_cut_off(&self, node: &Node) -> Result<(), Error> {
         match node.check_leaders_reachable() {
             Err(error) if !self.has_rejected_last.fetch_not(Ordering::Relaxed) => Err(error),
             _ => Ok(()),

@@ -27,7 +27,7 @@ use crate::convert;
 const PRESENCE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl ExecutorHandler {
-    pub(crate) async fn extend_all(
+    pub(crate) async fn renew_leases(
         &self,
         message: v1::ExtendLeasesRequest,
         caller: &Caller,
@@ -35,30 +35,30 @@ impl ExecutorHandler {
     ) -> Result<v1::ExtendLeasesResponse, Error> {
         caller.check_namespace(&message.namespace)?;
         let mut violations = Violations::new();
-        violations.executor("executor", &message.executor);
-        let namespace = violations.namespace("namespace", message.namespace);
-        violations.not_reserved_namespace("namespace", &namespace);
-        violations.batch("leases", message.leases.len());
+        violations.check_executor_name("executor", &message.executor);
+        let namespace = violations.check_namespace("namespace", message.namespace);
+        violations.reject_reserved_namespace("namespace", &namespace);
+        violations.check_batch_size("leases", message.leases.len());
         violations.finish(())?;
         let mut response = v1::ExtendLeasesResponse::default();
         let mut by_partition: BTreeMap<u32, Vec<HeldLease>> = BTreeMap::new();
         let mut leases = message.leases;
-        let mut held = Vec::new();
+        let mut parsed_leases = Vec::new();
         for (index, lease) in leases.iter_mut().enumerate() {
             let field = format!("leases[{index}]");
             if !lease.namespace.is_empty() && lease.namespace != namespace {
                 return Err(Error::invalid(format!("{field}.namespace"), format!("expected {namespace:?} or nothing")));
             }
             lease.namespace.clone_from(&namespace);
-            held.push(convert::parse_lease(lease.clone(), &field)?);
+            parsed_leases.push(convert::parse_lease(lease.clone(), &field)?);
         }
-        let allowed = self.may_hold(caller, &leases).await;
-        for ((lease, held), allowed) in leases.into_iter().zip(held).zip(allowed) {
+        let allowed = self.may_hold_leases(caller, &leases).await;
+        for ((lease, held), allowed) in leases.into_iter().zip(parsed_leases).zip(allowed) {
             match allowed {
                 Ok(true) => {
                     by_partition.entry(self.node.partition_of(&namespace, &lease.id).number()).or_default().push(held);
                 }
-                Ok(false) => response.lost.push(convert::lease_message(held)),
+                Ok(false) => response.lost.push(convert::lease_to_proto(held)),
                 // The topic cannot be looked up now, so the lease is reported neither as extended nor as lost.
                 Err(_) => {}
             }
@@ -69,7 +69,7 @@ impl ExecutorHandler {
             if !call.is_forwarded() {
                 self.report_presence_elsewhere(
                     &name,
-                    &convert::lease_message(lease.clone()),
+                    &convert::lease_to_proto(lease.clone()),
                     message.not_started,
                     by_partition.keys().copied(),
                 );
@@ -79,7 +79,7 @@ impl ExecutorHandler {
         let parts = by_partition.into_iter().map(|(partition, leases)| {
             tokio::time::timeout(
                 call.time_left() / 2,
-                self.extend_in_partition(partition, &message.executor, &namespace, leases, message.not_started, call),
+                self.renew_in_partition(partition, &message.executor, &namespace, leases, message.not_started, call),
             )
             .map(move |part| (partition, part))
         });
@@ -129,7 +129,8 @@ impl ExecutorHandler {
         let reached_partitions = BTreeSet::from_iter(reached_partitions);
         let other_partitions =
             self.node.partitions().iter().filter(|partition| !reached_partitions.contains(&partition.number()));
-        let leaders = other_partitions.filter_map(|partition| partition.group().leadership().borrow().leader.clone());
+        let leaders =
+            other_partitions.filter_map(|partition| partition.raft_group().leadership().borrow().leader.clone());
         let others = leaders.filter(|leader| leader.node != self.node.raft().id());
         for endpoint in others.map(|leader| leader.endpoint).collect::<BTreeSet<_>>() {
             let Ok(channel) = self.node.forwarder().channel(&endpoint) else { continue };
@@ -150,7 +151,7 @@ impl ExecutorHandler {
         let namespace = &*lease.namespace;
         let id = &*lease.id;
         if let Some(replica) = self.node.partition_of(namespace, id).local_replica() {
-            let trigger = replica.find_local(|rows| scheduler::read::get(rows, namespace, id)).ok()??;
+            let trigger = replica.point_read_local(|rows| scheduler::read::get(rows, namespace, id)).ok()??;
             return (trigger.generation == lease.generation).then(|| trigger.topic.into());
         }
         let request = v1::GetRequest { namespace: namespace.into(), id: id.into() };
@@ -160,7 +161,7 @@ impl ExecutorHandler {
     }
 
     /// Renews the leases of one partition. Returns `None` if no leader responds.
-    async fn extend_in_partition(
+    async fn renew_in_partition(
         &self,
         number: u32,
         executor: &str,
@@ -169,8 +170,9 @@ impl ExecutorHandler {
         not_started: bool,
         call: Call,
     ) -> Option<v1::ExtendLeasesResponse> {
-        let to_messages =
-            |leases: Vec<HeldLease>| -> Vec<v1::HeldLease> { leases.into_iter().map(convert::lease_message).collect() };
+        let to_messages = |leases: Vec<HeldLease>| -> Vec<v1::HeldLease> {
+            leases.into_iter().map(convert::lease_to_proto).collect()
+        };
         let partition = self.node.partition(number).ok()?;
         match partition.wait_for_dispatcher().await {
             Ok(dispatcher) => {
@@ -192,8 +194,8 @@ impl ExecutorHandler {
             Err(error) => {
                 let channel = self.node.forwarder().channel(&call.forwarding_address(&error)?).ok()?;
                 let with_progress = |lease: HeldLease| v1::HeldLease {
-                    progress: lease.progress.as_deref().map(node::wire::progress),
-                    ..convert::lease_message(lease)
+                    progress: lease.progress.as_deref().map(node::wire::progress_to_proto),
+                    ..convert::lease_to_proto(lease)
                 };
                 let message = v1::ExtendLeasesRequest {
                     executor: executor.into(),
@@ -204,7 +206,7 @@ impl ExecutorHandler {
                 let mut client = ExecutorServiceClient::new(channel);
                 let response =
                     client.extend_leases(call.forwarded_request(message)).map_err(forward::error_from_status).boxed();
-                Some(self.node.fitness().await_leader(partition, response).await.ok()?.into_inner())
+                Some(self.node.fitness().await_leader_response(partition, response).await.ok()?.into_inner())
             }
         }
     }

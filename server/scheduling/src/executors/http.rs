@@ -9,68 +9,68 @@ use futures::FutureExt;
 use node::validate::Violations;
 use proto::v1;
 use rpc::auth::caller::Caller;
-use rpc::http::exchange::Deadline;
-use rpc::http::json::{Json, JsonResponse, Path, take_from_path};
-use rpc::http::{Api, Problem};
+use rpc::http::exchange::RequestTimeout;
+use rpc::http::json::{JsonBody, JsonResponse, Path, fill_from_path};
+use rpc::http::{HttpState, Problem};
 use serde_json::json;
 
 use super::ExecutorHandler;
 
 /// Polls for work.
 pub(crate) async fn poll(
-    State(api): State<Api<ExecutorHandler>>,
+    State(api): State<HttpState<ExecutorHandler>>,
     caller: Caller,
     Path(namespace): Path<String>,
-    body: Json,
+    body: JsonBody,
 ) -> Result<JsonResponse, Problem> {
-    let mut message: v1::PollRequest = body.message()?;
-    take_from_path(&mut message.namespace, &namespace, "namespace")?;
+    let mut message: v1::PollRequest = body.parse_message()?;
+    fill_from_path(&mut message.namespace, &namespace, "namespace")?;
     caller.check_subscription(&namespace, &message.topics)?;
-    let revoked = api.gateway.revocation(&caller).unwrap_or_else(|| std::future::pending().boxed());
+    let revoked = api.gateway.watch_revocation(&caller).unwrap_or_else(|| std::future::pending().boxed());
     let response = tokio::select! {
         biased;
         error = revoked => Err(error),
-        response = api.handler.poll_all(message) => response,
+        response = api.handler.long_poll(message) => response,
     };
-    JsonResponse::of(&response?)
+    JsonResponse::from_message(&response?)
 }
 
 /// Renews leases.
 pub(crate) async fn extend(
-    State(api): State<Api<ExecutorHandler>>,
+    State(api): State<HttpState<ExecutorHandler>>,
     caller: Caller,
-    deadline: Deadline,
+    deadline: RequestTimeout,
     Path(namespace): Path<String>,
-    body: Json,
+    body: JsonBody,
 ) -> Result<JsonResponse, Problem> {
-    let mut message: v1::ExtendLeasesRequest = body.message()?;
-    take_from_path(&mut message.namespace, &namespace, "namespace")?;
-    let handle = async |message, call| api.handler.extend_all(message, &caller, call).await;
-    JsonResponse::of(&api.call("ExtendLeases", deadline, message, handle).await?)
+    let mut message: v1::ExtendLeasesRequest = body.parse_message()?;
+    fill_from_path(&mut message.namespace, &namespace, "namespace")?;
+    let handle = async |message, call| api.handler.renew_leases(message, &caller, call).await;
+    JsonResponse::from_message(&api.answer_within_deadline("ExtendLeases", deadline, message, handle).await?)
 }
 
 /// Reports the outcomes of deliveries.
 pub(crate) async fn complete(
-    State(api): State<Api<ExecutorHandler>>,
+    State(api): State<HttpState<ExecutorHandler>>,
     caller: Caller,
-    deadline: Deadline,
+    deadline: RequestTimeout,
     uri: Uri,
     Path(namespace): Path<String>,
-    body: Json,
+    body: JsonBody,
 ) -> Result<JsonResponse, Problem> {
-    let namespace = Violations::check(|violations| violations.namespace("namespace", namespace))?;
-    let mut message: v1::CompleteRequest = body.message()?;
+    let namespace = Violations::collect(|violations| violations.check_namespace("namespace", namespace))?;
+    let mut message: v1::CompleteRequest = body.parse_message()?;
     for (index, outcome) in message.outcomes.iter_mut().enumerate() {
-        take_from_path(&mut outcome.namespace, &namespace, format_args!("outcomes[{index}].namespace"))?;
+        fill_from_path(&mut outcome.namespace, &namespace, format_args!("outcomes[{index}].namespace"))?;
     }
-    let handle = async |message, call| api.handler.complete_all(message, &caller, call).await;
-    let mut response = api.call("Complete", deadline, message, handle).await?;
+    let handle = async |message, call| api.handler.complete_outcomes(message, &caller, call).await;
+    let mut response = api.answer_within_deadline("Complete", deadline, message, handle).await?;
     if response.results.iter().all(|result| result.error.is_none()) {
-        return JsonResponse::of(&response);
+        return JsonResponse::from_message(&response);
     }
     // Write the error of an item as a problem, like any other error.
     let errors: Vec<_> = response.results.iter_mut().map(|result| result.error.take()).collect();
-    let mut response = protojson::response(&response)?;
+    let mut response = protojson::to_http_json(&response)?;
     for (index, error) in errors.into_iter().enumerate() {
         let Some(error) = error else { continue };
         // The protocol identifies an outcome by its sequence number, which HTTP callers omit. Use the index instead.
@@ -79,7 +79,7 @@ pub(crate) async fn complete(
             None => field.to_owned(),
         };
         response["results"][index]["error"] =
-            json!(Problem::from(error).with_fields(indexed_field).for_request(uri.path(), ""));
+            json!(Problem::from(error).with_renamed_fields(indexed_field).for_request(uri.path(), ""));
     }
     Ok(JsonResponse(response.to_string().into_bytes()))
 }

@@ -16,12 +16,12 @@ mod poll_remote;
 mod poller;
 pub mod process;
 mod readiness;
+mod readiness_watch;
 mod relay;
 mod responses;
 mod scope;
 mod selection;
 pub mod service;
-mod watch;
 
 use node::Node;
 
@@ -33,22 +33,22 @@ use cut_off::CutOffRejector;
 pub(crate) struct ExecutorHandler {
     pub node: Node,
     pub triggers: TriggerHandler,
-    watches: watch::ReadinessWatches,
-    outputs: outputs::OutputBudgets,
+    readiness_watches: readiness_watch::ReadinessWatches,
+    output_budgets: outputs::OutputBudgets,
     poll_rejector: CutOffRejector,
-    lookup_rejector: CutOffRejector,
+    leader_lookup_rejector: CutOffRejector,
 }
 
 impl ExecutorHandler {
     pub fn new(node: Node, triggers: TriggerHandler) -> ExecutorHandler {
-        node.queries().serve::<readiness::AwaitReadiness>();
+        node.queries().serve::<readiness::AwaitReadinessQuery>();
         ExecutorHandler {
-            outputs: outputs::OutputBudgets::new(&node),
+            output_budgets: outputs::OutputBudgets::new(&node),
             node,
             triggers,
-            watches: watch::ReadinessWatches::default(),
+            readiness_watches: readiness_watch::ReadinessWatches::default(),
             poll_rejector: CutOffRejector::default(),
-            lookup_rejector: CutOffRejector::default(),
+            leader_lookup_rejector: CutOffRejector::default(),
         }
     }
 }

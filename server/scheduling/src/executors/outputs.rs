@@ -33,7 +33,7 @@ impl OutputBudgets {
 
     /// Returns a copy of an output that counts against the budget until its last clone is dropped. The original may
     /// keep its whole request in memory.
-    fn charge(&self, partition: u32, output: &[u8]) -> Result<Bytes, Error> {
+    fn charged_copy(&self, partition: u32, output: &[u8]) -> Result<Bytes, Error> {
         let permit = self.0[partition as usize].clone().try_acquire_many_owned(output.len() as u32).map_err(|_| {
             node::metrics::increment(node::metrics::OVERLOADED);
             Error::Overloaded { what: "the queue of outputs", retry_after: Duration::from_millis(100) }
@@ -64,7 +64,7 @@ impl ExecutorHandler {
                 && let Err(error) = self.admit_output(partition, lease, output).await
             {
                 rejected_indexes.push(index);
-                results.push(convert::outcome_failed(*sequence, error));
+                results.push(convert::outcome_error_result(*sequence, error));
             }
         }
         if !rejected_indexes.is_empty() {
@@ -75,10 +75,10 @@ impl ExecutorHandler {
     }
 
     async fn admit_output(&self, partition: u32, lease: &HeldLease, output: &mut Bytes) -> Result<(), Error> {
-        let replica = self.node.partition(partition)?.replica()?;
+        let replica = self.node.partition(partition)?.require_local_replica()?;
         let intake = TriggerIntake::for_namespace(&self.node, &replica, &lease.namespace).await?;
-        intake.seal(&lease.id, output)?;
-        *output = self.outputs.charge(partition, output)?;
+        intake.encrypt_payload(&lease.id, output)?;
+        *output = self.output_budgets.charged_copy(partition, output)?;
         Ok(())
     }
 }

@@ -25,8 +25,8 @@ use tokio::time::Instant;
 use super::ExecutorHandler;
 use super::poll_failures::{PollFailure, PollFailures};
 use super::poller::{DELIVERY_BYTES_MAX, Poller, ResponsePart};
+use super::readiness_watch::ReadinessWatch;
 use super::selection::PartitionSelection;
-use super::watch::ReadinessWatch;
 
 const WAIT_MS_MAX: u64 = 60_000;
 /// The longest time that an empty poll stays open. Proxies and load balancers time out after 60 s.
@@ -38,19 +38,19 @@ const LOST_POLLS_MAX: usize = 16;
 /// The most partitions that a poll asks at once. The response fits even if each returns its largest delivery.
 const FAN_OUT_MAX: usize = 32;
 /// The longest time after its first delivery in which a poll asks further partitions.
-const GATHER_MAX: Duration = Duration::from_millis(250);
+const GATHER_TIME_MAX: Duration = Duration::from_millis(250);
 /// A poll with a shorter `wait` may end before the watch reports work that was already due at its start.
 const WATCH_DELAY_MAX: Duration = Duration::from_millis(100);
 /// The interval at which a poll asks all partitions if its watch is not running.
 const UNWATCHED_INTERVAL: Duration = Duration::from_millis(250);
 
 impl ExecutorHandler {
-    pub(crate) async fn poll_all(&self, message: v1::PollRequest) -> Result<v1::PollResponse, Error> {
+    pub(crate) async fn long_poll(&self, message: v1::PollRequest) -> Result<v1::PollResponse, Error> {
         let mut violations = Violations::new();
-        violations.executor("executor", &message.executor);
-        let namespace: Arc<str> = violations.namespace("namespace", message.namespace).into();
-        violations.not_reserved_namespace("namespace", &namespace);
-        violations.executor_topics("topics", &message.topics);
+        violations.check_executor_name("executor", &message.executor);
+        let namespace: Arc<str> = violations.check_namespace("namespace", message.namespace).into();
+        violations.reject_reserved_namespace("namespace", &namespace);
+        violations.check_executor_topics("topics", &message.topics);
         violations.require((1..=DELIVERIES_MAX).contains(&message.max), "max", || {
             format!("expected 1 to {DELIVERIES_MAX}, got {}", message.max)
         });
@@ -63,7 +63,7 @@ impl ExecutorHandler {
             "expected a new number for each poll, got one of lost_poll_ids".into()
         });
         violations.finish(())?;
-        self.poll_rejector.check(&self.node)?;
+        self.poll_rejector.reject_alternately_if_cut_off(&self.node)?;
         let wait = open_time(wait.map_or(0, |wait| wait.as_millis()));
         let hello = Hello {
             executor: message.executor.into(),
@@ -71,31 +71,31 @@ impl ExecutorHandler {
             topics: message.topics.into_iter().map(Arc::from).collect(),
             in_flight_max: message.max,
             bytes_max: LISTED_BYTES_MAX - DELIVERY_BYTES_MAX,
-            poll: true,
+            is_poll: true,
             instance: message.poll_id,
             lost_polls: message.lost_poll_ids,
             accepts_offers: message.accepts_offers,
             handlers: message.handlers.min(DELIVERIES_MAX),
             ..Hello::default()
         };
-        let subscription = self.watches.subscribe(&self.node, &hello);
+        let subscription = self.readiness_watches.subscribe(&self.node, &hello);
         let mut poll = LongPoll {
             poller: Poller { handler: self.clone(), hello, failures: PollFailures::default() },
             watch: subscription.watch.clone(),
             selection: PartitionSelection::new(self.node.partitions().len()),
-            max: message.max,
+            deliveries_max: message.max,
             deliveries: Vec::new(),
-            bytes: 0,
-            local: Vec::new(),
+            deliveries_bytes: 0,
+            local_leases: Vec::new(),
         };
         poll.run(wait).boxed().await?;
         // A full response may have left work for the next poll.
         if poll.fan_out_max() == 0
             && let Some(partition) = poll.watch.hints().iter().position(|hint| hint.is_ready())
         {
-            poll.watch.polls.wake_one(partition);
+            poll.watch.waiting_polls.wake_one(partition);
         }
-        poll.local.into_iter().for_each(TakenWork::confirm);
+        poll.local_leases.into_iter().for_each(TakenWork::confirm);
         Ok(v1::PollResponse { deliveries: poll.deliveries })
     }
 }
@@ -115,12 +115,12 @@ struct LongPoll {
     poller: Poller,
     watch: Arc<ReadinessWatch>,
     selection: PartitionSelection,
-    max: u32,
+    deliveries_max: u32,
     deliveries: Vec<v1::Delivery>,
     /// The encoded size of `deliveries`.
-    bytes: usize,
+    deliveries_bytes: usize,
     /// The leases of `deliveries` that this node has granted.
-    local: Vec<TakenWork>,
+    local_leases: Vec<TakenWork>,
 }
 
 impl LongPoll {
@@ -130,27 +130,27 @@ impl LongPoll {
         let node = self.poller.handler.node.clone();
         let deadline = Instant::now() + wait;
         // Any partition may have to take back the work of a lost poll.
-        self.selection.asks_all = !self.poller.hello.lost_polls.is_empty();
+        self.selection.asks_all_partitions = !self.poller.hello.lost_polls.is_empty();
         loop {
             if !(0..node.partitions().len()).any(|partition| self.poller.has_leader(partition)) {
                 return Err(Error::LeaderUnreachable { partition: 0 });
             }
-            self.gather(deadline).await;
-            if self.deliveries.is_empty() && wait < WATCH_DELAY_MAX && !self.selection.asks_all {
-                self.selection.asks_all = true;
+            self.gather_waiting_work(deadline).await;
+            if self.deliveries.is_empty() && wait < WATCH_DELAY_MAX && !self.selection.asks_all_partitions {
+                self.selection.asks_all_partitions = true;
                 continue;
             }
             if self.deliveries.is_empty() && Instant::now() < deadline {
                 self.check_failures()?;
-                self.wait(deadline).await;
-                self.gather(deadline).await;
+                self.wait_for_wakeup(deadline).await;
+                self.gather_waiting_work(deadline).await;
             }
             self.check_failures()?;
             if !self.deliveries.is_empty() || node.lifecycle().wait_until_stopping().now_or_never().is_some() {
                 return Ok(());
             }
             if Instant::now() >= deadline {
-                let missed = self.poller.failures.find(&node, PollFailure::NotOpened);
+                let missed = self.poller.failures.find_failed_partition(&node, PollFailure::NotOpened);
                 return missed.map_or(Ok(()), |partition| Err(Error::LeaderUnreachable { partition }));
             }
         }
@@ -163,9 +163,9 @@ impl LongPoll {
     fn check_failures(&self) -> Result<(), Error> {
         let Poller { handler, hello, failures } = &self.poller;
         // `instance` is the id of the poll, or 0 if the worker gave none.
-        let can_be_listed = hello.instance != 0 && hello.lost_polls.len() < LOST_POLLS_MAX;
-        match failures.find(&handler.node, PollFailure::BrokenOff) {
-            Some(partition) if can_be_listed || self.deliveries.is_empty() => {
+        let can_be_listed_as_lost = hello.instance != 0 && hello.lost_polls.len() < LOST_POLLS_MAX;
+        match failures.find_failed_partition(&handler.node, PollFailure::BrokenOff) {
+            Some(partition) if can_be_listed_as_lost || self.deliveries.is_empty() => {
                 Err(Error::OutcomeUnknown { reason: format!("the leader of partition {partition} did not respond") })
             }
             _ if self.deliveries.is_empty() => handler.node.check_leaders_reachable(),
@@ -175,29 +175,30 @@ impl LongPoll {
 
     /// Takes the work that is waiting now. It begins with one partition, which may fill the whole response, and asks
     /// more of them in each further round.
-    async fn gather(&mut self, deadline: Instant) {
+    async fn gather_waiting_work(&mut self, deadline: Instant) {
         let mut fan_out = 1;
         let mut until = deadline + OVERTIME_MAX;
         loop {
             let now = Instant::now();
             if !self.deliveries.is_empty() {
-                until = until.min(now + GATHER_MAX);
+                until = until.min(now + GATHER_TIME_MAX);
             }
-            self.selection.is_ending = !self.deliveries.is_empty() || now >= deadline;
+            self.selection.is_about_to_respond = !self.deliveries.is_empty() || now >= deadline;
             let hints = self.watch.hints();
             let count = fan_out.min(self.fan_out_max());
-            let partitions = self.selection.next(&hints, count, |partition| self.watch.last_asked(partition));
+            let partitions =
+                self.selection.select_next(&hints, count, |partition| self.watch.last_ask_number(partition));
             if partitions.is_empty() || now >= until {
                 return;
             }
-            let shares = self.divide_response(&partitions);
+            let limits = self.divide_response(&partitions);
             let mut requests = Vec::new();
-            for &(partition, max, bytes_max) in &shares {
-                requests.push(self.poller.take(partition, max, bytes_max));
+            for &(partition, max, bytes_max) in &limits {
+                requests.push(self.poller.take_work(partition, max, bytes_max));
             }
-            for ((partition, max, _), part) in shares.into_iter().zip(join_all(requests).await) {
+            for ((partition, max, _), part) in limits.into_iter().zip(join_all(requests).await) {
                 if part.deliveries.len() < max as usize {
-                    self.selection.exhaust(partition, hints[partition]);
+                    self.selection.mark_exhausted(partition, hints[partition]);
                 }
                 self.add_part(part);
             }
@@ -206,7 +207,7 @@ impl LongPoll {
     }
 
     /// Waits in the queue of the watch.
-    async fn wait(&mut self, mut deadline: Instant) {
+    async fn wait_for_wakeup(&mut self, mut deadline: Instant) {
         if !self.watch.is_running {
             deadline = deadline.min(Instant::now() + UNWATCHED_INTERVAL);
         }
@@ -217,46 +218,46 @@ impl LongPoll {
                     tokio::time::timeout_at(deadline, self.poller.handler.node.lifecycle().wait_until_stopping()).await;
             }
         };
-        let wakeup = self.watch.polls.wait(self.poller.hello.clone(), stop).await;
+        let wakeup = self.watch.waiting_polls.wait(self.poller.hello.clone(), stop).await;
         match wakeup {
             Some(Wakeup::Served(work)) => self.add_part(work.into()),
-            Some(Wakeup::AskPartition(partition)) => self.selection.woken_for = Some(partition),
+            Some(Wakeup::AskPartition(partition)) => self.selection.woken_for_partition = Some(partition),
             None => self.selection = PartitionSelection::new(self.poller.handler.node.partitions().len()),
         }
     }
 
     /// Returns the number of partitions among which the rest of the response can be divided.
     fn fan_out_max(&self) -> usize {
-        let by_bytes = LISTED_BYTES_MAX.saturating_sub(self.bytes) / (DELIVERY_BYTES_MAX + 1);
-        FAN_OUT_MAX.min(by_bytes).min((self.max as usize).saturating_sub(self.deliveries.len()))
+        let by_bytes = LISTED_BYTES_MAX.saturating_sub(self.deliveries_bytes) / (DELIVERY_BYTES_MAX + 1);
+        FAN_OUT_MAX.min(by_bytes).min((self.deliveries_max as usize).saturating_sub(self.deliveries.len()))
     }
 
     /// Records that these partitions are asked, and divides the rest of the response among them. Returns each partition
     /// with its limits of deliveries and of bytes.
     fn divide_response(&self, partitions: &[usize]) -> Vec<(usize, u32, usize)> {
         let count = partitions.len();
-        let deliveries_left = self.max as usize - self.deliveries.len();
-        let shares = partitions.iter().enumerate().map(|(index, &partition)| {
+        let deliveries_left = self.deliveries_max as usize - self.deliveries.len();
+        let limits = partitions.iter().enumerate().map(|(index, &partition)| {
             self.watch.record_ask(partition);
             let max = deliveries_left / count + usize::from(index < deliveries_left % count);
             // A partition stops after the first delivery that exceeds its limit, so leave room for that delivery.
-            (partition, max as u32, (LISTED_BYTES_MAX - self.bytes) / count - DELIVERY_BYTES_MAX)
+            (partition, max as u32, (LISTED_BYTES_MAX - self.deliveries_bytes) / count - DELIVERY_BYTES_MAX)
         });
-        shares.collect()
+        limits.collect()
     }
 
     fn add_part(&mut self, part: ResponsePart) {
         if !part.deliveries.is_empty() {
-            self.bytes += part.deliveries.iter().map(Message::encoded_len).sum::<usize>();
+            self.deliveries_bytes += part.deliveries.iter().map(Message::encoded_len).sum::<usize>();
             self.deliveries.extend(part.deliveries);
-            self.local.extend(part.local);
+            self.local_leases.extend(part.local_leases);
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::poll_remote::REMOTE_TIMEOUT;
+    use super::super::poll_remote::REMOTE_POLL_TIMEOUT;
     use super::*;
 
     #[test]
@@ -269,6 +270,6 @@ mod tests {
     #[test]
     fn the_longest_poll_ends_before_a_proxy_gives_up() {
         assert_eq!(open_time(30_000), Duration::from_secs(30));
-        assert!(open_time(WAIT_MS_MAX) + OVERTIME_MAX + REMOTE_TIMEOUT * 2 < Duration::from_secs(60));
+        assert!(open_time(WAIT_MS_MAX) + OVERTIME_MAX + REMOTE_POLL_TIMEOUT * 2 < Duration::from_secs(60));
     }
 }

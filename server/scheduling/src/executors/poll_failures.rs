@@ -23,7 +23,7 @@ pub(super) struct PollFailures(Arc<Mutex<BTreeMap<(PollFailure, u32), u64>>>);
 impl PollFailures {
     /// Forgets the partition's `NotOpened` failure, because a new request asks it again. Returns the function that
     /// records a failure of that request.
-    pub fn recorder(&self, partition: &Partition) -> impl Fn(PollFailure) + Clone + use<> {
+    pub fn begin_request(&self, partition: &Partition) -> impl Fn(PollFailure) + Clone + use<> {
         let failures = self.0.clone();
         let number = partition.number();
         let term = term_of(partition);
@@ -32,7 +32,7 @@ impl PollFailures {
     }
 
     /// Returns a partition with this failure in its current term. A new leader delivers lost work again by itself.
-    pub fn find(&self, node: &Node, wanted: PollFailure) -> Option<u32> {
+    pub fn find_failed_partition(&self, node: &Node, wanted: PollFailure) -> Option<u32> {
         self.0.lock().iter().find_map(|(&(failure, number), &term)| {
             (failure == wanted && term == term_of(&node.partitions()[number as usize])).then_some(number)
         })
@@ -40,5 +40,5 @@ impl PollFailures {
 }
 
 fn term_of(partition: &Partition) -> u64 {
-    partition.group().leadership().borrow().term
+    partition.raft_group().leadership().borrow().term
 }

@@ -16,9 +16,9 @@ use super::ExecutorHandler;
 use super::poll_failures::PollFailure;
 
 /// The timeout for the welcome of another node, and again for its deliveries.
-pub(super) const REMOTE_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const REMOTE_POLL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a response that has timed out is still read.
-const LATE_READ_MAX: Duration = Duration::from_secs(15);
+const LATE_READ_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The messages of a response. They end at the first error.
 type ResponseStream = BoxStream<'static, Message>;
@@ -43,7 +43,7 @@ impl RemotePoll {
         let opening = async move { caller.open_stream_to(&endpoint, stream::iter([request]).boxed()).await };
         let responses = stream::once(opening).try_flatten().scan(record_failure.clone(), |record_failure, response| {
             if let Err(status) = &response {
-                record_failure(if forward::has_broken_off(status) {
+                record_failure(if forward::failed_after_connecting(status) {
                     PollFailure::BrokenOff
                 } else {
                     PollFailure::NotOpened
@@ -53,21 +53,21 @@ impl RemotePoll {
         });
         let on_abandon = move |responses| {
             record_failure(PollFailure::BrokenOff);
-            tokio::spawn(release_late(handler, executor, responses));
+            tokio::spawn(release_late_deliveries(handler, executor, responses));
         };
         RemotePoll { responses: responses.fuse().boxed(), on_abandon: Some(Box::new(on_abandon)) }
     }
 
     /// Sends the request, and returns the deliveries that arrive in time.
-    pub async fn read(mut self) -> Vec<v1::Delivery> {
+    pub async fn fetch_deliveries(mut self) -> Vec<v1::Delivery> {
         let mut deliveries = Vec::new();
-        let Ok(_welcome) = timeout(REMOTE_TIMEOUT, self.responses.next()).await else { return deliveries };
+        let Ok(_welcome) = timeout(REMOTE_POLL_TIMEOUT, self.responses.next()).await else { return deliveries };
         let rest = async {
             while let Some(more) = next_deliveries(&mut self.responses).await {
                 deliveries.extend(more);
             }
         };
-        if timeout(REMOTE_TIMEOUT, rest).await.is_ok() {
+        if timeout(REMOTE_POLL_TIMEOUT, rest).await.is_ok() {
             self.on_abandon = None;
         }
         deliveries
@@ -91,24 +91,24 @@ async fn next_deliveries(responses: &mut ResponseStream) -> Option<Vec<v1::Deliv
 }
 
 /// Gives the deliveries that still arrive in an abandoned response back to their leader.
-async fn release_late(handler: ExecutorHandler, executor: Arc<str>, mut responses: ResponseStream) {
+async fn release_late_deliveries(handler: ExecutorHandler, executor: Arc<str>, mut responses: ResponseStream) {
     let releasing = async {
         while let Some(late) = next_deliveries(&mut responses).await {
             let Some(partition) = late.first().map(|first| first.partition) else { continue };
-            let outcomes = late.into_iter().map(release).enumerate().collect();
+            let outcomes = late.into_iter().map(release_outcome).enumerate().collect();
             // If this fails, the leases expire.
             handler
-                .complete_in_partition(partition, &executor, outcomes, true, Call::with_timeout(LATE_READ_MAX))
+                .complete_in_partition(partition, &executor, outcomes, true, Call::with_timeout(LATE_READ_TIMEOUT))
                 .await;
         }
     };
     tokio::select! {
-        _ = timeout(LATE_READ_MAX, releasing) => {}
+        _ = timeout(LATE_READ_TIMEOUT, releasing) => {}
         () = handler.node.lifecycle().wait_until_stopping() => {}
     }
 }
 
-fn release(delivery: v1::Delivery) -> v1::DeliveryOutcome {
+fn release_outcome(delivery: v1::Delivery) -> v1::DeliveryOutcome {
     let v1::Delivery { namespace, id, generation, token, partition, attempt, .. } = delivery;
     let outcome = Some(v1::delivery_outcome::Outcome::Release(v1::Release { no_effect: true }));
     v1::DeliveryOutcome { namespace, id, generation, token, outcome, sequence: 0, partition, attempt }
@@ -127,7 +127,7 @@ mod tests {
     /// Returns a request whose node sends `early` at once and `late` after the timeout, and what the request gives up.
     fn slow(early: Vec<Message>, late: Vec<Message>) -> (RemotePoll, oneshot::Receiver<ResponseStream>) {
         let late = stream::once(async {
-            tokio::time::sleep(REMOTE_TIMEOUT * 2).await;
+            tokio::time::sleep(REMOTE_POLL_TIMEOUT * 2).await;
             stream::iter(late)
         });
         let (sender, given_up) = oneshot::channel();
@@ -141,11 +141,11 @@ mod tests {
     async fn deliveries_that_miss_the_poll_are_handed_over() {
         let welcome = || Message::Welcome(v1::Welcome::default());
         let (remote, given_up) = slow(vec![], vec![welcome(), deliveries("late")]);
-        assert!(remote.read().await.is_empty());
+        assert!(remote.fetch_deliveries().await.is_empty());
         assert_eq!(next_deliveries(&mut given_up.await.unwrap()).await.unwrap()[0].id, "late");
 
         let (remote, given_up) = slow(vec![welcome(), deliveries("early")], vec![deliveries("late")]);
-        assert_eq!(remote.read().await[0].id, "early");
+        assert_eq!(remote.fetch_deliveries().await[0].id, "early");
         assert_eq!(next_deliveries(&mut given_up.await.unwrap()).await.unwrap()[0].id, "late");
     }
 }

@@ -30,13 +30,13 @@ pub(super) struct Poller {
 pub(super) struct ResponsePart {
     pub deliveries: Vec<v1::Delivery>,
     /// The leases, if this node has granted them. Another node takes its work back when the poll is listed as lost.
-    pub local: Option<TakenWork>,
+    pub local_leases: Option<TakenWork>,
 }
 
 impl From<TakenWork> for ResponsePart {
     fn from(mut work: TakenWork) -> ResponsePart {
-        let deliveries = convert::deliveries(work.partition, std::mem::take(&mut work.deliveries));
-        ResponsePart { deliveries, local: Some(work) }
+        let deliveries = convert::deliveries_to_proto(work.partition, std::mem::take(&mut work.deliveries));
+        ResponsePart { deliveries, local_leases: Some(work) }
     }
 }
 
@@ -50,14 +50,14 @@ enum DispatcherLocation {
 impl Poller {
     /// Returns whether a partition has a leader to ask.
     pub fn has_leader(&self, partition: usize) -> bool {
-        self.locate(partition).is_some()
+        self.locate_dispatcher(partition).is_some()
     }
 
     /// Takes at most `max` deliveries, and stops after the first that exceeds `bytes_max`. Returns none if the
     /// partition has no leader that responds.
-    pub async fn take(&self, partition: usize, max: u32, bytes_max: usize) -> ResponsePart {
+    pub async fn take_work(&self, partition: usize, max: u32, bytes_max: usize) -> ResponsePart {
         let number = partition as u32;
-        match self.locate(partition) {
+        match self.locate_dispatcher(partition) {
             Some(DispatcherLocation::Local(handle)) => {
                 let hello = Hello { in_flight_max: max, bytes_max, ..self.hello.clone() };
                 handle
@@ -68,18 +68,19 @@ impl Poller {
             }
             Some(DispatcherLocation::Remote(endpoint)) => {
                 let hello = self.remote_hello(number, max, bytes_max);
-                let record_failure = self.failures.recorder(&self.handler.node.partitions()[partition]);
-                let deliveries = RemotePoll::new(self.handler.clone(), endpoint, hello, record_failure).read().await;
-                ResponsePart { deliveries, local: None }
+                let record_failure = self.failures.begin_request(&self.handler.node.partitions()[partition]);
+                let deliveries =
+                    RemotePoll::new(self.handler.clone(), endpoint, hello, record_failure).fetch_deliveries().await;
+                ResponsePart { deliveries, local_leases: None }
             }
             None => ResponsePart::default(),
         }
     }
 
-    fn locate(&self, partition: usize) -> Option<DispatcherLocation> {
+    fn locate_dispatcher(&self, partition: usize) -> Option<DispatcherLocation> {
         let node = &self.handler.node;
         let partition = &node.partitions()[partition];
-        if let Some(handle) = partition.led_replica().and_then(|replica| replica.dispatcher()) {
+        if let Some(handle) = partition.replica_if_leader().and_then(|replica| replica.dispatcher()) {
             return Some(DispatcherLocation::Local(handle));
         }
         partition.leader_endpoint().filter(|_| partition.has_leader()).map(DispatcherLocation::Remote)

@@ -4,13 +4,13 @@
 use std::sync::Arc;
 
 /// The beginnings of the topics that have built-in handlers.
-const BUILT_IN: [&str; 4] = ["gift.", "notify.", "payment.", "operator."];
+const BUILT_IN_TOPIC_PREFIXES: [&str; 4] = ["gift.", "notify.", "payment.", "operator."];
 
 /// Returns the name of a session's executor, without the `/TOPIC` of a built-in pool.
 pub fn process_name<'a>(executor: &'a str, subscribed: &[Arc<str>]) -> &'a str {
     let is_pool = |topic: &str| {
         subscribed.iter().min().is_some_and(|first| **first == *topic)
-            && BUILT_IN.iter().any(|prefix| topic.starts_with(prefix))
+            && BUILT_IN_TOPIC_PREFIXES.iter().any(|prefix| topic.starts_with(prefix))
     };
     executor.rsplit_once('/').filter(|(_, topic)| is_pool(topic)).map_or(executor, |(name, _)| name)
 }

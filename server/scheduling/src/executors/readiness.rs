@@ -14,14 +14,14 @@ use tokio::sync::oneshot;
 /// Waits until the readiness of these topics differs from `known_readiness`, and returns it. Returns the known one
 /// after `wait_ms`.
 #[derive(Clone, prost::Message)]
-pub(super) struct AwaitReadiness {
+pub(super) struct AwaitReadinessQuery {
     #[prost(string, tag = "1")]
     pub namespace: String,
     #[prost(string, repeated, tag = "2")]
     pub topics: Vec<String>,
     /// See [`encode`].
     #[prost(uint32, tag = "3")]
-    pub known: u32,
+    pub known_readiness: u32,
     #[prost(uint32, tag = "4")]
     pub wait_ms: u32,
     /// The workers that poll these topics. They count as connected in this partition, although they have no session.
@@ -29,29 +29,29 @@ pub(super) struct AwaitReadiness {
     pub workers: Vec<PollingWorker>,
 }
 
-impl Query for AwaitReadiness {
+impl Query for AwaitReadinessQuery {
     const NAME: &'static str = "work.readiness";
     const LEADER_ONLY: bool = true;
     type Response = u32;
 
     async fn run(&self, replica: &Replica) -> Result<u32, Error> {
-        self.wait(replica, None).await
+        self.wait_for_change(replica, None).await
     }
 }
 
-impl AwaitReadiness {
+impl AwaitReadinessQuery {
     /// Runs the query on the leader. Meanwhile, its dispatcher hands new work to `polls`.
-    pub async fn wait(&self, replica: &Replica, polls: Option<Arc<WaitingPolls>>) -> Result<u32, Error> {
+    pub async fn wait_for_change(&self, replica: &Replica, polls: Option<Arc<WaitingPolls>>) -> Result<u32, Error> {
         let dispatcher = replica.wait_for_dispatcher().await?;
         let namespace: Arc<str> = self.namespace.as_str().into();
         let topics: Vec<Arc<str>> = self.topics.iter().map(|topic| topic.as_str().into()).collect();
         let (reply, changed) = oneshot::channel();
-        let waiter = ReadinessWaiter { namespace, topics, known: decode(self.known), polls, reply };
+        let waiter = ReadinessWaiter { namespace, topics, known_readiness: decode(self.known_readiness), polls, reply };
         dispatcher.send(replica.number(), DispatchEvent::AwaitReadiness(waiter, self.workers.clone())).await?;
         match tokio::time::timeout(Duration::from_millis(self.wait_ms.into()), changed).await {
             Ok(Ok(readiness)) => Ok(encode(Some(readiness))),
-            Ok(Err(_)) => Err(replica.not_leader()),
-            Err(_) => Ok(self.known),
+            Ok(Err(_)) => Err(replica.not_leader_error()),
+            Err(_) => Ok(self.known_readiness),
         }
     }
 }

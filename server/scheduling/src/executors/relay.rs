@@ -41,7 +41,7 @@ impl ExecutorHandler {
         inbound: MessageStream<v1::WorkRequest>,
     ) -> Result<MessageStream<Bytes>, Error> {
         let opening = self.open_stream_to(leader, requests(hello, inbound)).map_err(forward::error_from_status);
-        let mut leader_responses = match self.node.fitness().await_leader(&partition, opening).await {
+        let mut leader_responses = match self.node.fitness().await_leader_response(&partition, opening).await {
             Ok(leader_responses) => leader_responses,
             // The executor reconnects and finds the next leader.
             Err(Error::OutcomeUnknown { reason }) => {
@@ -62,7 +62,7 @@ impl ExecutorHandler {
                 Ok(())
             };
             tokio::select! {
-                ended = node.fitness().await_leader(&partition, relay) => {
+                ended = node.fitness().await_leader_response(&partition, relay) => {
                     if let Err(error) = ended {
                         let _ = sender.send(final_response(error)).await;
                     }

@@ -13,17 +13,17 @@ use crate::convert;
 pub(super) fn encode_outbound(partition: u32, outbound: SessionMessage) -> Vec<Bytes> {
     let message = match outbound {
         SessionMessage::Deliveries(batch) => {
-            Message::Deliveries(v1::Deliveries { deliveries: convert::deliveries(partition, batch) })
+            Message::Deliveries(v1::Deliveries { deliveries: convert::deliveries_to_proto(partition, batch) })
         }
         SessionMessage::Results(batch) => {
-            Message::Results(v1::OutcomeResults { results: convert::outcome_results(partition, batch) })
+            Message::Results(v1::OutcomeResults { results: convert::outcome_results_to_proto(partition, batch) })
         }
         SessionMessage::Assigned { topic, owned, version } => {
             Message::Assignment(v1::ShardAssignment { topic: topic.to_string(), owned, total: 1_024, version })
         }
         SessionMessage::Extended(extended) => Message::Extended(v1::ExtendResults {
-            extended: extended.extended.into_iter().map(convert::lease_message).collect(),
-            lost: extended.lost.into_iter().map(convert::lease_message).collect(),
+            extended: extended.extended.into_iter().map(convert::lease_to_proto).collect(),
+            lost: extended.lost.into_iter().map(convert::lease_to_proto).collect(),
         }),
         SessionMessage::GoAway { reason, leader } => return vec![go_away(reason, leader)],
     };

@@ -3,7 +3,10 @@
 //! An outcome does not name its topic, so the trigger is looked up. Unrestricted keys need no lookup.
 
 use bytes::Bytes;
-use domain::triggers::{GIFT_FIND, GIFT_SEND, PAYMENT_CONFIRM, PAYMENT_QUERY, PAYMENT_REFUND, PAYMENT_REFUND_PART};
+use domain::triggers::{
+    GIFT_SEND_CHECK_TOPIC, GIFT_SEND_TOPIC, PARTIAL_REFUND_TOPIC, PAYMENT_CONFIRM_TOPIC, PAYMENT_QUERY_TOPIC,
+    PAYMENT_REFUND_TOPIC,
+};
 use futures::future::join_all;
 use futures::{StreamExt, stream};
 use node::call::Call;
@@ -22,43 +25,45 @@ use super::{ExecutorHandler, responses};
 use crate::convert;
 
 /// The most lookups of one call at once. Each is a call to the leader if this node has no replica of the trigger.
-const LOOKUPS_MAX: usize = 64;
+const CONCURRENT_LOOKUPS_MAX: usize = 64;
 
 impl ExecutorHandler {
     /// Returns the result for an outcome that the caller may not report, or `None` if it may.
-    pub(crate) async fn refuse_outcome(
+    pub(crate) async fn scope_rejection(
         &self,
         caller: &Caller,
         outcome: &v1::DeliveryOutcome,
     ) -> Option<v1::OutcomeResult> {
         let sequence = outcome.sequence;
         match self.may_work_on(caller, &outcome.namespace, &outcome.id, outcome.generation).await {
-            Ok(true) => check_result(caller, outcome).err().map(|error| convert::outcome_failed(sequence, error)),
+            Ok(true) => {
+                check_result_in_scope(caller, outcome).err().map(|error| convert::outcome_error_result(sequence, error))
+            }
             Ok(false) => {
                 Some(v1::OutcomeResult { sequence, verdict: v1::OutcomeVerdict::NotFound.into(), ..Default::default() })
             }
-            Err(error) => Some(convert::outcome_failed(sequence, error)),
+            Err(error) => Some(convert::outcome_error_result(sequence, error)),
         }
     }
 
     /// Returns the result of [`Self::scope_rejection`] for each outcome.
-    pub(crate) async fn refuse_outcomes(
+    pub(crate) async fn scope_rejections(
         &self,
         caller: &Caller,
         outcomes: &[v1::DeliveryOutcome],
     ) -> Vec<Option<v1::OutcomeResult>> {
         let mut rejected = Vec::with_capacity(outcomes.len());
-        for part in outcomes.chunks(LOOKUPS_MAX) {
-            let lookups: Vec<_> = part.iter().map(|outcome| self.refuse_outcome(caller, outcome)).collect();
+        for part in outcomes.chunks(CONCURRENT_LOOKUPS_MAX) {
+            let lookups: Vec<_> = part.iter().map(|outcome| self.scope_rejection(caller, outcome)).collect();
             rejected.extend(join_all(lookups).await);
         }
         rejected
     }
 
     /// Returns the result of [`Self::may_work_on`] for each lease.
-    pub(crate) async fn may_hold(&self, caller: &Caller, leases: &[v1::HeldLease]) -> Vec<Result<bool, Error>> {
+    pub(crate) async fn may_hold_leases(&self, caller: &Caller, leases: &[v1::HeldLease]) -> Vec<Result<bool, Error>> {
         let mut allowed = Vec::with_capacity(leases.len());
-        for part in leases.chunks(LOOKUPS_MAX) {
+        for part in leases.chunks(CONCURRENT_LOOKUPS_MAX) {
             let lookups: Vec<_> = part
                 .iter()
                 .map(|lease| self.may_work_on(caller, &lease.namespace, &lease.id, lease.generation))
@@ -69,8 +74,12 @@ impl ExecutorHandler {
     }
 
     /// Removes and returns the leases that the caller may not hold, or that cannot be checked.
-    pub(crate) async fn refuse_leases(&self, caller: &Caller, leases: &mut Vec<v1::HeldLease>) -> Vec<v1::HeldLease> {
-        let mut allowed = self.may_hold(caller, leases).await.into_iter();
+    pub(crate) async fn remove_forbidden_leases(
+        &self,
+        caller: &Caller,
+        leases: &mut Vec<v1::HeldLease>,
+    ) -> Vec<v1::HeldLease> {
+        let mut allowed = self.may_hold_leases(caller, leases).await.into_iter();
         let rejected = leases.extract_if(.., |_| !matches!(allowed.next(), Some(Ok(true))));
         rejected.map(|lease| v1::HeldLease { progress: None, ..lease }).collect()
     }
@@ -83,18 +92,19 @@ impl ExecutorHandler {
         id: &str,
         generation: u64,
     ) -> Result<bool, Error> {
-        let Some(scope) = caller.scope() else { return Ok(true) };
+        let Some(scope) = caller.key_scope() else { return Ok(true) };
         let namespace = namespace_or_default(namespace);
-        if scope.topics.is_empty() || !scope.has_namespace(namespace) {
-            return Ok(scope.has_namespace(namespace));
+        if scope.topics.is_empty() || !scope.allows_namespace(namespace) {
+            return Ok(scope.allows_namespace(namespace));
         }
         let replica = self.node.partition_of(namespace, id).local_replica();
-        let local_trigger = replica.map(|replica| replica.find_local(|rows| scheduler::read::get(rows, namespace, id)));
+        let local_trigger =
+            replica.map(|replica| replica.point_read_local(|rows| scheduler::read::get(rows, namespace, id)));
         // A replica that is behind may have an earlier trigger with this id.
         if let Some(Ok(Some(trigger))) = local_trigger
             && trigger.generation.number() >= generation
         {
-            return Ok(scope.has_topic(&trigger.topic));
+            return Ok(scope.allows_topic(&trigger.topic));
         }
         let call = Call::with_timeout(self.node.config().call_timeout);
         match Box::pin(self.triggers.call_leader(v1::GetRequest { namespace: namespace.into(), id: id.into() }, call))
@@ -102,14 +112,14 @@ impl ExecutorHandler {
         {
             Ok(response) => Ok(response
                 .trigger
-                .is_some_and(|trigger| trigger.generation >= generation && scope.has_topic(&trigger.topic))),
+                .is_some_and(|trigger| trigger.generation >= generation && scope.allows_topic(&trigger.topic))),
             Err(error) if Reason::NotFound.matches(&error) => Ok(false),
             Err(error) => Err(error),
         }
     }
 
     /// Splits an executor's stream into the allowed requests, and the responses to the rejected items.
-    pub(crate) fn filter_stream(
+    pub(crate) fn filter_stream_by_scope(
         &self,
         caller: Caller,
         inbound: MessageStream<v1::WorkRequest>,
@@ -136,7 +146,7 @@ impl ExecutorHandler {
         match &mut request.message {
             Some(Message::Outcomes(report)) => {
                 let mut results = Vec::new();
-                let rejected = self.refuse_outcomes(caller, &report.outcomes).await;
+                let rejected = self.scope_rejections(caller, &report.outcomes).await;
                 for (outcome, rejected) in std::mem::take(&mut report.outcomes).into_iter().zip(rejected) {
                     match rejected {
                         Some(result) => results.push(result),
@@ -147,7 +157,7 @@ impl ExecutorHandler {
                 parts.map(|results| ResponseMessage::Results(v1::OutcomeResults { results })).collect()
             }
             Some(Message::Extend(extend)) => {
-                let parts = split_to_fit(self.refuse_leases(caller, &mut extend.leases).await)
+                let parts = split_to_fit(self.remove_forbidden_leases(caller, &mut extend.leases).await)
                     .into_iter()
                     .filter(|part| !part.is_empty());
                 parts.map(|lost| ResponseMessage::Extended(v1::ExtendResults { extended: Vec::new(), lost })).collect()
@@ -177,15 +187,15 @@ impl RejectionResponses {
 
 /// Rejects a result that belongs to another topic: the executor that sends a gift must not report its payment as
 /// captured.
-fn check_result(caller: &Caller, outcome: &v1::DeliveryOutcome) -> Result<(), Error> {
+fn check_result_in_scope(caller: &Caller, outcome: &v1::DeliveryOutcome) -> Result<(), Error> {
     let Some(v1::delivery_outcome::Outcome::Success(v1::Success { result: Some(result), .. })) = &outcome.outcome
     else {
         return Ok(());
     };
     match result.type_url.rsplit('/').next().unwrap_or_default() {
-        "bosingak.payment.v1.PaymentOutcome" => caller.check_any_topic(&[PAYMENT_CONFIRM, PAYMENT_QUERY]),
-        "bosingak.payment.v1.RefundOutcome" => caller.check_any_topic(&[PAYMENT_REFUND, PAYMENT_REFUND_PART]),
-        name if name.starts_with("bosingak.gift.") => caller.check_any_topic(&[GIFT_SEND, GIFT_FIND]),
+        "bosingak.payment.v1.PaymentOutcome" => caller.check_any_topic(&[PAYMENT_CONFIRM_TOPIC, PAYMENT_QUERY_TOPIC]),
+        "bosingak.payment.v1.RefundOutcome" => caller.check_any_topic(&[PAYMENT_REFUND_TOPIC, PARTIAL_REFUND_TOPIC]),
+        name if name.starts_with("bosingak.gift.") => caller.check_any_topic(&[GIFT_SEND_TOPIC, GIFT_SEND_CHECK_TOPIC]),
         _ => Ok(()),
     }
 }

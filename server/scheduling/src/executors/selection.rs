@@ -10,7 +10,7 @@ const UNKNOWN_RANK: Readiness = Readiness::Ready(1);
 
 /// A job of high priority that snoozes in a loop would make its partition win every choice. So one in this many choices
 /// ignores priority.
-const FAIR_EVERY: u64 = 9;
+const IGNORE_PRIORITY_EVERY: u64 = 9;
 
 /// The last readiness that a partition's leader has reported.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,59 +38,67 @@ impl ReadinessHint {
 /// The progress of one poll through the partitions.
 pub(super) struct PartitionSelection {
     /// For each partition, the version of its hint when it had no more work for this poll.
-    exhausted: Vec<Option<u64>>,
+    exhausted_at_version: Vec<Option<u64>>,
     /// Whether every partition is asked once, whatever its hint.
-    pub asks_all: bool,
+    pub asks_all_partitions: bool,
     /// Whether the poll is about to respond, so that it no longer returns to a partition whose hint changes.
-    pub is_ending: bool,
+    pub is_about_to_respond: bool,
     /// The partition for which the poll was woken. It is asked unless it is known to be empty.
-    pub woken_for: Option<usize>,
-    has_begun: bool,
+    pub woken_for_partition: Option<usize>,
+    has_selected_before: bool,
 }
 
 impl PartitionSelection {
     pub fn new(partitions: usize) -> PartitionSelection {
         PartitionSelection {
-            exhausted: vec![None; partitions],
-            asks_all: false,
-            is_ending: false,
-            woken_for: None,
-            has_begun: false,
+            exhausted_at_version: vec![None; partitions],
+            asks_all_partitions: false,
+            is_about_to_respond: false,
+            woken_for_partition: None,
+            has_selected_before: false,
         }
     }
 
     /// Returns whether a partition should be asked now.
     pub fn should_ask(&self, partition: usize, hint: ReadinessHint) -> bool {
-        match self.exhausted[partition] {
-            _ if self.woken_for == Some(partition) => hint.readiness != Some(Readiness::Empty),
-            Some(version) => !self.is_ending && hint.is_ready() && hint.version != version,
-            None => self.asks_all || hint.is_ready() || hint.readiness.is_none(),
+        match self.exhausted_at_version[partition] {
+            _ if self.woken_for_partition == Some(partition) => hint.readiness != Some(Readiness::Empty),
+            Some(version) => !self.is_about_to_respond && hint.is_ready() && hint.version != version,
+            None => self.asks_all_partitions || hint.is_ready() || hint.readiness.is_none(),
         }
     }
 
     /// Returns up to `count` partitions to ask now: by priority, and then the least recently asked. `last_asked`
     /// returns the sequence number of the last request to a partition, counted over all polls for these topics.
-    pub fn next(&mut self, hints: &[ReadinessHint], count: usize, last_asked: impl Fn(usize) -> u64) -> Vec<usize> {
+    pub fn select_next(
+        &mut self,
+        hints: &[ReadinessHint],
+        count: usize,
+        last_asked: impl Fn(usize) -> u64,
+    ) -> Vec<usize> {
         let mut wanted: Vec<usize> =
             (0..hints.len()).filter(|&partition| self.should_ask(partition, hints[partition])).collect();
         // Partitions that are not known to have work get their turn only at the start of a poll. So they do not starve,
         // and many of them do not delay known work.
-        let has_begun = std::mem::replace(&mut self.has_begun, true);
-        let is_fair = (0..hints.len()).map(&last_asked).max().is_some_and(|last| (last + 1).is_multiple_of(FAIR_EVERY));
+        let has_selected_before = std::mem::replace(&mut self.has_selected_before, true);
+        let ignores_priority = (0..hints.len())
+            .map(&last_asked)
+            .max()
+            .is_some_and(|last| (last + 1).is_multiple_of(IGNORE_PRIORITY_EVERY));
         // The sort key: whether the partition goes last, its priority, and its last request.
         wanted.sort_by_cached_key(|&partition| match hints[partition].readiness {
-            Some(Readiness::Ready(_)) if is_fair => (false, UNKNOWN_RANK, last_asked(partition)),
+            Some(Readiness::Ready(_)) if ignores_priority => (false, UNKNOWN_RANK, last_asked(partition)),
             Some(ready @ Readiness::Ready(_)) => (false, ready, last_asked(partition)),
-            _ => (has_begun, UNKNOWN_RANK, last_asked(partition)),
+            _ => (has_selected_before, UNKNOWN_RANK, last_asked(partition)),
         });
         wanted.truncate(count);
         wanted
     }
 
     /// Records that a partition had less work than it was asked for.
-    pub fn exhaust(&mut self, partition: usize, hint: ReadinessHint) {
-        self.exhausted[partition] = Some(hint.version);
-        self.woken_for.take_if(|woken_for| *woken_for == partition);
+    pub fn mark_exhausted(&mut self, partition: usize, hint: ReadinessHint) {
+        self.exhausted_at_version[partition] = Some(hint.version);
+        self.woken_for_partition.take_if(|woken_for| *woken_for == partition);
     }
 }
 
@@ -107,8 +115,8 @@ mod tests {
     #[test]
     fn partitions_with_work_are_asked_by_priority_and_then_in_turn() {
         let hints = hints([Empty, Ready(2), Ready(1), Limited, Ready(1), Ready(0)].map(Some));
-        assert_eq!(PartitionSelection::new(6).next(&hints, 9, |place| place as u64), [5, 2, 4, 1]);
-        assert_eq!(PartitionSelection::new(6).next(&hints, 2, |place| 9 - place as u64), [5, 4]);
+        assert_eq!(PartitionSelection::new(6).select_next(&hints, 9, |place| place as u64), [5, 2, 4, 1]);
+        assert_eq!(PartitionSelection::new(6).select_next(&hints, 2, |place| 9 - place as u64), [5, 4]);
     }
 
     #[test]
@@ -117,7 +125,7 @@ mod tests {
         let mut asked = [0; 3];
         let mut order = String::new();
         for choice in 1..=27 {
-            let place = PartitionSelection::new(3).next(&hints, 1, |place| asked[place])[0];
+            let place = PartitionSelection::new(3).select_next(&hints, 1, |place| asked[place])[0];
             asked[place] = choice;
             order += &place.to_string();
         }
@@ -128,23 +136,23 @@ mod tests {
     fn a_partition_without_a_hint_neither_starves_nor_delays_known_work() {
         let hints = hints([None, None, Some(Ready(1))]);
         let mut selection = PartitionSelection::new(3);
-        assert_eq!(selection.next(&hints, 1, |place| place as u64), [0]);
-        selection.exhaust(0, hints[0]);
-        assert_eq!(selection.next(&hints, 9, |place| place as u64), [2, 1]);
+        assert_eq!(selection.select_next(&hints, 1, |place| place as u64), [0]);
+        selection.mark_exhausted(0, hints[0]);
+        assert_eq!(selection.select_next(&hints, 9, |place| place as u64), [2, 1]);
     }
 
     #[test]
     fn an_exhausted_partition_is_asked_again_only_for_new_work_or_after_a_wakeup() {
         let ([mut hint], mut selection) = (hints([Some(Ready(1))]), PartitionSelection::new(1));
-        selection.exhaust(0, hint);
+        selection.mark_exhausted(0, hint);
         assert!(!hint.update(Some(Ready(1))) && !selection.should_ask(0, hint));
-        selection.woken_for = Some(0);
+        selection.woken_for_partition = Some(0);
         assert!(selection.should_ask(0, hint));
-        selection.exhaust(0, hint);
+        selection.mark_exhausted(0, hint);
         assert!(!selection.should_ask(0, hint));
         assert!(hint.update(Some(Empty)) && !selection.should_ask(0, hint));
         assert!(hint.update(Some(Ready(1))) && selection.should_ask(0, hint));
-        selection.is_ending = true;
+        selection.is_about_to_respond = true;
         assert!(!selection.should_ask(0, hint));
     }
 
@@ -152,8 +160,8 @@ mod tests {
     fn a_poll_can_ask_every_partition_once() {
         let hints = hints([Empty, Limited, Empty].map(Some));
         let mut selection = PartitionSelection::new(3);
-        selection.asks_all = true;
-        selection.exhaust(2, hints[2]);
-        assert_eq!(selection.next(&hints, 9, |place| place as u64), [0, 1]);
+        selection.asks_all_partitions = true;
+        selection.mark_exhausted(2, hints[2]);
+        assert_eq!(selection.select_next(&hints, 9, |place| place as u64), [0, 1]);
     }
 }

@@ -22,7 +22,7 @@ use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::poll_remote::REMOTE_TIMEOUT;
+use super::poll_remote::REMOTE_POLL_TIMEOUT;
 use super::{ExecutorHandler, responses};
 use crate::convert;
 
@@ -30,23 +30,24 @@ use crate::convert;
 const IN_FLIGHT_MAX: u32 = 65_536;
 /// The maximum number of leases that are read from a hello. An executor lists its running work, and the outcomes that
 /// have no result yet.
-pub const HELD_MAX: usize = 2 * IN_FLIGHT_MAX as usize;
+pub const HELD_LEASES_MAX: usize = 2 * IN_FLIGHT_MAX as usize;
 /// The number of responses that are buffered for a slow connection.
 pub(super) const BUFFERED_RESPONSES: usize = 4;
 
 #[tonic::async_trait]
 impl ExecutorService for ExecutorHandler {
     async fn poll(&self, request: Request<v1::PollRequest>) -> Result<Response<v1::PollResponse>, Status> {
-        Caller::of(request.extensions()).check_subscription(&request.get_ref().namespace, &request.get_ref().topics)?;
+        Caller::from_extensions(request.extensions())
+            .check_subscription(&request.get_ref().namespace, &request.get_ref().topics)?;
         // A poll is limited by its own `wait`, and not by the call timeout.
-        let response = self.poll_all(request.into_inner()).await.map_err(Status::from)?;
+        let response = self.long_poll(request.into_inner()).await.map_err(Status::from)?;
         Ok(Response::new(response))
     }
 
     async fn complete(&self, request: Request<v1::CompleteRequest>) -> Result<Response<v1::CompleteResponse>, Status> {
-        let caller = Caller::of(request.extensions());
-        calls::answer(&self.node, "Complete", request, async |message, call| {
-            self.complete_all(message, &caller, call).await
+        let caller = Caller::from_extensions(request.extensions());
+        calls::answer_unary_grpc(&self.node, "Complete", request, async |message, call| {
+            self.complete_outcomes(message, &caller, call).await
         })
         .await
     }
@@ -55,24 +56,28 @@ impl ExecutorService for ExecutorHandler {
         &self,
         request: Request<v1::ExtendLeasesRequest>,
     ) -> Result<Response<v1::ExtendLeasesResponse>, Status> {
-        let caller = Caller::of(request.extensions());
-        calls::answer(&self.node, "ExtendLeases", request, async |message, call| {
-            self.extend_all(message, &caller, call).await
+        let caller = Caller::from_extensions(request.extensions());
+        calls::answer_unary_grpc(&self.node, "ExtendLeases", request, async |message, call| {
+            self.renew_leases(message, &caller, call).await
         })
         .await
     }
 
     async fn leaders(&self, request: Request<v1::LeadersRequest>) -> Result<Response<v1::LeadersResponse>, Status> {
-        calls::answer(&self.node, "Leaders", request, async |_, _| {
-            self.lookup_rejector.check(&self.node)?;
+        calls::answer_unary_grpc(&self.node, "Leaders", request, async |_, _| {
+            self.leader_lookup_rejector.reject_alternately_if_cut_off(&self.node)?;
             let leaders = self.node.partitions().iter().map(|partition| {
-                let leadership = partition.group().leadership().borrow().clone();
+                let leadership = partition.raft_group().leadership().borrow().clone();
                 let (endpoint, node) =
                     leadership.leader.map_or_else(Default::default, |leader| (leader.endpoint, leader.node));
                 v1::PartitionLeader { partition: partition.number(), endpoint, node, term: leadership.term }
             });
             let members = self.node.raft().members().into_iter().map(|member| member.endpoint);
-            Ok(v1::LeadersResponse { leaders: leaders.collect(), endpoints: members.collect(), epoch: self.epoch() })
+            Ok(v1::LeadersResponse {
+                leaders: leaders.collect(),
+                endpoints: members.collect(),
+                epoch: self.cluster_epoch(),
+            })
         })
         .await
     }
@@ -107,7 +112,7 @@ impl ExecutorHandler {
     ) -> Result<MessageStream<Bytes>, Status> {
         // A stream is forwarded at most once.
         let may_forward = !forward::is_forwarded(request.metadata());
-        let caller = Caller::of(request.extensions());
+        let caller = Caller::from_extensions(request.extensions());
         let mut inbound = request.into_inner();
         use v1::work_request::Message;
         let mut hello = match inbound.next().await {
@@ -116,23 +121,23 @@ impl ExecutorHandler {
             _ => return Err(Error::invalid("message", "expected hello as the first message").into()),
         };
         let may_forward = may_forward && !hello.direct;
-        if caller.scope().is_none() {
+        if caller.key_scope().is_none() {
             return self.open_session(hello, inbound, may_forward).await;
         }
         caller.check_subscription(&hello.namespace, &hello.topics)?;
-        self.refuse_leases(&caller, &mut hello.held).await;
-        let (inbound, refusals) = self.filter_stream(caller, inbound);
+        self.remove_forbidden_leases(&caller, &mut hello.held).await;
+        let (inbound, refusals) = self.filter_stream_by_scope(caller, inbound);
         Ok(refusals.merge_into(self.open_session(hello, inbound, may_forward).await?))
     }
 
     /// Returns the cluster epoch; `None` while no replica of this node is open and has applied anything.
-    fn epoch(&self) -> Option<u64> {
+    fn cluster_epoch(&self) -> Option<u64> {
         let mut stored = self
             .node
             .partitions()
             .iter()
-            .filter_map(|partition| partition.local_replica()?.find_local(read::meta).ok());
-        stored.find(|meta| meta.applied > 0).map(|meta| meta.epoch)
+            .filter_map(|partition| partition.local_replica()?.point_read_local(read::meta).ok());
+        stored.find(|meta| meta.applied_index > 0).map(|meta| meta.epoch)
     }
 
     async fn open_session(
@@ -149,33 +154,36 @@ impl ExecutorHandler {
         // Without a leader, the executor gets a GoAway with no address, and reconnects.
         let ready = tokio::select! {
             ready = tokio::time::timeout(self.node.config().call_timeout, partition.wait_for_dispatcher()) => ready,
-            () = self.node.fitness().wait_until_cut_off_from(&partition) => return Ok(go_away(None)),
+            () = self.node.fitness().wait_until_cut_off_from(&partition) => return Ok(not_leader_stream(None)),
         };
-        let dispatcher = match ready.unwrap_or_else(|_| Err(partition.not_leader())) {
+        let dispatcher = match ready.unwrap_or_else(|_| Err(partition.not_leader_error())) {
             Ok(dispatcher) => dispatcher,
             Err(Error::NotLeader { leader, .. }) => match (leader, hello_to_forward) {
                 (Some(leader), Some(hello)) => return Ok(self.relay_work(partition, &leader, hello, inbound).await?),
-                (leader, _) => return Ok(go_away(leader)),
+                (leader, _) => return Ok(not_leader_stream(leader)),
             },
             Err(error) => return Err(error.into()),
         };
-        if hello.poll {
+        if hello.is_poll {
             let work = dispatcher.ask(number, |reply| DispatchEvent::TakeWork(hello, reply)).await;
-            return Ok(work.map_or_else(|| go_away(partition.leader_endpoint()), |work| answer_poll(work, inbound)));
+            return Ok(work.map_or_else(
+                || not_leader_stream(partition.leader_endpoint()),
+                |work| answer_remote_poll(work, inbound),
+            ));
         }
         let (outbound, outbox) =
             dispatch::encoding_outbox(move |outbound| responses::encode_outbound(number, outbound));
         let Some(welcome) = dispatcher.ask(number, |reply| DispatchEvent::Open { hello, outbound, reply }).await else {
-            return Ok(go_away(partition.leader_endpoint()));
+            return Ok(not_leader_stream(partition.leader_endpoint()));
         };
         let session = SessionGuard { partition: number, id: welcome.session, dispatcher };
         let welcome_message = responses::encode(v1::work_response::Message::Welcome(v1::Welcome {
             session: format!("{number}-{}", welcome.session.0),
-            adopted: welcome.adopted.into_iter().map(convert::lease_message).collect(),
-            server_time: Some(wire::timestamp_to_proto(self.node.clock().wall())),
+            adopted: welcome.adopted.into_iter().map(convert::lease_to_proto).collect(),
+            server_time: Some(wire::timestamp_to_proto(self.node.clock().wall_time())),
             accepts_release: true,
             seller_name: Some(self.node.config().seller_name.clone()),
-            epoch: self.epoch(),
+            epoch: self.cluster_epoch(),
         }));
         let (sender, stream) = mpsc::channel(BUFFERED_RESPONSES);
         tokio::spawn(self.clone().run_session(session, executor, inbound, outbox, welcome_message, sender));
@@ -211,7 +219,7 @@ impl ExecutorHandler {
             () = self.node.fitness().wait_until_cut_off_from(partition) => {
                 let _ = sender.send(Ok(responses::go_away("the node is unfit to serve".into(), None))).await;
             }
-            error = forward_requests(&self, session, executor, inbound, sender.clone()) => {
+            error = pass_requests_to_dispatcher(&self, session, executor, inbound, sender.clone()) => {
                 let _ = sender.send(Err(error.into())).await;
             }
             () = sender.closed() => {}
@@ -223,33 +231,34 @@ impl ExecutorHandler {
 }
 
 /// Returns the response to the poll of another node. It ends after the request, so that the stream is not reset.
-fn answer_poll(mut work: TakenWork, inbound: MessageStream<v1::WorkRequest>) -> MessageStream<Bytes> {
+fn answer_remote_poll(mut work: TakenWork, inbound: MessageStream<v1::WorkRequest>) -> MessageStream<Bytes> {
     let welcome = responses::encode(v1::work_response::Message::Welcome(v1::Welcome::default()));
     let deliveries =
         responses::encode_outbound(work.partition, SessionMessage::Deliveries(std::mem::take(&mut work.deliveries)));
     work.confirm();
-    let end = inbound.timeout(REMOTE_TIMEOUT).map_while(|_| None);
+    let end = inbound.timeout(REMOTE_POLL_TIMEOUT).map_while(|_| None);
     Box::pin(tokio_stream::iter([welcome].into_iter().chain(deliveries)).map(Ok).chain(end))
 }
 
 /// Validates a hello.
 pub fn parse_hello(hello: v1::Hello) -> Result<Hello, Error> {
     let mut violations = Violations::with_prefix("hello.");
-    violations.executor("executor", &hello.executor);
-    let namespace = violations.namespace("namespace", hello.namespace);
-    violations.not_reserved_namespace("namespace", &namespace);
-    violations.executor_topics("topics", &hello.topics);
+    violations.check_executor_name("executor", &hello.executor);
+    let namespace = violations.check_namespace("namespace", hello.namespace);
+    violations.reject_reserved_namespace("namespace", &namespace);
+    violations.check_executor_topics("topics", &hello.topics);
     violations.require((1..=IN_FLIGHT_MAX).contains(&hello.max_in_flight), "max_in_flight", || {
         format!("expected 1 to {IN_FLIGHT_MAX}, got {}", hello.max_in_flight)
     });
     if let Some(polled) = &hello.polled {
-        violations.executor("polled.executor", &polled.executor);
+        violations.check_executor_name("polled.executor", &polled.executor);
         super::poll::check_lost_polls(&mut violations, "polled.lost_poll_ids", &polled.lost_poll_ids);
     }
     violations.finish(())?;
     // Ignore invalid and excess leases. The executor sends the same list on its next stream, so rejecting the hello
     // would lock it out permanently.
-    let held = hello.held.into_iter().take(HELD_MAX).filter_map(|lease| convert::parse_lease(lease, "hello.held").ok());
+    let held =
+        hello.held.into_iter().take(HELD_LEASES_MAX).filter_map(|lease| convert::parse_lease(lease, "hello.held").ok());
     let poll = hello.polled.is_some();
     let (executor, bytes_max, lost_polls) = match hello.polled {
         Some(polled) => (polled.executor, polled.bytes_max as usize, polled.lost_poll_ids),
@@ -260,9 +269,9 @@ pub fn parse_hello(hello: v1::Hello) -> Result<Hello, Error> {
         namespace: namespace.into(),
         topics: hello.topics.into_iter().map(Arc::from).collect(),
         in_flight_max: hello.max_in_flight,
-        held: held.collect(),
+        held_leases: held.collect(),
         bytes_max: if bytes_max == 0 { usize::MAX } else { bytes_max },
-        poll,
+        is_poll: poll,
         credit: hello.credit,
         instance: hello.instance,
         lost_polls,
@@ -273,7 +282,7 @@ pub fn parse_hello(hello: v1::Hello) -> Result<Hello, Error> {
 
 /// Passes an executor's requests to the dispatcher, and returns only for a protocol error. When the requests end, the
 /// session is dropped, and the dispatcher closes the outbox.
-async fn forward_requests(
+async fn pass_requests_to_dispatcher(
     handler: &ExecutorHandler,
     session: SessionGuard,
     executor: Arc<str>,
@@ -290,7 +299,7 @@ async fn forward_requests(
             Ok(parsed) => parsed,
             Err(error) => return error,
         };
-        if let Some(refused) = parsed.refused
+        if let Some(refused) = parsed.rejection_response
             && !send_all(&sender, responses::encode_in_parts(refused)).await
         {
             break;
@@ -311,7 +320,7 @@ struct ParsedRequest {
     event: Option<DispatchEvent>,
     /// The response to the invalid items. The valid ones are still processed: an executor resends unanswered items, so
     /// a message that was rejected as a whole would be retried forever.
-    refused: Option<v1::work_response::Message>,
+    rejection_response: Option<v1::work_response::Message>,
 }
 
 async fn parse_request(
@@ -339,12 +348,13 @@ async fn parse_request(
         Some(Message::Outcomes(report)) => {
             let (mut outcomes, mut results) = convert_each(report.outcomes, |outcome| {
                 let sequence = outcome.sequence;
-                convert::parse_outcome(outcome, sequence).map_err(|error| convert::outcome_failed(sequence, error))
+                convert::parse_outcome(outcome, sequence)
+                    .map_err(|error| convert::outcome_error_result(sequence, error))
             });
             results.extend(handler.admit_outputs(partition, &mut outcomes).await);
             let refused = (!results.is_empty()).then_some(ResponseMessage::Results(v1::OutcomeResults { results }));
             let event = (!outcomes.is_empty()).then(|| DispatchEvent::Report(session, executor.clone(), outcomes));
-            return Ok(ParsedRequest { event, refused });
+            return Ok(ParsedRequest { event, rejection_response: refused });
         }
         Some(Message::Extend(extend)) => {
             let (leases, lost) = convert_each(extend.leases, |lease| {
@@ -359,14 +369,14 @@ async fn parse_request(
                 leases,
                 not_started,
             });
-            return Ok(ParsedRequest { event, refused });
+            return Ok(ParsedRequest { event, rejection_response: refused });
         }
         Some(Message::Hello(_)) => {
             return Err(Error::invalid("message", "expected one hello only, as the first message"));
         }
         None => return Err(Error::invalid("message", "expected one of credit, outcomes, extend, drain, got none")),
     };
-    Ok(ParsedRequest { event: Some(event), refused: None })
+    Ok(ParsedRequest { event: Some(event), rejection_response: None })
 }
 
 /// Splits items into the converted ones and the errors of the others.
@@ -392,7 +402,7 @@ async fn send_all(sender: &mpsc::Sender<Result<Bytes, Status>>, messages: Vec<By
     true
 }
 
-fn go_away(leader: Option<String>) -> MessageStream<Bytes> {
+fn not_leader_stream(leader: Option<String>) -> MessageStream<Bytes> {
     let message = responses::go_away("another node leads the partition".into(), leader);
     Box::pin(futures::stream::once(async { Ok(message) }))
 }

@@ -6,11 +6,11 @@ use node::admission::TriggerIntake;
 use node::error::Error;
 use proto::series::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
-use scheduler::command::sealed::is_sealed;
+use scheduler::command::encrypted_payload::is_encrypted;
 use scheduler::command::{Kind, Schedule};
 use scheduler::reply::Reply;
 
-use super::calendar::Calendar;
+use super::calendar::RuleCalendar;
 use super::{SeriesHandler, manage, plan, times};
 
 const OCCURRENCES_MAX: usize = 1_000;
@@ -28,29 +28,29 @@ impl LeaderHandler<v1::BackfillRequest> for SeriesHandler {
             return Err(Error::invalid("name", "expected 1 to 16 characters of [a-z0-9-]"));
         }
         let mut series = manage::read_series(leader, &message.id).await?;
-        let calendar = self.calendar(leader.partition, leader.namespace, &series.settings.rule)?;
+        let calendar = self.load_rule_calendar(leader.replica, leader.namespace, &series.settings.rule)?;
         // While the partition's time is stopped after a clock jump, a past date can seem to be in the future. Return
         // the clock's error then, so that the caller retries.
-        let dates = requested_dates(&calendar, &message, leader.partition.current_time().as_millis())
-            .map_err(|error| leader.partition.proposer().check_clock().err().unwrap_or(error))?;
-        let intake = TriggerIntake::for_namespace(&self.node, leader.partition, leader.namespace).await?;
-        intake.check_topic("series.trigger.topic", &series.settings.template.topic).await?;
+        let dates = requested_dates(&calendar, &message, leader.replica.current_time().as_millis())
+            .map_err(|error| leader.replica.proposer().check_clock_not_held().err().unwrap_or(error))?;
+        let intake = TriggerIntake::for_namespace(&self.node, leader.replica, leader.namespace).await?;
+        intake.check_topic_not_reserved("series.trigger.topic", &series.settings.template.topic).await?;
         // The series may have been stored before encryption was turned on for its namespace.
-        if !is_sealed(&series.settings.template.payload) {
-            intake.seal(&series.id, &mut series.settings.template.payload)?;
+        if !is_encrypted(&series.settings.template.payload) {
+            intake.encrypt_payload(&series.id, &mut series.settings.template.payload)?;
         }
         let schedule_for = |date: &Date| {
-            let work = series::work(leader.namespace, &series, date);
+            let work = series::work_schedule_command(leader.namespace, &series, date);
             Schedule { id: format!("{}+{}", work.id, message.name), ..work }
         };
         let work: Vec<Schedule> = dates.iter().map(schedule_for).collect();
-        let _admission = intake.admit_schedules(&work.iter().collect::<Vec<_>>()).await?;
+        let _admission = intake.reserve_quota_for_schedules(&work.iter().collect::<Vec<_>>()).await?;
         let mut response = v1::BackfillResponse::default();
         for chunk in work.chunks(IN_FLIGHT_MAX) {
-            let propose = |work: &Schedule| leader.partition.proposer().propose(Kind::Schedule(work.clone()));
+            let propose = |work: &Schedule| leader.replica.proposer().propose(Kind::Schedule(work.clone()));
             let proposed = chunk.iter().map(propose).collect::<Result<Vec<_>, _>>()?;
             for proposal in proposed {
-                match proposal.answer().await?.into_result(leader.partition.number())? {
+                match proposal.wait().await?.into_result(leader.replica.number())? {
                     Reply::Scheduled { replayed: true, .. } => response.existed += 1,
                     _ => response.scheduled += 1,
                 }
@@ -61,21 +61,22 @@ impl LeaderHandler<v1::BackfillRequest> for SeriesHandler {
 }
 
 /// Returns the dates in the range of a request, oldest first.
-fn requested_dates(calendar: &Calendar, message: &v1::BackfillRequest, now: u64) -> Result<Vec<Date>, Error> {
+fn requested_dates(calendar: &RuleCalendar, message: &v1::BackfillRequest, now: u64) -> Result<Vec<Date>, Error> {
     let from = calendar.resolve_time(times::parse_time("from_time", &message.from_time)?);
     let to = calendar.resolve_time(times::parse_time("to_time", &message.to_time)?);
-    let invalid_end = |expected: String| Err(Error::invalid("to_time", format!("expected {expected}")));
-    if to <= from || to > plan::horizon(from) {
-        return invalid_end("a time after from_time, by at most ten years".into());
+    let invalid_to_time = |expected: String| Err(Error::invalid("to_time", format!("expected {expected}")));
+    if to <= from || to > plan::search_horizon(from) {
+        return invalid_to_time("a time after from_time, by at most ten years".into());
     }
     let dates = calendar.dates(from.saturating_sub(1), to - 1).map(|occurrence| occurrence.date);
     let dates: Vec<Date> =
-        dates.filter(|date| !date.is_rejected && !date.is_day_off).take(OCCURRENCES_MAX + 1).collect();
+        dates.filter(|date| !date.is_rejected_for_clock_change && !date.is_day_off).take(OCCURRENCES_MAX + 1).collect();
     match (dates.iter().find(|date| date.at > now), dates.get(OCCURRENCES_MAX)) {
-        (Some(future), _) => invalid_end(format!("only past occurrences, and {} is in the future", future.name)),
-        (_, Some(first_excess)) => {
-            invalid_end(format!("at most {OCCURRENCES_MAX} occurrences: end this backfill at {}", first_excess.name))
-        }
+        (Some(future), _) => invalid_to_time(format!("only past occurrences, and {} is in the future", future.name)),
+        (_, Some(first_excess)) => invalid_to_time(format!(
+            "at most {OCCURRENCES_MAX} occurrences: end this backfill at {}",
+            first_excess.name
+        )),
         (None, None) => Ok(dates),
     }
 }

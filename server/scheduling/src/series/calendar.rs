@@ -19,21 +19,21 @@ use node::time::zones::TimeZones;
 use prost::Message;
 use proto::series::v1::{CronDialect, DayOff};
 use proto::v1::LocalTimePolicy as Policy;
-use scheduler::machine::HORIZON;
+use scheduler::machine::SCHEDULING_HORIZON;
 
+use super::calendar_expiry::CalendarExpiry;
 use super::cron::{Cron, Dialect};
 use super::days_off::{CalendarSnapshot, DayPlan, DaysOff, MOVE_DAYS_MAX};
-use super::expiry::CalendarExpiry;
 use super::times::{self, TimeInput};
 
 /// An upper bound for the size of a clock change.
-const CHANGE_MAX_S: i64 = 2 * 86_400;
+const CLOCK_CHANGE_MAX_S: i64 = 2 * 86_400;
 /// The length of a date without a time, such as `2027-02-14`.
 const DAY_CHARS: usize = 10;
 
 /// A parsed rule with its time zone and its days off.
 #[derive(Debug)]
-pub struct Calendar {
+pub struct RuleCalendar {
     zone: TimeZone,
     recurrence: Recurrence,
     days_off: Option<DaysOff>,
@@ -41,7 +41,7 @@ pub struct Calendar {
 
 #[derive(Debug)]
 enum Recurrence {
-    Every { first_s: i64, step_s: i64 },
+    Interval { first_s: i64, step_s: i64 },
     Local(Box<LocalRule>),
 }
 
@@ -54,7 +54,7 @@ struct LocalRule {
     start: DateTime,
     policy: Policy,
     /// Whether the rule runs in both passes of a repeated hour.
-    is_hourly: bool,
+    runs_every_hour: bool,
 }
 
 #[derive(Debug)]
@@ -70,7 +70,7 @@ pub struct Occurrence {
     /// default policy would give it.
     pub date: Date,
     /// `None` if this local time occurs exactly once.
-    pub change: Option<ClockChange>,
+    pub clock_change: Option<ClockChange>,
 }
 
 /// The effect of a clock change on a local time.
@@ -79,46 +79,47 @@ pub enum ClockChange {
     /// The local time does not exist.
     Skipped,
     /// The local time occurs twice, and this is the first pass.
-    First,
+    RepeatedFirstPass,
     /// The local time occurs twice, and this is the second pass.
-    Second,
+    RepeatedSecondPass,
 }
 
-impl Calendar {
+impl RuleCalendar {
     /// Parses a rule. The error names the invalid field of `series`. Add its holidays with
     /// [`with_named_calendars`](Self::with_named_calendars).
-    pub fn of(rule: &Rule, zones: &TimeZones) -> Result<Calendar, Error> {
-        let invalid_rule = |text: String| Error::invalid(format!("series.{}", rule.field()), text);
+    pub fn from_rule(rule: &Rule, zones: &TimeZones) -> Result<RuleCalendar, Error> {
+        let invalid_rule = |text: String| Error::invalid(format!("series.{}", rule.schedule_field_name()), text);
         let zone = match rule.zone.as_str() {
             "" if rule.every_s > 0 => TimeZone::UTC,
             "" => return Err(Error::invalid("series.time_zone", "expected an IANA name such as \"Asia/Seoul\"")),
-            name => zones.zone(name).map_err(|error| Error::invalid("series.time_zone", error.to_string()))?.1,
+            name => zones.find_zone(name).map_err(|error| Error::invalid("series.time_zone", error.to_string()))?.1,
         };
         let policy = Policy::try_from(rule.clock_change).unwrap_or(Policy::Compatible);
         let start = (!rule.start.is_empty()).then(|| times::parse_start(&rule.start)).transpose()?;
         let days_off = rule.days_off.as_ref().map(DaysOff::new);
         if rule.every_s > 0 {
             let first_s = start.map_or(0, |start| resolve_local(&zone, start, policy, false)[0].0);
-            return Ok(Calendar {
+            return Ok(RuleCalendar {
                 zone,
-                recurrence: Recurrence::Every { first_s, step_s: rule.every_s.into() },
+                recurrence: Recurrence::Interval { first_s, step_s: rule.every_s.into() },
                 days_off,
             });
         }
         let (times, is_hourly, days) = if rule.rrule.is_empty() {
-            let cron = Cron::parse(&rule.cron, dialect(rule.dialect)).map_err(invalid_rule)?;
-            (cron.times(), cron.is_hourly(), DayRule::Cron(Box::new(cron)))
+            let cron = Cron::parse(&rule.cron, dialect_from_proto(rule.dialect)).map_err(invalid_rule)?;
+            (cron.times(), cron.runs_every_hour(), DayRule::Cron(Box::new(cron)))
         } else {
             let expected = "expected the first day and the time of day of the rrule, such as \"2027-01-06T14:00\"";
             let start = start.ok_or_else(|| Error::invalid("series.start", expected))?;
             (vec![start.time()], false, DayRule::Rrule(Rrule::parse(&rule.rrule, start).map_err(invalid_rule)?))
         };
-        let local = LocalRule { days, times, start: start.unwrap_or(DateTime::MIN), policy, is_hourly };
-        Ok(Calendar { zone, recurrence: Recurrence::Local(Box::new(local)), days_off })
+        let local =
+            LocalRule { days, times, start: start.unwrap_or(DateTime::MIN), policy, runs_every_hour: is_hourly };
+        Ok(RuleCalendar { zone, recurrence: Recurrence::Local(Box::new(local)), days_off })
     }
 
     /// Adds the calendars that the rule names.
-    pub fn with(mut self, snapshot: CalendarSnapshot) -> Calendar {
+    pub fn with_named_calendars(mut self, snapshot: CalendarSnapshot) -> RuleCalendar {
         if let Some(days_off) = &mut self.days_off {
             days_off.snapshot = snapshot;
         }
@@ -128,33 +129,40 @@ impl Calendar {
     /// Returns the dates after `after` and up to `until`, ordered by timestamp. No two have the same timestamp. Of a
     /// day off whose dates do not run, only the last date is returned, with `is_day_off` set.
     pub fn dates(&self, after: u64, until: u64) -> impl Iterator<Item = Occurrence> + Clone {
-        self.walk(after, until, false)
+        self.walk_dates(after, until, false)
     }
 
     /// Works like [`dates`](Self::dates). `is_series_start` means that the series can run nothing up to `after`. A
     /// later day off whose dates would move to before that time is then returned as a day off.
-    pub(super) fn walk(&self, after: u64, until: u64, is_start: bool) -> impl Iterator<Item = Occurrence> + Clone {
+    pub(super) fn walk_dates(
+        &self,
+        after: u64,
+        until: u64,
+        is_series_start: bool,
+    ) -> impl Iterator<Item = Occurrence> + Clone {
         let after_s = (after / 1_000).cast_signed();
         let until_s = (until / 1_000).cast_signed();
         let (every, local) = match self.recurrence {
-            Recurrence::Every { first_s, step_s } => {
+            Recurrence::Interval { first_s, step_s } => {
                 let elapsed_steps = ((after_s - first_s).div_euclid(step_s) + 1).max(0);
-                let step = move |at_s: i64| (at_s <= until_s).then(|| self.step(at_s, step_s));
+                let step = move |at_s: i64| (at_s <= until_s).then(|| self.interval_date_at(at_s, step_s));
                 let next = move |date: &Date| step((date.at / 1_000).cast_signed() + step_s);
                 (Some(std::iter::successors(step(first_s + elapsed_steps * step_s), next)), None)
             }
-            Recurrence::Local(ref local) => (None, Some(LocalTimeWalk::new(self, local, after_s, until_s, is_start))),
+            Recurrence::Local(ref local) => {
+                (None, Some(LocalTimeWalk::new(self, local, after_s, until_s, is_series_start)))
+            }
         };
         let every = every.into_iter().flatten().take_while(move |date| date.at <= until);
-        every.map(|date| Occurrence { date, change: None }).chain(local.into_iter().flatten())
+        every.map(|date| Occurrence { date, clock_change: None }).chain(local.into_iter().flatten())
     }
 
     /// Returns the timestamps of the dates from `first` up to `until`, which is on the same day. This is much faster
     /// than [`dates`](Self::dates), but returns `None` if a clock change or a moved day makes the day irregular.
-    pub(super) fn rest_of_day(&self, first: u64, until: u64) -> Option<Vec<u64>> {
+    pub(super) fn regular_day_timestamps(&self, first: u64, until: u64) -> Option<Vec<u64>> {
         let (start, last) = self.day_bounds(self.day_of(first));
         match &self.recurrence {
-            Recurrence::Every { step_s, .. } => Some((first..=until).step_by(*step_s as usize * 1_000).collect()),
+            Recurrence::Interval { step_s, .. } => Some((first..=until).step_by(*step_s as usize * 1_000).collect()),
             Recurrence::Local(_) if self.moves_dates() || last - start != 86_399_999 => None,
             Recurrence::Local(local) => {
                 let at = |time: &Time| start + time.duration_since(Time::midnight()).as_millis() as u64;
@@ -164,14 +172,14 @@ impl Calendar {
     }
 
     /// Returns the date of an interval at this timestamp, or the last date of that day if it is off.
-    fn step(&self, at_s: i64, step_s: i64) -> Date {
+    fn interval_date_at(&self, at_s: i64, step_s: i64) -> Date {
         let day = || self.day_of(at_s.cast_unsigned() * 1_000);
-        let Some(note) = self.days_off.as_ref().and_then(|days_off| days_off.reason(day())) else {
+        let Some(note) = self.days_off.as_ref().and_then(|days_off| days_off.day_off_reason(day())) else {
             return new_date(times::utc_name(at_s), at_s);
         };
         let rest_s = ((self.day_bounds(day()).1 / 1_000).cast_signed() - at_s).max(0);
         let last_s = at_s + rest_s / step_s * step_s;
-        Date { is_day_off: true, note, ..new_date(times::utc_name(last_s), last_s) }
+        Date { is_day_off: true, day_off_note: note, ..new_date(times::utc_name(last_s), last_s) }
     }
 
     /// Describes the rule and its days off in English.
@@ -183,7 +191,7 @@ impl Calendar {
     /// Returns the ways in which the rule may not do what a caller intended.
     pub fn warnings(&self, now: u64) -> Vec<String> {
         let mut warnings = match &self.recurrence {
-            Recurrence::Every { first_s, step_s } => {
+            Recurrence::Interval { first_s, step_s } => {
                 self.interval_warning(*first_s, *step_s, now).into_iter().collect()
             }
             Recurrence::Local(local) => match &local.days {
@@ -204,27 +212,27 @@ impl Calendar {
                 DayRule::Rrule(rrule) => Some(rrule),
                 DayRule::Cron(_) => None,
             },
-            Recurrence::Every { .. } => None,
+            Recurrence::Interval { .. } => None,
         };
         let today = self.day_of(now);
         let named =
             self.days_off.iter().flat_map(|days_off| &days_off.snapshot.calendars).filter_map(CalendarExpiry::of);
         let named = named.filter_map(move |expiry| {
             let warning = expiry.warning(today)?;
-            let after = self.day_bounds(expiry.day).0.saturating_sub(1).max(now);
-            self.dates(after, after.saturating_add(HORIZON.as_millis())).next().map(|_| warning)
+            let after = self.day_bounds(expiry.first_missing_day).0.saturating_sub(1).max(now);
+            self.dates(after, after.saturating_add(SCHEDULING_HORIZON.as_millis())).next().map(|_| warning)
         });
         // A lunar rule has no dates after the end of its calendar, so only COUNT and UNTIL show where it ends.
         let lunar = rrule.filter(|rrule| rrule.is_lunar()).and_then(|rrule| {
             let expiry = CalendarExpiry::lunar();
-            let end = DateTime::from(expiry.day);
-            expiry.warning(today).filter(|_| rrule.until_utc().unwrap_or_else(|| rrule.last(end)) >= end)
+            let end = DateTime::from(expiry.first_missing_day);
+            expiry.warning(today).filter(|_| rrule.until_utc().unwrap_or_else(|| rrule.last_allowed_time(end)) >= end)
         });
         named.chain(lunar)
     }
 
     fn interval_warning(&self, first_s: i64, step_s: i64, now: u64) -> Option<String> {
-        let now = times::timestamp((now / 1_000).cast_signed());
+        let now = times::timestamp_from_seconds((now / 1_000).cast_signed());
         let offset_s = i64::from(self.zone.to_offset(now).seconds());
         let text = if first_s == 0 && step_s % 3_600 == 0 && offset_s % step_s != 0 {
             "every ignores the time zone, and counts from 00:00 UTC: set a start, or use a cron rule for a local time"
@@ -244,12 +252,12 @@ impl Calendar {
     }
 
     fn missing_calendars(&self) -> impl Iterator<Item = &str> {
-        self.days_off.iter().flat_map(|days_off| days_off.snapshot.missing())
+        self.days_off.iter().flat_map(|days_off| days_off.snapshot.missing_ids())
     }
 
     fn describe_rule(&self) -> String {
         match &self.recurrence {
-            Recurrence::Every { step_s, .. } => {
+            Recurrence::Interval { step_s, .. } => {
                 let units = [(86_400, "day"), (3_600, "hour"), (60, "minute")];
                 let (size, unit) = units.into_iter().find(|(size, _)| step_s % size == 0).unwrap_or((1, "second"));
                 if *step_s == size { format!("Every {unit}.") } else { format!("Every {} {unit}s.", step_s / size) }
@@ -262,15 +270,15 @@ impl Calendar {
     }
 
     /// Describes the effect of a clock change on an occurrence. Returns an empty string if there is none.
-    pub fn note(&self, Occurrence { date, change }: &Occurrence) -> String {
-        match (change, date.is_rejected) {
+    pub fn clock_change_note(&self, Occurrence { date, clock_change: change }: &Occurrence) -> String {
+        match (change, date.is_rejected_for_clock_change) {
             (None, _) => String::new(),
             (Some(ClockChange::Skipped), true) => "the clock skips this time".into(),
             (Some(_), true) => "this time happens twice".into(),
-            (Some(ClockChange::First), false) => "this time happens twice, runs the first time".into(),
-            (Some(ClockChange::Second), false) => "this time happens twice, runs the second time".into(),
+            (Some(ClockChange::RepeatedFirstPass), false) => "this time happens twice, runs the first time".into(),
+            (Some(ClockChange::RepeatedSecondPass), false) => "this time happens twice, runs the second time".into(),
             (Some(ClockChange::Skipped), false) => {
-                let shown = self.zone.to_datetime(times::timestamp((date.at / 1_000).cast_signed()));
+                let shown = self.zone.to_datetime(times::timestamp_from_seconds((date.at / 1_000).cast_signed()));
                 format!("the clock skips this time, runs at {}", shown.strftime("%H:%M"))
             }
         }
@@ -279,7 +287,7 @@ impl Calendar {
     /// Returns the timestamp of a time that a caller gave. A local time is in the zone of the rule.
     pub(super) fn resolve_time(&self, requested: TimeInput) -> u64 {
         match requested {
-            TimeInput::Moment(at) => at,
+            TimeInput::UnixMillis(at) => at,
             TimeInput::Local(local) => {
                 resolve_local(&self.zone, local, Policy::Compatible, false)[0].0.max(0).cast_unsigned() * 1_000
             }
@@ -288,7 +296,7 @@ impl Calendar {
 
     /// Returns the day of a timestamp in the zone of the rule.
     pub(super) fn day_of(&self, at: u64) -> civil::Date {
-        self.zone.to_datetime(times::timestamp((at / 1_000).cast_signed())).date()
+        self.zone.to_datetime(times::timestamp_from_seconds((at / 1_000).cast_signed())).date()
     }
 
     /// Returns the first and the last timestamp of a day in the zone of the rule.
@@ -301,12 +309,12 @@ impl Calendar {
     /// from it.
     pub(super) fn belongs_to_day(&self, date: &Date, name: &str) -> bool {
         name.len() == DAY_CHARS
-            && (self.day_of(date.at).to_string() == name || (!self.is_in_utc() && date.name.starts_with(name)))
+            && (self.day_of(date.at).to_string() == name || (!self.names_dates_in_utc() && date.name.starts_with(name)))
     }
 
     /// Returns the day to which the dates of a day move, or else the day itself.
-    pub(super) fn run_day(&self, day: civil::Date) -> civil::Date {
-        self.days_off.as_ref().and_then(|days_off| days_off.target(day)).unwrap_or(day)
+    pub(super) fn day_after_move(&self, day: civil::Date) -> civil::Date {
+        self.days_off.as_ref().and_then(|days_off| days_off.business_day_for(day)).unwrap_or(day)
     }
 
     /// Returns whether dates on days off move to other days.
@@ -321,8 +329,8 @@ impl Calendar {
     }
 
     /// Returns the number of calendar changes that the dates are based on.
-    pub(super) fn changes(&self) -> u64 {
-        self.days_off.as_ref().map_or(0, |days_off| days_off.snapshot.changes)
+    pub(super) fn calendar_change_count(&self) -> u64 {
+        self.days_off.as_ref().map_or(0, |days_off| days_off.snapshot.change_count)
     }
 
     /// Returns an estimate of the memory in use.
@@ -334,13 +342,13 @@ impl Calendar {
     }
 
     /// Returns whether the dates are named by their UTC time.
-    pub(super) fn is_in_utc(&self) -> bool {
-        matches!(self.recurrence, Recurrence::Every { .. })
+    pub(super) fn names_dates_in_utc(&self) -> bool {
+        matches!(self.recurrence, Recurrence::Interval { .. })
     }
 }
 
 /// Converts the number of a public `CronDialect`.
-pub(super) fn dialect(number: i32) -> Option<Dialect> {
+pub(super) fn dialect_from_proto(number: i32) -> Option<Dialect> {
     match CronDialect::try_from(number).ok()? {
         CronDialect::Unspecified => None,
         CronDialect::Unix => Some(Dialect::Unix),
@@ -366,17 +374,19 @@ fn resolve_local(
         AmbiguousOffset::Gap { after, .. } if policy == Policy::Earlier => vec![at(after, Some(ClockChange::Skipped))],
         AmbiguousOffset::Gap { before, .. } => vec![at(before, Some(ClockChange::Skipped))],
         AmbiguousOffset::Fold { before, after } if in_both_passes => {
-            vec![at(before, Some(ClockChange::First)), at(after, Some(ClockChange::Second))]
+            vec![at(before, Some(ClockChange::RepeatedFirstPass)), at(after, Some(ClockChange::RepeatedSecondPass))]
         }
-        AmbiguousOffset::Fold { after, .. } if policy == Policy::Later => vec![at(after, Some(ClockChange::Second))],
-        AmbiguousOffset::Fold { before, .. } => vec![at(before, Some(ClockChange::First))],
+        AmbiguousOffset::Fold { after, .. } if policy == Policy::Later => {
+            vec![at(after, Some(ClockChange::RepeatedSecondPass))]
+        }
+        AmbiguousOffset::Fold { before, .. } => vec![at(before, Some(ClockChange::RepeatedFirstPass))],
     }
 }
 
 /// Returns the smallest and the largest offset of a zone around a timestamp.
 fn offset_range(zone: &TimeZone, at_s: i64) -> (i64, i64) {
-    let [before, at, after] = [-CHANGE_MAX_S, 0, CHANGE_MAX_S]
-        .map(|distance_s| i64::from(zone.to_offset(times::timestamp(at_s + distance_s)).seconds()));
+    let [before, at, after] = [-CLOCK_CHANGE_MAX_S, 0, CLOCK_CHANGE_MAX_S]
+        .map(|distance_s| i64::from(zone.to_offset(times::timestamp_from_seconds(at_s + distance_s)).seconds()));
     (before.min(at).min(after), before.max(at).max(after))
 }
 
@@ -390,64 +400,78 @@ struct LocalTimeWalk<'a> {
     after_s: i64,
     until_s: i64,
     /// See [`RuleCalendar::walk_dates`].
-    is_start: bool,
+    is_series_start: bool,
     /// The last local time that the rule may name.
-    last: DateTime,
+    last_local_time: DateTime,
     /// The last day to visit.
     last_day: civil::Date,
     /// The next local time to resolve: a day with dates, and an index into the rule's times.
-    next: Option<(civil::Date, usize)>,
+    next_day_and_time: Option<(civil::Date, usize)>,
     /// What happens on the day of `next_day_and_time`.
-    today: DayPlan,
+    day_plan: DayPlan,
     resolved: BTreeMap<i64, Occurrence>,
 }
 
 impl<'a> LocalTimeWalk<'a> {
     fn new(
-        calendar: &'a Calendar,
+        calendar: &'a RuleCalendar,
         rule: &'a LocalRule,
         after_s: i64,
         mut until_s: i64,
-        is_start: bool,
+        is_series_start: bool,
     ) -> LocalTimeWalk<'a> {
         let zone = &calendar.zone;
         let days_off = calendar.days_off.as_ref();
         let move_max_s = if calendar.moves_dates() { MOVE_DAYS_MAX as i64 * 86_400 } else { 0 };
-        let end_s = until_s.saturating_add(CHANGE_MAX_S);
+        let end_s = until_s.saturating_add(CLOCK_CHANGE_MAX_S);
         let mut last = times::seconds_to_local(end_s.saturating_add(move_max_s));
         if let DayRule::Rrule(rrule) = &rule.days {
-            last = rrule.last(last);
+            last = rrule.last_allowed_time(last);
             match rrule.until_utc().map(times::local_to_seconds) {
                 // The end of the rule applies before a date moves.
-                Some(end_s) if move_max_s > 0 => last = last.min(zone.to_datetime(times::timestamp(end_s))),
+                Some(end_s) if move_max_s > 0 => {
+                    last = last.min(zone.to_datetime(times::timestamp_from_seconds(end_s)))
+                }
                 Some(end_s) => until_s = until_s.min(end_s),
                 None => {}
             }
         }
         let last_day = times::seconds_to_local(
-            (times::local_to_seconds(last) + move_max_s).min(until_s.saturating_add(CHANGE_MAX_S)),
+            (times::local_to_seconds(last) + move_max_s).min(until_s.saturating_add(CLOCK_CHANGE_MAX_S)),
         )
         .date();
         let first = times::seconds_to_local(after_s + offset_range(zone, after_s).0).max(rule.start);
         let next = None;
-        let today = DayPlan::Own;
+        let today = DayPlan::RunsOwn;
         let resolved = BTreeMap::new();
-        let mut walk =
-            LocalTimeWalk { rule, zone, days_off, after_s, until_s, is_start, last, last_day, next, today, resolved };
+        let mut walk = LocalTimeWalk {
+            rule,
+            zone,
+            days_off,
+            after_s,
+            until_s,
+            is_series_start,
+            last_local_time: last,
+            last_day,
+            next_day_and_time: next,
+            day_plan: today,
+            resolved,
+        };
         walk.seek(first.date(), rule.times.partition_point(|time| *time < first.time()));
         walk
     }
 
     /// Moves to the first local time with a date at or after this day and index.
     fn seek(&mut self, mut day: civil::Date, mut index: usize) {
-        self.next = None;
+        self.next_day_and_time = None;
         let count = self.rule.times.len();
         while day <= self.last_day {
             if index < count
                 && let Some(today) = self.plan_for_day(day)
             {
-                self.next = Some((day, if matches!(today, DayPlan::Off { .. }) { count - 1 } else { index }));
-                self.today = today;
+                self.next_day_and_time =
+                    Some((day, if matches!(today, DayPlan::Off { .. }) { count - 1 } else { index }));
+                self.day_plan = today;
                 return;
             }
             let Ok(tomorrow) = day.tomorrow() else { return };
@@ -463,7 +487,7 @@ impl<'a> LocalTimeWalk<'a> {
         let latest = *times.last()?;
         let matches = |day: civil::Date| {
             day.to_datetime(latest) >= *start
-                && day.to_datetime(earliest) <= self.last
+                && day.to_datetime(earliest) <= self.last_local_time
                 && match days {
                     DayRule::Cron(cron) => cron.matches(day),
                     DayRule::Rrule(rrule) => rrule.matches(day),
@@ -471,32 +495,41 @@ impl<'a> LocalTimeWalk<'a> {
         };
         let is_too_early = |day: civil::Date| {
             let local = day.to_datetime(latest);
-            local < *start || (self.is_start && resolve_local(self.zone, local, *policy, false)[0].0 <= self.after_s)
+            local < *start
+                || (self.is_series_start && resolve_local(self.zone, local, *policy, false)[0].0 <= self.after_s)
         };
         match self.days_off {
             Some(days_off) => days_off.plan_for_day(day, matches, is_too_early),
-            None => matches(day).then_some(DayPlan::Own),
+            None => matches(day).then_some(DayPlan::RunsOwn),
         }
     }
 
     fn resolve(&mut self, local: DateTime) {
-        let LocalRule { policy, is_hourly, start, .. } = *self.rule;
-        let (named, note, is_day_off) = match &self.today {
-            DayPlan::Own => (local, "", false),
-            DayPlan::Moved { from, note } => (from.to_datetime(local.time()), note.as_str(), false),
+        let LocalRule { policy, runs_every_hour: is_hourly, start, .. } = *self.rule;
+        let (local_before_move, note, is_day_off) = match &self.day_plan {
+            DayPlan::RunsOwn => (local, "", false),
+            DayPlan::RunsMoved { from, note } => (from.to_datetime(local.time()), note.as_str(), false),
             DayPlan::Off { note } => (local, note.as_str(), true),
         };
         for (at_s, change) in resolve_local(self.zone, local, policy, is_hourly) {
             // Of two dates with the same timestamp, keep the one whose local time exists.
-            let is_taken = self.resolved.get(&at_s).is_some_and(|other| other.change != Some(ClockChange::Skipped));
-            if at_s <= self.after_s || at_s > self.until_s || is_taken || named < start {
+            let is_taken =
+                self.resolved.get(&at_s).is_some_and(|other| other.clock_change != Some(ClockChange::Skipped));
+            if at_s <= self.after_s || at_s > self.until_s || is_taken || local_before_move < start {
                 continue;
             }
-            let runs_twice = is_hourly && matches!(change, Some(ClockChange::First | ClockChange::Second));
-            let name = times::local_name(named, runs_twice && change == Some(ClockChange::Second));
+            let runs_twice =
+                is_hourly && matches!(change, Some(ClockChange::RepeatedFirstPass | ClockChange::RepeatedSecondPass));
+            let name =
+                times::local_name(local_before_move, runs_twice && change == Some(ClockChange::RepeatedSecondPass));
             let is_rejected = policy == Policy::Reject && change.is_some() && !runs_twice;
-            let date = Date { is_rejected, is_day_off, note: note.to_owned(), ..new_date(name, at_s) };
-            self.resolved.insert(at_s, Occurrence { date, change });
+            let date = Date {
+                is_rejected_for_clock_change: is_rejected,
+                is_day_off,
+                day_off_note: note.to_owned(),
+                ..new_date(name, at_s)
+            };
+            self.resolved.insert(at_s, Occurrence { date, clock_change: change });
         }
     }
 }
@@ -505,7 +538,7 @@ impl Iterator for LocalTimeWalk<'_> {
     type Item = Occurrence;
 
     fn next(&mut self) -> Option<Occurrence> {
-        while let Some((day, index)) = self.next {
+        while let Some((day, index)) = self.next_day_and_time {
             let local = day.to_datetime(self.rule.times[index]);
             let local_s = times::local_to_seconds(local);
             if self
@@ -517,7 +550,7 @@ impl Iterator for LocalTimeWalk<'_> {
             }
             self.resolve(local);
             if index + 1 < self.rule.times.len() {
-                self.next = Some((day, index + 1));
+                self.next_day_and_time = Some((day, index + 1));
             } else {
                 self.seek(day, index + 1);
             }

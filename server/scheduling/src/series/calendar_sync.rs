@@ -4,19 +4,19 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use domain::calendar::{self, Calendars, Command, Kind, WATCHED};
+use domain::calendar::{self, CHANGES_WATCH_KEY, Calendars, Command, Kind};
 use domain::series::Series;
 use domain::{keys, stored};
 use futures::future::try_join_all;
 use node::Node;
 use node::error::Error;
 use node::partition::{Partition, Replica};
-use node::time::clock::sleep_until_beat;
+use node::time::clock::sleep_until_aligned_tick;
 
-use super::timers::recalculate;
+use super::timers::recalculate_next_date;
 
 /// How often to retry, and to look for changes that arrived in a snapshot and so without a notification.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 const SERIES_PAGE_ROWS: usize = 200;
 
 /// The number of calendar changes in partition 0, by namespace.
@@ -28,7 +28,7 @@ pub(crate) async fn run(node: Node, partition: Partition) {
     loop {
         let leads = terms.borrow_and_update().is_some();
         tokio::select! {
-            () = follow(&node, &partition), if leads => {}
+            () = sync_while_leading(&node, &partition), if leads => {}
             changed = terms.changed() => if changed.is_err() { return },
         }
     }
@@ -36,28 +36,32 @@ pub(crate) async fn run(node: Node, partition: Partition) {
 
 /// Syncs the calendars during one term of leadership. The first pass covers all namespaces, because the previous leader
 /// may have copied a calendar without moving the timers, or may have had other built-in holidays.
-async fn follow(node: &Node, partition: &Partition) {
-    let mut watcher = node.partitions()[0].record_watchers().watch(WATCHED.0, WATCHED.1);
-    let mut done = None;
+async fn sync_while_leading(node: &Node, partition: &Partition) {
+    let mut watcher = node.partitions()[0].record_watchers().watch(CHANGES_WATCH_KEY.0, CHANGES_WATCH_KEY.1);
+    let mut handled = None;
     loop {
-        match pass(node, partition, done.as_ref()).await {
-            Ok(changes) => done = Some(changes),
+        match sync_changed_namespaces(node, partition, handled.as_ref()).await {
+            Ok(changes) => handled = Some(changes),
             Err(error) => {
                 tracing::debug!(partition = partition.number(), %error, "cannot follow the calendars; retrying");
             }
         }
         tokio::select! {
             () = watcher.changed() => {}
-            () = sleep_until_beat(LOOK_EVERY) => {}
+            () = sleep_until_aligned_tick(RECHECK_INTERVAL) => {}
         }
     }
 }
 
 /// Handles the namespaces whose calendars have changed since `handled`, and returns the changes that are now handled.
-async fn pass(node: &Node, partition: &Partition, handled: Option<&ChangeCounts>) -> Result<ChangeCounts, Error> {
+async fn sync_changed_namespaces(
+    node: &Node,
+    partition: &Partition,
+    handled: Option<&ChangeCounts>,
+) -> Result<ChangeCounts, Error> {
     let settings_replica = &node.settings_replica()?;
-    let partition = &partition.replica()?;
-    let changes = settings_replica.read_local(calendar::all_changes)?;
+    let partition = &partition.require_local_replica()?;
+    let changes = settings_replica.read_local(calendar::change_counts_by_namespace)?;
     if handled == Some(&changes) {
         return Ok(changes);
     }
@@ -72,13 +76,13 @@ async fn pass(node: &Node, partition: &Partition, handled: Option<&ChangeCounts>
     let mut cursor = None::<Vec<u8>>;
     loop {
         let (page, next) = partition.read_local(|rows| {
-            stored::page::<Series>(rows, "series", keys::SERIES, cursor.as_deref(), SERIES_PAGE_ROWS)
+            stored::scan_table_page::<Series>(rows, "series", keys::SERIES, cursor.as_deref(), SERIES_PAGE_ROWS)
         })?;
         let mut moves = Vec::new();
         for (namespace, series) in page {
             if !series.settings.rule.calendars().is_empty() && is_changed(&namespace) {
                 moves.push(async move {
-                    match recalculate(node, partition, &namespace, &series.id).await {
+                    match recalculate_next_date(node, partition, &namespace, &series.id).await {
                         // This node does not know the zone of the series, which its timer reports.
                         Err(Error::Invalid(_)) => Ok(false),
                         moved => moved,
@@ -96,11 +100,13 @@ async fn pass(node: &Node, partition: &Partition, handled: Option<&ChangeCounts>
 }
 
 async fn copy_calendars(settings_replica: &Replica, partition: &Replica, namespace: &str) -> Result<(), Error> {
-    let calendars = settings_replica.read_local(|rows| calendar::rows(rows, namespace))?;
+    let calendars = settings_replica.read_local(|rows| calendar::list_including_deleted(rows, namespace))?;
     for newest in calendars {
-        if partition.find_local(|rows| calendar::row(rows, namespace, &newest.id))?.version < newest.version {
+        if partition.point_read_local(|rows| calendar::get_or_empty(rows, namespace, &newest.id))?.version
+            < newest.version
+        {
             let command = Command { id: newest.id.clone(), kind: Some(Kind::Copy(newest)) };
-            partition.commit_as::<Calendars>(namespace, command).await?;
+            partition.commit_business_command::<Calendars>(namespace, command).await?;
         }
     }
     Ok(())

@@ -1,9 +1,9 @@
 //! Converts series between the protocol and their stored form.
 
-use domain::series::{self, LABEL, Missed, Overlap, Rule, Series, Settings, Template};
-use node::error::{Error, invalid};
+use domain::series::{self, Missed, Overlap, Rule, SERIES_LABEL_KEY, Series, Settings, Template};
+use node::error::{Error, invalid_field_from_refusal};
 use node::partition::Partition;
-use node::partition::triggers::{priority, retry_policy};
+use node::partition::triggers::{priority_to_proto, retry_policy_to_proto};
 use node::time::zones::TimeZones;
 use node::validate::{LABELS_MAX, Violations};
 use node::wire::delay_to_proto;
@@ -15,10 +15,10 @@ use scheduler::command::Label;
 use scheduler::lane::Class;
 use scheduler::time::Delay;
 
-use super::calendar::{Calendar, dialect};
+use super::calendar::{RuleCalendar, dialect_from_proto};
 use super::cron::{self, Cron};
 use super::days_off::{self, CalendarSnapshot};
-use super::status::status;
+use super::status::series_status;
 use super::times;
 use crate::convert::{parse_priority, parse_retry_policy};
 
@@ -26,12 +26,12 @@ use crate::convert::{parse_priority, parse_retry_policy};
 const SETTINGS_BYTES_MAX: usize = 4 * 1024;
 /// The maximum length of a cron rule or an rrule.
 const RULE_BYTES_MAX: usize = 512;
-const EVERY_S_MAX: i64 = 366 * 86_400;
+const INTERVAL_S_MAX: i64 = 366 * 86_400;
 
 /// Validates a series, and returns the canonical form in which it is stored and compared. [`RuleCalendar::from_rule`]
 /// parses the text of its rule.
-pub fn settings(requested: v1::Series, zones: &TimeZones) -> Result<Settings, Error> {
-    series::check_id("series.id", &requested.id).map_err(invalid)?;
+pub fn parse_settings(requested: v1::Series, zones: &TimeZones) -> Result<Settings, Error> {
+    series::check_id("series.id", &requested.id).map_err(invalid_field_from_refusal)?;
     let rule = check_rule(&requested, zones)?;
     let mut v = Violations::with_prefix("series.");
     // Over HTTP, the path of a series with this id would be that of the preview call.
@@ -63,9 +63,9 @@ pub(super) fn check_rule(requested: &v1::Series, zones: &TimeZones) -> Result<Ru
     let mut rule = Rule::default();
     match &requested.rule {
         None => v.push("cron", "expected one of cron, every, rrule, got none"),
-        Some(RuleKind::Cron(text)) => rule.cron = rule_text(&mut v, "cron", text),
-        Some(RuleKind::Rrule(text)) => rule.rrule = rule_text(&mut v, "rrule", text),
-        Some(RuleKind::Every(every)) if every.nanos == 0 && (1..=EVERY_S_MAX).contains(&every.seconds) => {
+        Some(RuleKind::Cron(text)) => rule.cron = normalize_rule_text(&mut v, "cron", text),
+        Some(RuleKind::Rrule(text)) => rule.rrule = normalize_rule_text(&mut v, "rrule", text),
+        Some(RuleKind::Every(every)) if every.nanos == 0 && (1..=INTERVAL_S_MAX).contains(&every.seconds) => {
             rule.every_s = every.seconds as u32;
         }
         Some(RuleKind::Every(every)) => {
@@ -80,21 +80,21 @@ pub(super) fn check_rule(requested: &v1::Series, zones: &TimeZones) -> Result<Ru
         }
         // The text has the same meaning without a dialect. Store none, so that the series equals one put by release
         // 0.2.0.
-        Ok(CronDialect::Unix) if is_cron_of_0_2(&rule.cron, requested.cron_dialect) => {}
+        Ok(CronDialect::Unix) if means_same_in_release_0_2(&rule.cron, requested.cron_dialect) => {}
         Ok(dialect) => rule.dialect = dialect.into(),
         Err(_) => v.push("cron_dialect", "expected UNIX, SPRING or QUARTZ"),
     }
-    match cron::rate(&rule.cron) {
+    match cron::parse_interval_seconds(&rule.cron) {
         None => {}
-        Some(Ok(every_s)) if (1..=EVERY_S_MAX).contains(&i64::from(every_s)) => {
+        Some(Ok(every_s)) if (1..=INTERVAL_S_MAX).contains(&i64::from(every_s)) => {
             rule = Rule { every_s, ..Rule::default() };
         }
         Some(Ok(every_s)) => v.push("cron", format!("expected a rate of at most 366 days, got {every_s} s")),
         Some(Err(expected)) => v.push("cron", expected),
     }
-    rule.days_off = days_off::settings(&mut v, requested, rule.every_s > 0);
+    rule.days_off = days_off::parse_days_off(&mut v, requested, rule.every_s > 0);
     if !requested.time_zone.is_empty() {
-        match zones.zone(&requested.time_zone) {
+        match zones.find_zone(&requested.time_zone) {
             Ok((name, _)) => rule.zone = name,
             Err(error) => v.push("time_zone", error.to_string()),
         }
@@ -112,11 +112,11 @@ pub(super) fn check_rule(requested: &v1::Series, zones: &TimeZones) -> Result<Ru
 }
 
 /// Returns whether release 0.2.0, which has no dialects, gives this text the same dates.
-fn is_cron_of_0_2(text: &str, number: i32) -> bool {
-    Cron::parse(text, dialect(number)).is_ok_and(|cron| cron.is_valid_in_0_2())
+fn means_same_in_release_0_2(text: &str, dialect_number: i32) -> bool {
+    Cron::parse(text, dialect_from_proto(dialect_number)).is_ok_and(|cron| cron.means_same_in_release_0_2())
 }
 
-fn rule_text(v: &mut Violations, field: &str, requested: &str) -> String {
+fn normalize_rule_text(v: &mut Violations, field: &str, requested: &str) -> String {
     if requested.len() > RULE_BYTES_MAX {
         v.push(field, format!("expected at most {RULE_BYTES_MAX} bytes, got {}", requested.len()));
         return String::new();
@@ -129,19 +129,19 @@ fn rule_text(v: &mut Violations, field: &str, requested: &str) -> String {
 
 fn check_template(requested: v1::Template) -> Result<Template, Error> {
     let mut v = Violations::with_prefix("series.trigger.");
-    v.topic("topic", &requested.topic);
-    v.not_reserved("topic", &requested.topic);
-    v.shard_key("shard_key", &requested.shard_key);
-    v.not_sealed("payload", &requested.payload);
+    v.check_topic("topic", &requested.topic);
+    v.reject_reserved_name("topic", &requested.topic);
+    v.check_shard_key("shard_key", &requested.shard_key);
+    v.reject_encryption_marker("payload", &requested.payload);
     v.require(!requested.unreadable, "unreadable", || {
         "expected false: this series was read without its sealed payload, and putting it would erase that".into()
     });
     match requested.labels.len() {
         count @ LABELS_MAX.. => v.push("labels", format!("expected at most {} labels, got {count}", LABELS_MAX - 1)),
-        _ => v.labels("labels", &requested.labels),
+        _ => v.check_labels("labels", &requested.labels),
     }
-    v.require(!requested.labels.contains_key(LABEL), "labels", || {
-        format!("expected no label {LABEL:?}: the server sets it to the id of the series")
+    v.require(!requested.labels.contains_key(SERIES_LABEL_KEY), "labels", || {
+        format!("expected no label {SERIES_LABEL_KEY:?}: the server sets it to the id of the series")
     });
     let template = Template {
         priority: parse_priority(&mut v, requested.priority) as u32,
@@ -162,8 +162,10 @@ pub(super) fn series_to_proto(
     namespace: &str,
     now: u64,
 ) -> v1::Series {
-    let calendar = Calendar::of(&series.settings.rule, partition.zones()).ok().map(|calendar| calendar.with(snapshot));
-    let status = status(&series, calendar.as_ref(), now);
+    let calendar = RuleCalendar::from_rule(&series.settings.rule, partition.time_zones())
+        .ok()
+        .map(|calendar| calendar.with_named_calendars(snapshot));
+    let status = series_status(&series, calendar.as_ref(), now);
     let missed = match series.settings.missed() {
         Missed::Latest => v1::Missed::Latest,
         Missed::Never => v1::Missed::None,
@@ -198,12 +200,12 @@ pub(super) fn series_to_proto(
 }
 
 fn template_to_proto(template: Template, partition: &Partition, namespace: &str) -> v1::Template {
-    let payload = partition.keyring().unseal(namespace, template.payload);
+    let payload = partition.payload_keyring().decrypt_if_encrypted(namespace, template.payload);
     let retry = template.retry.map(|retry| {
-        let shown = retry_policy(retry);
+        let policy = retry_policy_to_proto(retry);
         // In a request, 0 would mean "not set".
-        let jitter_percent = if retry.jitter_percent_plus_one == 1 { proto::NONE } else { shown.jitter_percent };
-        proto::v1::RetryPolicy { jitter_percent, ..shown }
+        let jitter_percent = if retry.jitter_percent_plus_one == 1 { proto::NONE } else { policy.jitter_percent };
+        proto::v1::RetryPolicy { jitter_percent, ..policy }
     });
     v1::Template {
         topic: template.topic,
@@ -211,7 +213,7 @@ fn template_to_proto(template: Template, partition: &Partition, namespace: &str)
         unreadable: payload.is_err(),
         payload: payload.unwrap_or_default(),
         labels: template.labels.into_iter().map(|label| (label.key, label.value)).collect(),
-        priority: priority(Class::from_priority(template.priority).unwrap_or(Class::Normal)).into(),
+        priority: priority_to_proto(Class::from_priority(template.priority).unwrap_or(Class::Normal)).into(),
         retry,
     }
 }

@@ -1,6 +1,6 @@
 //! The days off of a series: its weekend and the days of its calendars. This module decides what happens on each day.
 
-use domain::calendar::{self, Calendar, KOREAN};
+use domain::calendar::{self, Calendar, KOREAN_HOLIDAYS_ID};
 use domain::series::{self, Rule};
 use jiff::civil::Date;
 use node::validate::{Violations, quote_value};
@@ -12,7 +12,7 @@ use super::holidays;
 /// The maximum number of days by which an occurrence moves.
 pub(super) const MOVE_DAYS_MAX: usize = 31;
 /// The end of the note of an occurrence that would move into the past.
-pub(super) const TOO_EARLY: &str = "is before the series could run";
+pub(super) const TOO_EARLY_NOTE_SUFFIX: &str = "is before the series could run";
 const CALENDARS_MAX: usize = 8;
 const WEEKDAYS: [&str; 7] = ["MON", "TUE", "WED", "THU", "FRI", "SAT", "SUN"];
 const SATURDAY_AND_SUNDAY: u32 = 0b110_0000;
@@ -23,24 +23,24 @@ const WHOLE_WEEK: u32 = 0b111_1111;
 pub struct CalendarSnapshot {
     pub(super) calendars: Vec<Calendar>,
     /// The number of changes of the namespace's calendars; 0 if the rule uses none.
-    pub(super) changes: u64,
+    pub(super) change_count: u64,
 }
 
 impl CalendarSnapshot {
     /// Reads the calendars of a rule. A calendar that does not exist has no days.
     pub fn read(rows: &dyn Read, namespace: &str, rule: &Rule) -> Result<CalendarSnapshot, StoreError> {
         let calendars =
-            rule.calendars().iter().map(|id| calendar::row(rows, namespace, id)).collect::<Result<_, _>>()?;
-        Ok(CalendarSnapshot { calendars, changes: CalendarSnapshot::changes(rows, namespace, rule)? })
+            rule.calendars().iter().map(|id| calendar::get_or_empty(rows, namespace, id)).collect::<Result<_, _>>()?;
+        Ok(CalendarSnapshot { calendars, change_count: CalendarSnapshot::read_change_count(rows, namespace, rule)? })
     }
 
     /// Reads only the number of changes.
-    pub(super) fn changes(rows: &dyn Read, namespace: &str, rule: &Rule) -> Result<u64, StoreError> {
-        if rule.calendars().is_empty() { Ok(0) } else { calendar::changes(rows, namespace) }
+    pub(super) fn read_change_count(rows: &dyn Read, namespace: &str, rule: &Rule) -> Result<u64, StoreError> {
+        if rule.calendars().is_empty() { Ok(0) } else { calendar::change_count(rows, namespace) }
     }
 
     /// Returns the ids of the calendars that do not exist.
-    pub(super) fn missing(&self) -> impl Iterator<Item = &str> {
+    pub(super) fn missing_ids(&self) -> impl Iterator<Item = &str> {
         self.calendars.iter().filter(|calendar| calendar.is_deleted).map(|calendar| calendar.id.as_str())
     }
 }
@@ -50,7 +50,7 @@ impl CalendarSnapshot {
 pub(super) struct DaysOff {
     pub policy: DayOff,
     /// One bit for each weekday that is off. Monday is the lowest bit.
-    weekend: u32,
+    weekend_bits: u32,
     pub snapshot: CalendarSnapshot,
 }
 
@@ -58,9 +58,9 @@ pub(super) struct DaysOff {
 #[derive(Clone, Debug)]
 pub(super) enum DayPlan {
     /// It runs its own occurrences.
-    Own,
+    RunsOwn,
     /// It runs the occurrences of a day off.
-    Moved { from: Date, note: String },
+    RunsMoved { from: Date, note: String },
     /// Its occurrences do not run.
     Off { note: String },
 }
@@ -68,14 +68,14 @@ pub(super) enum DayPlan {
 impl DaysOff {
     pub fn new(stored: &series::DaysOff) -> DaysOff {
         let policy = DayOff::try_from(stored.policy).unwrap_or(DayOff::Skip);
-        DaysOff { policy, weekend: stored.weekend, snapshot: CalendarSnapshot::default() }
+        DaysOff { policy, weekend_bits: stored.weekend, snapshot: CalendarSnapshot::default() }
     }
 
     /// Returns why a day is off, such as `2027-12-26 is a Sunday`, or `None` for a business day.
-    pub fn reason(&self, day: Date) -> Option<String> {
+    pub fn day_off_reason(&self, day: Date) -> Option<String> {
         let date = day.to_string();
         let listed = self.snapshot.calendars.iter().find_map(|calendar| {
-            let is_built_in = calendar.id == KOREAN && calendar.removed.binary_search(&date).is_err();
+            let is_built_in = calendar.id == KOREAN_HOLIDAYS_ID && calendar.removed.binary_search(&date).is_err();
             let name = calendar
                 .days
                 .get(&date)
@@ -84,7 +84,7 @@ impl DaysOff {
             let id = &calendar.id;
             Some(if name.is_empty() { format!("{date} is in {id}") } else { format!("{date} is {name} ({id})") })
         });
-        let is_weekend = self.weekend & (1 << day.weekday().to_monday_zero_offset()) != 0;
+        let is_weekend = self.weekend_bits & (1 << day.weekday().to_monday_zero_offset()) != 0;
         listed.or_else(|| is_weekend.then(|| format!("{date} is a {:?}", day.weekday())))
     }
 
@@ -98,25 +98,25 @@ impl DaysOff {
     ) -> Option<DayPlan> {
         if !matches(day) {
             let from = self.day_moved_here(day, &matches)?;
-            return Some(DayPlan::Moved { from, note: format!("{}, runs on {day}", self.reason(from)?) });
+            return Some(DayPlan::RunsMoved { from, note: format!("{}, runs on {day}", self.day_off_reason(from)?) });
         }
-        let Some(reason) = self.reason(day) else { return Some(DayPlan::Own) };
-        let note = match self.target(day) {
+        let Some(reason) = self.day_off_reason(day) else { return Some(DayPlan::RunsOwn) };
+        let note = match self.business_day_for(day) {
             _ if self.policy == DayOff::Skip => reason,
             None => format!("{reason}, and there is no business day within {MOVE_DAYS_MAX} days"),
             Some(to) if matches(to) || self.day_moved_here(to, &matches) != Some(day) => {
                 format!("{reason}, merged with the run on {to}")
             }
-            Some(to) if is_too_early(to) => format!("{reason}, and {to} {TOO_EARLY}"),
+            Some(to) if is_too_early(to) => format!("{reason}, and {to} {TOO_EARLY_NOTE_SUFFIX}"),
             Some(_) => return None,
         };
         Some(DayPlan::Off { note })
     }
 
     /// Returns the business day to which the occurrences of a day move. That is the day itself unless it is off.
-    pub fn target(&self, day: Date) -> Option<Date> {
+    pub fn business_day_for(&self, day: Date) -> Option<Date> {
         let mut days = std::iter::once(day).chain(self.days_in_reach(day, self.policy == DayOff::Next));
-        days.find(|day| self.reason(*day).is_none())
+        days.find(|day| self.day_off_reason(*day).is_none())
     }
 
     /// Returns the day off whose occurrences move to this day. Of several such days it takes the nearest. A moved
@@ -124,8 +124,8 @@ impl DaysOff {
     /// occurrences run in the order of those names.
     fn day_moved_here(&self, day: Date, matches: impl Fn(Date) -> bool) -> Option<Date> {
         let days_off = self.days_in_reach(day, self.policy == DayOff::Previous);
-        let origin = days_off.take_while(|other| self.reason(*other).is_some()).find(|other| matches(*other));
-        origin.filter(|_| self.reason(day).is_none())
+        let origin = days_off.take_while(|other| self.day_off_reason(*other).is_some()).find(|other| matches(*other));
+        origin.filter(|_| self.day_off_reason(day).is_none())
     }
 
     /// Returns the days within the reach of a move, nearest first.
@@ -137,7 +137,7 @@ impl DaysOff {
     /// Describes the days off and the policy in English.
     pub fn describe(&self) -> String {
         let calendars = self.snapshot.calendars.iter().map(|calendar| format!("the days of {}", calendar.id));
-        let days: Vec<String> = weekdays(self.weekend).map(str::to_owned).chain(calendars).collect();
+        let days: Vec<String> = weekdays(self.weekend_bits).map(str::to_owned).chain(calendars).collect();
         let days = days.join(", ");
         match self.policy {
             DayOff::Next => format!("Moves to the next business day from {days}."),
@@ -153,7 +153,7 @@ fn has_days_off_fields(requested: &v1::Series) -> bool {
 }
 
 /// Validates the fields about days off, and returns their stored form.
-pub(super) fn settings(v: &mut Violations, requested: &v1::Series, is_interval: bool) -> Option<series::DaysOff> {
+pub(super) fn parse_days_off(v: &mut Violations, requested: &v1::Series, is_interval: bool) -> Option<series::DaysOff> {
     if !has_days_off_fields(requested) {
         return None;
     }
@@ -186,15 +186,15 @@ pub(super) fn settings(v: &mut Violations, requested: &v1::Series, is_interval: 
         "expected the zone of the days off, such as \"Asia/Seoul\"".into()
     });
     let mut calendars: Vec<String> = requested.calendars.iter().take(CALENDARS_MAX).cloned().collect();
-    calendars.iter().for_each(|id| check_id(v, "calendars", id));
+    calendars.iter().for_each(|id| check_calendar_id(v, "calendars", id));
     calendars.sort();
     calendars.dedup();
     Some(series::DaysOff { calendars, weekend: weekend?, policy: policy.into() })
 }
 
 /// Checks the id of a calendar.
-pub(super) fn check_id(v: &mut Violations, field: &str, id: &str) {
-    v.require(domain::tag::is_plain(id), field, || {
+pub(super) fn check_calendar_id(v: &mut Violations, field: &str, id: &str) {
+    v.require(domain::tag_id::is_valid_before_level_3(id), field, || {
         format!("expected 1 to 64 characters of [A-Za-z0-9._-], got {}", quote_value(id))
     });
 }

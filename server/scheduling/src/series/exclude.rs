@@ -9,8 +9,8 @@ use node::error::Error;
 use proto::series::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
-use super::calendar::Calendar;
-use super::times::{self, SECOND_PASS, TimeInput};
+use super::calendar::RuleCalendar;
+use super::times::{self, SECOND_PASS_SUFFIX, TimeInput};
 use super::{SeriesHandler, manage, plan};
 
 impl LeaderHandler<v1::ExcludeOccurrenceRequest> for SeriesHandler {
@@ -20,7 +20,7 @@ impl LeaderHandler<v1::ExcludeOccurrenceRequest> for SeriesHandler {
         message: v1::ExcludeOccurrenceRequest,
     ) -> Result<v1::ExcludeOccurrenceResponse, Error> {
         let series = manage::read_series(leader, &message.id).await?;
-        let calendar = self.calendar(leader.partition, leader.namespace, &series.settings.rule)?;
+        let calendar = self.load_rule_calendar(leader.replica, leader.namespace, &series.settings.rule)?;
         let date = match times::parse_day(&message.local_time) {
             Some(day) if !means_midnight(&series, &calendar, day, message.undo) => {
                 day_exclusion(&series, &calendar, day, message.undo)?
@@ -29,7 +29,7 @@ impl LeaderHandler<v1::ExcludeOccurrenceRequest> for SeriesHandler {
         };
         let local_time = date.name.clone();
         // Only the name and the timestamp are stored, so that exclusions stay small.
-        let date = Date { is_day_off: false, note: String::new(), ..date };
+        let date = Date { is_day_off: false, day_off_note: String::new(), ..date };
         let exclude = Kind::Exclude(Exclude { date, undo: message.undo });
         let (series, replayed) = self.change_series(leader, message.id, exclude).await?;
         Ok(v1::ExcludeOccurrenceResponse { series, local_time, replayed })
@@ -38,7 +38,7 @@ impl LeaderHandler<v1::ExcludeOccurrenceRequest> for SeriesHandler {
 
 /// Returns whether a day without a time means its occurrence at 00:00, as in release 0.2.0, and not the whole day. It
 /// does if that is the day's only occurrence, or is the exclusion to undo.
-fn means_midnight(series: &Series, calendar: &Calendar, day: civil::Date, undo: bool) -> bool {
+fn means_midnight(series: &Series, calendar: &RuleCalendar, day: civil::Date, undo: bool) -> bool {
     let (first, last) = calendar.day_bounds(day);
     let is_only =
         calendar.dates(first.saturating_sub(1), last).take(2).map(|occurrence| occurrence.date.at).eq([first]);
@@ -47,34 +47,38 @@ fn means_midnight(series: &Series, calendar: &Calendar, day: civil::Date, undo: 
 }
 
 /// Returns the exclusion of a whole day. A day without occurrences is rejected, because it is probably a mistake.
-fn day_exclusion(series: &Series, calendar: &Calendar, day: civil::Date, undo: bool) -> Result<Date, Error> {
+fn day_exclusion(series: &Series, calendar: &RuleCalendar, day: civil::Date, undo: bool) -> Result<Date, Error> {
     let name = day.to_string();
     let (_, last) = calendar.day_bounds(day);
-    let has_occurrence = [day, calendar.run_day(day)].into_iter().any(|runs_on| {
+    let has_occurrence = [day, calendar.day_after_move(day)].into_iter().any(|runs_on| {
         let (first, last) = calendar.day_bounds(runs_on);
         let occurrence = calendar.dates(first.saturating_sub(1), last).next();
         occurrence.is_some_and(|occurrence| calendar.belongs_to_day(&occurrence.date, &name))
     });
     if has_occurrence || undo || series.excluded.iter().any(|date| date.name == name) {
         // The day can be excluded until its occurrences have run, which may be on another day.
-        return Ok(Date { name, at: calendar.day_bounds(calendar.run_day(day)).1, ..Date::default() });
+        return Ok(Date { name, at: calendar.day_bounds(calendar.day_after_move(day)).1, ..Date::default() });
     }
     Err(not_an_occurrence(calendar, last, &name))
 }
 
 /// Returns the date that `text` names: a date of the rule, or one that was excluded under an earlier rule.
-fn find_named_date(series: &Series, calendar: &Calendar, text: &str) -> Result<Date, Error> {
-    let first_pass = text.trim_end().strip_suffix(SECOND_PASS);
-    let requested = times::parse_time("local_time", first_pass.unwrap_or(text))?;
+fn find_named_date(series: &Series, calendar: &RuleCalendar, text: &str) -> Result<Date, Error> {
+    let without_second_pass_suffix = text.trim_end().strip_suffix(SECOND_PASS_SUFFIX);
+    let requested = times::parse_time("local_time", without_second_pass_suffix.unwrap_or(text))?;
     let at = calendar.resolve_time(requested);
     let (name, moved_at) = match requested {
         TimeInput::Local(local) => {
-            let moved = calendar.run_day(local.date()).to_datetime(local.time());
-            (times::local_name(local, first_pass.is_some()), calendar.resolve_time(TimeInput::Local(moved)))
+            let moved = calendar.day_after_move(local.date()).to_datetime(local.time());
+            (
+                times::local_name(local, without_second_pass_suffix.is_some()),
+                calendar.resolve_time(TimeInput::Local(moved)),
+            )
         }
-        TimeInput::Moment(_) => (String::new(), at),
+        TimeInput::UnixMillis(_) => (String::new(), at),
     };
-    let is_named = |date: &Date| date.name == name || (date.at == at && (name.is_empty() || calendar.is_in_utc()));
+    let is_named =
+        |date: &Date| date.name == name || (date.at == at && (name.is_empty() || calendar.names_dates_in_utc()));
     let dates_near = |at: u64| {
         // The timestamp of a local time may be on either side of a clock change.
         let margin_ms = calendar.clock_change_ms(at) + 1;
@@ -82,12 +86,12 @@ fn find_named_date(series: &Series, calendar: &Calendar, text: &str) -> Result<D
     };
     let occurrence = dates_near(at).chain(dates_near(moved_at)).chain(series.excluded.iter().cloned()).find(is_named);
     // A moved occurrence is also known by the local time at which it runs.
-    let moved_here = || dates_near(at).find(|date| date.at == at && !date.note.is_empty());
+    let moved_here = || dates_near(at).find(|date| date.at == at && !date.day_off_note.is_empty());
     occurrence.or_else(moved_here).ok_or_else(|| not_an_occurrence(calendar, at, text))
 }
 
-fn not_an_occurrence(calendar: &Calendar, at: u64, text: &str) -> Error {
-    let next = calendar.dates(at.saturating_sub(1), plan::horizon(at)).next();
+fn not_an_occurrence(calendar: &RuleCalendar, at: u64, text: &str) -> Error {
+    let next = calendar.dates(at.saturating_sub(1), plan::search_horizon(at)).next();
     let hint = next.map_or_else(String::new, |next| format!("; the next one is {}", next.date.name));
     let text = input::text::truncate(text, 64);
     Error::invalid("local_time", format!("expected an occurrence of the series, got {text:?}{hint}"))

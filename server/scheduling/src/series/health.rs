@@ -13,32 +13,33 @@ use node::metrics::gauges::MetricsPage;
 use node::partition::Replica;
 
 /// Occurrences that did not run, by `namespace`, `partition` and `reason`.
-const NOT_RUN: &str = "bosingak_series_not_run_total";
+const NOT_RUN_METRIC: &str = "bosingak_series_not_run_total";
 /// Series that keep skipping, by `namespace` and `partition`.
-const SKIPPING: &str = "bosingak_series_skipping";
+const SKIPPING_METRIC: &str = "bosingak_series_skipping";
 /// The maximum number of series that the cluster status lists by name.
 const WARNINGS_MAX: usize = 5;
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Writes the metrics of the partitions that this node leads. The counts are stored, so a new leader continues them.
 pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica]) {
-    page.counter(NOT_RUN, "Occurrences of series that did not run. Labels: namespace, partition, reason.");
+    page.begin_counter(NOT_RUN_METRIC, "Occurrences of series that did not run. Labels: namespace, partition, reason.");
     for partition in led_replicas {
         for namespace in namespaces_with_series(partition) {
             // Report zeros too: `rate()` misses the increase from no sample to the first one.
             for reason in NotRunReason::ALL {
-                let Ok(count) = partition.find_local(|rows| series::not_run_count(rows, &namespace, reason)) else {
+                let Ok(count) = partition.point_read_local(|rows| series::not_run_count(rows, &namespace, reason))
+                else {
                     continue;
                 };
                 let namespace = namespace.clone();
                 let number = partition.number().to_string();
                 let labels = [("namespace", namespace), ("partition", number), ("reason", reason.name().to_owned())];
-                page.value(&labels, count as f64);
+                page.add_sample(&labels, count as f64);
             }
         }
     }
-    page.gauge(
-        SKIPPING,
+    page.begin_gauge(
+        SKIPPING_METRIC,
         "Series that skipped 3 or more occurrences in a row because a run has not ended. Labels: namespace, partition.",
     );
     for partition in led_replicas {
@@ -47,7 +48,10 @@ pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica]) {
         let count = |namespace: &str, _| *counts.entry(namespace.to_owned()).or_default() += 1;
         if partition.read_local(|rows| series::for_each_skipping(rows, count)).is_ok() {
             for (namespace, count) in counts {
-                page.value(&[("namespace", namespace), ("partition", partition.number().to_string())], count.into());
+                page.add_sample(
+                    &[("namespace", namespace), ("partition", partition.number().to_string())],
+                    count.into(),
+                );
             }
         }
     }
@@ -55,11 +59,11 @@ pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica]) {
 
 /// Returns the warnings about series that keep skipping. An unavailable partition is left out, because it has an alarm
 /// of its own.
-pub async fn warnings(node: &Node) -> Vec<String> {
+pub async fn skipping_warnings(node: &Node) -> Vec<String> {
     let available =
         node.partitions().iter().filter(|partition| partition.has_leader() || partition.complete_replica().is_some());
     let queries: Vec<_> = available
-        .map(|partition| node.query_partition(partition, &SkippingQuery {}, Call::with_timeout(ANSWER_TIMEOUT)))
+        .map(|partition| node.query_partition(partition, &SkippingSeriesQuery {}, Call::with_timeout(ANSWER_TIMEOUT)))
         .collect();
     let mut warnings = Vec::new();
     let mut count = 0;
@@ -75,7 +79,7 @@ pub async fn warnings(node: &Node) -> Vec<String> {
 
 /// Asks for the series of a partition that keep skipping.
 #[derive(prost::Message)]
-pub(super) struct SkippingQuery {}
+pub(super) struct SkippingSeriesQuery {}
 
 #[derive(prost::Message)]
 pub(super) struct SkippingSeries {
@@ -86,7 +90,7 @@ pub(super) struct SkippingSeries {
     count: u64,
 }
 
-impl Query for SkippingQuery {
+impl Query for SkippingSeriesQuery {
     const NAME: &'static str = "series.skipping";
     type Response = SkippingSeries;
 
@@ -98,7 +102,7 @@ impl Query for SkippingQuery {
                 skipping.warnings.push(format!(
                     "series {namespace}/{} has skipped {} occurrences in a row, because trigger {} has not ended: \
                      abort it, or give topic {} a maximum run time",
-                    series.id, series.skipped_in_a_row, series.work, series.settings.template.topic
+                    series.id, series.skipped_in_a_row, series.latest_work_id, series.settings.template.topic
                 ));
             }
         };
@@ -109,6 +113,6 @@ impl Query for SkippingQuery {
 
 /// Returns the namespaces that have had a series in this partition.
 fn namespaces_with_series(partition: &Replica) -> Vec<String> {
-    let topics = partition.feed().topics();
+    let topics = partition.published_state().topics();
     topics.iter().filter(|topic| topic.name == TIMER_TOPIC).map(|topic| topic.namespace.clone()).collect()
 }

@@ -12,12 +12,12 @@ use jiff::civil::{Date, Weekday};
 use super::elections;
 
 /// The years whose holidays are known.
-pub(super) const YEARS: RangeInclusive<i16> = 2000..=*lunar::YEARS.end();
+pub(super) const KNOWN_YEARS: RangeInclusive<i16> = 2000..=*lunar::SUPPORTED_YEARS.end();
 
 /// Returns the Korean name of the public holiday on this day, or `None` outside the years 2000 to 2100. The names of
 /// two holidays on one day are joined by a comma.
 pub(super) fn korean_holiday_name(day: Date) -> Option<String> {
-    static NAMES: LazyLock<BTreeMap<Date, String>> = LazyLock::new(|| YEARS.flat_map(holidays_in_year).collect());
+    static NAMES: LazyLock<BTreeMap<Date, String>> = LazyLock::new(|| KNOWN_YEARS.flat_map(holidays_in_year).collect());
     NAMES.get(&day).cloned()
 }
 
@@ -36,7 +36,7 @@ enum HolidayDate {
     Solar(i8, i8),
     Lunar(i8, i8),
     /// A lunar date with the day before and the day after. A Saturday among them gets no substitute.
-    Festival(i8, i8),
+    ThreeDayLunar(i8, i8),
 }
 
 const fn holiday(
@@ -49,22 +49,22 @@ const fn holiday(
 }
 
 const HOLIDAYS: [Holiday; 15] = [
-    holiday("신정", HolidayDate::Solar(1, 1), YEARS, None),
-    holiday("설날", HolidayDate::Festival(1, 1), YEARS, Some(2014)),
+    holiday("신정", HolidayDate::Solar(1, 1), KNOWN_YEARS, None),
+    holiday("설날", HolidayDate::ThreeDayLunar(1, 1), KNOWN_YEARS, Some(2014)),
     // Substitutes for national days began in August 2021, after this day.
-    holiday("삼일절", HolidayDate::Solar(3, 1), YEARS, Some(2022)),
+    holiday("삼일절", HolidayDate::Solar(3, 1), KNOWN_YEARS, Some(2022)),
     holiday("식목일", HolidayDate::Solar(4, 5), 2000..=2005, None),
     holiday("노동절", HolidayDate::Solar(5, 1), 2026..=i16::MAX, Some(2026)),
-    holiday("어린이날", HolidayDate::Solar(5, 5), YEARS, Some(2014)),
-    holiday("부처님오신날", HolidayDate::Lunar(4, 8), YEARS, Some(2023)),
-    holiday("현충일", HolidayDate::Solar(6, 6), YEARS, None),
+    holiday("어린이날", HolidayDate::Solar(5, 5), KNOWN_YEARS, Some(2014)),
+    holiday("부처님오신날", HolidayDate::Lunar(4, 8), KNOWN_YEARS, Some(2023)),
+    holiday("현충일", HolidayDate::Solar(6, 6), KNOWN_YEARS, None),
     holiday("제헌절", HolidayDate::Solar(7, 17), 2000..=2007, None),
     holiday("제헌절", HolidayDate::Solar(7, 17), 2026..=i16::MAX, Some(2026)),
-    holiday("광복절", HolidayDate::Solar(8, 15), YEARS, Some(2021)),
-    holiday("추석", HolidayDate::Festival(8, 15), YEARS, Some(2014)),
-    holiday("개천절", HolidayDate::Solar(10, 3), YEARS, Some(2021)),
+    holiday("광복절", HolidayDate::Solar(8, 15), KNOWN_YEARS, Some(2021)),
+    holiday("추석", HolidayDate::ThreeDayLunar(8, 15), KNOWN_YEARS, Some(2014)),
+    holiday("개천절", HolidayDate::Solar(10, 3), KNOWN_YEARS, Some(2021)),
     holiday("한글날", HolidayDate::Solar(10, 9), 2013..=i16::MAX, Some(2021)),
-    holiday("기독탄신일", HolidayDate::Solar(12, 25), YEARS, Some(2023)),
+    holiday("기독탄신일", HolidayDate::Solar(12, 25), KNOWN_YEARS, Some(2023)),
 ];
 
 impl Holiday {
@@ -74,7 +74,7 @@ impl Holiday {
         match self.day {
             HolidayDate::Solar(month, day) => vec![(Date::constant(year, month, day), self.name.into())],
             HolidayDate::Lunar(month, day) => vec![(solar(month, day), self.name.into())],
-            HolidayDate::Festival(month, day) => {
+            HolidayDate::ThreeDayLunar(month, day) => {
                 let middle = solar(month, day);
                 let name = self.name;
                 let days = [(-1, " 전날"), (0, ""), (1, " 다음 날")];
@@ -99,7 +99,7 @@ fn holidays_in_year(year: i16) -> BTreeMap<Date, String> {
         let lost_days = holidays.len() - usize::from(!is_weekend(day));
         let has_substitute = |holiday: &&Holiday| {
             holiday.substitute_since.is_some_and(|since| since <= year)
-                && !(matches!(holiday.day, HolidayDate::Festival(..)) && day.weekday() == Weekday::Saturday)
+                && !(matches!(holiday.day, HolidayDate::ThreeDayLunar(..)) && day.weekday() == Weekday::Saturday)
         };
         for holiday in holidays.into_iter().filter(has_substitute).take(lost_days) {
             let substitute = day.series(1.day()).find(|day| !is_weekend(*day) && !names.contains_key(day));

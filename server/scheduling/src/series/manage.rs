@@ -1,16 +1,16 @@
 //! The calls that put, read, pause, resume and delete a series.
 
-use domain::series::{self, Command, Kind, Recurring, Resume, Rule, Series};
+use domain::series::{self, Command, Kind, Resume, Rule, Series, SeriesBusiness};
 use node::admission::TriggerIntake;
 use node::call::Call;
-use node::error::{Error, invalid, not_found};
+use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::partition::Replica;
 use proto::series::v1;
 use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
 use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::StoreError;
 
-use super::calendar::Calendar;
+use super::calendar::RuleCalendar;
 use super::days_off::CalendarSnapshot;
 use super::{SeriesHandler, convert, plan, work};
 
@@ -24,24 +24,31 @@ impl LeaderHandler<v1::PutSeriesRequest> for SeriesHandler {
         let traceparent = node::wire::trace::check_traceparent(&message.traceparent)?;
         let requested = message.series.unwrap_or_default();
         let id = requested.id.clone();
-        let mut settings = convert::settings(requested, self.node.zones())?;
+        let mut settings = convert::parse_settings(requested, self.node.time_zones())?;
         if !settings.rule.calendars().is_empty() {
-            leader.partition.read_barrier().await?;
+            leader.replica.read_barrier().await?;
         }
-        let calendar = self.calendar(leader.partition, leader.namespace, &settings.rule)?;
+        let calendar = self.load_rule_calendar(leader.replica, leader.namespace, &settings.rule)?;
         calendar.check_calendars_exist()?;
-        let intake = TriggerIntake::for_namespace(&self.node, leader.partition, leader.namespace).await?;
-        intake.check_topic("series.trigger.topic", &settings.template.topic).await?;
+        let intake = TriggerIntake::for_namespace(&self.node, leader.replica, leader.namespace).await?;
+        intake.check_topic_not_reserved("series.trigger.topic", &settings.template.topic).await?;
         let payload = &mut settings.template.payload;
-        crate::convert::rounded::seal_series(&intake, leader, &id, message.expected_version, payload)?;
+        crate::convert::rounded_payloads::encrypt_series_payload(
+            &intake,
+            leader,
+            &id,
+            message.expected_version,
+            payload,
+        )?;
         // A series counts as one trigger in the namespace's quota: its timer. A series that has ended has no timer.
         let is_new = |stored: Option<Series>| stored.is_none_or(|series| series.state() == series::State::Ended);
-        let _admission = intake.admit(|rows| Ok(is_new(series::get(rows, leader.namespace, &id)?).into())).await?;
+        let _admission =
+            intake.reserve_quota(|rows| Ok(is_new(series::get(rows, leader.namespace, &id)?).into())).await?;
         // The first date is calculated from the partition's time. If that is stopped after a clock jump, the series
         // would run dates from before its creation.
-        leader.partition.proposer().check_clock()?;
+        leader.replica.proposer().check_clock_not_held()?;
         let mut put =
-            plan::put(settings, message.expected_version, &calendar, leader.partition.current_time().as_millis());
+            plan::put_command(settings, message.expected_version, &calendar, leader.replica.current_time().as_millis());
         put.traceparent = traceparent;
         let (series, replayed) = self.change_series(leader, id, Kind::Put(Box::new(put))).await?;
         Ok(v1::PutSeriesResponse { series, replayed })
@@ -149,35 +156,42 @@ impl SeriesHandler {
         id: String,
         kind: Kind,
     ) -> Result<(Option<v1::Series>, bool), Error> {
-        series::check_id("id", &id).map_err(invalid)?;
-        let outcome =
-            leader.partition.commit_as::<Recurring>(leader.namespace, Command { series: id, kind: Some(kind) }).await?;
+        series::check_id("id", &id).map_err(invalid_field_from_refusal)?;
+        let outcome = leader
+            .replica
+            .commit_business_command::<SeriesBusiness>(leader.namespace, Command { series: id, kind: Some(kind) })
+            .await?;
         Ok((outcome.answer.series.map(|series| self.to_proto(leader, series)).transpose()?, outcome.replayed))
     }
 
     /// Parses a rule, and reads its calendars from this node's replica of a partition.
-    pub(super) fn calendar(&self, partition: &Replica, namespace: &str, rule: &Rule) -> Result<Calendar, Error> {
-        let snapshot = partition.find_local(|rows| CalendarSnapshot::read(rows, namespace, rule))?;
-        Ok(Calendar::of(rule, self.node.zones())?.with(snapshot))
+    pub(super) fn load_rule_calendar(
+        &self,
+        partition: &Replica,
+        namespace: &str,
+        rule: &Rule,
+    ) -> Result<RuleCalendar, Error> {
+        let snapshot = partition.point_read_local(|rows| CalendarSnapshot::read(rows, namespace, rule))?;
+        Ok(RuleCalendar::from_rule(rule, self.node.time_zones())?.with_named_calendars(snapshot))
     }
 
     fn to_proto(&self, leader: LeaderContext<'_>, series: Series) -> Result<v1::Series, Error> {
         let snapshot = leader
-            .partition
-            .find_local(|rows| CalendarSnapshot::read(rows, leader.namespace, &series.settings.rule))?;
+            .replica
+            .point_read_local(|rows| CalendarSnapshot::read(rows, leader.namespace, &series.settings.rule))?;
         Ok(convert::series_to_proto(
             series,
             snapshot,
-            leader.partition,
+            leader.replica,
             leader.namespace,
-            leader.partition.current_time().as_millis(),
+            leader.replica.current_time().as_millis(),
         ))
     }
 }
 
 /// Returns a series, with a linearizable read.
 pub(super) async fn read_series(leader: LeaderContext<'_>, id: &str) -> Result<Series, Error> {
-    series::check_id("id", id).map_err(invalid)?;
-    let stored = leader.partition.find(|rows| series::get(rows, leader.namespace, id)).await?;
-    stored.ok_or_else(|| not_found(leader.partition.number(), "series"))
+    series::check_id("id", id).map_err(invalid_field_from_refusal)?;
+    let stored = leader.replica.point_read_linearizable(|rows| series::get(rows, leader.namespace, id)).await?;
+    stored.ok_or_else(|| not_found(leader.replica.number(), "series"))
 }

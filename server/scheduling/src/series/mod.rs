@@ -6,14 +6,13 @@
 
 mod backfill;
 mod calendar;
+mod calendar_expiry;
 mod calendar_sync;
-pub(crate) mod coming;
 mod convert;
 mod cron;
 mod days_off;
 mod elections;
 mod exclude;
-mod expiry;
 mod health;
 mod holidays;
 mod manage;
@@ -23,25 +22,26 @@ mod preview;
 mod status;
 mod timers;
 mod times;
+pub(crate) mod upcoming;
 mod work;
 
 use node::Node;
 
-pub use calendar::{Calendar, ClockChange, Occurrence};
+pub use calendar::{ClockChange, Occurrence, RuleCalendar};
 pub(crate) use calendar_sync::run as follow_calendars;
-pub use convert::settings;
+pub use convert::parse_settings;
 pub use days_off::CalendarSnapshot;
-pub use health::{warnings, write_metrics};
-pub use timers::recalculate;
-pub(crate) use timers::run;
+pub use health::{skipping_warnings, write_metrics};
+pub use timers::recalculate_next_date;
+pub(crate) use timers::run_timers;
 
 /// Lets the other nodes send the queries of this module.
-pub(crate) fn serve(node: &Node) {
-    node.queries().serve::<health::SkippingQuery>();
-    node.queries().serve::<named_calendars::AwaitCopyQuery>();
+pub(crate) fn register_queries(node: &Node) {
+    node.queries().serve::<health::SkippingSeriesQuery>();
+    node.queries().serve::<named_calendars::AwaitCalendarCopyQuery>();
     node.queries().serve::<named_calendars::DependentSeriesQuery>();
     node.queries().serve::<node::peers::series_revision::RevisionQuery>();
-    rpc::pagination::serve::<manage::SeriesList>(node);
+    rpc::pagination::register_list::<manage::SeriesList>(node);
 }
 
 /// Answers the calls about series and calendars.

@@ -12,23 +12,25 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use domain::calendar::{self, Calendar, Calendars, Command, DAYS_MAX, KOREAN, Kind, Put, Update, WATCHED};
+use domain::calendar::{
+    self, CHANGES_WATCH_KEY, Calendar, Calendars, Command, DAYS_MAX, KOREAN_HOLIDAYS_ID, Kind, Put, Update,
+};
 use domain::series::{self, State};
 use jiff::civil::Date;
 use node::cluster::queries::Query;
-use node::cluster::wrong_state;
+use node::cluster::wrong_state_error;
 use node::error::{Error, not_found};
 use node::partition::Replica;
 use node::validate::{Violations, quote_value};
 use proto::series::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
-use super::times::{self, YEARS};
+use super::times::{self, ALLOWED_YEARS};
 use super::{SeriesHandler, days_off, holidays};
 
 const NAME_CHARS_MAX: usize = 50;
 /// The number of series that the rejection of a deletion names.
-const DEPENDENTS_LISTED: usize = 5;
+const LISTED_DEPENDENT_SERIES_MAX: usize = 5;
 const SERIES_PAGE_ROWS: usize = 1_000;
 /// The interval for checking whether a calendar's copy has arrived. A copy that arrives in a snapshot sends no
 /// notification.
@@ -41,8 +43,8 @@ impl LeaderHandler<v1::PutCalendarRequest> for SeriesHandler {
         message: v1::PutCalendarRequest,
     ) -> Result<v1::PutCalendarResponse, Error> {
         let mut v = Violations::new();
-        v.require(message.id != KOREAN, "id", || {
-            format!("expected a calendar other than the built-in {KOREAN}: add and remove its days instead")
+        v.require(message.id != KOREAN_HOLIDAYS_ID, "id", || {
+            format!("expected a calendar other than the built-in {KOREAN_HOLIDAYS_ID}: add and remove its days instead")
         });
         let days = parse_days(&mut v, "days", &message.days);
         let put = v.finish(Put { days, expected_version: message.expected_version })?;
@@ -71,7 +73,13 @@ impl LeaderHandler<v1::UpdateCalendarRequest> for SeriesHandler {
         }
         v.finish(())?;
         let is_holiday = |date: &&String| date.parse().ok().and_then(holidays::korean_holiday_name).is_some();
-        let built_in = add.keys().chain(&remove).filter(|_| message.id == KOREAN).filter(is_holiday).cloned().collect();
+        let built_in = add
+            .keys()
+            .chain(&remove)
+            .filter(|_| message.id == KOREAN_HOLIDAYS_ID)
+            .filter(is_holiday)
+            .cloned()
+            .collect();
         let update = Kind::Update(Update { add, remove, built_in });
         let (calendar, replayed) = self.change_calendar(leader, message.id, update).await?;
         Ok(v1::UpdateCalendarResponse { calendar: Some(calendar_summary(calendar)), replayed })
@@ -85,18 +93,21 @@ impl LeaderHandler<v1::GetCalendarRequest> for SeriesHandler {
         message: v1::GetCalendarRequest,
     ) -> Result<v1::GetCalendarResponse, Error> {
         let mut v = Violations::new();
-        days_off::check_id(&mut v, "id", &message.id);
-        let year = i16::try_from(message.year).ok().filter(|year| YEARS.contains(year));
+        days_off::check_calendar_id(&mut v, "id", &message.id);
+        let year = i16::try_from(message.year).ok().filter(|year| ALLOWED_YEARS.contains(year));
         v.require(year.is_some() || message.year == 0, "year", || {
-            format!("expected {} to {}, got {}", YEARS.start(), YEARS.end(), message.year)
+            format!("expected {} to {}, got {}", ALLOWED_YEARS.start(), ALLOWED_YEARS.end(), message.year)
         });
         v.finish(())?;
-        let stored = leader.partition.read(|rows| calendar::row(rows, leader.namespace, &message.id)).await?;
+        let stored = leader
+            .replica
+            .read_linearizable(|rows| calendar::get_or_empty(rows, leader.namespace, &message.id))
+            .await?;
         if stored.is_deleted {
             return Err(not_found(0, "calendar"));
         }
         let this_year =
-            times::seconds_to_local((leader.partition.current_time().as_millis() / 1_000).cast_signed()).year();
+            times::seconds_to_local((leader.replica.current_time().as_millis() / 1_000).cast_signed()).year();
         let days = listed_days(&stored, year, this_year);
         Ok(v1::GetCalendarResponse { calendar: Some(v1::Calendar { days, ..calendar_summary(stored) }) })
     }
@@ -108,9 +119,10 @@ impl LeaderHandler<v1::ListCalendarsRequest> for SeriesHandler {
         leader: LeaderContext<'_>,
         _: v1::ListCalendarsRequest,
     ) -> Result<v1::ListCalendarsResponse, Error> {
-        let mut calendars = leader.partition.read(|rows| calendar::rows(rows, leader.namespace)).await?;
-        if let Err(index) = calendars.binary_search_by(|calendar| calendar.id.as_str().cmp(KOREAN)) {
-            calendars.insert(index, Calendar { id: KOREAN.to_owned(), ..Calendar::default() });
+        let mut calendars =
+            leader.replica.read_linearizable(|rows| calendar::list_including_deleted(rows, leader.namespace)).await?;
+        if let Err(index) = calendars.binary_search_by(|calendar| calendar.id.as_str().cmp(KOREAN_HOLIDAYS_ID)) {
+            calendars.insert(index, Calendar { id: KOREAN_HOLIDAYS_ID.to_owned(), ..Calendar::default() });
         }
         Ok(v1::ListCalendarsResponse {
             calendars: calendars.into_iter().filter(|calendar| !calendar.is_deleted).map(calendar_summary).collect(),
@@ -124,12 +136,12 @@ impl LeaderHandler<v1::DeleteCalendarRequest> for SeriesHandler {
         leader: LeaderContext<'_>,
         message: v1::DeleteCalendarRequest,
     ) -> Result<v1::DeleteCalendarResponse, Error> {
-        if message.id != KOREAN {
+        if message.id != KOREAN_HOLIDAYS_ID {
             let dependents = self.dependent_series(leader, &message.id).await?;
             if !dependents.is_empty() {
                 let id = &message.id;
                 let dependents = dependents.join(", ");
-                return Err(wrong_state(
+                return Err(wrong_state_error(
                     0,
                     format!("calendar {id} is in use: change or delete the series {dependents}"),
                 ));
@@ -149,12 +161,17 @@ impl SeriesHandler {
         id: String,
         kind: Kind,
     ) -> Result<(Calendar, bool), Error> {
-        Violations::check(|v| days_off::check_id(v, "id", &id))?;
-        let outcome =
-            leader.partition.commit_as::<Calendars>(leader.namespace, Command { id, kind: Some(kind) }).await?;
+        Violations::collect(|v| days_off::check_calendar_id(v, "id", &id))?;
+        let outcome = leader
+            .replica
+            .commit_business_command::<Calendars>(leader.namespace, Command { id, kind: Some(kind) })
+            .await?;
         let changed = outcome.answer;
-        let copied =
-            AwaitCopyQuery { namespace: leader.namespace.to_owned(), id: changed.id.clone(), version: changed.version };
+        let copied = AwaitCalendarCopyQuery {
+            namespace: leader.namespace.to_owned(),
+            id: changed.id.clone(),
+            version: changed.version,
+        };
         self.node.query_all_partitions(&copied, leader.call).await.map_err(|error| Error::OutcomeUnknown {
             reason: format!("the calendar is stored, but not yet in every partition: {error}"),
         })?;
@@ -163,18 +180,18 @@ impl SeriesHandler {
 
     /// Returns the ids of the first series that use a calendar and have not ended.
     async fn dependent_series(&self, leader: LeaderContext<'_>, id: &str) -> Result<Vec<String>, Error> {
-        node::peers::read_index::catch_up(&self.node, leader.call).await;
+        node::peers::read_index::wait_for_acknowledged_writes(&self.node, leader.call).await;
         let query = DependentSeriesQuery { namespace: leader.namespace.to_owned(), id: id.to_owned() };
         let node = self.node.clone();
         let call = leader.call;
-        let parts = call.detach(async move { node.query_all_partitions(&query, call).await }).await?;
-        Ok(parts.into_iter().flat_map(|dependents| dependents.series).take(DEPENDENTS_LISTED).collect())
+        let parts = call.spawn_with_deadline(async move { node.query_all_partitions(&query, call).await }).await?;
+        Ok(parts.into_iter().flat_map(|dependents| dependents.series).take(LISTED_DEPENDENT_SERIES_MAX).collect())
     }
 }
 
 /// Waits until a partition has this version of a calendar.
 #[derive(prost::Message)]
-pub(super) struct AwaitCopyQuery {
+pub(super) struct AwaitCalendarCopyQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
@@ -183,13 +200,15 @@ pub(super) struct AwaitCopyQuery {
     version: u64,
 }
 
-impl Query for AwaitCopyQuery {
+impl Query for AwaitCalendarCopyQuery {
     const NAME: &'static str = "calendars.copied";
     type Response = ();
 
     async fn run(&self, replica: &Replica) -> Result<(), Error> {
-        let mut copies = replica.feed().record_watchers().watch(WATCHED.0, WATCHED.1);
-        while replica.find_local(|rows| calendar::row(rows, &self.namespace, &self.id))?.version < self.version {
+        let mut copies = replica.published_state().record_watchers().watch(CHANGES_WATCH_KEY.0, CHANGES_WATCH_KEY.1);
+        while replica.point_read_local(|rows| calendar::get_or_empty(rows, &self.namespace, &self.id))?.version
+            < self.version
+        {
             let _ = tokio::time::timeout(POLL_INTERVAL, copies.changed()).await;
         }
         Ok(())
@@ -218,7 +237,7 @@ impl Query for DependentSeriesQuery {
     async fn run(&self, replica: &Replica) -> Result<DependentSeries, Error> {
         let mut dependents = Vec::new();
         let mut after = String::new();
-        while dependents.len() < DEPENDENTS_LISTED {
+        while dependents.len() < LISTED_DEPENDENT_SERIES_MAX {
             let page = replica.read_local(|rows| series::list(rows, &self.namespace, &after, SERIES_PAGE_ROWS))?;
             let Some(last) = page.last() else { break };
             after.clone_from(&last.id);
@@ -227,7 +246,7 @@ impl Query for DependentSeriesQuery {
                 .filter(|series| series.state() != State::Ended && series.settings.rule.calendars().contains(&self.id));
             dependents.extend(matching.map(|series| series.id));
         }
-        dependents.truncate(DEPENDENTS_LISTED);
+        dependents.truncate(LISTED_DEPENDENT_SERIES_MAX);
         Ok(DependentSeries { series: dependents })
     }
 }
@@ -243,7 +262,7 @@ fn within_limit<'a, T>(v: &mut Violations, field: &str, requested: &'a [T]) -> &
 fn parse_days(v: &mut Violations, field: &str, requested: &[v1::CalendarDay]) -> BTreeMap<String, String> {
     let mut days = BTreeMap::new();
     for (index, day) in within_limit(v, field, requested).iter().enumerate() {
-        let name = v.name(&format!("{field}[{index}].name"), &day.name, 0..=NAME_CHARS_MAX);
+        let name = v.check_name(&format!("{field}[{index}].name"), &day.name, 0..=NAME_CHARS_MAX);
         let field = format!("{field}[{index}].date");
         let Some(date) = parse_date(v, &field, &day.date) else { continue };
         v.require(!days.contains_key(&date), &field, || format!("expected each date once, got {date} again"));
@@ -255,8 +274,8 @@ fn parse_days(v: &mut Violations, field: &str, requested: &[v1::CalendarDay]) ->
 fn parse_date(v: &mut Violations, field: &str, text: &str) -> Option<String> {
     let parsed = times::parse_day(text);
     v.require(parsed.is_some(), field, || {
-        let first = YEARS.start();
-        let last = YEARS.end();
+        let first = ALLOWED_YEARS.start();
+        let last = ALLOWED_YEARS.end();
         format!("expected a date such as \"2027-02-08\" in the years {first} to {last}, got {}", quote_value(text))
     });
     parsed.map(|day| day.to_string())
@@ -265,7 +284,7 @@ fn parse_date(v: &mut Violations, field: &str, text: &str) -> Option<String> {
 /// Returns the days of one year, or else all added days and the built-in days of two years.
 fn listed_days(calendar: &Calendar, year: Option<i16>, this_year: i16) -> Vec<v1::CalendarDay> {
     let mut days = BTreeMap::new();
-    if calendar.id == KOREAN {
+    if calendar.id == KOREAN_HOLIDAYS_ID {
         let (first, last) = year.map_or((this_year, this_year + 1), |year| (year, year));
         let every_day = std::iter::successors(Date::new(first, 1, 1).ok(), |day| day.tomorrow().ok());
         let every_day = every_day.take_while(|day| day.year() <= last);
@@ -280,7 +299,7 @@ fn listed_days(calendar: &Calendar, year: Option<i16>, this_year: i16) -> Vec<v1
 
 fn calendar_summary(calendar: Calendar) -> v1::Calendar {
     v1::Calendar {
-        built_in: calendar.id == KOREAN,
+        built_in: calendar.id == KOREAN_HOLIDAYS_ID,
         id: calendar.id,
         days: Vec::new(),
         version: calendar.version,

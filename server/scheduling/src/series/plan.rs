@@ -2,104 +2,118 @@
 //!
 //! A *date* is one occurrence of a series: a name such as `2027-02-14T09:00`, and its timestamp.
 
-use domain::series::{Date, Missed, Move, NOT_RUN_MAX, NotRunDate, NotRunReason, Occur, Put, Series, Settings, State};
-use scheduler::machine::HORIZON;
+use domain::series::{
+    Advance, Date, Missed, MoveNextDate, NOT_RUN_LIST_MAX, NotRunDate, NotRunReason, Put, Series, Settings, State,
+};
+use scheduler::machine::SCHEDULING_HORIZON;
 
-use super::calendar::{Calendar, Occurrence};
+use super::calendar::{Occurrence, RuleCalendar};
 
 /// A date counts as missed if it is handled more than this long after its due time.
 const MISSED_AFTER_MS: u64 = 60_000;
 /// The maximum number of missed dates that run in a row under [`Missed::All`]. Of the rest, only the newest runs.
-const CATCH_UP_MAX: u32 = 1_000;
+const CATCH_UP_RUNS_MAX: u32 = 1_000;
 /// The maximum number of dates that one command skips. The next command continues from there.
 const SKIPPED_DATES_MAX: usize = 1_000;
 
 /// Returns the latest timestamp that is searched for dates.
-pub(super) fn horizon(now: u64) -> u64 {
-    now.saturating_add(HORIZON.as_millis())
+pub(super) fn search_horizon(now: u64) -> u64 {
+    now.saturating_add(SCHEDULING_HORIZON.as_millis())
 }
 
 /// Returns the command that gives a series these settings. `calendar` must be that of their rule.
-pub fn put(settings: Settings, expected_version: u64, calendar: &Calendar, now: u64) -> Put {
-    let next = calendar.walk(now, horizon(now), true).next().map(|occurrence| occurrence.date);
+pub fn put_command(settings: Settings, expected_version: u64, calendar: &RuleCalendar, now: u64) -> Put {
+    let next = calendar.walk_dates(now, search_horizon(now), true).next().map(|occurrence| occurrence.date);
     Put {
         settings,
         expected_version,
-        since: now,
+        effective_since: now,
         next,
         traceparent: String::new(),
-        calendar_changes: calendar.changes(),
+        calendar_change_count: calendar.calendar_change_count(),
     }
 }
 
 /// Returns the command that completes the timer of a series. It has the due dates that are skipped, at most one date to
 /// run, and the next date.
-pub fn occur(series: &Series, calendar: &Calendar, now: u64) -> Occur {
-    let mut occur = Occur {
-        timer: series.timer.clone(),
+pub fn advance_command(series: &Series, calendar: &RuleCalendar, now: u64) -> Advance {
+    let mut advance = Advance {
+        timer_id: series.timer_id.clone(),
         revision: series.revision,
-        calendar_changes: calendar.changes(),
-        ..Occur::default()
+        calendar_change_count: calendar.calendar_change_count(),
+        ..Advance::default()
     };
     let policy = match series.settings.missed() {
-        Missed::All if series.caught_up >= CATCH_UP_MAX => Missed::Latest,
+        Missed::All if series.catch_up_runs_in_a_row >= CATCH_UP_RUNS_MAX => Missed::Latest,
         policy => policy,
     };
-    let mut dates = upcoming(series, calendar, now);
-    occur.next = dates.next();
-    while occur.run.is_none()
-        && occur.not_run.len() < SKIPPED_DATES_MAX
-        && let Some(date) = occur.next.take_if(|date| date.at <= now)
+    let mut dates = all_unhandled_dates(series, calendar, now);
+    advance.next = dates.next();
+    while advance.date_to_run.is_none()
+        && advance.not_run.len() < SKIPPED_DATES_MAX
+        && let Some(date) = advance.next.take_if(|date| date.at <= now)
     {
         let is_missed = now - date.at > MISSED_AFTER_MS;
-        let is_outdated =
+        let has_newer_due_date =
             || dates.clone().take_while(|later| later.at <= now).any(|later| will_run(series, calendar, &later));
-        let is_dropped = is_missed && (policy == Missed::Never || (policy == Missed::Latest && is_outdated()));
+        let is_dropped = is_missed && (policy == Missed::Never || (policy == Missed::Latest && has_newer_due_date()));
         match skip_reason(exclusions(series), calendar, &date).or(is_dropped.then_some(NotRunReason::Missed)) {
             Some(reason) => {
-                *occur.passed.of(reason) += 1;
-                occur.not_run.push(NotRunDate { date, why: reason.into() });
+                *advance.not_run_counts.counter_mut(reason) += 1;
+                advance.not_run.push(NotRunDate { date, why: reason.into() });
             }
             None => {
-                occur.run = Some(date);
-                occur.catches_up = is_missed && policy == Missed::All;
+                advance.date_to_run = Some(date);
+                advance.is_catch_up = is_missed && policy == Missed::All;
             }
         }
-        occur.next = dates.next();
+        advance.next = dates.next();
     }
-    occur.not_run.drain(..occur.not_run.len().saturating_sub(NOT_RUN_MAX));
-    occur
+    advance.not_run.drain(..advance.not_run.len().saturating_sub(NOT_RUN_LIST_MAX));
+    advance
 }
 
 /// Returns the command that moves the timer of a series, if this calendar's next date differs from the stored one.
-pub fn moved(series: &Series, calendar: &Calendar, now: u64) -> Option<Move> {
+pub fn move_next_date_command(series: &Series, calendar: &RuleCalendar, now: u64) -> Option<MoveNextDate> {
     // Without a next date, or with one left from the previous rule, the timer will soon recalculate the dates anyway.
-    let stored = series.next.as_ref().filter(|_| series.state() == State::Active && series.carried.is_none())?;
-    let next = upcoming(series, calendar, now).next().filter(|next| next != stored)?;
-    Some(Move { timer: series.timer.clone(), revision: series.revision, next, calendar_changes: calendar.changes() })
+    let stored = series
+        .next_date
+        .as_ref()
+        .filter(|_| series.state() == State::Active && series.date_from_previous_rule.is_none())?;
+    let next = all_unhandled_dates(series, calendar, now).next().filter(|next| next != stored)?;
+    Some(MoveNextDate {
+        timer_id: series.timer_id.clone(),
+        revision: series.revision,
+        next,
+        calendar_change_count: calendar.calendar_change_count(),
+    })
 }
 
 /// Returns the dates that a series has not handled yet, in order.
-pub(super) fn upcoming(series: &Series, calendar: &Calendar, now: u64) -> impl Iterator<Item = Date> + Clone {
+pub(super) fn all_unhandled_dates(
+    series: &Series,
+    calendar: &RuleCalendar,
+    now: u64,
+) -> impl Iterator<Item = Date> + Clone {
     series
-        .carried
+        .date_from_previous_rule
         .clone()
         .into_iter()
-        .chain(unhandled_dates(series, calendar, series.done_until, now).map(|occurrence| occurrence.date))
+        .chain(unhandled_rule_dates(series, calendar, series.handled_until, now).map(|occurrence| occurrence.date))
 }
 
 /// Returns the next `count` occurrences that will run.
-pub(super) fn next_runs(series: &Series, calendar: &Calendar, now: u64, count: usize) -> Vec<Occurrence> {
-    let carried = series.carried.clone().filter(|date| will_run(series, calendar, date));
-    let mut occurrences: Vec<_> = carried.into_iter().map(|date| Occurrence { date, change: None }).collect();
-    let mut dates = unhandled_dates(series, calendar, series.done_until, now);
+pub(super) fn next_runs(series: &Series, calendar: &RuleCalendar, now: u64, count: usize) -> Vec<Occurrence> {
+    let carried = series.date_from_previous_rule.clone().filter(|date| will_run(series, calendar, date));
+    let mut occurrences: Vec<_> = carried.into_iter().map(|date| Occurrence { date, clock_change: None }).collect();
+    let mut dates = unhandled_rule_dates(series, calendar, series.handled_until, now);
     while occurrences.len() < count
         && let Some(next) = dates.next()
     {
         if series.excluded.iter().any(|day| calendar.belongs_to_day(&next.date, &day.name)) {
             // A day can have 86,400 dates, so continue after it.
             let (_, last) = calendar.day_bounds(calendar.day_of(next.date.at));
-            dates = unhandled_dates(series, calendar, last.max(next.date.at), now);
+            dates = unhandled_rule_dates(series, calendar, last.max(next.date.at), now);
         } else if will_run(series, calendar, &next.date) {
             occurrences.push(next);
         }
@@ -107,39 +121,43 @@ pub(super) fn next_runs(series: &Series, calendar: &Calendar, now: u64, count: u
     occurrences
 }
 
-fn unhandled_dates(
+fn unhandled_rule_dates(
     series: &Series,
-    calendar: &Calendar,
+    calendar: &RuleCalendar,
     after: u64,
     now: u64,
 ) -> impl Iterator<Item = Occurrence> + Clone {
     // A change of the days off can move a handled date to a later day, where it must not run again. It keeps its name,
     // which sorts before that of the last handled date. Names sort in the order of the dates, except within a day that
     // has a clock change.
-    let was_moved = move |date: &Date| {
-        date.name < series.last_date
-            && (calendar.day_of(date.at) != calendar.day_of(series.done_until)
+    let was_handled_before_move = move |date: &Date| {
+        date.name < series.last_handled_date_name
+            && (calendar.day_of(date.at) != calendar.day_of(series.handled_until)
                 || calendar.clock_change_ms(date.at) == 0)
     };
-    let dates = calendar.walk(after, horizon(now), true);
-    dates.filter(move |occurrence| occurrence.date.name != series.last_date && !was_moved(&occurrence.date))
+    let dates = calendar.walk_dates(after, search_horizon(now), true);
+    dates.filter(move |occurrence| {
+        occurrence.date.name != series.last_handled_date_name && !was_handled_before_move(&occurrence.date)
+    })
 }
 
 /// Returns whether a date is not excluded, not on a day off, and not rejected because of a clock change.
-pub(super) fn will_run(series: &Series, calendar: &Calendar, date: &Date) -> bool {
+pub(super) fn will_run(series: &Series, calendar: &RuleCalendar, date: &Date) -> bool {
     skip_reason(exclusions(series), calendar, date).is_none()
 }
 
 /// Returns why a date does not run. `excluded` has the names of the excluded dates and days.
 pub(super) fn skip_reason<'a>(
     mut excluded: impl Iterator<Item = &'a String>,
-    calendar: &Calendar,
+    calendar: &RuleCalendar,
     date: &Date,
 ) -> Option<NotRunReason> {
     if excluded.any(|name| *name == date.name || calendar.belongs_to_day(date, name)) {
         return Some(NotRunReason::Excluded);
     }
-    date.is_day_off.then_some(NotRunReason::DayOff).or(date.is_rejected.then_some(NotRunReason::ClockChange))
+    date.is_day_off
+        .then_some(NotRunReason::DayOff)
+        .or(date.is_rejected_for_clock_change.then_some(NotRunReason::ClockChange))
 }
 
 fn exclusions(series: &Series) -> impl Iterator<Item = &String> {

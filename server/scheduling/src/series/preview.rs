@@ -35,12 +35,12 @@ impl AnyNodeHandler<v1::PreviewSeriesRequest> for SeriesHandler {
                 return Err(Error::invalid("series", "expected either a rule here or the id of a stored series in id"));
             }
         };
-        let zones = self.node.zones();
+        let zones = self.node.time_zones();
         let rule = convert::check_rule(&series, zones)?;
         if !rule.calendars().is_empty() {
-            node::peers::read_index::catch_up(&self.node, call).await;
+            node::peers::read_index::wait_for_acknowledged_writes(&self.node, call).await;
         }
-        let calendar = self.calendar(&self.node.settings_replica()?, namespace, &rule)?;
+        let calendar = self.load_rule_calendar(&self.node.settings_replica()?, namespace, &rule)?;
         if !is_stored {
             calendar.check_calendars_exist()?;
         }
@@ -48,27 +48,27 @@ impl AnyNodeHandler<v1::PreviewSeriesRequest> for SeriesHandler {
             "" => self.node.current_time().as_millis(),
             text => calendar.resolve_time(times::parse_time("from_time", text)?).saturating_sub(1),
         };
-        let stored = series.status.unwrap_or_default();
+        let stored_status = series.status.unwrap_or_default();
         // A rule that is previewed from now shows what a put would do.
-        let is_start = !is_stored && message.from_time.is_empty();
+        let is_series_start = !is_stored && message.from_time.is_empty();
         let occurrences: Vec<_> = deadline::run_blocking(|| {
-            let dates = calendar.walk(after, plan::horizon(after), is_start).take(count);
-            let explained = dates.take_while(|_| !deadline::is_abandoned()).map(|occurrence| {
-                let reason = plan::skip_reason(stored.excluded.iter(), &calendar, &occurrence.date);
+            let dates = calendar.walk_dates(after, plan::search_horizon(after), is_series_start).take(count);
+            let explained = dates.take_while(|_| !deadline::is_caller_gone()).map(|occurrence| {
+                let reason = plan::skip_reason(stored_status.excluded.iter(), &calendar, &occurrence.date);
                 status::annotated_occurrence(&calendar, occurrence, reason)
             });
             explained.collect()
         });
         if occurrences.is_empty() && !is_stored {
-            let field = format!("series.{}", rule.field());
+            let field = format!("series.{}", rule.schedule_field_name());
             return Err(Error::invalid(field, "expected a rule with a date in the next ten years"));
         }
         Ok(v1::PreviewSeriesResponse {
             occurrences,
             description: calendar.describe(),
             tzdb_version: zones.version().to_owned(),
-            paused: stored.state() == v1::SeriesState::Paused,
-            warnings: if is_stored { stored.warnings } else { calendar.warnings(after) },
+            paused: stored_status.state() == v1::SeriesState::Paused,
+            warnings: if is_stored { stored_status.warnings } else { calendar.warnings(after) },
         })
     }
 }

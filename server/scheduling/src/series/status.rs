@@ -3,28 +3,28 @@
 use domain::series::{self, Date, NotRunReason, Series, State};
 use proto::series::v1;
 
-use super::calendar::{Calendar, Occurrence};
-use super::days_off::TOO_EARLY;
+use super::calendar::{Occurrence, RuleCalendar};
+use super::days_off::TOO_EARLY_NOTE_SUFFIX;
 use super::plan;
-use crate::convert::time_field;
+use crate::convert::timestamp_field_from_ms;
 
 /// The number of upcoming occurrences in a status.
 const UPCOMING_COUNT: usize = 3;
 
 /// Returns the status of a series. `calendar` is `None` if this node cannot calculate its dates.
-pub(super) fn status(series: &Series, calendar: Option<&Calendar>, now: u64) -> v1::SeriesStatus {
+pub(super) fn series_status(series: &Series, calendar: Option<&RuleCalendar>, now: u64) -> v1::SeriesStatus {
     let state = match series.state() {
         State::Active => v1::SeriesState::Active,
         State::Paused => v1::SeriesState::Paused,
         State::Ended => v1::SeriesState::Ended,
     };
     let series::Counts { ran, missed, overlap, excluded, clock_change, refused, day_off } = series.counts;
-    let future_exclusions = series.excluded.iter().filter(|date| date.at > series.done_until);
+    let future_exclusions = series.excluded.iter().filter(|date| date.at > series.handled_until);
     let mut status = v1::SeriesStatus {
         version: series.version,
         state: state.into(),
-        waiting: series.waiting.clone().map(|date| date_to_proto(date, None)),
-        last_trigger_id: series.work.clone(),
+        waiting: series.buffered_date.clone().map(|date| date_to_proto(date, None)),
+        last_trigger_id: series.latest_work_id.clone(),
         counts: Some(v1::SeriesCounts { ran, missed, overlap, excluded, clock_change, refused, day_off }),
         not_run: series
             .not_run
@@ -33,7 +33,7 @@ pub(super) fn status(series: &Series, calendar: Option<&Calendar>, now: u64) -> 
             .collect(),
         excluded: future_exclusions.map(|date| date.name.clone()).collect(),
         skipped_in_a_row: series.skipped_in_a_row,
-        description: calendar.map(Calendar::describe).unwrap_or_default(),
+        description: calendar.map(RuleCalendar::describe).unwrap_or_default(),
         warnings: calendar.map(|calendar| calendar.warnings(now)).unwrap_or_default(),
         ..v1::SeriesStatus::default()
     };
@@ -43,10 +43,12 @@ pub(super) fn status(series: &Series, calendar: Option<&Calendar>, now: u64) -> 
     status
 }
 
-fn add_upcoming(status: &mut v1::SeriesStatus, series: &Series, calendar: Option<&Calendar>, now: u64) {
-    let stored = series.carried.as_ref().or(series.next.as_ref());
+fn add_upcoming(status: &mut v1::SeriesStatus, series: &Series, calendar: Option<&RuleCalendar>, now: u64) {
+    let stored = series.date_from_previous_rule.as_ref().or(series.next_date.as_ref());
     let Some(calendar) = calendar else {
-        let runs = |date: &&Date| !date.is_rejected && !date.is_day_off && !status.excluded.contains(&date.name);
+        let runs = |date: &&Date| {
+            !date.is_rejected_for_clock_change && !date.is_day_off && !status.excluded.contains(&date.name)
+        };
         status.next = stored.filter(runs).map(|date| date_to_proto(date.clone(), None));
         return;
     };
@@ -60,9 +62,9 @@ fn add_upcoming(status: &mut v1::SeriesStatus, series: &Series, calendar: Option
     if series.settings.rule.days_off.is_none() {
         return;
     }
-    let first = plan::upcoming(series, calendar, now).next();
-    if let Some(date) = first.as_ref().filter(|date| date.note.ends_with(TOO_EARLY)) {
-        status.warnings.push(format!("{} does not run: {}", date.name, date.note));
+    let first = plan::all_unhandled_dates(series, calendar, now).next();
+    if let Some(date) = first.as_ref().filter(|date| date.day_off_note.ends_with(TOO_EARLY_NOTE_SUFFIX)) {
+        status.warnings.push(format!("{} does not run: {}", date.name, date.day_off_note));
     }
     if first.is_some() && status.upcoming.is_empty() {
         status.warnings.push("no occurrence in the next ten years runs".to_owned());
@@ -71,11 +73,11 @@ fn add_upcoming(status: &mut v1::SeriesStatus, series: &Series, calendar: Option
 
 /// Converts an occurrence to its message, with the effects of days off and of clock changes in its note.
 pub(super) fn annotated_occurrence(
-    calendar: &Calendar,
+    calendar: &RuleCalendar,
     occurrence: Occurrence,
     reason: Option<NotRunReason>,
 ) -> v1::Occurrence {
-    let mut notes = vec![occurrence.date.note.clone(), calendar.note(&occurrence)];
+    let mut notes = vec![occurrence.date.day_off_note.clone(), calendar.clock_change_note(&occurrence)];
     notes.retain(|note| !note.is_empty());
     v1::Occurrence { note: notes.join("; "), ..date_to_proto(occurrence.date, reason) }
 }
@@ -91,6 +93,6 @@ fn date_to_proto(date: Date, reason: Option<NotRunReason>) -> v1::Occurrence {
         Some(NotRunReason::Refused) => v1::NotRunReason::Refused,
         Some(NotRunReason::DayOff) => v1::NotRunReason::DayOff,
     };
-    let due = time_field(date.at);
-    v1::Occurrence { local_time: date.name, due, not_run: not_run.into(), note: date.note }
+    let due = timestamp_field_from_ms(date.at);
+    v1::Occurrence { local_time: date.name, due, not_run: not_run.into(), note: date.day_off_note }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use domain::series::{self, Command, Kind, Occur, Recurring, Rule, Series, State, TIMER_TOPIC};
+use domain::series::{self, Advance, Command, Kind, Rule, Series, SeriesBusiness, State, TIMER_TOPIC};
 use domain::{BusinessCommand, Kind as Wrapped};
 use node::error::Error;
 use node::partition::{Partition, Replica, commands};
@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use prost::Message;
 use scheduler::dispatcher::WorkResult;
 
-use super::calendar::Calendar;
+use super::calendar::RuleCalendar;
 use super::days_off::CalendarSnapshot;
 use super::plan;
 
@@ -20,9 +20,9 @@ use super::plan;
 const CACHE_BYTES_MAX: usize = 8 << 20;
 
 /// Completes the timers of a partition whenever this node leads it, until dropped.
-pub(crate) async fn run(node: Node, partition: Partition) {
+pub(crate) async fn run_timers(node: Node, partition: Partition) {
     let cache = Mutex::new(CalendarCache::default());
-    let work = |namespace: Arc<str>, timer: String, _| {
+    let work = |namespace: Arc<str>, timer_id: String, _| {
         let node = &node;
         let partition = &partition;
         let cache = &cache;
@@ -32,7 +32,7 @@ pub(crate) async fn run(node: Node, partition: Partition) {
             let Some(replica) = partition.local_replica() else {
                 return WorkResult::retry("the replica has been closed".into());
             };
-            complete_timer(node, &replica, &mut cache.lock(), &namespace, timer)
+            complete_timer(node, &replica, &mut cache.lock(), &namespace, timer_id)
         }
     };
     partition.run_built_in_executor(TIMER_TOPIC, work).await;
@@ -43,50 +43,58 @@ fn complete_timer(
     partition: &Replica,
     cache: &mut CalendarCache,
     namespace: &str,
-    timer: String,
+    timer_id: String,
 ) -> WorkResult {
-    let id = series::series_of_timer(&timer).unwrap_or_default().to_owned();
-    let stored = match partition.find_local(|rows| series::get(rows, namespace, &id)) {
-        Ok(stored) => stored.filter(|series| series.timer == timer && series.state() == State::Active),
+    let id = series::series_of_timer(&timer_id).unwrap_or_default().to_owned();
+    let stored = match partition.point_read_local(|rows| series::get(rows, namespace, &id)) {
+        Ok(stored) => stored.filter(|series| series.timer_id == timer_id && series.state() == State::Active),
         Err(error) => return WorkResult::retry(validate::truncate_error(error.to_string())),
     };
-    let occur = match stored {
+    let advance = match stored {
         // There is nothing to calculate. Apply decides whether the timer was replaced or the series must be removed.
-        None => Occur { timer, ..Occur::default() },
-        Some(series) => match cache.calendar(node, partition, namespace, &series.settings.rule) {
-            Ok(calendar) => plan::occur(&series, calendar, partition.current_time().as_millis()),
+        None => Advance { timer_id, ..Advance::default() },
+        Some(series) => match cache.get_or_load(node, partition, namespace, &series.settings.rule) {
+            Ok(calendar) => plan::advance_command(&series, calendar, partition.current_time().as_millis()),
             Err(error) => {
                 tracing::error!(namespace, series = id, %error, "cannot calculate the dates of a series; next try in a minute");
                 return WorkResult::Fail { error: validate::truncate_error(error.to_string()) };
             }
         },
     };
-    let command = Command { series: id, kind: Some(Kind::Occur(Box::new(occur))) };
-    WorkResult::success(commands::encode(Wrapped::Own(BusinessCommand::of::<Recurring>(&command))))
+    let command = Command { series: id, kind: Some(Kind::Advance(Box::new(advance))) };
+    WorkResult::success(commands::encode_business_command(Wrapped::Business(BusinessCommand::wrap::<SeriesBusiness>(
+        &command,
+    ))))
 }
 
 /// Parsed rules, so that a timer neither lists the times of a day again nor decodes its calendars.
 #[derive(Default)]
 struct CalendarCache {
     /// By namespace, encoded rule, and number of calendar changes.
-    calendars: BTreeMap<(String, Vec<u8>, u64), Calendar>,
+    calendars: BTreeMap<(String, Vec<u8>, u64), RuleCalendar>,
     size_bytes: usize,
 }
 
 impl CalendarCache {
-    fn calendar(&mut self, node: &Node, partition: &Replica, namespace: &str, rule: &Rule) -> Result<&Calendar, Error> {
+    fn get_or_load(
+        &mut self,
+        node: &Node,
+        partition: &Replica,
+        namespace: &str,
+        rule: &Rule,
+    ) -> Result<&RuleCalendar, Error> {
         let changes = match rule.calendars() {
             [] => 0,
-            _ => partition.find_local(|rows| CalendarSnapshot::changes(rows, namespace, rule))?,
+            _ => partition.point_read_local(|rows| CalendarSnapshot::read_change_count(rows, namespace, rule))?,
         };
         let mut key = (namespace.to_owned(), rule.encode_to_vec(), changes);
         if !self.calendars.contains_key(&key) {
-            let snapshot = partition.find_local(|rows| CalendarSnapshot::read(rows, namespace, rule))?;
-            let calendar = Calendar::of(rule, node.zones())?.with(snapshot);
+            let snapshot = partition.point_read_local(|rows| CalendarSnapshot::read(rows, namespace, rule))?;
+            let calendar = RuleCalendar::from_rule(rule, node.time_zones())?.with_named_calendars(snapshot);
             if self.size_bytes > CACHE_BYTES_MAX {
                 *self = CalendarCache::default();
             }
-            key.2 = calendar.changes();
+            key.2 = calendar.calendar_change_count();
             self.size_bytes += calendar.size_bytes();
             self.calendars.insert(key.clone(), calendar);
         }
@@ -99,21 +107,22 @@ impl CalendarCache {
 /// once. A series that was deleted or paused meanwhile is left alone.
 ///
 /// Fails if this node does not lead the partition, or if its zone data lacks the zone.
-pub async fn recalculate(node: &Node, partition: &Replica, namespace: &str, id: &str) -> Result<bool, Error> {
-    partition.catch_up().await?;
+pub async fn recalculate_next_date(node: &Node, partition: &Replica, namespace: &str, id: &str) -> Result<bool, Error> {
+    partition.wait_until_leader_ready().await?;
     // Apply ignores a move if the series or a calendar changed after it was read. Calculate it again then.
     loop {
-        let stored: Option<(CalendarSnapshot, Series)> = partition.find_local(|rows| {
+        let stored: Option<(CalendarSnapshot, Series)> = partition.point_read_local(|rows| {
             let Some(series) = series::get(rows, namespace, id)? else { return Ok(None) };
             Ok(Some((CalendarSnapshot::read(rows, namespace, &series.settings.rule)?, series)))
         })?;
         let Some((snapshot, series)) = stored else { return Ok(false) };
-        let calendar = Calendar::of(&series.settings.rule, node.zones())?.with(snapshot);
-        let Some(moved) = plan::moved(&series, &calendar, partition.current_time().as_millis()) else {
+        let calendar =
+            RuleCalendar::from_rule(&series.settings.rule, node.time_zones())?.with_named_calendars(snapshot);
+        let Some(moved) = plan::move_next_date_command(&series, &calendar, partition.current_time().as_millis()) else {
             return Ok(false);
         };
-        let command = Command { series: series.id, kind: Some(Kind::Move(moved)) };
-        if !partition.commit_as::<Recurring>(namespace, command).await?.replayed {
+        let command = Command { series: series.id, kind: Some(Kind::MoveNextDate(moved)) };
+        if !partition.commit_business_command::<SeriesBusiness>(namespace, command).await?.replayed {
             return Ok(true);
         }
     }

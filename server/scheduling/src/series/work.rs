@@ -1,8 +1,8 @@
 //! Runs a series manually, and aborts its pending *work*: the triggers that it has created for its occurrences.
 
-use domain::series::{self, Command, Kind, Recurring, RunNow, RunResult};
+use domain::series::{self, Command, Kind, RunNow, RunResult, SeriesBusiness};
 use node::admission::TriggerIntake;
-use node::error::{Error, invalid};
+use node::error::{Error, invalid_field_from_refusal};
 use node::validate::Violations;
 use proto::series::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
@@ -11,7 +11,7 @@ use scheduler::read;
 use scheduler::reply::Refusal;
 
 use super::SeriesHandler;
-use crate::triggers::fired;
+use crate::triggers::abort_and_retry;
 
 /// The number of aborts in flight.
 const ABORTS_IN_FLIGHT: usize = 100;
@@ -22,42 +22,46 @@ impl LeaderHandler<v1::RunSeriesNowRequest> for SeriesHandler {
         leader: LeaderContext<'_>,
         message: v1::RunSeriesNowRequest,
     ) -> Result<v1::RunSeriesNowResponse, Error> {
-        series::check_id("id", &message.id).map_err(invalid)?;
-        let request = Violations::check(|v| v.request_id("request_id", &message.request_id))?;
-        let intake = TriggerIntake::for_namespace(&self.node, leader.partition, leader.namespace).await?;
-        let is_new = |series: &series::Series| series.manual_runs.iter().all(|run| run.request != request);
-        let stored = leader.partition.find_local(|rows| series::get(rows, leader.namespace, &message.id))?;
-        if let Some(series) = stored.filter(is_new) {
-            intake.check_topic("series.trigger.topic", &series.settings.template.topic).await?;
+        series::check_id("id", &message.id).map_err(invalid_field_from_refusal)?;
+        let request_id = Violations::collect(|v| v.parse_request_id("request_id", &message.request_id))?;
+        let intake = TriggerIntake::for_namespace(&self.node, leader.replica, leader.namespace).await?;
+        let is_new_request =
+            |series: &series::Series| series.manual_runs.iter().all(|run| run.request_id != request_id);
+        let stored = leader.replica.point_read_local(|rows| series::get(rows, leader.namespace, &message.id))?;
+        if let Some(series) = stored.filter(is_new_request) {
+            intake.check_topic_not_reserved("series.trigger.topic", &series.settings.template.topic).await?;
         }
         // A new request counts as one trigger in the namespace's quota, and a retry as none.
         let _admission = intake
-            .admit(|rows| Ok(series::get(rows, leader.namespace, &message.id)?.as_ref().is_some_and(is_new).into()))
+            .reserve_quota(|rows| {
+                Ok(series::get(rows, leader.namespace, &message.id)?.as_ref().is_some_and(is_new_request).into())
+            })
             .await?;
-        let command = Command { series: message.id, kind: Some(Kind::RunNow(RunNow { request })) };
-        let outcome = leader.partition.commit_as::<Recurring>(leader.namespace, command).await?;
-        let run = outcome.answer.run.ok_or_else(|| Error::Internal("a manual run has no result".into()))?;
+        let command = Command { series: message.id, kind: Some(Kind::RunNow(RunNow { request_id })) };
+        let outcome = leader.replica.commit_business_command::<SeriesBusiness>(leader.namespace, command).await?;
+        let run = outcome.answer.manual_run.ok_or_else(|| Error::Internal("a manual run has no result".into()))?;
         let result = match run.result() {
             RunResult::Started => v1::RunNowResult::Started,
             RunResult::Buffered => v1::RunNowResult::Buffered,
             RunResult::Skipped => v1::RunNowResult::Skipped,
         };
-        Ok(v1::RunSeriesNowResponse { result: result.into(), trigger_id: run.work, replayed: outcome.replayed })
+        Ok(v1::RunSeriesNowResponse { result: result.into(), trigger_id: run.work_id, replayed: outcome.replayed })
     }
 }
 
 /// Aborts the unfinished triggers of a series, and returns the number that it stopped.
 pub(super) async fn abort_pending(leader: LeaderContext<'_>, id: &str) -> Result<u32, Error> {
-    let prefix = format!("{}{{{id}}}.", series::WORK_PREFIX);
-    let partition = leader.partition.clone();
+    let prefix = format!("{}{{{id}}}.", series::WORK_ID_PREFIX);
+    let partition = leader.replica.clone();
     let namespace = leader.namespace.to_owned();
-    let search = async move { partition.read(|rows| read::pending_with_prefix(rows, &namespace, &prefix)).await };
-    let pending = leader.call.detach(search).await?;
+    let search =
+        async move { partition.read_linearizable(|rows| read::pending_with_prefix(rows, &namespace, &prefix)).await };
+    let pending = leader.call.spawn_with_deadline(search).await?;
     let mut aborted = 0;
     for chunk in pending.chunks(ABORTS_IN_FLIGHT) {
         let aborts = chunk.iter().map(|(id, generation)| {
             let command = Abort { namespace: leader.namespace.to_owned(), id: id.clone(), ..Abort::default() };
-            fired::abort(leader.partition, command, *generation)
+            abort_and_retry::abort(leader.replica, command, *generation)
         });
         for result in futures::future::join_all(aborts).await {
             match result {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use domain::gift::{self, SendWork, State};
-use domain::triggers::GIFT_SEND;
+use domain::triggers::GIFT_SEND_TOPIC;
 use node::call::Call;
 use node::error::Error;
 use node::leadership::dispatch::DispatchStatus;
@@ -46,13 +46,13 @@ impl AnyNodeHandler<v1::ListBacklogRequest> for TopicHandler {
             |partition| tokio::time::timeout(timeout, self.backlog_at_leader(partition, namespace, &message.topic));
         let responses = futures::future::join_all(self.node.partitions().iter().map(query_leader)).await;
         let mut topics = BTreeMap::new();
-        let mut unconfirmed = Vec::new();
+        let mut unconfirmed_partitions = Vec::new();
         for (number, response) in (0..).zip(responses) {
             let Ok(Ok(response)) = response else {
-                unconfirmed.push(number);
+                unconfirmed_partitions.push(number);
                 continue;
             };
-            unconfirmed.extend(response.unconfirmed);
+            unconfirmed_partitions.extend(response.unconfirmed);
             for part in response.topics {
                 topics
                     .entry((part.namespace.clone(), part.topic.clone()))
@@ -62,7 +62,7 @@ impl AnyNodeHandler<v1::ListBacklogRequest> for TopicHandler {
         }
         Ok(v1::ListBacklogResponse {
             topics: topics.into_values().collect(),
-            unconfirmed,
+            unconfirmed: unconfirmed_partitions,
             as_of: Some(wire::timestamp_to_proto(self.node.current_time())),
         })
     }
@@ -81,7 +81,7 @@ impl TopicHandler {
             topic: topic.into(),
             partition: Some(partition.number()),
         };
-        match self.node.forward_to_leader(partition, &request, Call::with_timeout(LEADER_TIMEOUT)).await? {
+        match self.node.forward_unless_leader(partition, &request, Call::with_timeout(LEADER_TIMEOUT)).await? {
             Some(response) => Ok(response),
             None => self.local_backlog(partition, namespace, topic).await,
         }
@@ -94,17 +94,19 @@ impl TopicHandler {
         name: &str,
     ) -> Result<v1::ListBacklogResponse, Error> {
         partition.read_barrier().await?;
-        let partition = &partition.replica()?;
+        let partition = &partition.require_local_replica()?;
         let is_wanted = |topic: &Topic| {
             [EVERY_NAMESPACE, &topic.namespace].contains(&namespace) && ["", &topic.name].contains(&name)
         };
         let counted = counts::count_topics(partition, is_wanted).await?;
-        let dispatch_state = backlog::dispatch_status(partition).await.ok_or_else(|| partition.not_leader())?;
+        let dispatch_state = backlog::dispatch_status(partition).await.ok_or_else(|| partition.not_leader_error())?;
         let topics = counted.iter().map(|(topic, counts)| topic_backlog(partition, &dispatch_state, topic, counts));
         Ok(v1::ListBacklogResponse {
             topics: topics.collect::<Result<_, _>>()?,
             as_of: Some(wire::timestamp_to_proto(partition.current_time())),
-            unconfirmed: Vec::from_iter((!knows_leases(&self.node, &dispatch_state)).then_some(partition.number())),
+            unconfirmed: Vec::from_iter(
+                (!has_lease_grace_ended(&self.node, &dispatch_state)).then_some(partition.number()),
+            ),
         })
     }
 }
@@ -124,30 +126,30 @@ fn topic_backlog(
     };
     let outstanding = lanes().map(|lane| lane.held as u64).sum();
     // The time by which the oldest waiting trigger exceeds the topic's lateness target.
-    let past_target = lanes().map(|lane| backlog::past_target(partition, dispatch_state, lane, now)).max();
+    let past_target = lanes().map(|lane| backlog::lateness_beyond_target(partition, dispatch_state, lane, now)).max();
     partition.read_local(|rows| {
         let send_errors = gift_send_errors(rows, topic, now)?;
         Ok(v1::TopicBacklog {
             namespace: topic.namespace.clone(),
             topic: topic.name.clone(),
-            waiting: (counts.due + counts.retries_due).saturating_sub(outstanding),
+            waiting: (counts.first_attempts_due + counts.retries_due).saturating_sub(outstanding),
             outstanding,
             retrying: counts.retrying,
             dead_lettered: counts.dead_lettered,
             executors: dispatch_state.dispatcher.sessions.iter().filter(serves).count() as u32,
-            stopped: topic.is_paused() && lanes().any(|lane| lane.cause == Some(WaitCause::Paused)),
+            stopped: topic.is_paused() && lanes().any(|lane| lane.wait_cause == Some(WaitCause::Paused)),
             pause: pause::stored_pause(rows, topic)?,
             past_target: past_target.filter(|excess| *excess > Delay::ZERO).map(wire::delay_to_proto),
             refused: send_errors.len() as u64,
             last_error: match send_errors.into_iter().next() {
-                None if counts.retrying > 0 => retry_error(rows, topic)?,
+                None if counts.retrying > 0 => error_of_first_retry(rows, topic)?,
                 error => error.unwrap_or_default(),
             },
         })
     })
 }
 
-fn retry_error(rows: &dyn Read, topic: &Topic) -> Result<String, StoreError> {
+fn error_of_first_retry(rows: &dyn Read, topic: &Topic) -> Result<String, StoreError> {
     let query = ListQuery {
         namespace: topic.namespace.clone(),
         topic: Some(topic.name.clone()),
@@ -155,7 +157,7 @@ fn retry_error(rows: &dyn Read, topic: &Topic) -> Result<String, StoreError> {
         ..ListQuery::default()
     };
     for lane in Class::RETRIES.map(|class| topic.lane(class)) {
-        if read::lane_counts(rows, lane)?.0 > 0 {
+        if read::unfinished_and_completed_counts(rows, lane)?.0 > 0 {
             let mut page = read::list(rows, &query, Some(Cursor { lane, position: Position::MIN }))?;
             return Ok(page.items.pop().map(|view| view.last_error).unwrap_or_default());
         }
@@ -181,14 +183,14 @@ fn add_backlog(sum: &mut v1::TopicBacklog, part: &v1::TopicBacklog) {
 
 /// Returns whether executors have had time to report their leases to a new leader. Always true on a virtual clock,
 /// where that time does not pass by itself.
-pub(crate) fn knows_leases(node: &Node, dispatch_state: &DispatchStatus) -> bool {
+pub(crate) fn has_lease_grace_ended(node: &Node, dispatch_state: &DispatchStatus) -> bool {
     !dispatch_state.dispatcher.in_grace || node.clock().is_virtual()
 }
 
 /// Returns the last provider error of each gift in this topic whose send will be retried soon.
 fn gift_send_errors(rows: &dyn Read, topic: &Topic, now: Timestamp) -> Result<Vec<String>, StoreError> {
     let mut errors = Vec::new();
-    if topic.name != GIFT_SEND {
+    if topic.name != GIFT_SEND_TOPIC {
         return Ok(errors);
     }
     let query = ListQuery {

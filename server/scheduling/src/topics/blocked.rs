@@ -14,19 +14,19 @@ use scheduler::time::Delay;
 /// How far past its due time a blocked trigger causes a warning, as in the alert BosingakBlockedTooLong.
 const WARN_AFTER: Delay = Delay::from_days(1);
 /// The most topics that get a warning of their own.
-const NAMED_MAX: usize = 5;
+const NAMED_TOPICS_MAX: usize = 5;
 
 /// Returns one warning for each topic, with the longest wait first.
 pub(super) fn warnings(partitions: impl Iterator<Item = BlockedWaits>) -> Vec<String> {
     let mut longest = BTreeMap::<(String, String), (u64, String)>::new();
-    for BlockedWait { namespace, topic, id, past_due_ms } in partitions.flat_map(|part| part.waits) {
+    for BlockedWait { namespace, topic, trigger_id: id, past_due_ms } in partitions.flat_map(|part| part.waits) {
         let topic_longest = longest.entry((namespace, topic)).or_default();
         *topic_longest = std::mem::take(topic_longest).max((past_due_ms, id));
     }
     let mut longest = Vec::from_iter(longest);
     longest.sort_by_key(|(_, (past_due_ms, _))| std::cmp::Reverse(*past_due_ms));
-    let unnamed_count = longest.len().saturating_sub(NAMED_MAX);
-    let named = longest.into_iter().take(NAMED_MAX).map(|((namespace, topic), (past_due_ms, id))| {
+    let unnamed_count = longest.len().saturating_sub(NAMED_TOPICS_MAX);
+    let named = longest.into_iter().take(NAMED_TOPICS_MAX).map(|((namespace, topic), (past_due_ms, id))| {
         // The id is quoted for a shell.
         let hours = past_due_ms / 3_600_000;
         let id = id.replace('\'', r"'\''");
@@ -60,7 +60,7 @@ struct BlockedWait {
     #[prost(string, tag = "2")]
     topic: String,
     #[prost(string, tag = "3")]
-    id: String,
+    trigger_id: String,
     #[prost(uint64, tag = "4")]
     past_due_ms: u64,
 }
@@ -70,16 +70,16 @@ impl Query for LongestBlockedQuery {
     type Response = BlockedWaits;
 
     async fn run(&self, replica: &Replica) -> Result<BlockedWaits, Error> {
-        let topics = replica.feed().topics();
+        let topics = replica.published_state().topics();
         let mut waits = Vec::new();
         let counts = |rows: &dyn Read| -> Result<Vec<_>, _> {
-            topics.iter().map(|topic| read::lane_counts(rows, topic.lane(Class::Blocked))).collect()
+            topics.iter().map(|topic| read::unfinished_and_completed_counts(rows, topic.lane(Class::Blocked))).collect()
         };
         for (topic, _) in topics.iter().zip(replica.read_local(counts)?).filter(|(_, (blocked, _))| *blocked > 0) {
             if let Some((past_due, id)) = replica.longest_blocked(topic.id)?.filter(|(delay, _)| *delay >= WARN_AFTER) {
                 let namespace = topic.namespace.clone();
                 let topic = topic.name.clone();
-                waits.push(BlockedWait { namespace, topic, id, past_due_ms: past_due.as_millis() });
+                waits.push(BlockedWait { namespace, topic, trigger_id: id, past_due_ms: past_due.as_millis() });
             }
         }
         Ok(BlockedWaits { waits })
@@ -95,7 +95,7 @@ mod tests {
         let wait = |topic: u64, hours: u64| BlockedWait {
             namespace: "shop".into(),
             topic: format!("t{topic}"),
-            id: format!("it's-{hours}"),
+            trigger_id: format!("it's-{hours}"),
             past_due_ms: hours * 3_600_000,
         };
         let partitions = [(0..7).map(|topic| wait(topic, 24 + topic)).collect(), vec![wait(0, 100), wait(6, 25)]];
@@ -105,6 +105,6 @@ mod tests {
             "{found:?}"
         );
         assert!(found[1].contains("shop/t6 is 30 hours"), "{found:?}");
-        assert_eq!(found[NAMED_MAX..], ["blocked work: 2 more topics have such a trigger"]);
+        assert_eq!(found[NAMED_TOPICS_MAX..], ["blocked work: 2 more topics have such a trigger"]);
     }
 }

@@ -13,14 +13,14 @@ use scheduler::store::{Read, StoreError};
 use scheduler::time::Delay;
 
 /// How far ahead a trigger counts as due soon.
-const SOON: Delay = Delay::from_secs(12 * 3_600);
+const DUE_SOON_WINDOW: Delay = Delay::from_secs(12 * 3_600);
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct TriggerCounts {
     /// Triggers that are due within the next 12 hours.
-    pub soon: u64,
+    pub due_soon: u64,
     /// First attempts that are due and have not ended.
-    pub due: u64,
+    pub first_attempts_due: u64,
     /// Later attempts that are due.
     pub retries_due: u64,
     pub retrying: u64,
@@ -36,14 +36,14 @@ pub(super) async fn count_topics(
     partition: &Replica,
     is_wanted: impl Fn(&Topic) -> bool,
 ) -> Result<Vec<(Topic, TriggerCounts)>, Error> {
-    let until = partition.estimated_time().after(SOON);
+    let until = partition.estimated_time().after(DUE_SOON_WINDOW);
     let ((not_due, soon), topics, snapshot) = partition
-        .with_wheel(|wheel| (wheel.pending_by_lane().iter().collect(), wheel.by_topic(until, |_| true)))
+        .with_wheel(|wheel| (wheel.pending_by_lane().iter().collect(), wheel.count_by_topic(until, |_| true)))
         .await?;
     let wanted = topics.iter().filter(|topic| !topic.deleted && !canary::is_canary_topic(topic) && is_wanted(topic));
     let count = |rows: &dyn Read, topic: &Topic| {
         let soon = soon.get(&topic.id).copied().unwrap_or(0);
-        Ok((topic.clone(), TriggerCounts { soon, ..count_topic(rows, topic, &not_due)? }))
+        Ok((topic.clone(), TriggerCounts { due_soon: soon, ..count_topic(rows, topic, &not_due)? }))
     };
     partition.read_snapshot(&snapshot, |rows| wanted.map(|topic| count(rows, topic)).collect())
 }
@@ -51,11 +51,11 @@ pub(super) async fn count_topics(
 fn count_topic(rows: &dyn Read, topic: &Topic, not_due: &BTreeMap<LaneId, u64>) -> Result<TriggerCounts, StoreError> {
     let mut counts = TriggerCounts::default();
     for class in Class::ALL {
-        let (live, completed) = read::lane_counts(rows, topic.lane(class))?;
+        let (live, completed) = read::unfinished_and_completed_counts(rows, topic.lane(class))?;
         let due = live.saturating_sub(not_due.get(&topic.lane(class)).copied().unwrap_or(0));
         counts.completed += completed;
         match class {
-            Class::High | Class::Normal | Class::Low => counts.due += due,
+            Class::High | Class::Normal | Class::Low => counts.first_attempts_due += due,
             Class::HighRetry | Class::Retry | Class::LowRetry => {
                 counts.retrying += live;
                 counts.retries_due += due;

@@ -6,7 +6,7 @@
 
 use domain::{Detail, series};
 use futures::future::join_all;
-use node::cluster::partition_list;
+use node::cluster::format_partition_list;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Replica;
@@ -39,16 +39,16 @@ impl LeaderHandler<v1::DeleteTopicRequest> for TopicHandler {
             return Ok(v1::DeleteTopicResponse { deleted: false });
         }
         let TopicUsesQuery { namespace, topic } = query;
-        uses.check(&topic)?;
+        uses.check_unused(&topic)?;
         // The automatic deletion of unused topics spares those with a version or a stamp. So a topic that had neither
         // gets none, and can still be deleted automatically after its next use.
         let version = if uses.version > 0 { uses.version + 1 } else { 0 };
-        let now = leader.partition.current_time();
+        let now = leader.replica.current_time();
         let pause_stamp = if uses.pause_stamp > 0 { SetPause::stamp_after(uses.pause_stamp, now, false) } else { 0 };
         let command = DeleteTopic { namespace: namespace.clone(), topic: topic.clone(), version, pause_stamp };
         {
-            let _guard = self.topic_change.lock().await;
-            SettingsChange::Deletion(command.clone()).propose(leader.partition)?.answer().await?.into_result(0)?;
+            let _guard = self.topic_change_lock.lock().await;
+            SettingsChange::Deletion(command.clone()).propose(leader.replica)?.wait().await?.into_result(0)?;
         }
         if pause_stamp > 0 {
             self.node.cluster().pauses.merge([SetPause { namespace, topic, stamp: pause_stamp, pause: None }]);
@@ -61,7 +61,7 @@ impl LeaderHandler<v1::DeleteTopicRequest> for TopicHandler {
         let missing: Vec<u32> =
             super::failed_partitions(&join_all(queries).await).into_iter().map(|index| index + 1).collect();
         if !missing.is_empty() {
-            let reason = format!("the deletion has yet to reach {}; repeat the call", partition_list(&missing));
+            let reason = format!("the deletion has yet to reach {}; repeat the call", format_partition_list(&missing));
             return Err(Error::OutcomeUnknown { reason });
         }
         Ok(v1::DeleteTopicResponse { deleted: true })
@@ -97,10 +97,10 @@ pub(super) struct TopicUses {
     dead_lettered: u64,
     /// The number of series that have not ended.
     #[prost(uint64, tag = "8")]
-    series: u64,
+    series_count: u64,
     /// The id of one of them.
     #[prost(string, tag = "9")]
-    series_id: String,
+    example_series_id: String,
 }
 
 impl TopicUses {
@@ -113,20 +113,20 @@ impl TopicUses {
             fired: self.fired + other.fired,
             retrying: self.retrying + other.retrying,
             dead_lettered: self.dead_lettered + other.dead_lettered,
-            series: self.series + other.series,
-            series_id: self.series_id.max(other.series_id),
+            series_count: self.series_count + other.series_count,
+            example_series_id: self.example_series_id.max(other.example_series_id),
         }
     }
 
     /// Rejects the deletion of a topic that is in use.
-    fn check(&self, topic: &str) -> Result<(), Error> {
-        let delete_series = format!("`bosingak series delete {}`", self.series_id);
+    fn check_unused(&self, topic: &str) -> Result<(), Error> {
+        let delete_series = format!("`bosingak series delete {}`", self.example_series_id);
         let uses = [
             ("scheduled", self.scheduled, "`bosingak bulk cancel` or `bosingak trigger cancel`"),
             ("fired", self.fired, "`bosingak trigger abort`"),
             ("retrying", self.retrying, "`bosingak trigger abort`"),
             ("dead_lettered", self.dead_lettered, "`bosingak dead-letter drop`"),
-            ("series", self.series, delete_series.as_str()),
+            ("series", self.series_count, delete_series.as_str()),
         ];
         let nonzero = || uses.iter().filter(|(_, count, _)| *count > 0);
         let counts: Vec<_> = nonzero().map(|(name, count, _)| format!("{count} {}", name.replace('_', "-"))).collect();
@@ -137,7 +137,7 @@ impl TopicUses {
         remedies.dedup();
         let text = format!("topic {topic} is in use ({}): first use {}", counts.join(", "), remedies.join(", "));
         let details = uses.map(|(name, count, _)| Detail::text(name, count));
-        Err(Error::Domain { partition: 0, refusal: domain::Refusal::named("WRONG_STATE", text, details) })
+        Err(Error::Domain { partition: 0, refusal: domain::Refusal::with_reason("WRONG_STATE", text, details) })
     }
 }
 
@@ -147,12 +147,12 @@ impl Query for TopicUsesQuery {
     type Response = TopicUses;
 
     async fn run(&self, replica: &Replica) -> Result<TopicUses, Error> {
-        replica.read(|rows| Ok(self.triggers(rows)?.merge(self.series(rows)?))).await
+        replica.read_linearizable(|rows| Ok(self.uses_by_triggers(rows)?.merge(self.uses_by_series(rows)?))).await
     }
 }
 
 impl TopicUsesQuery {
-    fn triggers(&self, rows: &dyn Read) -> Result<TopicUses, StoreError> {
+    fn uses_by_triggers(&self, rows: &dyn Read) -> Result<TopicUses, StoreError> {
         let Some(topic) = read::find_topic(rows, &self.namespace, &self.topic)? else {
             return Ok(TopicUses::default());
         };
@@ -172,7 +172,7 @@ impl TopicUsesQuery {
         })
     }
 
-    fn series(&self, rows: &dyn Read) -> Result<TopicUses, StoreError> {
+    fn uses_by_series(&self, rows: &dyn Read) -> Result<TopicUses, StoreError> {
         let mut uses = TopicUses::default();
         let mut after = String::new();
         loop {
@@ -182,8 +182,8 @@ impl TopicUsesQuery {
             for stored in page {
                 if stored.settings.template.topic == self.topic && stored.state() != series::State::Ended {
                     uses.exists = true;
-                    uses.series += 1;
-                    uses.series_id = stored.id;
+                    uses.series_count += 1;
+                    uses.example_series_id = stored.id;
                 }
             }
         }

@@ -20,13 +20,13 @@ use scheduler::time::{Delay, Timestamp};
 use crate::executors::process;
 
 /// How far ahead the work of a topic without an executor is counted.
-const UNSERVED_AHEAD: Delay = Delay::from_secs(3_600);
+const UNSERVED_LOOKAHEAD: Delay = Delay::from_secs(3_600);
 
 /// The delivery counts of a partition. They exclude canaries (the cluster's own test triggers) and the server's own
 /// sessions.
 #[derive(Debug, Default)]
-pub(super) struct PartitionDelivery {
-    pub executors: usize,
+pub(super) struct PartitionDeliveryCounts {
+    pub executor_count: usize,
     /// Deliveries that the executors still allow.
     pub credit: u64,
     pub backlog: Backlog,
@@ -34,31 +34,34 @@ pub(super) struct PartitionDelivery {
     pub overdue: u64,
     /// Triggers that are due and not yet delivered, by cause.
     pub waiting: BTreeMap<WaitCause, u64>,
-    pub topics: BTreeMap<TopicId, TopicDelivery>,
+    pub topics: BTreeMap<TopicId, TopicDeliveryCounts>,
 }
 
 /// The delivery counts of one topic in a partition.
 #[derive(Debug, Default)]
-pub(super) struct TopicDelivery {
+pub(super) struct TopicDeliveryCounts {
     pub namespace: String,
     pub name: String,
     pub in_flight: u64,
     /// Due triggers that wait because no executor is connected right now.
-    pub without_executor: u64,
+    pub due_without_executor: u64,
     /// Triggers that are due now or within the hour, unless the topic is among the [`topics_with_executor`].
-    pub unserved: u64,
+    pub unserved_within_hour: u64,
     /// The time by which the oldest waiting trigger exceeds the topic's lateness target.
     pub past_target_ms: u64,
 }
 
-impl PartitionDelivery {
+impl PartitionDeliveryCounts {
     /// Returns `None` unless this node leads the partition and its dispatcher answers.
-    pub async fn of(partition: &Replica, now: Timestamp) -> Option<PartitionDelivery> {
+    pub async fn read_on_leader(partition: &Replica, now: Timestamp) -> Option<PartitionDeliveryCounts> {
         let dispatch_state = backlog::dispatch_status(partition).await?;
-        let until = partition.current_time().after(UNSERVED_AHEAD);
+        let until = partition.current_time().after(UNSERVED_LOOKAHEAD);
         // A blocked trigger needs no executor yet.
         let counted = partition.with_wheel(|wheel| {
-            (wheel.pending_by_lane().iter().collect(), wheel.by_topic(until, |lane| lane.class().is_delivered()))
+            (
+                wheel.pending_by_lane().iter().collect(),
+                wheel.count_by_topic(until, |lane| lane.class().is_deliverable()),
+            )
         });
         let ((not_due, soon), topics, snapshot) = counted.await.ok()?;
 
@@ -69,52 +72,52 @@ impl PartitionDelivery {
             .iter()
             .map(|stream| (&stream.namespace, process::process_name(&stream.executor, &stream.subscribed)))
             .collect();
-        let mut delivery = PartitionDelivery {
-            executors: streams.len() + polls.len(),
+        let mut delivery = PartitionDeliveryCounts {
+            executor_count: streams.len() + polls.len(),
             credit: executors().map(|session| u64::from(session.credit)).sum(),
             backlog: Backlog::of_partition(partition, status, now),
-            ..PartitionDelivery::default()
+            ..PartitionDeliveryCounts::default()
         };
         let due = partition.read_snapshot(&snapshot, |rows| due_by_lane(rows, &status.lanes, &not_due)).ok()?;
         let mut work_by_topic = soon;
         for (lane, due) in due {
             let Some(topic) = topics.get(lane.lane.topic().0 as usize) else { continue };
-            delivery.add(lane, due, topic.is_held());
+            delivery.add_lane(lane, due, topic.is_held_back());
             *work_by_topic.entry(topic.id).or_default() += due;
-            let counts = delivery.topic(topic);
+            let counts = delivery.topic_counts_mut(topic);
             counts.in_flight += lane.held as u64;
-            if lane.cause == Some(WaitCause::NoExecutor) {
-                counts.without_executor += due.saturating_sub(lane.held as u64);
+            if lane.wait_cause == Some(WaitCause::NoExecutor) {
+                counts.due_without_executor += due.saturating_sub(lane.held as u64);
             }
-            let past_target = backlog::past_target(partition, &dispatch_state, lane, now);
+            let past_target = backlog::lateness_beyond_target(partition, &dispatch_state, lane, now);
             counts.past_target_ms = counts.past_target_ms.max(past_target.as_millis());
         }
-        let served = served_topics(&dispatch_state);
+        let served = topics_with_executor(&dispatch_state);
         for topic in topics.iter().filter(|topic| !topic.is_paused() && !topic.name.starts_with(RESERVED_PREFIX)) {
             if let Some(count) = work_by_topic.get(&topic.id)
                 && !served.contains(&(&*topic.namespace, &*topic.name))
             {
-                delivery.topic(topic).unserved = *count;
+                delivery.topic_counts_mut(topic).unserved_within_hour = *count;
             }
         }
         Some(delivery)
     }
 
-    fn topic(&mut self, topic: &Topic) -> &mut TopicDelivery {
-        self.topics.entry(topic.id).or_insert_with(|| TopicDelivery {
+    fn topic_counts_mut(&mut self, topic: &Topic) -> &mut TopicDeliveryCounts {
+        self.topics.entry(topic.id).or_insert_with(|| TopicDeliveryCounts {
             namespace: topic.namespace.clone(),
             name: topic.name.clone(),
-            ..TopicDelivery::default()
+            ..TopicDeliveryCounts::default()
         })
     }
 
     /// Adds a lane with `due` triggers that have not ended. `is_throttled` is true under a pause or a rate limit.
-    fn add(&mut self, lane: &LaneStatus, due: u64, is_throttled: bool) {
+    fn add_lane(&mut self, lane: &LaneStatus, due: u64, is_throttled: bool) {
         let loaded = (lane.ready + lane.held) as u64;
         self.overdue += loaded;
-        let Some(cause) = lane.cause else { return };
+        let Some(cause) = lane.wait_cause else { return };
         *self.waiting.entry(cause).or_default() += lane.ready as u64;
-        let unread = due.saturating_sub(loaded);
+        let not_loaded = due.saturating_sub(loaded);
         // Under a pause or a rate limit, the triggers that the dispatcher has not loaded have not fired. So they wait
         // for that reason, whatever the loaded ones wait for.
         let cause = match cause {
@@ -122,9 +125,9 @@ impl PartitionDelivery {
             _ if is_throttled => WaitCause::RateLimit,
             _ => cause,
         };
-        *self.waiting.entry(cause).or_default() += unread;
+        *self.waiting.entry(cause).or_default() += not_loaded;
         if !matches!(cause, WaitCause::Paused | WaitCause::RateLimit) {
-            self.overdue += unread;
+            self.overdue += not_loaded;
         }
     }
 }
@@ -136,14 +139,14 @@ fn due_by_lane<'a>(
     not_due: &BTreeMap<LaneId, u64>,
 ) -> Result<Vec<(&'a LaneStatus, u64)>, StoreError> {
     let count = |lane: &'a LaneStatus| {
-        let (live, _) = read::lane_counts(rows, lane.lane)?;
+        let (live, _) = read::unfinished_and_completed_counts(rows, lane.lane)?;
         Ok((lane, live.saturating_sub(not_due.get(&lane.lane).copied().unwrap_or(0))))
     };
     lanes.iter().filter(|lane| *lane.namespace != *canary::NAMESPACE).map(count).collect()
 }
 
 /// Returns the namespace and the name of each topic that has an executor.
-pub(crate) fn served_topics(dispatch_state: &DispatchStatus) -> HashSet<(&str, &str)> {
+pub(crate) fn topics_with_executor(dispatch_state: &DispatchStatus) -> HashSet<(&str, &str)> {
     let mut served: HashSet<(&str, &str)> = HashSet::new();
     for session in dispatch_state.dispatcher.sessions.iter().filter(|session| !session.draining) {
         served.extend(session.subscribed.iter().map(|topic| (&*session.namespace, &**topic)));

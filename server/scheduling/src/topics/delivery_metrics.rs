@@ -12,15 +12,15 @@ use node::{Node, metrics as m};
 use scheduler::dispatcher::WaitCause;
 use scheduler::time::{Delay, Timestamp};
 
-use super::delivery::{PartitionDelivery, TopicDelivery};
-use super::metrics::choose_names;
+use super::delivery::{PartitionDeliveryCounts, TopicDeliveryCounts};
+use super::metrics::choose_topics_to_name;
 
 /// A partition that takes longer is left out of this scrape.
 const PARTITION_TIMEOUT: Duration = Duration::from_secs(1);
 /// Topics that a gauge reports by name, in each partition. The rest are combined as `other`.
-const NAMED_MAX: usize = 50;
+const NAMED_TOPICS_MAX: usize = 50;
 
-const CAUSES: [(WaitCause, &str); 8] = [
+const WAIT_CAUSE_LABELS: [(WaitCause, &str); 8] = [
     (WaitCause::NoExecutor, "no_executor"),
     (WaitCause::NoCredit, "no_credit"),
     (WaitCause::Paused, "paused"),
@@ -31,36 +31,38 @@ const CAUSES: [(WaitCause, &str); 8] = [
     (WaitCause::Queued, "queued"),
 ];
 
-type TopicValue = fn(&TopicDelivery) -> u64;
+type TopicValue = fn(&TopicDeliveryCounts) -> u64;
 /// Combines the values of two topics that are not reported by name.
 type Combine = fn(u64, u64) -> u64;
 
-pub async fn delivery_metrics(page: &mut MetricsPage, node: &Node) {
-    let now = node.clock().wall();
+pub async fn write_metrics(page: &mut MetricsPage, node: &Node) {
+    let now = node.clock().wall_time();
     let responses =
         futures::future::join_all(node.partitions().iter().map(|partition| read_delivery(partition, now))).await;
-    let deliveries: Vec<(u32, PartitionDelivery)> = responses.into_iter().flatten().collect();
+    let deliveries: Vec<(u32, PartitionDeliveryCounts)> = responses.into_iter().flatten().collect();
 
-    let mut gauge = |name: &'static str, help: &str, value: fn(&PartitionDelivery) -> f64| {
-        page.gauge(name, help);
+    let mut gauge = |name: &'static str, help: &str, value: fn(&PartitionDeliveryCounts) -> f64| {
+        page.begin_gauge(name, help);
         for (partition, delivery) in &deliveries {
-            page.value(&[("partition", partition.to_string())], value(delivery));
+            page.add_sample(&[("partition", partition.to_string())], value(delivery));
         }
     };
-    gauge(m::EXECUTORS, "Connected executors. Labels: partition.", |counts| counts.executors as f64);
+    gauge(m::EXECUTORS, "Connected executors. Labels: partition.", |counts| counts.executor_count as f64);
     gauge(m::IN_FLIGHT, "Deliveries that executors hold under a lease. Labels: partition.", |counts| {
         counts.backlog.in_flight as f64
     });
-    gauge(m::OVERDUE, "Triggers that have fired and not ended. Labels: partition.", |counts| counts.overdue as f64);
+    gauge(m::OVERDUE_TRIGGERS, "Triggers that have fired and not ended. Labels: partition.", |counts| {
+        counts.overdue as f64
+    });
     gauge(
         m::OLDEST_OVERDUE,
         "Lateness of the oldest trigger that has fired and not ended. Labels: partition.",
-        |counts| seconds(counts.backlog.oldest),
+        |counts| seconds(counts.backlog.oldest_overdue_age),
     );
     gauge(
         m::OLDEST_WAITING,
         "Lateness of the oldest waiting trigger, except those held back on purpose. Labels: partition.",
-        |counts| seconds(counts.backlog.oldest_waiting),
+        |counts| seconds(counts.backlog.oldest_waiting_age),
     );
     gauge(
         m::PAST_TARGET,
@@ -68,37 +70,37 @@ pub async fn delivery_metrics(page: &mut MetricsPage, node: &Node) {
         |counts| seconds(counts.topics.values().map(|topic| Delay::from_millis(topic.past_target_ms)).max()),
     );
 
-    page.gauge(m::CAPACITY, "Further deliveries that the executors connected to this node can accept.");
-    page.value(&[], deliveries.iter().map(|(_, delivery)| delivery.credit).sum::<u64>() as f64);
+    page.begin_gauge(m::EXECUTOR_CAPACITY, "Further deliveries that the executors connected to this node can accept.");
+    page.add_sample(&[], deliveries.iter().map(|(_, delivery)| delivery.credit).sum::<u64>() as f64);
 
-    page.gauge(m::WAITING, "Due triggers that wait for dispatch. Labels: partition, cause.");
+    page.begin_gauge(m::WAITING_TRIGGERS, "Due triggers that wait for dispatch. Labels: partition, cause.");
     for (partition, delivery) in &deliveries {
-        for (cause, name) in CAUSES {
+        for (cause, name) in WAIT_CAUSE_LABELS {
             let count = delivery.waiting.get(&cause).copied().unwrap_or(0);
-            page.value(&[("partition", partition.to_string()), ("cause", name.to_owned())], count as f64);
+            page.add_sample(&[("partition", partition.to_string()), ("cause", name.to_owned())], count as f64);
         }
     }
 
     write_topic_gauges(page, &deliveries);
 }
 
-fn write_topic_gauges(page: &mut MetricsPage, deliveries: &[(u32, PartitionDelivery)]) {
+fn write_topic_gauges(page: &mut MetricsPage, deliveries: &[(u32, PartitionDeliveryCounts)]) {
     let mut topic_gauge = |name: &'static str, help: &str, value: TopicValue, combine: Combine| {
-        page.gauge(name, &format!("{help} Labels: namespace, topic, partition."));
+        page.begin_gauge(name, &format!("{help} Labels: namespace, topic, partition."));
         for (partition, delivery) in deliveries {
             write_topic_values(page, *partition, delivery, value, combine);
         }
     };
     topic_gauge(
-        m::UNSERVED,
+        m::UNSERVED_TRIGGERS,
         "Triggers due now or within an hour whose topic has no executor.",
-        |topic| topic.unserved,
+        |topic| topic.unserved_within_hour,
         u64::saturating_add,
     );
     topic_gauge(
         "bosingak_topic_no_executor_triggers",
         "Due triggers for which no executor is connected.",
-        |topic| topic.without_executor,
+        |topic| topic.due_without_executor,
         u64::saturating_add,
     );
     topic_gauge(
@@ -115,11 +117,13 @@ fn write_topic_gauges(page: &mut MetricsPage, deliveries: &[(u32, PartitionDeliv
     );
 }
 
-async fn read_delivery(partition: &Partition, now: Timestamp) -> Option<(u32, PartitionDelivery)> {
+async fn read_delivery(partition: &Partition, now: Timestamp) -> Option<(u32, PartitionDeliveryCounts)> {
     let partition = &partition.local_replica().filter(|replica| replica.has_leader())?;
-    let delivery = match partition.leads() {
-        true => tokio::time::timeout(PARTITION_TIMEOUT, PartitionDelivery::of(partition, now)).await.ok()??,
-        false => PartitionDelivery::default(),
+    let delivery = match partition.is_leader() {
+        true => tokio::time::timeout(PARTITION_TIMEOUT, PartitionDeliveryCounts::read_on_leader(partition, now))
+            .await
+            .ok()??,
+        false => PartitionDeliveryCounts::default(),
     };
     Some((partition.number(), delivery))
 }
@@ -128,13 +132,13 @@ async fn read_delivery(partition: &Partition, now: Timestamp) -> Option<(u32, Pa
 fn write_topic_values(
     page: &mut MetricsPage,
     partition: u32,
-    delivery: &PartitionDelivery,
+    delivery: &PartitionDeliveryCounts,
     value: TopicValue,
     combine: Combine,
 ) {
     let topics = delivery.topics.values().filter(|topic| value(topic) > 0);
     let sizes: Vec<_> = topics.map(|topic| ((&*topic.namespace, &*topic.name), value(topic))).collect();
-    let named = choose_names(sizes.clone(), NAMED_MAX);
+    let named = choose_topics_to_name(sizes.clone(), NAMED_TOPICS_MAX);
     let mut totals: BTreeMap<(&str, &str), u64> = BTreeMap::new();
     for (name, count) in sizes {
         let total = totals.entry(if named.contains(&name) { name } else { ("other", "other") }).or_default();
@@ -143,7 +147,10 @@ fn write_topic_values(
     for ((namespace, topic), count) in totals {
         let namespace = namespace.to_owned();
         let topic = topic.to_owned();
-        page.value(&[("namespace", namespace), ("topic", topic), ("partition", partition.to_string())], count as f64);
+        page.add_sample(
+            &[("namespace", namespace), ("topic", topic), ("partition", partition.to_string())],
+            count as f64,
+        );
     }
 }
 

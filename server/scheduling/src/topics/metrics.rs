@@ -15,7 +15,7 @@ use super::counts::{self, TriggerCounts};
 use super::pause;
 
 /// Topics that are reported by name. The rest are added up as `other`.
-const NAMED_MAX: usize = 200;
+const NAMED_TOPICS_MAX: usize = 200;
 /// A replica that takes longer is left out of this scrape.
 const REPLICA_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -48,23 +48,23 @@ pub async fn write_metrics(page: &mut MetricsPage, node: &Node) {
             labels.extend(state.map(|state| ("state", state.to_owned())));
             *sums.entry(labels).or_insert(0) += value(topic, counts);
         }
-        sums.into_iter().for_each(|(labels, sum)| page.value(&labels, sum as f64));
+        sums.into_iter().for_each(|(labels, sum)| page.add_sample(&labels, sum as f64));
     };
-    page.gauge(
+    page.begin_gauge(
         "bosingak_topic_due_triggers",
         "Triggers that are due within 12 hours, or held back by a pause. Labels: namespace, topic, partition.",
     );
     write(page, None, |topic, triggers| {
-        triggers.soon + if topic.is_paused() { triggers.due + triggers.retries_due } else { 0 }
+        triggers.due_soon + if topic.is_paused() { triggers.first_attempts_due + triggers.retries_due } else { 0 }
     });
-    page.gauge(
+    page.begin_gauge(
         "bosingak_topic_triggers",
         "Triggers by state; fired means due, not paused, first attempt. Labels: namespace, topic, partition, state.",
     );
-    write(page, Some("fired"), |topic, triggers| if topic.is_paused() { 0 } else { triggers.due });
+    write(page, Some("fired"), |topic, triggers| if topic.is_paused() { 0 } else { triggers.first_attempts_due });
     write(page, Some("retrying"), |_, triggers| triggers.retrying);
     write(page, Some("dead_lettered"), |_, triggers| triggers.dead_lettered);
-    page.counter(
+    page.begin_counter(
         "bosingak_topic_completed_total",
         "Triggers completed since the partition was created. Labels: namespace, topic, partition.",
     );
@@ -85,8 +85,8 @@ fn write_pause_ages(
         let age = ages.entry(topic_labels(topic)).or_insert(0);
         *age = paused_seconds(node, replica, topic).max(*age);
     }
-    page.gauge("bosingak_paused_seconds", "Time for which a topic has been paused. Labels: namespace, topic.");
-    ages.into_iter().for_each(|(labels, age)| page.value(&labels, age as f64));
+    page.begin_gauge("bosingak_paused_seconds", "Time for which a topic has been paused. Labels: namespace, topic.");
+    ages.into_iter().for_each(|(labels, age)| page.add_sample(&labels, age as f64));
 }
 
 /// Writes the gauges of the topics that have blocked triggers.
@@ -99,23 +99,23 @@ fn write_blocked(page: &mut MetricsPage, counted_topics: &[CountedTopic<'_>], to
         *count += counts.blocked;
         *seconds = longest.map_or(0, |(past_due, _)| past_due.as_millis() / 1_000).max(*seconds);
     }
-    page.gauge(
+    page.begin_gauge(
         "bosingak_topic_blocked_triggers",
         "Triggers that wait for dependencies, children or a concurrency key. Labels: namespace, topic, partition.",
     );
-    blocked.iter().for_each(|(labels, (count, _))| page.value(labels, *count as f64));
-    page.gauge(
+    blocked.iter().for_each(|(labels, (count, _))| page.add_sample(labels, *count as f64));
+    page.begin_gauge(
         "bosingak_topic_blocked_seconds",
         "How far the oldest blocked trigger is past its due time. Labels: namespace, topic, partition.",
     );
-    blocked.iter().for_each(|(labels, (_, seconds))| page.value(labels, *seconds as f64));
+    blocked.iter().for_each(|(labels, (_, seconds))| page.add_sample(labels, *seconds as f64));
 }
 
 fn paused_seconds(node: &Node, replica: &Replica, topic: &Topic) -> i64 {
     /// A pause stored by the first release has no start time. Its age counts from when this process first saw one.
     static FIRST_SEEN: OnceLock<i64> = OnceLock::new();
     let now = node::wire::timestamp_to_proto(node.current_time()).seconds;
-    let pause = replica.find_local(|rows| pause::stored_pause(rows, topic));
+    let pause = replica.point_read_local(|rows| pause::stored_pause(rows, topic));
     let Ok(Some(pause)) = pause else { return 0 };
     now - pause.since.map_or_else(|| *FIRST_SEEN.get_or_init(|| now), |since| since.seconds)
 }
@@ -124,15 +124,18 @@ fn paused_seconds(node: &Node, replica: &Replica, topic: &Topic) -> i64 {
 fn largest_topics<'a>(counted_topics: &'a [CountedTopic<'_>]) -> BTreeSet<TopicName<'a>> {
     let mut sizes = BTreeMap::new();
     for (_, topic, triggers) in counted_topics {
-        *sizes.entry((&*topic.namespace, &*topic.name)).or_insert(0) +=
-            triggers.soon + triggers.due + triggers.blocked + triggers.dead_lettered + triggers.completed;
+        *sizes.entry((&*topic.namespace, &*topic.name)).or_insert(0) += triggers.due_soon
+            + triggers.first_attempts_due
+            + triggers.blocked
+            + triggers.dead_lettered
+            + triggers.completed;
     }
-    choose_names(sizes.into_iter().collect(), NAMED_MAX)
+    choose_topics_to_name(sizes.into_iter().collect(), NAMED_TOPICS_MAX)
 }
 
 /// Returns at most `max` topics that a metric reports by name: the largest topic of every namespace, then the second
 /// largest, and so on. So one namespace cannot crowd out the others.
-pub(super) fn choose_names<'a>(mut sizes: Vec<(TopicName<'a>, u64)>, max: usize) -> BTreeSet<TopicName<'a>> {
+pub(super) fn choose_topics_to_name<'a>(mut sizes: Vec<(TopicName<'a>, u64)>, max: usize) -> BTreeSet<TopicName<'a>> {
     sizes.sort_by_key(|(_, size)| Reverse(*size));
     let mut taken = BTreeMap::<&str, usize>::new();
     let mut ranked = Vec::new();
@@ -152,6 +155,6 @@ mod tests {
     #[test]
     fn a_large_namespace_leaves_names_for_a_small_one() {
         let sizes = vec![(("big", "a"), 70), (("big", "b"), 90), (("big", "c"), 80), (("small", "a"), 1)];
-        assert_eq!(Vec::from_iter(choose_names(sizes, 3)), [("big", "b"), ("big", "c"), ("small", "a")]);
+        assert_eq!(Vec::from_iter(choose_topics_to_name(sizes, 3)), [("big", "b"), ("big", "c"), ("small", "a")]);
     }
 }

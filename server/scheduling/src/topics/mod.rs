@@ -23,14 +23,14 @@ use node::cluster::queries::Query;
 use node::error::Error;
 
 /// Lets the other nodes send the queries of this module.
-pub(crate) fn serve(node: &Node) {
+pub(crate) fn register_queries(node: &Node) {
     node.queries().serve::<blocked::LongestBlockedQuery>();
     node.queries().serve::<node::health::open_parents::OpenParentsQuery>();
     node.queries().serve::<delete::TopicUsesQuery>();
-    activity::serve(node);
+    activity::register_queries(node);
     node.queries().serve::<warnings::TopicsPerNamespaceQuery>();
     node.queries().serve::<namespaces::UsageQuery>();
-    node.queries().serve::<settings::CountsQuery>();
+    node.queries().serve::<settings::TopicCountsQuery>();
 }
 
 /// Answers the calls about topics and namespaces.
@@ -38,7 +38,7 @@ pub(crate) fn serve(node: &Node) {
 pub(crate) struct TopicHandler {
     pub node: Node,
     /// Held while a topic is read and changed in partition 0.
-    pub(crate) topic_change: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) topic_change_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
 rpc::handler!(TopicHandler: TopicService, NamespaceService);

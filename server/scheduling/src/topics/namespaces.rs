@@ -38,14 +38,16 @@ impl LeaderHandler<v1::UpdateNamespaceRequest> for TopicHandler {
         });
         v.finish(())?;
         // `sealed` turns payload encryption on or off. An empty hash means that it is off.
-        let key_hash =
-            message.sealed.map(|sealed| if sealed { self.key_hash(leader) } else { Ok(Vec::new()) }).transpose()?;
+        let key_hash = message
+            .sealed
+            .map(|sealed| if sealed { self.payload_key_hash(leader) } else { Ok(Vec::new()) })
+            .transpose()?;
         let update = |stored: &Namespace| {
             let before = stored.settings.clone().unwrap_or_default();
             let after = NamespaceSettings {
                 pending_max: message.pending_max.unwrap_or(before.pending_max),
                 schedules_per_second: message.schedules_per_second.unwrap_or(before.schedules_per_second),
-                key_hash: key_hash.clone().unwrap_or(before.key_hash),
+                encryption_key_hash: key_hash.clone().unwrap_or(before.encryption_key_hash),
             };
             let settings = Some(after).filter(|after| *after != NamespaceSettings::default());
             Ok(Namespace { settings, ..stored.clone() })
@@ -53,7 +55,7 @@ impl LeaderHandler<v1::UpdateNamespaceRequest> for TopicHandler {
         let change = self.change_namespace(leader, update).await?;
         let confirm = |partition| self.await_applied_on_leader(partition, leader.namespace, &change);
         futures::future::join_all(self.node.partitions().iter().map(confirm)).await;
-        Ok(v1::UpdateNamespaceResponse { namespace: Some(self.namespace(leader).await?) })
+        Ok(v1::UpdateNamespaceResponse { namespace: Some(self.read_namespace_with_usage(leader).await?) })
     }
 }
 
@@ -63,7 +65,7 @@ impl LeaderHandler<v1::ListNamespacesRequest> for TopicHandler {
         leader: LeaderContext<'_>,
         _: v1::ListNamespacesRequest,
     ) -> Result<v1::ListNamespacesResponse, Error> {
-        let stored = leader.partition.read(read::namespaces).await?;
+        let stored = leader.replica.read_linearizable(read::namespaces).await?;
         let usage = sum_usage(self.node.query_all_partitions(&UsageQuery::of(EVERY_NAMESPACE), leader.call).await?);
         let configured =
             stored.iter().filter(|row| row.pause.is_some() || row.settings.is_some()).map(|row| &row.namespace);
@@ -92,7 +94,7 @@ struct NamespaceUsage {
     #[prost(string, repeated, tag = "1")]
     topics: Vec<String>,
     #[prost(uint64, tag = "2")]
-    pending: u64,
+    pending_triggers: u64,
 }
 
 impl UsageQuery {
@@ -107,15 +109,18 @@ impl Query for UsageQuery {
 
     async fn run(&self, replica: &Replica) -> Result<UsageByNamespace, Error> {
         let mut namespaces = BTreeMap::<String, NamespaceUsage>::new();
-        for topic in
-            replica.feed().topics().iter().filter(|stored| !stored.deleted && stored.namespace != RESERVED_NAMESPACE)
+        for topic in replica
+            .published_state()
+            .topics()
+            .iter()
+            .filter(|stored| !stored.deleted && stored.namespace != RESERVED_NAMESPACE)
         {
             if self.namespace == EVERY_NAMESPACE || self.namespace == topic.namespace {
                 namespaces.entry(topic.namespace.clone()).or_default().topics.push(topic.name.clone());
             }
         }
         for (name, usage) in &mut namespaces {
-            usage.pending = replica.feed().namespaces().pending(name).unwrap_or(0);
+            usage.pending_triggers = replica.published_state().namespaces().pending_trigger_count(name).unwrap_or(0);
         }
         // A replica that was removed meanwhile reports no topics. Fail instead of returning that as its usage.
         replica.check_open()?;
@@ -128,7 +133,7 @@ fn sum_usage(parts: impl IntoIterator<Item = UsageByNamespace>) -> BTreeMap<Stri
     let mut totals = BTreeMap::<String, NamespaceUsage>::new();
     for (name, part) in parts.into_iter().flat_map(|part| part.namespaces) {
         let sum = totals.entry(name).or_default();
-        sum.pending += part.pending;
+        sum.pending_triggers += part.pending_triggers;
         sum.topics.extend(part.topics);
         sum.topics.sort();
         sum.topics.dedup();
@@ -143,25 +148,25 @@ impl TopicHandler {
         leader: LeaderContext<'_>,
         change: impl Fn(&Namespace) -> Result<Namespace, Error>,
     ) -> Result<SettingsChange, Error> {
-        Violations::check(|v| v.not_reserved_namespace("namespace", leader.namespace))?;
+        Violations::collect(|v| v.reject_reserved_namespace("namespace", leader.namespace))?;
         // If a concurrent change takes the version, apply this one again on top of it.
         loop {
-            let stored = leader.partition.read(|rows| read::namespace(rows, leader.namespace)).await?;
+            let stored = leader.replica.read_linearizable(|rows| read::namespace(rows, leader.namespace)).await?;
             let changed = change(&stored)?;
             if changed == stored {
                 return Ok(stored.into());
             }
             let proposed = Namespace { version: stored.version + 1, ..changed };
-            SettingsChange::from(proposed.clone()).propose(leader.partition)?.answer().await?.into_result(0)?;
-            if leader.partition.read(|rows| read::namespace(rows, leader.namespace)).await? == proposed {
+            SettingsChange::from(proposed.clone()).propose(leader.replica)?.wait().await?.into_result(0)?;
+            if leader.replica.read_linearizable(|rows| read::namespace(rows, leader.namespace)).await? == proposed {
                 return Ok(proposed.into());
             }
         }
     }
 
     /// Returns the hash of this node's payload key for the namespace.
-    fn key_hash(&self, leader: LeaderContext<'_>) -> Result<Vec<u8>, Error> {
-        let key = leader.partition.keyring().read(leader.namespace);
+    fn payload_key_hash(&self, leader: LeaderContext<'_>) -> Result<Vec<u8>, Error> {
+        let key = leader.replica.payload_keyring().reload_key(leader.namespace);
         Ok(key.map_err(|reason| Error::NoPayloadKey { node: self.node.raft().id(), why: reason })?.hash().to_vec())
     }
 
@@ -174,7 +179,7 @@ impl TopicHandler {
         }
     }
 
-    async fn namespace(&self, leader: LeaderContext<'_>) -> Result<v1::Namespace, Error> {
+    async fn read_namespace_with_usage(&self, leader: LeaderContext<'_>) -> Result<v1::Namespace, Error> {
         let usage = sum_usage(self.node.query_all_partitions(&UsageQuery::of(leader.namespace), leader.call).await?);
         self.namespace_to_proto(leader.namespace, &usage)
     }
@@ -193,30 +198,30 @@ impl TopicHandler {
     }
 
     /// Returns a row of this node's replica of partition 0, with the newest pause or resume that this node knows of.
-    pub(super) fn newest_namespace(&self, name: &str) -> Result<Namespace, Error> {
-        let mut row = self.node.settings_replica()?.find_local(|rows| read::namespace(rows, name))?;
+    pub(super) fn namespace_with_newest_pause(&self, name: &str) -> Result<Namespace, Error> {
+        let mut row = self.node.settings_replica()?.point_read_local(|rows| read::namespace(rows, name))?;
         self.node.cluster().pauses.update_namespace(&mut row);
         Ok(row)
     }
 
     /// Returns the namespace whose pause applies to this one: itself, or else `*`.
     pub(super) fn paused_namespace(&self, name: &str) -> Result<Option<Namespace>, Error> {
-        let rows = [self.newest_namespace(name)?, self.newest_namespace(EVERY_NAMESPACE)?];
+        let rows = [self.namespace_with_newest_pause(name)?, self.namespace_with_newest_pause(EVERY_NAMESPACE)?];
         Ok(rows.into_iter().find(|row| row.pause.is_some()))
     }
 
     fn namespace_to_proto(&self, name: &str, usage: &BTreeMap<String, NamespaceUsage>) -> Result<v1::Namespace, Error> {
         let matching = usage.iter().filter(|(namespace, _)| name == EVERY_NAMESPACE || *namespace == name);
-        let settings = self.newest_namespace(name)?.settings.unwrap_or_default();
+        let settings = self.namespace_with_newest_pause(name)?.settings.unwrap_or_default();
         Ok(v1::Namespace {
             name: name.to_owned(),
-            pause: self.paused_namespace(name)?.and_then(pause::namespace_pause),
+            pause: self.paused_namespace(name)?.and_then(pause::namespace_pause_to_proto),
             topics: matching.clone().map(|(_, usage)| usage.topics.len() as u32).sum(),
-            pending: matching.map(|(_, usage)| usage.pending).sum(),
+            pending: matching.map(|(_, usage)| usage.pending_triggers).sum(),
             pending_max: settings.pending_max,
             schedules_per_second: settings.schedules_per_second,
             schedules_per_second_used: self.node.cluster().quotas.schedules_per_second(name),
-            sealed: !settings.key_hash.is_empty(),
+            sealed: !settings.encryption_key_hash.is_empty(),
             unconfirmed: Vec::new(),
         })
     }

@@ -19,7 +19,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use node::Node;
 use node::call::Call;
-use node::cluster::partition_list;
+use node::cluster::format_partition_list;
 use node::error::Error;
 use node::partition::Partition;
 use node::peers::pause_sync;
@@ -36,14 +36,14 @@ use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
 use super::{TopicHandler, settings};
-use crate::convert::time_field;
+use crate::convert::timestamp_field_from_ms;
 
 const REASON_CHARS_MAX: usize = 200;
 /// The time that a partition has to confirm a pause or a resume. It is long enough for an election.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time that other nodes have to report a newer stamp. If one is slower, only the clock time in the stamps orders
 /// its changes and this one.
-const COMPARE_TIMEOUT: Duration = Duration::from_millis(300);
+const STAMP_COMPARE_TIMEOUT: Duration = Duration::from_millis(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl AnyNodeHandler<v1::PauseTopicRequest> for TopicHandler {
@@ -54,19 +54,20 @@ impl AnyNodeHandler<v1::PauseTopicRequest> for TopicHandler {
         call: Call,
     ) -> Result<v1::PauseTopicResponse, Error> {
         // `Some("")` is a pause without a reason. `None` would be a resume.
-        let request = PauseRequest::topic(namespace, &message.name, Some(""), call)?;
-        let decision = match self.decide(&message, &request).await? {
+        let request = PauseRequest::for_topic(namespace, &message.name, Some(""), call)?;
+        let decision = match self.decide_or_forward(&message, &request).await? {
             Break(response) => return Ok(response),
             Continue(decision) => decision,
         };
         // This response has no list of unconfirmed partitions that released clients would check, so the call fails if a
         // partition lacks the pause.
-        let missing = self.distribute(&decision, call.time_left() * 9 / 10).await?;
+        let missing = self.store_in_all_partitions(&decision, call.time_left() * 9 / 10).await?;
         if !missing.is_empty() {
-            let reason = format!("the pause has yet to reach {}, and is in force elsewhere", partition_list(&missing));
+            let reason =
+                format!("the pause has yet to reach {}, and is in force elsewhere", format_partition_list(&missing));
             return Err(Error::OutcomeUnknown { reason });
         }
-        self.confirm_pause(&request, &decision).await;
+        self.store_and_confirm_pause(&request, &decision).await;
         Ok(v1::PauseTopicResponse {
             topic: Some(self.topic_after_pause_change(namespace, &message.name, &[], call).await?),
         })
@@ -80,13 +81,13 @@ impl AnyNodeHandler<v1::PauseDeliveryRequest> for TopicHandler {
         message: v1::PauseDeliveryRequest,
         call: Call,
     ) -> Result<v1::PauseDeliveryResponse, Error> {
-        let request = PauseRequest::topic(namespace, &message.name, Some(&message.reason), call)?;
-        let decision = match self.decide(&message, &request).await? {
+        let request = PauseRequest::for_topic(namespace, &message.name, Some(&message.reason), call)?;
+        let decision = match self.decide_or_forward(&message, &request).await? {
             Break(response) => return Ok(response),
             Continue(decision) => decision,
         };
-        let (outstanding, unconfirmed) = self.confirm_pause(&request, &decision).await;
-        decision.check_stored(&self.node)?;
+        let (outstanding, unconfirmed) = self.store_and_confirm_pause(&request, &decision).await;
+        decision.check_stored_anywhere(&self.node)?;
         let topic = Some(self.topic_after_pause_change(namespace, &message.name, &unconfirmed, call).await?);
         Ok(v1::PauseDeliveryResponse { topic, outstanding, unconfirmed })
     }
@@ -99,11 +100,14 @@ impl AnyNodeHandler<v1::ResumeTopicRequest> for TopicHandler {
         message: v1::ResumeTopicRequest,
         call: Call,
     ) -> Result<v1::ResumeTopicResponse, Error> {
-        let decision = match self.decide(&message, &PauseRequest::topic(namespace, &message.name, None, call)?).await? {
+        let decision = match self
+            .decide_or_forward(&message, &PauseRequest::for_topic(namespace, &message.name, None, call)?)
+            .await?
+        {
             Break(response) => return Ok(response),
             Continue(decision) => decision,
         };
-        let unconfirmed = self.distribute(&decision, confirmation_timeout(call)).await?;
+        let unconfirmed = self.store_in_all_partitions(&decision, confirmation_timeout(call)).await?;
         let topic = Some(self.topic_after_pause_change(namespace, &message.name, &unconfirmed, call).await?);
         Ok(v1::ResumeTopicResponse { topic })
     }
@@ -116,13 +120,13 @@ impl AnyNodeHandler<v1::PauseNamespaceRequest> for TopicHandler {
         message: v1::PauseNamespaceRequest,
         call: Call,
     ) -> Result<v1::PauseNamespaceResponse, Error> {
-        let request = PauseRequest::namespace(namespace, Some(&message.reason), call)?;
-        let decision = match self.decide(&message, &request).await? {
+        let request = PauseRequest::for_namespace(namespace, Some(&message.reason), call)?;
+        let decision = match self.decide_or_forward(&message, &request).await? {
             Break(response) => return Ok(response),
             Continue(decision) => decision,
         };
-        let (outstanding, unconfirmed) = self.confirm_pause(&request, &decision).await;
-        decision.check_stored(&self.node)?;
+        let (outstanding, unconfirmed) = self.store_and_confirm_pause(&request, &decision).await;
+        decision.check_stored_anywhere(&self.node)?;
         let namespace = Some(self.namespace_after_pause_change(namespace, &unconfirmed, call).await?);
         Ok(v1::PauseNamespaceResponse { namespace, outstanding, unconfirmed })
     }
@@ -135,11 +139,12 @@ impl AnyNodeHandler<v1::ResumeNamespaceRequest> for TopicHandler {
         message: v1::ResumeNamespaceRequest,
         call: Call,
     ) -> Result<v1::ResumeNamespaceResponse, Error> {
-        let decision = match self.decide(&message, &PauseRequest::namespace(namespace, None, call)?).await? {
-            Break(response) => return Ok(response),
-            Continue(decision) => decision,
-        };
-        let unconfirmed = self.distribute(&decision, confirmation_timeout(call)).await?;
+        let decision =
+            match self.decide_or_forward(&message, &PauseRequest::for_namespace(namespace, None, call)?).await? {
+                Break(response) => return Ok(response),
+                Continue(decision) => decision,
+            };
+        let unconfirmed = self.store_in_all_partitions(&decision, confirmation_timeout(call)).await?;
         Ok(v1::ResumeNamespaceResponse {
             namespace: Some(self.namespace_after_pause_change(namespace, &unconfirmed, call).await?),
         })
@@ -152,31 +157,36 @@ struct PauseRequest<'a> {
     /// Empty for the whole namespace.
     topic: &'a str,
     /// `None` for a resume.
-    reason: Option<String>,
+    pause_reason: Option<String>,
     call: Call,
 }
 
 impl<'a> PauseRequest<'a> {
-    fn topic(namespace: &'a str, topic: &'a str, reason: Option<&str>, call: Call) -> Result<PauseRequest<'a>, Error> {
+    fn for_topic(
+        namespace: &'a str,
+        topic: &'a str,
+        reason: Option<&str>,
+        call: Call,
+    ) -> Result<PauseRequest<'a>, Error> {
         settings::check_topic_name(namespace, topic)?;
-        Ok(PauseRequest { topic, ..PauseRequest::namespace(namespace, reason, call)? })
+        Ok(PauseRequest { topic, ..PauseRequest::for_namespace(namespace, reason, call)? })
     }
 
-    fn namespace(namespace: &'a str, reason: Option<&str>, call: Call) -> Result<PauseRequest<'a>, Error> {
+    fn for_namespace(namespace: &'a str, reason: Option<&str>, call: Call) -> Result<PauseRequest<'a>, Error> {
         let mut v = Violations::new();
-        v.not_reserved_namespace("namespace", namespace);
-        let reason = reason.map(|reason| v.name("reason", reason, 0..=REASON_CHARS_MAX));
-        v.finish(PauseRequest { namespace, topic: "", reason, call })
+        v.reject_reserved_namespace("namespace", namespace);
+        let reason = reason.map(|reason| v.check_name("reason", reason, 0..=REASON_CHARS_MAX));
+        v.finish(PauseRequest { namespace, topic: "", pause_reason: reason, call })
     }
 
     /// Returns the pause or resume that follows `before`. Pausing again keeps the start time, and keeps the reason
     /// unless a new one is given.
-    fn after(&self, before: SetPause, now: Timestamp) -> SetPause {
-        let key = self.call.key_id().to_owned();
-        let pause = self.reason.clone().map(|reason| match before.pause.filter(|before| before.since > 0) {
+    fn stamped_after(&self, before: SetPause, now: Timestamp) -> SetPause {
+        let api_key_id = self.call.api_key_id().to_owned();
+        let pause = self.pause_reason.clone().map(|reason| match before.pause.filter(|before| before.since > 0) {
             Some(before) if reason.is_empty() => before,
-            Some(before) => Pause { reason, key, ..before },
-            None => Pause { reason, key, since: now.as_millis() },
+            Some(before) => Pause { reason, api_key_id, ..before },
+            None => Pause { reason, api_key_id, since: now.as_millis() },
         });
         let stamp = SetPause::stamp_after(before.stamp, now, pause.is_some());
         SetPause { namespace: before.namespace, topic: before.topic, stamp, pause }
@@ -193,7 +203,7 @@ enum PauseDecision {
 
 impl PauseDecision {
     /// Waits until a partition has stored it.
-    async fn bring(&self, node: &Node, partition: &Partition) {
+    async fn store_in_partition(&self, node: &Node, partition: &Partition) {
         match self {
             PauseDecision::Versioned(change) => change.offer_until_applied(node, partition).await,
             PauseDecision::Stamped(pause) => pause_sync::offer_until_stored(node, partition, pause).await,
@@ -201,7 +211,7 @@ impl PauseDecision {
     }
 
     /// Fails unless at least one partition has stored it. The others then get it from there.
-    fn check_stored(&self, node: &Node) -> Result<(), Error> {
+    fn check_stored_anywhere(&self, node: &Node) -> Result<(), Error> {
         match self {
             PauseDecision::Stamped(pause)
                 if node.cluster().pauses.stamp(&pause.namespace, &pause.topic) < pause.stamp =>
@@ -215,28 +225,29 @@ impl PauseDecision {
 
 impl TopicHandler {
     /// Decides a pause or resume on this node, or else breaks with the response of the leader of partition 0.
-    async fn decide<R: Request>(
+    async fn decide_or_forward<R: Request>(
         &self,
         message: &R,
         request: &PauseRequest<'_>,
     ) -> Result<ControlFlow<R::Response, PauseDecision>, Error> {
         let node = &self.node;
         let settings_partition = self.node.partition(0)?;
-        let can_stamp = node.partitions().iter().any(Partition::has_leader);
-        if settings_partition.has_leader() || !can_stamp {
-            let result = match node.forward_to_leader(settings_partition, message, request.call).await {
+        let has_any_leader = node.partitions().iter().any(Partition::has_leader);
+        if settings_partition.has_leader() || !has_any_leader {
+            let result = match node.forward_unless_leader(settings_partition, message, request.call).await {
                 Ok(Some(response)) => return Ok(Break(response)),
                 Ok(None) => self.decide_as_leader(settings_partition, request).await,
                 Err(error) => Err(error),
             };
             match result {
-                Err(error) if can_stamp && (Reason::NotLeader.matches(&error) || Reason::NoQuorum.matches(&error)) => {}
+                Err(error)
+                    if has_any_leader && (Reason::NotLeader.matches(&error) || Reason::NoQuorum.matches(&error)) => {}
                 result => return result.map(Continue),
             }
         }
-        pause_sync::compare_with_peers(node, COMPARE_TIMEOUT.min(request.call.time_left() / 4)).await;
+        pause_sync::compare_with_peers(node, STAMP_COMPARE_TIMEOUT.min(request.call.time_left() / 4)).await;
         let before = pause_sync::newest_pause(node, request.namespace, request.topic)?;
-        Ok(Continue(PauseDecision::Stamped(request.after(before, node.current_time()))))
+        Ok(Continue(PauseDecision::Stamped(request.stamped_after(before, node.current_time()))))
     }
 
     /// Stores a new version of the settings in partition 0.
@@ -246,17 +257,17 @@ impl TopicHandler {
         request: &PauseRequest<'_>,
     ) -> Result<PauseDecision, Error> {
         let PauseRequest { namespace, topic, call, .. } = *request;
-        let at = LeaderContext { partition: &settings_partition.replica()?, namespace, call };
+        let leader = LeaderContext { replica: &settings_partition.require_local_replica()?, namespace, call };
         let known_pauses = &self.node.cluster().pauses;
-        pause_sync::compare_with_peers(&self.node, COMPARE_TIMEOUT.min(call.time_left() / 4)).await;
+        pause_sync::compare_with_peers(&self.node, STAMP_COMPARE_TIMEOUT.min(call.time_left() / 4)).await;
         let next = |before| {
-            let SetPause { stamp, pause, .. } = request.after(before, at.partition.current_time());
+            let SetPause { stamp, pause, .. } = request.stamped_after(before, leader.replica.current_time());
             (pause, stamp)
         };
         let update_namespace = |stored: &Namespace| {
             let mut row = stored.clone();
             known_pauses.update_namespace(&mut row);
-            (row.pause, row.pause_stamp) = next(row.stamped_pause());
+            (row.pause, row.pause_stamp) = next(row.to_pause_command());
             Ok(row)
         };
         let update_topic = |stored: &TopicSettings| {
@@ -266,33 +277,39 @@ impl TopicHandler {
             Ok(TopicSettings { paused: pause.is_some(), pause, pause_stamp, ..settings })
         };
         let change = match topic {
-            "" => self.change_namespace(at, update_namespace).await?,
-            _ => self.decide_change(at, topic, 0, update_topic).await?,
+            "" => self.change_namespace(leader, update_namespace).await?,
+            _ => self.change_topic_in_partition_0(leader, topic, 0, update_topic).await?,
         };
         Ok(PauseDecision::Versioned(change))
     }
 
     /// Gives a decision to every partition. Returns those that have not stored it in time.
-    async fn distribute(&self, decision: &PauseDecision, timeout: Duration) -> Result<Vec<u32>, Error> {
-        let bring = |partition| tokio::time::timeout(timeout, decision.bring(&self.node, partition));
-        let responses = join_all(self.node.partitions().iter().map(bring)).await;
-        decision.check_stored(&self.node)?;
+    async fn store_in_all_partitions(&self, decision: &PauseDecision, timeout: Duration) -> Result<Vec<u32>, Error> {
+        let store = |partition| tokio::time::timeout(timeout, decision.store_in_partition(&self.node, partition));
+        let responses = join_all(self.node.partitions().iter().map(store)).await;
+        decision.check_stored_anywhere(&self.node)?;
         Ok(super::failed_partitions(&responses))
     }
 
     /// Gives a pause to every partition, and waits until each leader has stopped.
     ///
     /// Returns the number of triggers that executors still hold, and the partitions that did not confirm.
-    async fn confirm_pause(&self, request: &PauseRequest<'_>, decision: &PauseDecision) -> (u64, Vec<u32>) {
+    async fn store_and_confirm_pause(&self, request: &PauseRequest<'_>, decision: &PauseDecision) -> (u64, Vec<u32>) {
         let timeout = confirmation_timeout(request.call);
-        let confirm = |partition| tokio::time::timeout(timeout, self.await_stopped(partition, request, decision));
+        let confirm =
+            |partition| tokio::time::timeout(timeout, self.store_and_await_stop(partition, request, decision));
         let responses = join_all(self.node.partitions().iter().map(confirm)).await;
         (responses.iter().flatten().sum(), super::failed_partitions(&responses))
     }
 
     /// Waits until the leader has stopped, and returns the number of triggers that executors hold.
-    async fn await_stopped(&self, partition: &Partition, request: &PauseRequest<'_>, decision: &PauseDecision) -> u64 {
-        decision.bring(&self.node, partition).await;
+    async fn store_and_await_stop(
+        &self,
+        partition: &Partition,
+        request: &PauseRequest<'_>,
+        decision: &PauseDecision,
+    ) -> u64 {
+        decision.store_in_partition(&self.node, partition).await;
         loop {
             if let Ok(mut response) = self.backlog_at_leader(partition, request.namespace, request.topic).await
                 && response.unconfirmed.is_empty()
@@ -322,14 +339,14 @@ pub(crate) fn stored_pause(rows: &dyn Read, topic: &Topic) -> Result<Option<v1::
 pub(crate) fn effective_pause(settings: &TopicSettings, paused_namespace: Option<Namespace>) -> Option<v1::Pause> {
     match settings.paused {
         true => Some(settings.pause.clone().map(|pause| pause_to_proto(pause, String::new())).unwrap_or_default()),
-        false => paused_namespace.and_then(namespace_pause),
+        false => paused_namespace.and_then(namespace_pause_to_proto),
     }
 }
 
-pub(crate) fn namespace_pause(stored: Namespace) -> Option<v1::Pause> {
+pub(crate) fn namespace_pause_to_proto(stored: Namespace) -> Option<v1::Pause> {
     Some(pause_to_proto(stored.pause?, stored.namespace))
 }
 
-fn pause_to_proto(Pause { reason, since, key }: Pause, namespace: String) -> v1::Pause {
-    v1::Pause { reason, since: time_field(since), key_id: key, namespace }
+fn pause_to_proto(Pause { reason, since, api_key_id: key }: Pause, namespace: String) -> v1::Pause {
+    v1::Pause { reason, since: timestamp_field_from_ms(since), key_id: key, namespace }
 }

@@ -27,9 +27,9 @@ use super::{TopicHandler, pause};
 use crate::convert;
 
 /// The longest lateness target, which is how late a topic's triggers may be delivered: a day.
-const TARGET_MS_MAX: u64 = 86_400_000;
+const LATENESS_TARGET_MS_MAX: u64 = 86_400_000;
 /// The time that a partition has to report a topic. Other changes of topics wait meanwhile.
-const SEARCH_TIMEOUT: Duration = Duration::from_millis(500);
+const TOPIC_SEARCH_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl LeaderHandler<v1::GetTopicRequest> for TopicHandler {
     async fn handle_on_leader(
@@ -38,8 +38,8 @@ impl LeaderHandler<v1::GetTopicRequest> for TopicHandler {
         message: v1::GetTopicRequest,
     ) -> Result<v1::GetTopicResponse, Error> {
         check_topic_name(leader.namespace, &message.name)?;
-        node::peers::read_index::catch_up(&self.node, leader.call).await;
-        Ok(v1::GetTopicResponse { topic: Some(self.topic(leader, &message.name).await?) })
+        node::peers::read_index::wait_for_acknowledged_writes(&self.node, leader.call).await;
+        Ok(v1::GetTopicResponse { topic: Some(self.read_topic_with_counts(leader, &message.name).await?) })
     }
 }
 
@@ -50,13 +50,13 @@ impl LeaderHandler<v1::ListTopicsRequest> for TopicHandler {
         _: v1::ListTopicsRequest,
     ) -> Result<v1::ListTopicsResponse, Error> {
         let mut stored_topics: BTreeMap<String, Option<Topic>> = BTreeMap::new();
-        for topic in leader.partition.read(|rows| read::topics(rows)).await? {
+        for topic in leader.replica.read_linearizable(|rows| read::topics(rows)).await? {
             if topic.namespace == leader.namespace && !topic.deleted {
                 stored_topics.insert(topic.name.clone(), Some(topic));
             }
         }
-        node::peers::read_index::catch_up(&self.node, leader.call).await;
-        let counts = self.counts(leader.namespace, "", &[], leader.call).await;
+        node::peers::read_index::wait_for_acknowledged_writes(&self.node, leader.call).await;
+        let counts = self.count_in_all_partitions(leader.namespace, "", &[], leader.call).await;
         for name in counts.topics.keys() {
             stored_topics.entry(name.clone()).or_insert(None);
         }
@@ -77,8 +77,8 @@ impl LeaderHandler<v1::UpdateTopicRequest> for TopicHandler {
         message: v1::UpdateTopicRequest,
     ) -> Result<v1::UpdateTopicResponse, Error> {
         let limits = message.limits.unwrap_or_default();
-        let change = |before: &TopicSettings| convert::topic_settings(before, &limits);
-        let topic = self.change(leader, &message.name, message.expected_version, change).await?;
+        let change = |before: &TopicSettings| convert::updated_topic_settings(before, &limits);
+        let topic = self.change_topic_everywhere(leader, &message.name, message.expected_version, change).await?;
         Ok(v1::UpdateTopicResponse { topic: Some(topic) })
     }
 }
@@ -94,28 +94,30 @@ impl LeaderHandler<v1::SetTopicTargetRequest> for TopicHandler {
             &mut v,
             "target",
             &message.target.unwrap_or_default(),
-            wire::MillisRange(0, TARGET_MS_MAX),
+            wire::MillisRange(0, LATENESS_TARGET_MS_MAX),
         );
         let target_ms = v.finish(target.as_millis())?;
-        let change = |before: &TopicSettings| Ok(TopicSettings { target_ms, ..before.clone() });
-        Ok(v1::SetTopicTargetResponse { topic: Some(self.change(leader, &message.name, 0, change).await?) })
+        let change = |before: &TopicSettings| Ok(TopicSettings { lateness_target_ms: target_ms, ..before.clone() });
+        Ok(v1::SetTopicTargetResponse {
+            topic: Some(self.change_topic_everywhere(leader, &message.name, 0, change).await?),
+        })
     }
 }
 
 impl TopicHandler {
     /// Returns a topic from partition 0, with a linearizable read.
     async fn read_topic(&self, namespace: &str, name: &str) -> Result<Option<Topic>, Error> {
-        let found = self.node.partition(0)?.read(|rows| read::find_topic(rows, namespace, name)).await?;
+        let found = self.node.partition(0)?.read_linearizable(|rows| read::find_topic(rows, namespace, name)).await?;
         Ok(found.filter(|topic| !topic.deleted))
     }
 
-    async fn topic(&self, leader: LeaderContext<'_>, name: &str) -> Result<v1::Topic, Error> {
+    async fn read_topic_with_counts(&self, leader: LeaderContext<'_>, name: &str) -> Result<v1::Topic, Error> {
         let stored = self.read_topic(leader.namespace, name).await?;
         self.existing_topic_to_proto(
             leader.namespace,
             name,
             stored,
-            &self.counts(leader.namespace, name, &[], leader.call).await,
+            &self.count_in_all_partitions(leader.namespace, name, &[], leader.call).await,
         )
     }
 
@@ -128,55 +130,58 @@ impl TopicHandler {
         unresponsive: &[u32],
         call: Call,
     ) -> Result<v1::Topic, Error> {
-        let totals = self.counts(namespace, name, unresponsive, call).await;
-        let stored = self.node.settings_replica()?.find_local(|rows| read::find_topic(rows, namespace, name))?;
+        let totals = self.count_in_all_partitions(namespace, name, unresponsive, call).await;
+        let stored = self.node.settings_replica()?.point_read_local(|rows| read::find_topic(rows, namespace, name))?;
         self.topic_to_proto(namespace, name, stored, &totals)
     }
 
     /// Changes a topic in partition 0, and waits until every partition has applied the change.
-    async fn change(
+    async fn change_topic_everywhere(
         &self,
         leader: LeaderContext<'_>,
         name: &str,
         expected_version: u64,
         change: impl Fn(&TopicSettings) -> Result<TopicSettings, Error>,
     ) -> Result<v1::Topic, Error> {
-        self.decide_change(leader, name, expected_version, change).await?.copy_to_all_partitions(&self.node).await;
-        self.topic(leader, name).await
+        self.change_topic_in_partition_0(leader, name, expected_version, change)
+            .await?
+            .copy_to_all_partitions(&self.node)
+            .await;
+        self.read_topic_with_counts(leader, name).await
     }
 
     /// Stores the next version of a topic's settings, and returns the change for the other partitions. An
     /// `expected_version` of 0 accepts any version.
-    pub(super) async fn decide_change(
+    pub(super) async fn change_topic_in_partition_0(
         &self,
         leader: LeaderContext<'_>,
         name: &str,
         expected_version: u64,
         change: impl Fn(&TopicSettings) -> Result<TopicSettings, Error>,
     ) -> Result<SettingsChange, Error> {
-        let LeaderContext { partition: settings_replica, namespace, call } = leader;
+        let LeaderContext { replica: settings_replica, namespace, call } = leader;
         check_topic_name(namespace, name)?;
         // The lock does not replace the loop: the change of a cancelled call may still be in flight.
-        let _guard = self.topic_change.lock().await;
+        let _guard = self.topic_change_lock.lock().await;
         loop {
-            let read = settings_replica.read(|rows| {
+            let read = settings_replica.read_linearizable(|rows| {
                 let stored = read::find_topic(rows, namespace, name)?;
                 Ok((read::next_topic_version(rows, stored.as_ref())?, stored))
             });
             let (version, stored) = read.await?;
             let current_version = stored.as_ref().filter(|topic| !topic.deleted).map(|topic| topic.version);
             if current_version.is_none() {
-                self.check_room(leader, name).await?;
+                self.check_topic_limit(leader, name).await?;
             }
             let current_version = current_version.unwrap_or(0);
             if expected_version != 0 && expected_version != current_version {
                 let refusal = Refusal::VersionMismatch { expected: expected_version, found: current_version };
                 return Err(Error::Refused { partition: 0, refusal });
             }
-            let settings = change(&stored.map_or_else(record::default_settings, |topic| topic.settings))?;
-            let settings = Some(node::cluster::shares::even_share(&settings, 0, self.node.config().partitions));
+            let settings = change(&stored.map_or_else(record::default_topic_settings, |topic| topic.settings))?;
+            let settings = Some(node::cluster::shares::even_share(&settings, 0, self.node.config().partition_count));
             let command = SetTopic { namespace: namespace.into(), topic: name.into(), version, settings };
-            match SettingsChange::Topic(command.clone()).propose(settings_replica)?.answer().await?.into_result(0) {
+            match SettingsChange::Topic(command.clone()).propose(settings_replica)?.wait().await?.into_result(0) {
                 // Apply also returns Done for an equal version. Only the stored settings show whether this change won.
                 Ok(Reply::Done) => match self.read_topic(namespace, name).await? {
                     Some(topic) if topic.version == version && Some(&topic.settings) == command.settings.as_ref() => {
@@ -204,20 +209,27 @@ impl TopicHandler {
 
     /// Rejects a topic that would exceed the limit on topics in partition 0, unless another partition has it or may
     /// have it. An operator must be able to pause or limit the topics of a full namespace.
-    async fn check_room(&self, leader: LeaderContext<'_>, name: &str) -> Result<(), Error> {
-        let topics = leader.partition.read_local(Topics::load)?;
+    async fn check_topic_limit(&self, leader: LeaderContext<'_>, name: &str) -> Result<(), Error> {
+        let topics = leader.replica.read_local(Topics::load)?;
         let Err(refusal) = check_new_topic(&topics, leader.namespace, name) else { return Ok(()) };
-        let totals = self.counts(leader.namespace, name, &[], Call::with_timeout(SEARCH_TIMEOUT)).await;
+        let totals =
+            self.count_in_all_partitions(leader.namespace, name, &[], Call::with_timeout(TOPIC_SEARCH_TIMEOUT)).await;
         let is_new = totals.topics.is_empty() && totals.failure.is_none();
         if is_new { Err(Error::Refused { partition: 0, refusal }) } else { Ok(()) }
     }
 
     /// Counts the triggers of a topic in all partitions. An empty `name` means every topic of the namespace.
-    async fn counts(&self, namespace: &str, name: &str, unresponsive: &[u32], call: Call) -> ClusterCounts {
-        let query = CountsQuery { namespace: namespace.to_owned(), topic: name.to_owned() };
+    async fn count_in_all_partitions(
+        &self,
+        namespace: &str,
+        name: &str,
+        unresponsive: &[u32],
+        call: Call,
+    ) -> ClusterCounts {
+        let query = TopicCountsQuery { namespace: namespace.to_owned(), topic: name.to_owned() };
         let parts = self.query_each_partition(&query, unresponsive, call).await;
         let mut totals = ClusterCounts {
-            unconfirmed: super::unconfirmed_partitions(&parts, unresponsive),
+            unconfirmed_partitions: super::unconfirmed_partitions(&parts, unresponsive),
             ..ClusterCounts::default()
         };
         for part in parts {
@@ -265,15 +277,18 @@ impl TopicHandler {
         totals: &ClusterCounts,
     ) -> Result<v1::Topic, Error> {
         let (mut settings, version) =
-            stored.map_or_else(|| (record::default_settings(), 0), |topic| (topic.settings, topic.version));
+            stored.map_or_else(|| (record::default_topic_settings(), 0), |topic| (topic.settings, topic.version));
         self.node.cluster().pauses.update_topic(namespace, name, &mut settings);
-        let mut topic = convert::topic(namespace.into(), name.into(), &settings, version);
+        let mut topic = convert::topic_to_proto(namespace.into(), name.into(), &settings, version);
         topic.counts = Some(totals.topics.get(name).copied().unwrap_or_default());
-        topic.unconfirmed.clone_from(&totals.unconfirmed);
+        topic.unconfirmed.clone_from(&totals.unconfirmed_partitions);
         let paused_namespace = self.paused_namespace(namespace)?.filter(|_| record::pauses_with_namespace(name));
         topic.pause = pause::effective_pause(&settings, paused_namespace);
-        topic.target =
-            Some(wire::delay_to_proto(targets::lateness_target(name, &settings, self.node.config().default_target)));
+        topic.target = Some(wire::delay_to_proto(targets::lateness_target(
+            name,
+            &settings,
+            self.node.config().default_lateness_target,
+        )));
         Ok(topic)
     }
 }
@@ -285,12 +300,12 @@ struct ClusterCounts {
     /// The error of a partition that the counts lack.
     failure: Option<Error>,
     /// The partitions that the counts may lack.
-    unconfirmed: Vec<u32>,
+    unconfirmed_partitions: Vec<u32>,
 }
 
 /// Asks for the counts of a topic, or of all topics of the namespace if `topic` is empty.
 #[derive(prost::Message)]
-pub(super) struct CountsQuery {
+pub(super) struct TopicCountsQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
@@ -303,7 +318,7 @@ pub(super) struct PartitionCounts {
     topics: BTreeMap<String, v1::TopicCounts>,
 }
 
-impl Query for CountsQuery {
+impl Query for TopicCountsQuery {
     const NAME: &'static str = "topics.counts";
     type Response = PartitionCounts;
 
@@ -333,8 +348,8 @@ impl Query for CountsQuery {
 
 pub(super) fn check_topic_name(namespace: &str, name: &str) -> Result<(), Error> {
     let mut v = Violations::new();
-    v.not_reserved_namespace("namespace", namespace);
-    v.topic("name", name);
-    v.not_reserved("name", name);
+    v.reject_reserved_namespace("namespace", namespace);
+    v.check_topic("name", name);
+    v.reject_reserved_name("name", name);
     v.finish(())
 }

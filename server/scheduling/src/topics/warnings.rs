@@ -11,33 +11,42 @@ use node::call::Call;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Replica;
-use node::peers::topic_allowance::{ACTIVE_MAX, RETAINED_MAX, TopicUsage};
-use scheduler::machine::{NAMESPACES_MAX, TOPICS_PER_NAMESPACE_MAX, TOPICS_RESERVED, TOPICS_SHARED_MAX};
+use node::peers::topic_allowance::{ACTIVE_TOPICS_MAX, TOTAL_TOPICS_MAX, TopicUsage};
+use scheduler::machine::{NAMESPACES_MAX, TOPICS_PER_NAMESPACE_MAX, TOPICS_RESERVED_PER_NAMESPACE, TOPICS_SHARED_MAX};
 
 use super::blocked::{self, LongestBlockedQuery};
 
 /// The most namespaces that get a warning of their own.
-const NAMED_MAX: usize = 5;
+const NAMESPACE_WARNINGS_MAX: usize = 5;
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Returns the warnings for `cluster status`. An unavailable partition is left out, because it has an alarm of its own.
 pub async fn topic_warnings(node: &Node) -> Vec<String> {
-    let mut sizes = Vec::new();
-    let mut waits = Vec::new();
-    let mut keys = Vec::new();
+    let mut topic_count_queries = Vec::new();
+    let mut blocked_queries = Vec::new();
+    let mut api_key_checks = Vec::new();
     for partition in
         node.partitions().iter().filter(|candidate| candidate.has_leader() || candidate.complete_replica().is_some())
     {
-        sizes.push(node.query_partition(partition, &TopicsPerNamespaceQuery {}, Call::with_timeout(ANSWER_TIMEOUT)));
-        waits.push(node.query_partition(partition, &LongestBlockedQuery {}, Call::with_timeout(ANSWER_TIMEOUT)));
+        topic_count_queries.push(node.query_partition(
+            partition,
+            &TopicsPerNamespaceQuery {},
+            Call::with_timeout(ANSWER_TIMEOUT),
+        ));
+        blocked_queries.push(node.query_partition(
+            partition,
+            &LongestBlockedQuery {},
+            Call::with_timeout(ANSWER_TIMEOUT),
+        ));
     }
-    for (id, scope) in node.api_keys().topic_scopes() {
-        keys.push(async move { key_warning(id, TopicUsage::count(node, scope).await) });
+    for (id, scope) in node.api_keys().topic_limited_keys() {
+        api_key_checks.push(async move { api_key_warning(id, TopicUsage::count(node, scope).await) });
     }
-    let (sizes, waits, keys) = tokio::join!(join_all(sizes), join_all(waits), join_all(keys));
-    let mut warnings = partition_warnings(&Vec::from_iter(sizes.into_iter().flatten()));
-    warnings.extend(keys.into_iter().flatten());
-    warnings.extend(blocked::warnings(waits.into_iter().flatten()));
+    let (topic_counts, longest_blocked, api_key_warnings) =
+        tokio::join!(join_all(topic_count_queries), join_all(blocked_queries), join_all(api_key_checks));
+    let mut warnings = partition_warnings(&Vec::from_iter(topic_counts.into_iter().flatten()));
+    warnings.extend(api_key_warnings.into_iter().flatten());
+    warnings.extend(blocked::warnings(longest_blocked.into_iter().flatten()));
     warnings
 }
 
@@ -50,22 +59,25 @@ fn partition_warnings(partitions: &[TopicsPerNamespace]) -> Vec<String> {
     }
     let mut fullest = Vec::from_iter(fullest);
     fullest.sort_by_key(|(_, count)| Reverse(*count));
-    let half_full = fullest.partition_point(|(_, count)| *count >= TOPICS_PER_NAMESPACE_MAX / 2);
+    let half_full_count = fullest.partition_point(|(_, count)| *count >= TOPICS_PER_NAMESPACE_MAX / 2);
     let mut warnings = Vec::new();
-    for (namespace, count) in &fullest[..half_full.min(NAMED_MAX)] {
+    for (namespace, count) in &fullest[..half_full_count.min(NAMESPACE_WARNINGS_MAX)] {
         warnings.push(format!(
             "namespace {namespace} has {count} topics in a partition (limit {TOPICS_PER_NAMESPACE_MAX}); see \
              `bosingak topic list -n {namespace}`, and free unused ones with `bosingak topic delete`"
         ));
     }
-    if half_full > NAMED_MAX {
-        warnings.push(format!("{} more namespaces have used half of their topics", half_full - NAMED_MAX));
+    if half_full_count > NAMESPACE_WARNINGS_MAX {
+        warnings.push(format!(
+            "{} more namespaces have used half of their topics",
+            half_full_count - NAMESPACE_WARNINGS_MAX
+        ));
     }
     let topics = partitions.iter().map(|sizes| sizes.namespaces.values().sum::<u32>()).max().unwrap_or(0);
     if let Some((largest, _)) = fullest.first().filter(|_| topics >= TOPICS_SHARED_MAX / 2) {
         warnings.push(format!(
             "a partition has {topics} topics; beyond {TOPICS_SHARED_MAX}, only namespaces with fewer than \
-             {TOPICS_RESERVED} get more. Namespace {largest} has the most; free unused ones with \
+             {TOPICS_RESERVED_PER_NAMESPACE} get more. Namespace {largest} has the most; free unused ones with \
              `bosingak topic delete`"
         ));
     }
@@ -79,15 +91,20 @@ fn partition_warnings(partitions: &[TopicsPerNamespace]) -> Vec<String> {
     warnings
 }
 
-fn key_warning(id: &str, usage: TopicUsage) -> Option<String> {
-    let (count, max, kind, remedy) = if usage.active >= ACTIVE_MAX / 2 {
-        (usage.active, ACTIVE_MAX, "triggers that have not ended", "cancel wrong triggers with `bosingak bulk cancel`")
-    } else if usage.retained >= RETAINED_MAX / 2 {
-        (usage.retained, RETAINED_MAX, "waiting or retained triggers", "free unused ones with `bosingak topic delete`")
+fn api_key_warning(id: &str, usage: TopicUsage) -> Option<String> {
+    let (count, max, kind, remedy) = if usage.active >= ACTIVE_TOPICS_MAX / 2 {
+        (
+            usage.active,
+            ACTIVE_TOPICS_MAX,
+            "triggers that have not ended",
+            "cancel wrong triggers with `bosingak bulk cancel`",
+        )
+    } else if usage.total >= TOTAL_TOPICS_MAX / 2 {
+        (usage.total, TOTAL_TOPICS_MAX, "waiting or retained triggers", "free unused ones with `bosingak topic delete`")
     } else {
         return None;
     };
-    let list = usage.namespace.map_or_else(|| "namespace list".to_owned(), |name| format!("topic list -n {name}"));
+    let list = usage.main_namespace.map_or_else(|| "namespace list".to_owned(), |name| format!("topic list -n {name}"));
     Some(format!("the API key {id} has {count} topics with {kind} (limit {max}); see `bosingak {list}`, and {remedy}"))
 }
 
@@ -107,7 +124,7 @@ impl Query for TopicsPerNamespaceQuery {
 
     async fn run(&self, replica: &Replica) -> Result<TopicsPerNamespace, Error> {
         let mut sizes = TopicsPerNamespace::default();
-        for topic in replica.feed().topics().iter().filter(|topic| !topic.deleted) {
+        for topic in replica.published_state().topics().iter().filter(|topic| !topic.deleted) {
             *sizes.namespaces.entry(topic.namespace.clone()).or_default() += 1;
         }
         Ok(sizes)
@@ -139,16 +156,17 @@ mod tests {
             let warnings = partition_warnings(&partitions);
             assert!(matches!(&warnings[..], [only] if only.starts_with(expected)), "{warnings:?}");
         }
-        assert!(partition_warnings(&[partition(7, 600)])[NAMED_MAX].starts_with("2 more namespaces"));
+        assert!(partition_warnings(&[partition(7, 600)])[NAMESPACE_WARNINGS_MAX].starts_with("2 more namespaces"));
     }
 
     #[test]
     fn the_topics_of_the_businesses_are_built_in() {
         let channels = [Channel::Kakao, Channel::Sms, Channel::Email, Channel::Push, Channel::Operator];
-        let payments = [PAYMENT_CONFIRM, PAYMENT_QUERY, PAYMENT_REFUND, PAYMENT_REFUND_PART];
-        let others = [INTERNAL, REMOTE, GIFT_SEND, GIFT_FIND, domain::series::TIMER_TOPIC];
+        let payments = [PAYMENT_CONFIRM_TOPIC, PAYMENT_QUERY_TOPIC, PAYMENT_REFUND_TOPIC, PARTIAL_REFUND_TOPIC];
+        let others =
+            [INTERNAL_TOPIC, REMOTE_STEP_TOPIC, GIFT_SEND_TOPIC, GIFT_SEND_CHECK_TOPIC, domain::series::TIMER_TOPIC];
         for topic in channels.map(Channel::topic).into_iter().chain(payments).chain(others) {
-            assert!(scheduler::record::is_built_in(topic), "{topic}");
+            assert!(scheduler::record::is_built_in_topic(topic), "{topic}");
         }
     }
 }

@@ -14,8 +14,8 @@ use scheduler::reply::Reply;
 use scheduler::time::Timestamp;
 
 use super::TriggerHandler;
-use super::by_time::{ListSelection, ROWS_MAX};
-use super::list::{PageToken, TriggerPage, dead_letter_filter, fill_page};
+use super::list::{PageToken, TriggerPage, fill_page, validate_dead_letter_filter};
+use super::list_by_time::{ListSelection, SCANNED_ROWS_MAX};
 use crate::convert;
 
 impl LeaderHandler<v1::RequeueDeadLetterRequest> for TriggerHandler {
@@ -24,10 +24,10 @@ impl LeaderHandler<v1::RequeueDeadLetterRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         message: v1::RequeueDeadLetterRequest,
     ) -> Result<v1::RequeueDeadLetterResponse, Error> {
-        match leader.partition.commit_scheduler_command(Kind::Requeue(convert::requeue(message)?)).await? {
+        match leader.replica.commit_scheduler_command(Kind::Requeue(convert::requeue_command(message)?)).await? {
             Reply::Moved(receipt) => Ok(v1::RequeueDeadLetterResponse {
                 generation: receipt.generation.number(),
-                receipt: Some(wire::receipt(leader.partition.number(), &receipt)),
+                receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)),
             }),
             other => Err(unexpected_reply("Requeue", other)),
         }
@@ -40,10 +40,10 @@ impl LeaderHandler<v1::DropDeadLetterRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         message: v1::DropDeadLetterRequest,
     ) -> Result<v1::DropDeadLetterResponse, Error> {
-        match leader.partition.commit_scheduler_command(Kind::Drop(convert::drop_letter(message)?)).await? {
-            Reply::Ended(receipt) => {
-                Ok(v1::DropDeadLetterResponse { receipt: Some(wire::receipt(leader.partition.number(), &receipt)) })
-            }
+        match leader.replica.commit_scheduler_command(Kind::Drop(convert::drop_dead_letter_command(message)?)).await? {
+            Reply::Ended(receipt) => Ok(v1::DropDeadLetterResponse {
+                receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)),
+            }),
             other => Err(unexpected_reply("Drop", other)),
         }
     }
@@ -67,10 +67,10 @@ impl AnyNodeHandler<v1::ListDeadLettersRequest> for TriggerHandler {
         let options_applied = message.order != 0 || conditions != v1::DeadLetterFilter::default();
         let selection = check_selection(&mut v, namespace, message.topic.clone(), conditions);
         let (triggers, next_page_token) =
-            match self.start_by_time(&mut v, message.order, message.page_size, &message.page_token) {
+            match self.parse_time_page_start(&mut v, message.order, message.page_size, &message.page_token) {
                 Some(start) => self.list_by_time(&selection, v.finish(start)?, call).await?,
                 None => {
-                    v.page_size("page_size", message.page_size);
+                    v.check_page_size("page_size", message.page_size);
                     PageToken::parse(
                         &mut v,
                         "page_token",
@@ -82,12 +82,12 @@ impl AnyNodeHandler<v1::ListDeadLettersRequest> for TriggerHandler {
                     let read_part = |page_size, page_token| {
                         let message =
                             v1::ListDeadLettersRequest { page_size, page_token, with_total: false, ..message.clone() };
-                        self.dead_letters_part(&selection, message, call)
+                        self.list_dead_letters_in_partition(&selection, message, call)
                     };
                     fill_page(message.page_size, message.page_token.clone(), call, read_part).await?
                 }
             };
-        let total = if message.with_total { Some(self.total(selection, call).await?) } else { None };
+        let total = if message.with_total { Some(self.count_matches(selection, call).await?) } else { None };
         Ok(v1::ListDeadLettersResponse { triggers, next_page_token, total, options_applied })
     }
 }
@@ -101,7 +101,8 @@ impl AnyNodeHandler<v1::SummarizeDeadLettersRequest> for TriggerHandler {
     ) -> Result<v1::SummarizeDeadLettersResponse, Error> {
         let v1::SummarizeDeadLettersRequest { topic, error_contains, error_group, died_from, died_to, .. } = message;
         let conditions = v1::DeadLetterFilter { error_contains, error_group, died_from, died_to };
-        self.summarize(Violations::check(|v| check_selection(v, namespace, topic, conditions))?, call).await
+        self.summarize_dead_letters(Violations::collect(|v| check_selection(v, namespace, topic, conditions))?, call)
+            .await
     }
 }
 
@@ -113,30 +114,32 @@ fn check_selection(
     conditions: v1::DeadLetterFilter,
 ) -> ListSelection {
     if !topic.is_empty() {
-        v.topic("topic", &topic);
+        v.check_topic("topic", &topic);
     }
-    dead_letter_filter(v, "", conditions.clone());
+    validate_dead_letter_filter(v, "", conditions.clone());
     let filter = v1::TriggerFilter { topic, dead_letters: Some(conditions), ..Default::default() };
     ListSelection { namespace: namespace.to_owned(), filter }
 }
 
 impl TriggerHandler {
     /// Returns the part of a page that is in the partition of its token.
-    async fn dead_letters_part(
+    async fn list_dead_letters_in_partition(
         &self,
         selection: &ListSelection,
         message: v1::ListDeadLettersRequest,
         call: Call,
     ) -> Result<TriggerPage, Error> {
         let partitions = self.node.partitions().len();
-        let token =
-            Violations::check(|v| PageToken::parse(v, "page_token", &message.page_token, partitions, decode_position))?;
+        let token = Violations::collect(|v| {
+            PageToken::parse(v, "page_token", &message.page_token, partitions, decode_position)
+        })?;
         let partition = self.node.partition(token.partition)?;
-        if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+        if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok((response.triggers, response.next_page_token));
         }
-        let query = ListQuery { limit: message.page_size as usize, ..selection.query() };
-        let page = partition.read(|rows| read::list_by_time(rows, &query, token.after, ROWS_MAX)).await?;
+        let query = ListQuery { limit: message.page_size as usize, ..selection.to_query() };
+        let page =
+            partition.read_linearizable(|rows| read::list_by_time(rows, &query, token.after, SCANNED_ROWS_MAX)).await?;
         let mut triggers = Vec::new();
         let mut budget = PageBudget::new(query.limit);
         let count = page.items.len();
@@ -146,7 +149,7 @@ impl TriggerHandler {
             .map(|view| (view.position, node::partition::triggers::trigger_to_proto(partition, view)));
         let last_included = budget.fill(&mut triggers, items);
         let next = if triggers.len() < count { last_included } else { page.next };
-        Ok((triggers, token.next(next, partitions, encode_position)))
+        Ok((triggers, token.next_page_token(next, partitions, encode_position)))
     }
 }
 

@@ -21,18 +21,18 @@ impl LeaderHandler<v1::DebounceRequest> for TriggerHandler {
     ) -> Result<v1::DebounceResponse, Error> {
         leader.call.fill_traceparent(&mut message.traceparent);
         let id = message.id.clone();
-        let mut debounce_call = convert::debounce(message, self.node.zones())?;
-        leader.partition.proposer().check_clock()?;
-        let intake = TriggerIntake::for_namespace(&self.node, leader.partition, leader.namespace).await?;
-        intake.check_topic("topic", &debounce_call.trigger.topic).await?;
-        intake.seal(&id, &mut debounce_call.trigger.payload)?;
+        let mut debounce_call = convert::debounce_command(message, self.node.time_zones())?;
+        leader.replica.proposer().check_clock_not_held()?;
+        let intake = TriggerIntake::for_namespace(&self.node, leader.replica, leader.namespace).await?;
+        intake.check_topic_not_reserved("topic", &debounce_call.trigger.topic).await?;
+        intake.encrypt_payload(&id, &mut debounce_call.trigger.payload)?;
         let _admission = intake
-            .admit(|rows| {
-                debounce::new_triggers(rows, leader.namespace, &id, &debounce_call, leader.partition.current_time())
+            .reserve_quota(|rows| {
+                debounce::count_new_triggers(rows, leader.namespace, &id, &debounce_call, leader.replica.current_time())
             })
             .await?;
         let command = Command { id: id.clone(), kind: Some(Kind::Call(Box::new(debounce_call))) };
-        let outcome = leader.partition.commit_as::<Debounces>(leader.namespace, command).await?;
+        let outcome = leader.replica.commit_business_command::<Debounces>(leader.namespace, command).await?;
         let merged_calls = outcome.answer;
         let receipt = merged_calls.receipt.receipt().map_err(|error| Error::Internal(error.to_string()))?;
         Ok(v1::DebounceResponse {
@@ -40,9 +40,9 @@ impl LeaderHandler<v1::DebounceRequest> for TriggerHandler {
             trigger_id: debounce::trigger_id(&id, merged_calls.number),
             due: Some(wire::timestamp_to_proto(merged_calls.due())),
             generation: receipt.generation.number(),
-            receipt: Some(wire::receipt(leader.partition.number(), &receipt)),
+            receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)),
             replayed: outcome.replayed,
-            deadline: convert::time_field(merged_calls.deadline),
+            deadline: convert::timestamp_field_from_ms(merged_calls.deadline),
             calls: merged_calls.calls,
             waits_for: if merged_calls.awaited_round == 0 {
                 String::new()

@@ -31,15 +31,16 @@ impl AnyNodeHandler<v1::ForecastRequest> for TriggerHandler {
     ) -> Result<v1::ForecastResponse, Error> {
         let mut v = Violations::new();
         if !message.topic.is_empty() {
-            v.topic("topic", &message.topic);
+            v.check_topic("topic", &message.topic);
         }
         let (step, span) = step_and_span(&mut v, &message);
         v.finish(())?;
-        node::peers::read_index::catch_up(&self.node, call).await;
+        node::peers::read_index::wait_for_acknowledged_writes(&self.node, call).await;
         // Start now, or at the oldest trigger that is due and has not fired yet. The watermark is no use here, because
         // it does not advance in an idle partition.
         let next_dues = self.node.query_all_partitions(&NextDueQuery {}, call).await?;
-        let from = Timestamp::from_millis(next_dues.into_iter().fold(self.node.clock().wall().as_millis(), u64::min));
+        let from =
+            Timestamp::from_millis(next_dues.into_iter().fold(self.node.clock().wall_time().as_millis(), u64::min));
         let from_ms = from.as_millis();
         let step_ms = step.as_millis();
         let span_ms = span.as_millis();
@@ -102,7 +103,7 @@ impl Query for NextDueQuery {
     type Response = u64;
 
     async fn run(&self, replica: &Replica) -> Result<u64, Error> {
-        Ok(match replica.feed().next_entry() {
+        Ok(match replica.published_state().next_entry_needed() {
             NextEntry::At(at) => at.as_millis(),
             NextEntry::Soon | NextEntry::Never => u64::MAX,
         })
@@ -133,7 +134,7 @@ impl Query for ForecastCellsQuery {
         let grid = Grid::new(Timestamp::from_millis(self.from_ms), step, span)
             .map_err(|error| Error::Internal(error.to_string()))?;
         let mut forecast = Forecast::new(grid);
-        let topics = replica.feed().topics();
+        let topics = replica.published_state().topics();
         let topic_ids: Vec<_> = match self.topic.is_empty() {
             true => vec![None],
             // Topics in several namespaces can have this name.
@@ -143,13 +144,14 @@ impl Query for ForecastCellsQuery {
             let (mut part, topics, snapshot) = replica.forecast(grid, topic).await?;
             // A gap is a range of due times that the wheel could not count, so it is counted from the stored rows.
             for gap in part.gaps().to_vec() {
-                let counts = replica.read_snapshot(&snapshot, |rows| read::count_dues(rows, gap.from, gap.to))?;
-                part.recounted(gap, counts.into_iter().map(|(due, lane, count)| (lane, due, count)));
+                let counts =
+                    replica.read_snapshot(&snapshot, |rows| read::count_by_due_time(rows, gap.from, gap.to))?;
+                part.fill_gap(gap, counts.into_iter().map(|(due, lane, count)| (lane, due, count)));
             }
             // The cluster's own end-to-end test triggers (canaries) count only if the caller names their topic.
             let canary_topic = topics.iter().find(|topic| canary::is_canary_topic(topic));
             if let Some(canary_topic) = canary_topic.filter(|_| topic.is_none()) {
-                part.leave_out(canary_topic.id);
+                part.remove_topic(canary_topic.id);
             }
             forecast.add(&part, |id| {
                 topics.iter().find(|topic| topic.id == id).map_or_else(String::new, |topic| topic.name.clone())
@@ -171,7 +173,7 @@ impl Query for ForecastCellsQuery {
                         .collect(),
                 })
                 .collect(),
-            beyond: forecast.beyond(),
+            beyond: forecast.count_after_last_cell(),
             as_of: forecast.as_of().map(wire::timestamp_to_proto),
         })
     }
@@ -185,7 +187,7 @@ mod tests {
         let seconds = |seconds| prost_types::Duration { seconds, nanos: 0 };
         let message =
             v1::ForecastRequest { step: Some(seconds(step_s)), span: span_s.map(seconds), ..Default::default() };
-        Violations::check(|v| step_and_span(v, &message)).map_err(|error| error.to_string())
+        Violations::collect(|v| step_and_span(v, &message)).map_err(|error| error.to_string())
     }
 
     #[test]

@@ -14,82 +14,82 @@ use proto::v1;
 use protojson::Error as JsonError;
 use rpc::RequestAudit;
 use rpc::auth::caller::Caller;
-use rpc::http::exchange::{Deadline, REQUEST_ID};
-use rpc::http::json::{Json, JsonResponse, Path, take_from_path};
-use rpc::http::{Api, Problem};
+use rpc::http::exchange::{REQUEST_ID_HEADER, RequestTimeout};
+use rpc::http::json::{JsonBody, JsonResponse, Path, fill_from_path};
+use rpc::http::{HttpState, Problem};
 use serde_json::json;
 
 use super::TriggerHandler;
 
 /// Schedules up to 1,000 triggers.
 pub(crate) async fn schedule(
-    State(api): State<Api<TriggerHandler>>,
+    State(api): State<HttpState<TriggerHandler>>,
     (caller, audit): (Caller, RequestAudit),
-    deadline: Deadline,
+    deadline: RequestTimeout,
     uri: Uri,
     headers: HeaderMap,
     Path(namespace): Path<String>,
-    body: Json,
+    body: JsonBody,
 ) -> Result<JsonResponse, Problem> {
     use v1::batch_schedule_result::Result as Item;
     let parsed_items = read_items::<v1::BatchScheduleRequest, v1::ScheduleRequest>(&body, &uri)?;
     let (items, problems) = check_items(parsed_items, &caller, namespace, |item| &mut item.namespace)?;
     let message = v1::BatchScheduleRequest { items };
-    audit.begin_batch(&message, problems.iter().flatten().count()).await;
+    audit.write_batch_entry(&message, problems.iter().flatten().count()).await;
     message.items.iter().try_for_each(|item| caller.check_schedule(item))?;
     let mut results = Vec::new();
     if !message.items.is_empty() {
         let key_id = caller.key_id();
         let trace = TraceParent::from_headers(&headers);
         let handle = async |message, call: Call| {
-            api.handler.schedule_batch(message, call.with_key_id(key_id).with_trace(trace)).await
+            api.handler.schedule_batch(message, call.with_api_key_id(key_id).with_trace(trace)).await
         };
-        results = api.call("BatchSchedule", deadline, message, handle).await?.results;
+        results = api.answer_within_deadline("BatchSchedule", deadline, message, handle).await?.results;
     }
     let results = results.into_iter().map(|item| match item.result {
         Some(Item::Ok(response)) => Ok(response),
         Some(Item::Error(status)) => Err(status.into()),
-        None => Err(no_result()),
+        None => Err(missing_result_problem()),
     });
     write_results(problems, results, &uri, &headers)
 }
 
 /// Cancels up to 1,000 triggers.
 pub(crate) async fn cancel(
-    State(api): State<Api<TriggerHandler>>,
+    State(api): State<HttpState<TriggerHandler>>,
     (caller, audit): (Caller, RequestAudit),
-    deadline: Deadline,
+    deadline: RequestTimeout,
     uri: Uri,
     headers: HeaderMap,
     Path(namespace): Path<String>,
-    body: Json,
+    body: JsonBody,
 ) -> Result<JsonResponse, Problem> {
     use v1::batch_cancel_result::Result as Item;
     let parsed_items = read_items::<v1::BatchCancelRequest, v1::CancelRequest>(&body, &uri)?;
     let (items, problems) = check_items(parsed_items, &caller, namespace, |item| &mut item.namespace)?;
     let message = v1::BatchCancelRequest { items };
-    audit.begin_batch(&message, problems.iter().flatten().count()).await;
+    audit.write_batch_entry(&message, problems.iter().flatten().count()).await;
     let mut results = Vec::new();
     if !message.items.is_empty() {
         let handle =
-            async |message, call: Call| api.handler.cancel_batch(message, call.with_key_id(caller.key_id())).await;
-        results = api.call("BatchCancel", deadline, message, handle).await?.results;
+            async |message, call: Call| api.handler.cancel_batch(message, call.with_api_key_id(caller.key_id())).await;
+        results = api.answer_within_deadline("BatchCancel", deadline, message, handle).await?.results;
     }
     let results = results.into_iter().map(|item| match item.result {
         Some(Item::Ok(response)) => Ok(response),
         Some(Item::Error(status)) => Err(status.into()),
-        None => Err(no_result()),
+        None => Err(missing_result_problem()),
     });
     write_results(problems, results, &uri, &headers)
 }
 
 /// Reads a batch. An item that cannot be read does not fail the others.
-fn read_items<B: Name, I: Name + Default>(body: &Json, uri: &Uri) -> Result<Vec<Result<I, JsonError>>, Problem> {
+fn read_items<B: Name, I: Name + Default>(body: &JsonBody, uri: &Uri) -> Result<Vec<Result<I, JsonError>>, Problem> {
     if uri.query().is_some_and(|query| !query.is_empty()) {
-        return Err(Problem::field("query", "expected no query parameters: put the fields into each item"));
+        return Err(Problem::invalid_field("query", "expected no query parameters: put the fields into each item"));
     }
-    let items = protojson::items::<B, I>(&body.0)?;
-    Violations::check(|v| v.batch("items", items.len()))?;
+    let items = protojson::parse_batch_items::<B, I>(&body.0)?;
+    Violations::collect(|v| v.check_batch_size("items", items.len()))?;
     Ok(items)
 }
 
@@ -100,13 +100,13 @@ fn check_items<I>(
     namespace: String,
     namespace_of: fn(&mut I) -> &mut String,
 ) -> Result<(Vec<I>, Vec<Option<Problem>>), Problem> {
-    let namespace = Violations::check(|v| v.namespace("namespace", namespace))?;
+    let namespace = Violations::collect(|v| v.check_namespace("namespace", namespace))?;
     caller.check_namespace(&namespace)?;
     let mut items = Vec::with_capacity(parsed_items.len());
     let mut problems = Vec::with_capacity(parsed_items.len());
     for item in parsed_items {
         let checked = item.map_err(Problem::from).and_then(|mut item| {
-            take_from_path(namespace_of(&mut item), &namespace, "namespace")?;
+            fill_from_path(namespace_of(&mut item), &namespace, "namespace")?;
             items.push(item);
             Ok(())
         });
@@ -122,7 +122,7 @@ fn write_results<R: Name>(
     uri: &Uri,
     headers: &HeaderMap,
 ) -> Result<JsonResponse, Problem> {
-    let request_id = headers.get(REQUEST_ID).and_then(|id| id.to_str().ok()).unwrap_or_default();
+    let request_id = headers.get(REQUEST_ID_HEADER).and_then(|id| id.to_str().ok()).unwrap_or_default();
     let mut body = br#"{"results":["#.to_vec();
     for (index, problem) in problems.into_iter().enumerate() {
         if index > 0 {
@@ -132,13 +132,13 @@ fn write_results<R: Name>(
             Some(problem) => Err(problem),
             None => results
                 .next()
-                .unwrap_or_else(|| Err(no_result()))
-                .map_err(|failure| failure.with_fields(strip_item_path)),
+                .unwrap_or_else(|| Err(missing_result_problem()))
+                .map_err(|failure| failure.with_renamed_fields(strip_item_path)),
         };
         match result {
             Ok(response) => {
                 body.extend_from_slice(br#"{"response":"#);
-                protojson::write_response(&response, &mut body)?;
+                protojson::write_http_json(&response, &mut body)?;
                 body.push(b'}');
             }
             Err(problem) => {
@@ -156,6 +156,6 @@ fn strip_item_path(field: &str) -> String {
     field.strip_prefix("items[").and_then(|rest| rest.split_once("].")).map_or(field, |(_, name)| name).to_owned()
 }
 
-fn no_result() -> Problem {
+fn missing_result_problem() -> Problem {
     Error::OutcomeUnknown { reason: "no result for this item".into() }.into()
 }

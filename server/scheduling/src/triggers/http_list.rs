@@ -7,9 +7,9 @@ use node::call::Call;
 use node::validate::Violations;
 use proto::v1;
 use rpc::calls::AnyNodeHandler;
-use rpc::http::exchange::Deadline;
+use rpc::http::exchange::RequestTimeout;
 use rpc::http::json::{JsonResponse, Path, Query};
-use rpc::http::{Api, Problem};
+use rpc::http::{HttpState, Problem};
 use rpc::routes::queries::ListTriggersQuery;
 use serde_json::{Map, Value, json};
 
@@ -44,7 +44,7 @@ pub(super) fn parse_filter(
         "labels": label_map,
     });
     let Value::Object(filter) = filter else { return Ok(v1::TriggerFilter::default()) };
-    protojson::message(filter).map_err(|error| Problem::from(error).with_fields(parameter_name))
+    protojson::from_object(filter).map_err(|error| Problem::from(error).with_renamed_fields(parameter_name))
 }
 
 /// Builds the protocol's conditions on dead letters from query parameters. Returns `None` if none has a value.
@@ -58,7 +58,7 @@ pub(super) fn parse_dead_letter_filter(
     let to = died_to.map(restore_offset_plus);
     let fields = json!({ "errorContains": error_contains, "errorGroup": error_group, "diedFrom": from, "diedTo": to });
     let Value::Object(fields) = fields else { return Ok(None) };
-    let filter: v1::DeadLetterFilter = protojson::message(fields)?;
+    let filter: v1::DeadLetterFilter = protojson::from_object(fields)?;
     Ok(Some(filter).filter(|filter| *filter != v1::DeadLetterFilter::default()))
 }
 
@@ -75,31 +75,34 @@ pub(super) fn parameter_name(field: &str) -> String {
 
 /// Lists triggers.
 pub(crate) async fn list(
-    State(api): State<Api<TriggerHandler>>,
-    deadline: Deadline,
+    State(api): State<HttpState<TriggerHandler>>,
+    deadline: RequestTimeout,
     Path(namespace): Path<String>,
     Query(query): Query<ListTriggersQuery>,
 ) -> Result<JsonResponse, Problem> {
     let filter = parse_filter(query.topic, query.state, (query.due_from, query.due_to), query.label)?;
-    let namespace = Violations::check(|v| v.namespace("namespace", namespace))?;
+    let namespace = Violations::collect(|v| v.check_namespace("namespace", namespace))?;
     let dead_letters =
         parse_dead_letter_filter(query.error_contains, query.error_group, query.died_from, query.died_to)?;
-    let ordered: v1::ListRequest = protojson::message(Map::from_iter([("order".to_owned(), json!(query.order))]))?;
+    let request_with_order: v1::ListRequest =
+        protojson::from_object(Map::from_iter([("order".to_owned(), json!(query.order))]))?;
     let message = v1::ListRequest {
         namespace: namespace.clone(),
         filter: Some(v1::TriggerFilter { blocked: query.blocked == Some(true), dead_letters, ..filter }),
-        order: ordered.order,
+        order: request_with_order.order,
         with_total: query.with_total == Some(true),
         page_size: query.page_size.unwrap_or_default(),
         page_token: query.page_token.unwrap_or_default(),
     };
     let handler = api.handler.clone();
     let call = move |message: v1::ListRequest, call: Call| {
-        call.detach(async move { handler.handle_on_any_node(&namespace, message, call).await })
+        call.spawn_with_deadline(async move { handler.handle_on_any_node(&namespace, message, call).await })
     };
-    let page =
-        api.call("List", deadline, message, call).await.map_err(|problem| problem.with_fields(parameter_name))?;
-    JsonResponse::of(&page)
+    let page = api
+        .answer_within_deadline("List", deadline, message, call)
+        .await
+        .map_err(|problem| problem.with_renamed_fields(parameter_name))?;
+    JsonResponse::from_message(&page)
 }
 
 #[cfg(test)]

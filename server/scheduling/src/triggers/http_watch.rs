@@ -6,7 +6,7 @@ use axum::response::Response;
 use axum::response::sse::Event;
 use proto::v1;
 use rpc::http::json::{Path, Query};
-use rpc::http::{Api, Problem, sse};
+use rpc::http::{HttpState, Problem, sse};
 use rpc::routes::queries::WatchTriggersQuery;
 
 use super::TriggerHandler;
@@ -14,7 +14,7 @@ use super::http_list::{parameter_name, parse_dead_letter_filter, parse_filter};
 
 /// Watches triggers.
 pub(crate) async fn watch(
-    State(api): State<Api<TriggerHandler>>,
+    State(api): State<HttpState<TriggerHandler>>,
     Path(namespace): Path<String>,
     Query(query): Query<WatchTriggersQuery>,
     headers: HeaderMap,
@@ -30,13 +30,13 @@ pub(crate) async fn watch(
         filter: Some(v1::TriggerFilter { blocked: query.blocked == Some(true), dead_letters, ..filter }),
         cursor: last_event_id.filter(|id| !id.is_empty()).or(query.cursor).unwrap_or_default(),
     };
-    let permit = api.watch_permit()?;
+    let permit = api.try_acquire_watch_permit()?;
     let prepared =
-        api.handler.prepare_watch(message).map_err(|error| Problem::from(error).with_fields(parameter_name))?;
+        api.handler.prepare_watch(message).map_err(|error| Problem::from(error).with_renamed_fields(parameter_name))?;
     // Do not reject an old cursor: an EventSource never reconnects after a status other than 200.
     let prepared = prepared.without_stale_cursor().await;
     let path = format!("/v1/namespaces/{}/watch", prepared.namespace());
-    Ok(api.events(path, None, permit.hold(prepared.stream()), to_event))
+    Ok(api.event_stream_response(path, None, permit.attach_to(prepared.start_stream()), to_event))
 }
 
 fn to_event(change: v1::WatchResponse) -> Event {
@@ -46,6 +46,6 @@ fn to_event(change: v1::WatchResponse) -> Event {
         v1::WatchEventKind::Changed => "changed",
         v1::WatchEventKind::Unspecified => "unspecified",
     };
-    let event = sse::event(name, &protojson::response(&change).unwrap_or_default());
+    let event = sse::event(name, &protojson::to_http_json(&change).unwrap_or_default());
     if change.cursor.is_empty() { event } else { event.id(change.cursor) }
 }

@@ -12,11 +12,11 @@ use scheduler::command::Label;
 use scheduler::read::{self, Cursor, DeadLetterFilter, ListQuery};
 
 use super::TriggerHandler;
-use super::by_time::ListSelection;
+use super::list_by_time::ListSelection;
 use super::service::parse_states;
 
 /// The length of a token for the beginning of a partition.
-const PARTITION_CHARS: usize = 8;
+const PARTITION_START_TOKEN_CHARS: usize = 8;
 
 /// The length of the longest error that is stored.
 const ERROR_CHARS_MAX: usize = 1_024;
@@ -36,19 +36,19 @@ impl AnyNodeHandler<v1::ListRequest> for TriggerHandler {
         let query = filter_to_query(&mut v, namespace.to_owned(), filter.clone());
         // Releases before 0.4.0 ignore these two options, so the response confirms that they were used.
         let options_applied = message.order != 0 || filter.dead_letters.is_some();
-        let start = self.start_by_time(&mut v, message.order, message.page_size, &message.page_token);
+        let start = self.parse_time_page_start(&mut v, message.order, message.page_size, &message.page_token);
         let selection = ListSelection { namespace: query.namespace, filter };
         let (triggers, next_page_token) = match start {
             Some(start) => self.list_by_time(&selection, v.finish(start)?, call).await?,
             None => {
                 let read_part = |page_size, page_token| {
                     let message = v1::ListRequest { page_size, page_token, with_total: false, ..message.clone() };
-                    self.list_part(namespace, message, call)
+                    self.list_in_partition(namespace, message, call)
                 };
                 fill_page(message.page_size, message.page_token.clone(), call, read_part).await?
             }
         };
-        let total = if message.with_total { Some(self.total(selection, call).await?) } else { None };
+        let total = if message.with_total { Some(self.count_matches(selection, call).await?) } else { None };
         Ok(v1::ListResponse { triggers, next_page_token, total, options_applied })
     }
 }
@@ -66,10 +66,10 @@ where
     F: Future<Output = Result<TriggerPage, Error>>,
 {
     // The first part rejects an invalid size, together with any other invalid field.
-    let mut budget = PageBudget::new(Violations::new().page_size("page_size", size));
+    let mut budget = PageBudget::new(Violations::new().check_page_size("page_size", size));
     let mut page = Vec::new();
     loop {
-        let (triggers, next) = read_part(budget.items as u32, token.clone()).await?;
+        let (triggers, next) = read_part(budget.items_left as u32, token.clone()).await?;
         if !triggers.iter().all(|trigger| budget.try_add(trigger)) && !page.is_empty() {
             // The next page begins with this part.
             return Ok((page, token));
@@ -78,7 +78,10 @@ where
         token = next;
         // A node that forwarded the call fills the page itself. With many large partitions, return early so that the
         // caller gets a token before its deadline.
-        if budget.items == 0 || token.len() != PARTITION_CHARS || call.forwarded || call.time_left() < call.timeout / 2
+        if budget.items_left == 0
+            || token.len() != PARTITION_START_TOKEN_CHARS
+            || call.forwarded
+            || call.time_left() < call.timeout / 2
         {
             return Ok((page, token));
         }
@@ -87,20 +90,25 @@ where
 
 impl TriggerHandler {
     /// Returns the part of a page that is in the partition of its token.
-    async fn list_part(&self, namespace: &str, message: v1::ListRequest, call: Call) -> Result<TriggerPage, Error> {
+    async fn list_in_partition(
+        &self,
+        namespace: &str,
+        message: v1::ListRequest,
+        call: Call,
+    ) -> Result<TriggerPage, Error> {
         let mut v = Violations::new();
-        let limit = v.page_size("page_size", message.page_size);
+        let limit = v.check_page_size("page_size", message.page_size);
         let query = filter_to_query(&mut v, namespace.to_owned(), message.filter.clone().unwrap_or_default());
         let partitions = self.node.partitions().len();
         let token = PageToken::parse(&mut v, "page_token", &message.page_token, partitions, Cursor::from_bytes);
         v.finish(())?;
         let partition = self.node.partition(token.partition)?;
-        if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+        if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok((response.triggers, response.next_page_token));
         }
-        let partition = &partition.replica()?;
-        let query = ListQuery { limit, present: partition.current_time(), ..query };
-        let page = partition.read(|rows| read::list(rows, &query, token.after)).await?;
+        let partition = &partition.require_local_replica()?;
+        let query = ListQuery { limit, current_time: partition.current_time(), ..query };
+        let page = partition.read_linearizable(|rows| read::list(rows, &query, token.after)).await?;
         let cursors: Vec<Cursor> =
             page.items.iter().map(|view| Cursor { lane: view.lane, position: view.position }).collect();
         let count = cursors.len();
@@ -108,19 +116,20 @@ impl TriggerHandler {
         let last_included = PageBudget::new(count)
             .fill(&mut triggers, cursors.into_iter().zip(partition.triggers_to_proto(page.items).await));
         let after = if triggers.len() < count { last_included } else { page.next };
-        Ok((triggers, token.next(after, partitions, |cursor| cursor.to_bytes().to_vec())))
+        Ok((triggers, token.next_page_token(after, partitions, |cursor| cursor.to_bytes().to_vec())))
     }
 }
 
 /// Validates a filter, and returns its query.
 pub fn filter_to_query(v: &mut Violations, namespace: String, filter: v1::TriggerFilter) -> ListQuery {
     if !filter.topic.is_empty() {
-        v.topic("filter.topic", &filter.topic);
+        v.check_topic("filter.topic", &filter.topic);
     }
     // A caller that lists the canaries, the cluster's own test triggers, does not need to know their namespace.
     let namespace = if filter.topic == canary::TOPIC { canary::NAMESPACE.into() } else { namespace };
-    v.labels("filter.labels", &filter.labels);
-    let dead_letters = filter.dead_letters.map(|conditions| dead_letter_filter(v, "filter.dead_letters.", conditions));
+    v.check_labels("filter.labels", &filter.labels);
+    let dead_letters =
+        filter.dead_letters.map(|conditions| validate_dead_letter_filter(v, "filter.dead_letters.", conditions));
     ListQuery {
         namespace,
         topic: Some(filter.topic).filter(|topic| !topic.is_empty()),
@@ -128,15 +137,19 @@ pub fn filter_to_query(v: &mut Violations, namespace: String, filter: v1::Trigge
         due_from: filter.due_from.map(|at| wire::timestamp_from_proto(v, "filter.due_from", &at)),
         due_to: filter.due_to.map(|at| wire::timestamp_from_proto(v, "filter.due_to", &at)),
         labels: filter.labels.into_iter().map(|(key, value)| Label { key, value }).collect(),
-        blocked: filter.blocked,
+        only_blocked: filter.blocked,
         dead_letters,
-        bytes: LISTED_BYTES_MAX,
+        page_bytes_max: LISTED_BYTES_MAX,
         ..ListQuery::default()
     }
 }
 
 /// Validates the conditions on dead letters. The names of their fields begin with `prefix`.
-pub(super) fn dead_letter_filter(v: &mut Violations, prefix: &str, filter: v1::DeadLetterFilter) -> DeadLetterFilter {
+pub(super) fn validate_dead_letter_filter(
+    v: &mut Violations,
+    prefix: &str,
+    filter: v1::DeadLetterFilter,
+) -> DeadLetterFilter {
     for (name, text) in [("error_contains", &filter.error_contains), ("error_group", &filter.error_group)] {
         let chars = text.chars().count();
         v.require(chars <= ERROR_CHARS_MAX, &format!("{prefix}{name}"), || {
@@ -186,17 +199,22 @@ impl<C> PageToken<C> {
 
     /// Returns the token that continues after `after`, or else at the next partition. Returns an empty string after the
     /// last partition.
-    pub fn next(self, after: Option<C>, partitions: usize, encode_cursor: impl FnOnce(C) -> Vec<u8>) -> String {
+    pub fn next_page_token(
+        self,
+        after: Option<C>,
+        partitions: usize,
+        encode_cursor: impl FnOnce(C) -> Vec<u8>,
+    ) -> String {
         let partition = self.partition + u32::from(after.is_none());
         if (partition as usize) < partitions {
-            PageToken { partition, after }.text(encode_cursor)
+            PageToken { partition, after }.encode(encode_cursor)
         } else {
             String::new()
         }
     }
 
     /// Encodes the token.
-    pub fn text(self, encode_cursor: impl FnOnce(C) -> Vec<u8>) -> String {
+    pub fn encode(self, encode_cursor: impl FnOnce(C) -> Vec<u8>) -> String {
         let mut token = self.partition.to_be_bytes().to_vec();
         token.extend(self.after.map(encode_cursor).unwrap_or_default());
         hex::encode(&token)
@@ -219,7 +237,7 @@ mod tests {
     fn tokens_round_trip() {
         for token in [PageToken { partition: 0, after: None }, PageToken { partition: 3, after: Some(vec![1, 2, 255]) }]
         {
-            assert_eq!(parse(&token.clone().text(|bytes| bytes)).expect("ours"), token);
+            assert_eq!(parse(&token.clone().encode(|bytes| bytes)).expect("ours"), token);
         }
         assert_eq!(parse("").expect("the first page"), PageToken { partition: 0, after: None });
         assert!(parse("00000004").is_err(), "there are four partitions");

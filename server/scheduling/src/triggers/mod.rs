@@ -1,17 +1,17 @@
 //! The calls that schedule, change, read and watch triggers and dead letters.
 
-mod by_time;
+pub(crate) mod abort_and_retry;
 pub mod dead_letters;
 mod debounce;
-pub(crate) mod fired;
 mod forecast;
 pub(crate) mod http_batch;
 pub(crate) mod http_list;
 pub(crate) mod http_watch;
 pub mod list;
-mod ordered;
+mod list_by_time;
 mod propose;
 mod schedule_batch;
+mod schedule_in_order;
 mod schedule_stream;
 mod service;
 mod total;
@@ -26,10 +26,10 @@ use node::Node;
 use tokio::sync::Semaphore;
 
 /// Lets the other nodes send the queries of this module.
-pub(crate) fn serve(node: &Node) {
-    node.queries().serve::<by_time::PageByTimeQuery>();
+pub(crate) fn register_queries(node: &Node) {
+    node.queries().serve::<list_by_time::PageByTimeQuery>();
     node.queries().serve::<total::TotalQuery>();
-    node.queries().serve::<total::ErrorsQuery>();
+    node.queries().serve::<total::ErrorGroupsQuery>();
     node.queries().serve::<forecast::NextDueQuery>();
     node.queries().serve::<forecast::ForecastCellsQuery>();
     node.queries().serve::<watch_reads::RetainChangesQuery>();

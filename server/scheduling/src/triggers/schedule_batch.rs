@@ -46,10 +46,10 @@ impl TriggerHandler {
         message: v1::BatchScheduleRequest,
         call: Call,
     ) -> Result<v1::BatchScheduleResponse, Error> {
-        Violations::check(|v| v.batch("items", message.items.len()))?;
+        Violations::collect(|v| v.check_batch_size("items", message.items.len()))?;
         let batch = self.route_items(message.items, call).await?;
         let results = self.schedule_routed(batch, call).await;
-        self.node.fitness().check_batch(results.iter().map(|result| match result {
+        self.node.fitness().fail_batch_if_unfit(results.iter().map(|result| match result {
             Some(ItemResult::Error(error)) => Some(error),
             _ => None,
         }))?;
@@ -61,7 +61,7 @@ impl TriggerHandler {
 
     /// Sorts the items into groups, without proposing any.
     async fn route_items(&self, items: Vec<v1::ScheduleRequest>, call: Call) -> Result<RoutedBatch, Error> {
-        let denied = DeniedTopics::claim(&self.node, call, &items).await?;
+        let denied = DeniedTopics::claim_topics(&self.node, call, &items).await?;
         let has_links = items.iter().any(v1::ScheduleRequest::has_links);
         let mut batch = RoutedBatch { results: vec![None; items.len()], ..RoutedBatch::default() };
         // All items of a partition take the same route, even if its leader changes meanwhile.
@@ -69,9 +69,9 @@ impl TriggerHandler {
         for (index, item) in items.into_iter().enumerate() {
             let mut item = with_generated_id(item);
             call.fill_traceparent(&mut item.traceparent);
-            let (namespace, partition) = self.locate(&item);
+            let (namespace, partition) = self.namespace_and_partition(&item);
             let number = partition.number();
-            if let Err(error) = denied.check(number, &item) {
+            if let Err(error) = denied.reject_if_denied(number, &item) {
                 batch.results[index] = item_result(Err(error));
                 continue;
             }
@@ -85,7 +85,7 @@ impl TriggerHandler {
                     items.push((index, item));
                 }
                 Ok(replica) if TriggerIntake::can_be_skipped(&self.node, replica, namespace, &item.topic) => {
-                    match convert::schedule(item, self.node.zones(), "") {
+                    match convert::validate_schedule(item, self.node.time_zones(), "") {
                         Ok(validated) => batch.bulk.add(replica, validated, index),
                         Err(error) => {
                             batch.results[index] = item_result(Err(prefix_fields(&format!("items[{index}]."), error)))
@@ -109,7 +109,7 @@ impl TriggerHandler {
         // Await the groups in sequence. All are already in flight, and this avoids a wake-up for each of them.
         let bulk = async {
             for group in queued {
-                group.finish(std::future::pending(), |index, result| results[index] = item_result(result)).await;
+                group.await_results(std::future::pending(), |index, result| results[index] = item_result(result)).await;
             }
         };
         // Run these concurrently, because an item at a quota waits for the results of earlier items.
@@ -145,7 +145,7 @@ impl TriggerHandler {
         call: Call,
     ) -> Result<v1::BatchScheduleResponse, Error> {
         // A node that fails loses all its partitions, so watching the leadership of one of them is enough.
-        let (_, partition) = self.locate(&items[0]);
+        let (_, partition) = self.namespace_and_partition(&items[0]);
         let forward = async {
             let channel = self.node.forwarder().channel(leader)?;
             let bytes_max = self.node.config().message_bytes_max;
@@ -153,18 +153,18 @@ impl TriggerHandler {
             let response = client.batch_schedule(call.forwarded_request(v1::BatchScheduleRequest { items })).await;
             response.map(Response::into_inner).map_err(node::cluster::forward::error_from_status)
         };
-        self.node.fitness().await_leader(partition, forward).await
+        self.node.fitness().await_leader_response(partition, forward).await
     }
 }
 
 /// Returns this node's replica if it leads the partition. A new leader must catch up first. Otherwise later items could
 /// take the fast path and overtake earlier ones.
 async fn leading_replica(partition: &Partition) -> Result<Replica, Error> {
-    let replica = partition.led_replica().ok_or_else(|| partition.not_leader())?;
-    partition.catch_up().await?;
+    let replica = partition.replica_if_leader().ok_or_else(|| partition.not_leader_error())?;
+    partition.wait_until_leader_ready().await?;
     Ok(replica)
 }
 
 fn item_result(result: ScheduleResult) -> Option<ItemResult> {
-    Some(result.map_or_else(|error| ItemResult::Error(status::rpc_status(error)), ItemResult::Ok))
+    Some(result.map_or_else(|error| ItemResult::Error(status::to_status_message(error)), ItemResult::Ok))
 }

@@ -25,7 +25,7 @@ use super::service::{timeout_error, with_generated_id};
 use crate::convert::{self, prefix_fields};
 
 /// The maximum number of items in flight on one stream.
-const UNANSWERED_MAX: usize = 8_192;
+const ITEMS_IN_FLIGHT_MAX: usize = 8_192;
 /// The maximum number of items that are read before they are proposed.
 const ITEMS_PER_READ_MAX: usize = 512;
 
@@ -42,7 +42,7 @@ struct ResponseSlot {
 impl ResponseSlot {
     fn send(self, response: ScheduleResult) {
         use v1::schedule_stream_response::Result as Item;
-        let result = response.map_or_else(|error| Item::Error(status::rpc_status(error)), Item::Ok);
+        let result = response.map_or_else(|error| Item::Error(status::to_status_message(error)), Item::Ok);
         self.permit.send(Ok(v1::ScheduleStreamResponse { sequence: self.sequence, result: Some(result) }));
     }
 
@@ -60,7 +60,7 @@ struct ArrivedItems<'a> {
     ordered_bytes: usize,
     /// An item that is scheduled by a call of its own holds a read lock until it is answered. The `ordered` items take
     /// the write lock, so that they cannot overtake it.
-    calls: &'a Arc<RwLock<()>>,
+    single_calls_lock: &'a Arc<RwLock<()>>,
 }
 
 impl TriggerHandler {
@@ -69,16 +69,16 @@ impl TriggerHandler {
         request: Request<MessageStream<v1::ScheduleStreamRequest>>,
     ) -> MessageStream<v1::ScheduleStreamResponse> {
         let call = Call::for_stream_item(request.metadata(), self.node.config().call_timeout);
-        let caller = Caller::of(request.extensions());
-        let mut audit_tally = rpc::RequestAudit::of(request.extensions()).tally();
+        let caller = Caller::from_extensions(request.extensions());
+        let mut audit_tally = rpc::RequestAudit::from_extensions(request.extensions()).into_stream_totals();
         let meter = request.extensions().get::<BodyMeter>().cloned();
         let mut items = request.into_inner();
         let handler = self.clone();
-        let (responses, stream) = mpsc::channel(UNANSWERED_MAX);
+        let (responses, stream) = mpsc::channel(ITEMS_IN_FLIGHT_MAX);
         tokio::spawn(async move {
             let mut is_open = true;
             let mut failure = None;
-            let calls = Arc::default();
+            let single_calls_lock = Arc::default();
             while is_open {
                 // Reserve room for the response before reading an item. That applies backpressure to a caller that does
                 // not read its responses.
@@ -98,7 +98,7 @@ impl TriggerHandler {
                     bulk: BulkProposal::default(),
                     ordered: Vec::new(),
                     ordered_bytes: 0,
-                    calls: &calls,
+                    single_calls_lock: &single_calls_lock,
                 };
                 let call = call.with_new_deadline();
                 for (item, permit) in std::iter::once((item, permit)).chain(arrived).take(ITEMS_PER_READ_MAX) {
@@ -108,11 +108,11 @@ impl TriggerHandler {
                         failure = item.and_then(Result::err);
                         break;
                     };
-                    audit_tally.add(item.item.as_ref());
+                    audit_tally.count_item(item.item.as_ref());
                     let slot = ResponseSlot {
                         sequence: item.sequence,
                         permit,
-                        _memory: meter.as_ref().map(BodyMeter::retain),
+                        _memory: meter.as_ref().map(BodyMeter::retain_message),
                     };
                     handler.schedule_item(item.item, slot, &caller, call, &mut arrivals);
                     // The batch may have to be forwarded as one message.
@@ -122,10 +122,10 @@ impl TriggerHandler {
                 }
                 for queued in arrivals.bulk.propose() {
                     let timeout = tokio::time::sleep(call.time_left()).map(|()| timeout_error());
-                    tokio::spawn(queued.finish(timeout, ResponseSlot::send_with_item_path));
+                    tokio::spawn(queued.await_results(timeout, ResponseSlot::send_with_item_path));
                 }
                 if !arrivals.ordered.is_empty() {
-                    let _earlier_calls = calls.write().await;
+                    let _earlier_calls = single_calls_lock.write().await;
                     Box::pin(handler.schedule_as_batch(arrivals.ordered, call.with_new_deadline())).await;
                 }
                 // Clients retry failed items on the same stream, and change nodes only when it ends.
@@ -137,7 +137,7 @@ impl TriggerHandler {
             drop(items);
             // The error ends the responses, so it waits until all others have been sent.
             if let Some(status) = failure
-                && let Ok(mut permits) = responses.reserve_many(UNANSWERED_MAX).await
+                && let Ok(mut permits) = responses.reserve_many(ITEMS_IN_FLIGHT_MAX).await
                 && let Some(permit) = permits.next()
             {
                 permit.send(Err(status));
@@ -154,7 +154,7 @@ impl TriggerHandler {
             Ok(response) => slots.into_iter().zip(response.results).for_each(|(slot, item)| {
                 slot.send(match item.result {
                     Some(Item::Ok(response)) => Ok(response),
-                    Some(Item::Error(error)) => Err(Error::Remote(Box::new(status::from_message(error)))),
+                    Some(Item::Error(error)) => Err(Error::Remote(Box::new(status::from_status_message(error)))),
                     None => Err(timeout_error()),
                 })
             }),
@@ -181,23 +181,23 @@ impl TriggerHandler {
         if message.has_links() || !arrivals.ordered.is_empty() {
             // Validate the item here, because BatchSchedule would report a field as `items[3].topic` instead of
             // `item.topic`.
-            if let Err(error) = convert::schedule(message.clone(), self.node.zones(), "") {
+            if let Err(error) = convert::validate_schedule(message.clone(), self.node.time_zones(), "") {
                 return slot.send_with_item_path(Err(error));
             }
             arrivals.ordered_bytes += message.encoded_len();
             return arrivals.ordered.push((slot, message));
         }
-        let (namespace, partition) = self.locate(&message);
-        if let Some(partition) = &partition.led_replica()
+        let (namespace, partition) = self.namespace_and_partition(&message);
+        if let Some(partition) = &partition.replica_if_leader()
             && TriggerIntake::can_be_skipped(&self.node, partition, namespace, &message.topic)
         {
-            return match convert::schedule(message, self.node.zones(), "") {
-                Ok(scheduled) => arrivals.bulk.add(partition, scheduled, slot),
+            return match convert::validate_schedule(message, self.node.time_zones(), "") {
+                Ok(validated) => arrivals.bulk.add(partition, validated, slot),
                 Err(error) => slot.send_with_item_path(Err(error)),
             };
         }
         let handler = self.clone();
-        let in_flight = arrivals.calls.clone().try_read_owned();
+        let in_flight = arrivals.single_calls_lock.clone().try_read_owned();
         tokio::spawn(async move {
             let result = tokio::time::timeout(call.time_left(), handler.call_leader(message, call)).await;
             drop(in_flight);

@@ -27,11 +27,11 @@ impl SchedulerService for TriggerHandler {
         &self,
         request: Request<v1::BatchScheduleRequest>,
     ) -> Result<Response<v1::BatchScheduleResponse>, Status> {
-        let caller = Caller::of(request.extensions());
+        let caller = Caller::from_extensions(request.extensions());
         request.get_ref().items.iter().try_for_each(|item| caller.check_namespace(&item.namespace))?;
         request.get_ref().items.iter().try_for_each(|item| caller.check_schedule(item))?;
-        calls::answer(&self.node, "BatchSchedule", request, async |message, call| {
-            self.schedule_batch(message, call.with_key_id(caller.key_id())).await
+        calls::answer_unary_grpc(&self.node, "BatchSchedule", request, async |message, call| {
+            self.schedule_batch(message, call.with_api_key_id(caller.key_id())).await
         })
         .await
     }
@@ -40,18 +40,20 @@ impl SchedulerService for TriggerHandler {
         &self,
         request: Request<v1::BatchCancelRequest>,
     ) -> Result<Response<v1::BatchCancelResponse>, Status> {
-        let caller = Caller::of(request.extensions());
+        let caller = Caller::from_extensions(request.extensions());
         request.get_ref().items.iter().try_for_each(|item| caller.check_namespace(&item.namespace))?;
-        calls::answer(&self.node, "BatchCancel", request, async |message, call| self.cancel_batch(message, call).await)
-            .await
+        calls::answer_unary_grpc(&self.node, "BatchCancel", request, async |message, call| {
+            self.cancel_batch(message, call).await
+        })
+        .await
     }
 
     async fn watch(
         &self,
         request: Request<v1::WatchRequest>,
     ) -> Result<Response<MessageStream<v1::WatchResponse>>, Status> {
-        Caller::of(request.extensions()).check_namespace(&request.get_ref().namespace)?;
-        Ok(Response::new(self.prepare_watch(request.into_inner())?.stream()))
+        Caller::from_extensions(request.extensions()).check_namespace(&request.get_ref().namespace)?;
+        Ok(Response::new(self.prepare_watch(request.into_inner())?.start_stream()))
     }
 }
 
@@ -62,19 +64,19 @@ impl TriggerHandler {
         &self,
         partition: &Replica,
         message: v1::ScheduleRequest,
-        prefix: &str,
+        field_prefix: &str,
     ) -> Result<v1::ScheduleResponse, Error> {
-        let mut scheduled = convert::schedule(message, self.node.zones(), prefix)?;
-        let namespace = scheduled.command.namespace.clone();
+        let mut validated = convert::validate_schedule(message, self.node.time_zones(), field_prefix)?;
+        let namespace = validated.command.namespace.clone();
         let intake = TriggerIntake::for_namespace(&self.node, partition, &namespace).await?;
-        intake.check_schedule(prefix, &scheduled.command).await?;
-        intake.seal_schedule(&mut scheduled.command)?;
-        let _admission = intake.admit_schedules(&[&scheduled.command]).await?;
-        propose::schedule_one(partition, scheduled).await
+        intake.check_schedule_topic(field_prefix, &validated.command).await?;
+        intake.encrypt_schedule(&mut validated.command)?;
+        let _admission = intake.reserve_quota_for_schedules(&[&validated.command]).await?;
+        propose::schedule_one(partition, validated).await
     }
 
     /// Returns the namespace and the partition of a request that has an id.
-    pub(super) fn locate<'m>(&self, message: &'m v1::ScheduleRequest) -> (&'m str, &Partition) {
+    pub(super) fn namespace_and_partition<'m>(&self, message: &'m v1::ScheduleRequest) -> (&'m str, &Partition) {
         let namespace = if message.namespace.is_empty() { DEFAULT_NAMESPACE } else { &message.namespace };
         (namespace, self.node.partition_of(namespace, &message.id))
     }
@@ -84,19 +86,19 @@ impl TriggerHandler {
         message: v1::BatchCancelRequest,
         call: Call,
     ) -> Result<v1::BatchCancelResponse, Error> {
-        Violations::check(|v| v.batch("items", message.items.len()))?;
+        Violations::collect(|v| v.check_batch_size("items", message.items.len()))?;
         // Polled in order, so that all are queued before any is answered.
         let items = message.items.into_iter().map(|item| self.call_leader(item, call));
         let results = join_all(items).await.into_iter().enumerate().map(|(index, result)| {
             use v1::batch_cancel_result::Result as Item;
             let item = match result {
                 Ok(ok) => Item::Ok(ok),
-                Err(error) => Item::Error(status::rpc_status(prefix_fields(&format!("items[{index}]."), error))),
+                Err(error) => Item::Error(status::to_status_message(prefix_fields(&format!("items[{index}]."), error))),
             };
             v1::BatchCancelResult { result: Some(item) }
         });
         let results: Vec<_> = results.collect();
-        self.node.fitness().check_batch(results.iter().map(|item| match &item.result {
+        self.node.fitness().fail_batch_if_unfit(results.iter().map(|item| match &item.result {
             Some(v1::batch_cancel_result::Result::Error(error)) => Some(error),
             _ => None,
         }))?;
@@ -110,11 +112,11 @@ impl LeaderHandler<v1::ScheduleRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         mut message: v1::ScheduleRequest,
     ) -> Result<v1::ScheduleResponse, Error> {
-        DeniedTopics::claim(&self.node, leader.call, std::slice::from_ref(&message))
+        DeniedTopics::claim_topics(&self.node, leader.call, std::slice::from_ref(&message))
             .await?
-            .check(leader.partition.number(), &message)?;
+            .reject_if_denied(leader.replica.number(), &message)?;
         leader.call.fill_traceparent(&mut message.traceparent);
-        self.schedule_one(leader.partition, message, "").await
+        self.schedule_one(leader.replica, message, "").await
     }
 }
 
@@ -124,9 +126,9 @@ impl LeaderHandler<v1::CancelRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         message: v1::CancelRequest,
     ) -> Result<v1::CancelResponse, Error> {
-        match leader.partition.commit_scheduler_command(Kind::Cancel(convert::cancel(message, "")?)).await? {
+        match leader.replica.commit_scheduler_command(Kind::Cancel(convert::cancel_command(message, "")?)).await? {
             Reply::Ended(receipt) => {
-                Ok(v1::CancelResponse { receipt: Some(wire::receipt(leader.partition.number(), &receipt)) })
+                Ok(v1::CancelResponse { receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)) })
             }
             other => Err(unexpected_reply("Cancel", other)),
         }
@@ -139,14 +141,14 @@ impl LeaderHandler<v1::RescheduleRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         message: v1::RescheduleRequest,
     ) -> Result<v1::RescheduleResponse, Error> {
-        let command = convert::reschedule(message, self.node.zones())?;
-        let local = command.local.clone();
-        match leader.partition.commit_scheduler_command(Kind::Reschedule(command)).await? {
+        let command = convert::reschedule_command(message, self.node.time_zones())?;
+        let local = command.local_time.clone();
+        match leader.replica.commit_scheduler_command(Kind::Reschedule(command)).await? {
             Reply::Moved(receipt) => Ok(v1::RescheduleResponse {
                 due: Some(wire::timestamp_to_proto(receipt.due)),
                 generation: receipt.generation.number(),
-                receipt: Some(wire::receipt(leader.partition.number(), &receipt)),
-                local_time: local.map(wire::local_time),
+                receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)),
+                local_time: local.map(wire::local_time_to_proto),
             }),
             other => Err(unexpected_reply("Reschedule", other)),
         }
@@ -159,10 +161,10 @@ impl LeaderHandler<v1::RunNowRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         message: v1::RunNowRequest,
     ) -> Result<v1::RunNowResponse, Error> {
-        match leader.partition.commit_scheduler_command(Kind::RunNow(convert::run_now(message)?)).await? {
+        match leader.replica.commit_scheduler_command(Kind::RunNow(convert::run_now_command(message)?)).await? {
             Reply::Moved(receipt) => Ok(v1::RunNowResponse {
                 generation: receipt.generation.number(),
-                receipt: Some(wire::receipt(leader.partition.number(), &receipt)),
+                receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)),
             }),
             other => Err(unexpected_reply("RunNow", other)),
         }
@@ -175,9 +177,11 @@ impl LeaderHandler<v1::CloseChildrenRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         message: v1::CloseChildrenRequest,
     ) -> Result<v1::CloseChildrenResponse, Error> {
-        let command = convert::close_children(message)?;
-        match leader.partition.commit_scheduler_command(Kind::CloseChildren(command)).await? {
-            Reply::Closed(counts) => Ok(v1::CloseChildrenResponse { child_counts: counts.map(wire::child_counts) }),
+        let command = convert::close_children_command(message)?;
+        match leader.replica.commit_scheduler_command(Kind::CloseChildren(command)).await? {
+            Reply::Closed(counts) => {
+                Ok(v1::CloseChildrenResponse { child_counts: counts.map(wire::child_counts_to_proto) })
+            }
             other => Err(unexpected_reply("CloseChildren", other)),
         }
     }
@@ -189,17 +193,19 @@ impl LeaderHandler<v1::GetRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         message: v1::GetRequest,
     ) -> Result<v1::GetResponse, Error> {
-        Violations::check(|v| v.id("id", &message.id))?;
+        Violations::collect(|v| v.check_trigger_id("id", &message.id))?;
         let stored = leader
-            .partition
-            .find(|rows| read::get_at(rows, leader.namespace, &message.id, leader.partition.current_time()))
+            .replica
+            .point_read_linearizable(|rows| {
+                read::get_at(rows, leader.namespace, &message.id, leader.replica.current_time())
+            })
             .await?;
         let view = stored.ok_or_else(|| Error::NoSuchTrigger {
-            partition: leader.partition.number(),
+            partition: leader.replica.number(),
             namespace: leader.namespace.to_owned(),
             id: message.id,
         })?;
-        Ok(v1::GetResponse { trigger: leader.partition.triggers_to_proto(vec![view]).await.pop() })
+        Ok(v1::GetResponse { trigger: leader.replica.triggers_to_proto(vec![view]).await.pop() })
     }
 }
 

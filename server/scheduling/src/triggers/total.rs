@@ -14,25 +14,35 @@ use scheduler::read::{self, ListQuery, Total, TriggerView};
 use scheduler::record::error_group;
 
 use super::TriggerHandler;
-use super::by_time::{ListSelection, ROWS_MAX};
+use super::list_by_time::{ListSelection, SCANNED_ROWS_MAX};
 
 /// The most groups in a summary.
 const GROUPS_MAX: usize = 100;
 
 impl TriggerHandler {
-    pub(super) async fn total(&self, selection: ListSelection, call: Call) -> Result<v1::ListTotal, Error> {
+    pub(super) async fn count_matches(&self, selection: ListSelection, call: Call) -> Result<v1::ListTotal, Error> {
         Ok(sum_totals(
-            self.node.query_all_partitions(&TotalQuery { selection, rows: self.rows_per_partition() }, call).await?,
+            self.node
+                .query_all_partitions(
+                    &TotalQuery { selection, scanned_rows_max: self.scan_limit_per_partition() },
+                    call,
+                )
+                .await?,
         ))
     }
 
-    pub(super) async fn summarize(
+    pub(super) async fn summarize_dead_letters(
         &self,
         selection: ListSelection,
         call: Call,
     ) -> Result<v1::SummarizeDeadLettersResponse, Error> {
-        let parts =
-            self.node.query_all_partitions(&ErrorsQuery { selection, rows: self.rows_per_partition() }, call).await?;
+        let parts = self
+            .node
+            .query_all_partitions(
+                &ErrorGroupsQuery { selection, scanned_rows_max: self.scan_limit_per_partition() },
+                call,
+            )
+            .await?;
         let total = Some(sum_totals(parts.iter().filter_map(|part| part.total)));
         let mut merged = ErrorGroups::new();
         parts.into_iter().flat_map(|part| part.groups).for_each(|group| merge_group(&mut merged, group));
@@ -43,8 +53,8 @@ impl TriggerHandler {
     }
 
     /// Returns the most rows that a count reads in one partition.
-    fn rows_per_partition(&self) -> u64 {
-        ROWS_MAX.div_ceil(self.node.partitions().len()) as u64
+    fn scan_limit_per_partition(&self) -> u64 {
+        SCANNED_ROWS_MAX.div_ceil(self.node.partitions().len()) as u64
     }
 }
 
@@ -55,7 +65,7 @@ fn sum_totals(parts: impl IntoIterator<Item = v1::ListTotal>) -> v1::ListTotal {
     })
 }
 
-fn total_to_proto(Total { count, at_least }: Total) -> v1::ListTotal {
+fn total_to_proto(Total { count, is_lower_bound: at_least }: Total) -> v1::ListTotal {
     v1::ListTotal { count, at_least }
 }
 
@@ -82,7 +92,7 @@ pub(super) struct TotalQuery {
     #[prost(message, required, tag = "1")]
     selection: ListSelection,
     #[prost(uint64, tag = "2")]
-    rows: u64,
+    scanned_rows_max: u64,
 }
 
 impl Query for TotalQuery {
@@ -92,25 +102,25 @@ impl Query for TotalQuery {
     type Response = v1::ListTotal;
 
     async fn run(&self, replica: &Replica) -> Result<v1::ListTotal, Error> {
-        let query = ListQuery { present: replica.current_time(), ..self.selection.query() };
+        let query = ListQuery { current_time: replica.current_time(), ..self.selection.to_query() };
         let (not_due, _, snapshot) = replica.with_wheel(|wheel| wheel.pending_by_lane()).await?;
         let not_due = |lane| not_due.of_lane(lane);
         replica
-            .read_snapshot(&snapshot, |rows| read::total(rows, &query, not_due, self.rows as usize))
+            .read_snapshot(&snapshot, |rows| read::count_matches(rows, &query, not_due, self.scanned_rows_max as usize))
             .map(total_to_proto)
     }
 }
 
 /// Asks for a partition's matching dead letters, counted by topic and error.
 #[derive(Message)]
-pub(super) struct ErrorsQuery {
+pub(super) struct ErrorGroupsQuery {
     #[prost(message, required, tag = "1")]
     selection: ListSelection,
     #[prost(uint64, tag = "2")]
-    rows: u64,
+    scanned_rows_max: u64,
 }
 
-impl Query for ErrorsQuery {
+impl Query for ErrorGroupsQuery {
     const NAME: &'static str = "dead-letters.errors";
     const LEADER_ONLY: bool = true;
     type Response = v1::SummarizeDeadLettersResponse;
@@ -124,8 +134,9 @@ impl Query for ErrorsQuery {
                 v1::ErrorGroup { topic: view.topic, error, count: 1, first: died, last: died, example_id: view.id };
             merge_group(&mut groups, group);
         };
-        let query = self.selection.query();
-        let total = replica.read_local(|rows| read::visit_matches(rows, &query, self.rows as usize, visit))?;
+        let query = self.selection.to_query();
+        let total =
+            replica.read_local(|rows| read::visit_matches(rows, &query, self.scanned_rows_max as usize, visit))?;
         Ok(v1::SummarizeDeadLettersResponse {
             groups: groups.into_values().collect(),
             total: Some(total_to_proto(total)),

@@ -19,11 +19,13 @@ impl LeaderHandler<v1::TransactRequest> for TriggerHandler {
         mut message: v1::TransactRequest,
     ) -> Result<v1::TransactResponse, Error> {
         leader.call.fill_traceparent(&mut message.traceparent);
-        let result = self.commit_transaction(leader, convert::transact(message.clone(), self.node.zones())?).await;
+        let result =
+            self.commit_transaction(leader, convert::transact_command(message.clone(), self.node.time_zones())?).await;
         // Releases up to 0.3.0 rounded the numbers in JSON payloads. A retry of a request that such a release stored
         // looks like a conflict, so try again with rounded payloads.
         if matches!(result, Err(Error::Refused { .. }))
-            && let Some(command) = convert::rounded::transact(message, self.node.zones())
+            && let Some(command) =
+                convert::rounded_payloads::transact_with_rounded_fingerprints(message, self.node.time_zones())
         {
             let retry_result = self.commit_transaction(leader, command).await;
             return if matches!(retry_result, Err(Error::Refused { .. })) { result } else { retry_result };
@@ -38,18 +40,18 @@ impl TriggerHandler {
         leader: LeaderContext<'_>,
         mut command: Transact,
     ) -> Result<v1::TransactResponse, Error> {
-        let intake = TriggerIntake::for_namespace(&self.node, leader.partition, leader.namespace).await?;
+        let intake = TriggerIntake::for_namespace(&self.node, leader.replica, leader.namespace).await?;
         let mut schedules = Vec::new();
         for (index, operation) in command.operations.iter_mut().enumerate() {
             if let Some(Change::Schedule(schedule)) = &mut operation.change {
-                intake.check_schedule(&format!("operations[{index}].schedule."), schedule).await?;
-                intake.seal_operation(schedule)?;
+                intake.check_schedule_topic(&format!("operations[{index}].schedule."), schedule).await?;
+                intake.encrypt_conditional_schedule(schedule)?;
                 schedules.push(&*schedule);
             }
         }
-        let _admission = intake.admit_transaction(&schedules, &command.request).await?;
+        let _admission = intake.reserve_quota_for_transaction(&schedules, &command.request_id).await?;
         let pending: Vec<PendingOperation> = command.operations.iter().filter_map(PendingOperation::of).collect();
-        match leader.partition.commit_scheduler_command(Kind::Transact(command)).await? {
+        match leader.replica.commit_scheduler_command(Kind::Transact(command)).await? {
             Reply::Transacted { replies, replayed } => {
                 let results = pending.into_iter().zip(replies).map(|(pending, reply)| pending.result(leader, reply));
                 Ok(v1::TransactResponse { results: results.collect::<Result<_, _>>()?, replayed })
@@ -72,37 +74,35 @@ impl PendingOperation {
         Some(match operation.change.as_ref()? {
             Change::Schedule(command) => PendingOperation::Schedule { id: command.id.clone() },
             Change::Cancel(_) => PendingOperation::Cancel,
-            Change::Reschedule(command) => PendingOperation::Reschedule { local: command.local.clone() },
+            Change::Reschedule(command) => PendingOperation::Reschedule { local: command.local_time.clone() },
             Change::RunNow(_) => PendingOperation::RunNow,
         })
     }
 
     fn result(self, leader: LeaderContext<'_>, reply: Reply) -> Result<v1::OperationResult, Error> {
-        let partition = leader.partition.number();
-        let response = match (self, reply) {
-            (PendingOperation::Schedule { id }, reply) => OperationResponse::Schedule(propose::response(
-                leader.partition,
-                leader.namespace.to_owned(),
-                id,
-                reply,
-            )?),
-            (PendingOperation::Cancel, Reply::Ended(receipt)) => {
-                OperationResponse::Cancel(v1::CancelResponse { receipt: Some(wire::receipt(partition, &receipt)) })
-            }
-            (PendingOperation::Reschedule { local }, Reply::Moved(receipt)) => {
-                OperationResponse::Reschedule(v1::RescheduleResponse {
-                    due: Some(wire::timestamp_to_proto(receipt.due)),
+        let partition = leader.replica.number();
+        let response =
+            match (self, reply) {
+                (PendingOperation::Schedule { id }, reply) => OperationResponse::Schedule(
+                    propose::response_with_state(leader.replica, leader.namespace.to_owned(), id, reply)?,
+                ),
+                (PendingOperation::Cancel, Reply::Ended(receipt)) => OperationResponse::Cancel(v1::CancelResponse {
+                    receipt: Some(wire::receipt_to_proto(partition, &receipt)),
+                }),
+                (PendingOperation::Reschedule { local }, Reply::Moved(receipt)) => {
+                    OperationResponse::Reschedule(v1::RescheduleResponse {
+                        due: Some(wire::timestamp_to_proto(receipt.due)),
+                        generation: receipt.generation.number(),
+                        receipt: Some(wire::receipt_to_proto(partition, &receipt)),
+                        local_time: local.map(wire::local_time_to_proto),
+                    })
+                }
+                (PendingOperation::RunNow, Reply::Moved(receipt)) => OperationResponse::RunNow(v1::RunNowResponse {
                     generation: receipt.generation.number(),
-                    receipt: Some(wire::receipt(partition, &receipt)),
-                    local_time: local.map(wire::local_time),
-                })
-            }
-            (PendingOperation::RunNow, Reply::Moved(receipt)) => OperationResponse::RunNow(v1::RunNowResponse {
-                generation: receipt.generation.number(),
-                receipt: Some(wire::receipt(partition, &receipt)),
-            }),
-            (_, other) => return Err(unexpected_reply("an operation", other)),
-        };
+                    receipt: Some(wire::receipt_to_proto(partition, &receipt)),
+                }),
+                (_, other) => return Err(unexpected_reply("an operation", other)),
+            };
         Ok(v1::OperationResult { result: Some(response) })
     }
 }

@@ -20,17 +20,17 @@ impl LeaderHandler<v1::WaitRequest> for TriggerHandler {
     /// Also limits the open waits, and ends them at a change of leader or a shutdown. The node that forwards a wait
     /// does this too, because a leader that hangs would not.
     async fn call_leader(&self, message: v1::WaitRequest, call: Call) -> Result<v1::WaitResponse, Error> {
-        let namespace = Violations::check(|v| v.namespace("namespace", message.namespace.clone()))?;
+        let namespace = Violations::collect(|v| v.check_namespace("namespace", message.namespace.clone()))?;
         let overloaded = |_| Error::Overloaded { what: "the list of open waits", retry_after: Duration::from_secs(1) };
-        let _open = self.wait_permits.try_acquire().map_err(overloaded)?;
+        let _permit = self.wait_permits.try_acquire().map_err(overloaded)?;
         let partition = self.node.partition_of(&namespace, &message.id);
         let response = async {
-            if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+            if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
                 return Ok(response);
             }
-            partition.catch_up_within(call.time_left() * 9 / 10).await?;
+            partition.wait_until_leader_ready_within(call.time_left() * 9 / 10).await?;
             self.handle_on_leader(
-                LeaderContext { partition: &partition.replica()?, namespace: &namespace, call },
+                LeaderContext { replica: &partition.require_local_replica()?, namespace: &namespace, call },
                 message,
             )
             .await
@@ -38,7 +38,7 @@ impl LeaderHandler<v1::WaitRequest> for TriggerHandler {
         tokio::select! {
             // The term must be read before the call is routed.
             biased;
-            () = term_ends(partition) => Err(partition.not_leader()),
+            () = wait_for_term_end(partition) => Err(partition.not_leader_error()),
             () = self.node.lifecycle().wait_until_stopping() => Err(Error::ShuttingDown),
             response = response => response,
         }
@@ -46,23 +46,23 @@ impl LeaderHandler<v1::WaitRequest> for TriggerHandler {
 
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::WaitRequest,
     ) -> Result<v1::WaitResponse, Error> {
-        let wait = Violations::check(|v| {
-            v.id("id", &message.id);
+        let wait = Violations::collect(|v| {
+            v.check_trigger_id("id", &message.id);
             message.wait.map(|wait| wire::delay_from_proto(v, "wait", &wait, MillisRange(0, WAIT_MS_MAX)))
         })?;
         let wait = Duration::from_millis(wait.map_or(WAIT_MS_DEFAULT, |wait| wait.as_millis()));
         // Leave time for the last read, and for the way back through a forwarding node.
-        let until = Instant::now() + wait.min(at.call.time_left() * 9 / 10);
+        let until = Instant::now() + wait.min(leader.call.time_left() * 9 / 10);
         // Register before the first read, so that no change falls between the two.
-        let mut watcher = at.partition.feed().trigger_watchers().watch(at.namespace, &message.id);
+        let mut watcher = leader.replica.published_state().trigger_watchers().watch(leader.namespace, &message.id);
         // The leader delays executors' successes to batch them. Propose them now, because one may end this trigger.
-        at.partition.proposer().rounds().end_deferral();
+        leader.replica.proposer().rounds().end_deferral();
         loop {
             let get = v1::GetRequest { id: message.id.clone(), ..Default::default() };
-            let trigger = LeaderHandler::<v1::GetRequest>::handle_on_leader(self, at, get).await?.trigger;
+            let trigger = LeaderHandler::<v1::GetRequest>::handle_on_leader(self, leader, get).await?.trigger;
             let is_pending =
                 |trigger: &v1::Trigger| matches!(trigger.state(), TriggerState::Scheduled | TriggerState::Fired);
             let ended = !trigger.as_ref().is_some_and(is_pending);
@@ -77,8 +77,8 @@ impl LeaderHandler<v1::WaitRequest> for TriggerHandler {
 }
 
 /// Resolves when a later term has begun, or when this node has stopped leading.
-async fn term_ends(partition: &Partition) {
-    let mut leadership = partition.group().leadership();
+async fn wait_for_term_end(partition: &Partition) {
+    let mut leadership = partition.raft_group().leadership();
     let (term, we_led) = {
         let initial = leadership.borrow();
         (initial.term, initial.we_lead)

@@ -12,7 +12,7 @@ use node::call::Call;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Partition;
-use node::replica::change_buffer::ChangeHold;
+use node::replica::change_buffer::ChangePin;
 use node::validate::Violations;
 use parking_lot::Mutex;
 use proto::v1;
@@ -25,7 +25,7 @@ use tonic::Status;
 use super::TriggerHandler;
 use super::list::filter_to_query;
 use super::watch_reads::{
-    ChangedIds, ChangesQuery, ListPageQuery, RETAIN_FOR, RetainChangesQuery, TriggersByIdQuery, WatchSubject,
+    ChangedIds, ChangesQuery, ListPageQuery, RETAIN_CHANGES_FOR, RetainChangesQuery, TriggersByIdQuery, WatchSelection,
 };
 
 pub use super::watch_reads::WatchPosition;
@@ -36,7 +36,7 @@ const EVENT_BUFFER: usize = 64;
 const IDS_PER_READ: usize = 64;
 /// The timeout of a read. It is longer than the longest wait for changes.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
-const KEEP_TIMEOUT: Duration = Duration::from_secs(2);
+const RETAIN_QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay before a partition without a leader is read again.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
@@ -46,9 +46,9 @@ impl TriggerHandler {
     /// Validates a watch request.
     pub(crate) fn prepare_watch(&self, message: v1::WatchRequest) -> Result<PreparedWatch, Error> {
         let mut v = Violations::new();
-        let namespace = v.namespace("namespace", message.namespace);
+        let namespace = v.check_namespace("namespace", message.namespace);
         if !message.id.is_empty() {
-            v.id("id", &message.id);
+            v.check_trigger_id("id", &message.id);
         }
         let filter = message.filter.unwrap_or_default();
         let namespace = filter_to_query(&mut v, namespace, filter.clone()).namespace;
@@ -63,10 +63,12 @@ impl TriggerHandler {
         };
         let mut positions = positions.unwrap_or_default();
         let may_be_stale = |(number, position): (&u32, &WatchPosition)| {
-            let is_kept = |partition: &Partition| {
-                partition.complete_replica().is_some_and(|replica| replica.feed().has_changes_after(position.index))
+            let has_all_changes = |partition: &Partition| {
+                partition
+                    .complete_replica()
+                    .is_some_and(|replica| replica.published_state().has_changes_after(position.index))
             };
-            self.node.partition(*number).is_ok_and(|partition| !is_kept(partition))
+            self.node.partition(*number).is_ok_and(|partition| !has_all_changes(partition))
         };
         if positions.iter().any(may_be_stale) {
             // A cursor from before `restore --partitions` lacks the new partitions. It is stale in them too.
@@ -77,15 +79,15 @@ impl TriggerHandler {
         if is_resumed && partitions.iter().any(|partition| !positions.contains_key(&partition.number())) {
             return Err(Error::invalid("cursor", "expected the cursor of a watch with the same id and filter"));
         }
-        let subject = WatchSubject { namespace, id, filter };
-        Ok(PreparedWatch { node: self.node.clone(), subject, partitions, positions, is_resumed })
+        let selection = WatchSelection { namespace, id, filter };
+        Ok(PreparedWatch { node: self.node.clone(), selection, partitions, positions, is_resumed })
     }
 }
 
 /// A validated watch that has not started yet.
 pub(crate) struct PreparedWatch {
     node: Node,
-    subject: WatchSubject,
+    selection: WatchSelection,
     partitions: Vec<Partition>,
     positions: BTreeMap<u32, WatchPosition>,
     is_resumed: bool,
@@ -93,7 +95,7 @@ pub(crate) struct PreparedWatch {
 
 impl PreparedWatch {
     pub fn namespace(&self) -> &str {
-        &self.subject.namespace
+        &self.selection.namespace
     }
 
     /// Discards a cursor that is too old, so that the watch lists again instead of failing with STALE_CURSOR.
@@ -102,12 +104,13 @@ impl PreparedWatch {
         let mut queries = Vec::new();
         for partition in &self.partitions {
             let Some(position) = self.positions.get(&partition.number()) else { continue };
-            let query = RetainChangesQuery { index: Some(position.index), keep: false };
-            queries
-                .push(async move { node.query_partition(partition, &query, Call::with_timeout(KEEP_TIMEOUT)).await });
+            let query = RetainChangesQuery { after_index: Some(position.index), should_retain: false };
+            queries.push(async move {
+                node.query_partition(partition, &query, Call::with_timeout(RETAIN_QUERY_TIMEOUT)).await
+            });
         }
         let responses = join_all(queries).await;
-        if responses.into_iter().flatten().all(|kept| kept.is_kept) {
+        if responses.into_iter().flatten().all(|response| response.has_all_changes) {
             self
         } else {
             PreparedWatch { is_resumed: false, positions: BTreeMap::new(), ..self }
@@ -115,19 +118,19 @@ impl PreparedWatch {
     }
 
     /// Starts the watch, and returns its events.
-    pub fn stream(self) -> MessageStream<v1::WatchResponse> {
-        let PreparedWatch { node, subject, partitions, positions, is_resumed } = self;
+    pub fn start_stream(self) -> MessageStream<v1::WatchResponse> {
+        let PreparedWatch { node, selection, partitions, positions, is_resumed } = self;
         let (events, stream) = mpsc::channel(EVENT_BUFFER);
-        let progress = Mutex::new(WatchProgress { positions, holds: BTreeMap::new() });
-        let watch = RunningWatch { node, subject, partitions, progress, events };
+        let progress = Mutex::new(WatchProgress { positions, retention_guards: BTreeMap::new() });
+        let watch = RunningWatch { node, selection, partitions, progress, events };
         tokio::spawn(async move {
             let result = tokio::select! {
                 result = watch.run(is_resumed) => result,
-                () = watch.retain_remote_changes(), if watch.subject.id.is_none() => Ok(()),
+                () = watch.retain_remote_changes(), if watch.selection.id.is_none() => Ok(()),
                 () = watch.events.closed() => Ok(()),
                 () = watch.node.lifecycle().wait_until_stopping() => Err(Error::ShuttingDown),
             };
-            watch.progress.lock().holds.clear();
+            watch.progress.lock().retention_guards.clear();
             if let Err(error) = result {
                 // The client may have disconnected already.
                 let _ = watch.events.send(Err(error.into())).await;
@@ -140,7 +143,7 @@ impl PreparedWatch {
 /// A running watch.
 struct RunningWatch {
     node: Node,
-    subject: WatchSubject,
+    selection: WatchSelection,
     partitions: Vec<Partition>,
     progress: Mutex<WatchProgress>,
     events: EventSender,
@@ -150,17 +153,17 @@ struct RunningWatch {
 struct WatchProgress {
     positions: BTreeMap<u32, WatchPosition>,
     /// Guards that keep the unsent changes in the buffers of the replicas on this node.
-    holds: BTreeMap<u32, ChangeHold>,
+    retention_guards: BTreeMap<u32, ChangePin>,
 }
 
 impl RunningWatch {
     async fn run(&self, is_resumed: bool) -> Result<(), Error> {
         // Take the positions before reading the rows, so that a concurrent change is sent twice and not missed.
-        let started: Vec<_> = self.partitions.iter().map(|partition| self.start(partition)).collect();
+        let started: Vec<_> = self.partitions.iter().map(|partition| self.init_position(partition)).collect();
         let positions = try_join_all(started).await?;
         if !is_resumed {
             for partition in &self.partitions {
-                self.list(partition).await?;
+                self.send_current_matches(partition).await?;
             }
             self.send(v1::WatchEventKind::Synced, None).await;
         }
@@ -168,7 +171,7 @@ impl RunningWatch {
         // stay unread on the connection between the nodes.
         let mut change_queries = JoinSet::new();
         for (partition, position) in self.partitions.iter().zip(positions) {
-            change_queries.spawn(next_changes(self.node.clone(), partition.clone(), self.subject.clone(), position));
+            change_queries.spawn(next_changes(self.node.clone(), partition.clone(), self.selection.clone(), position));
         }
         while let Some(joined) = change_queries.join_next().await {
             let (partition, changes) = joined.map_err(|error| Error::Internal(error.to_string()))??;
@@ -178,20 +181,20 @@ impl RunningWatch {
                 self.send_matching(&partition, ids.to_vec(), v1::WatchEventKind::Changed).await?;
             }
             self.advance_to(&partition, changes.position);
-            change_queries.spawn(next_changes(self.node.clone(), partition, self.subject.clone(), changes.position));
+            change_queries.spawn(next_changes(self.node.clone(), partition, self.selection.clone(), changes.position));
         }
         Ok(())
     }
 
     /// Returns the position at which the watch starts in a partition: that of its cursor, or else the current one.
-    async fn start(&self, partition: &Partition) -> Result<WatchPosition, Error> {
+    async fn init_position(&self, partition: &Partition) -> Result<WatchPosition, Error> {
         let resumed_at = self.progress.lock().positions.get(&partition.number()).copied();
         let position = match resumed_at {
             Some(position) => position,
             None => {
                 let query = RetainChangesQuery {
-                    index: None,
-                    keep: self.subject.id.is_none() && partition.complete_replica().is_none(),
+                    after_index: None,
+                    should_retain: self.selection.id.is_none() && partition.complete_replica().is_none(),
                 };
                 self.node.query_partition(partition, &query, Call::with_timeout(READ_TIMEOUT)).await?.position
             }
@@ -201,11 +204,11 @@ impl RunningWatch {
     }
 
     /// Sends the current matches of a partition.
-    async fn list(&self, partition: &Partition) -> Result<(), Error> {
-        if let Some(id) = &self.subject.id {
+    async fn send_current_matches(&self, partition: &Partition) -> Result<(), Error> {
+        if let Some(id) = &self.selection.id {
             return self.send_matching(partition, vec![id.clone()], v1::WatchEventKind::Listed).await;
         }
-        let mut query = ListPageQuery { subject: self.subject.clone(), after: Vec::new() };
+        let mut query = ListPageQuery { selection: self.selection.clone(), after: Vec::new() };
         loop {
             let page = query_with_retry(&self.node, partition, &query).await?;
             for trigger in page.triggers {
@@ -225,7 +228,7 @@ impl RunningWatch {
         ids: Vec<String>,
         kind: v1::WatchEventKind,
     ) -> Result<(), Error> {
-        let query = TriggersByIdQuery { subject: self.subject.clone(), ids };
+        let query = TriggersByIdQuery { selection: self.selection.clone(), ids };
         for trigger in query_with_retry(&self.node, partition, &query).await?.triggers {
             self.send(kind, Some(trigger)).await;
         }
@@ -237,14 +240,14 @@ impl RunningWatch {
     fn advance_to(&self, partition: &Partition, position: WatchPosition) {
         let mut progress = self.progress.lock();
         progress.positions.insert(partition.number(), position);
-        if let Some(replica) = partition.local_replica().filter(|_| self.subject.id.is_none()) {
+        if let Some(replica) = partition.local_replica().filter(|_| self.selection.id.is_none()) {
             let hold = progress
-                .holds
+                .retention_guards
                 .entry(partition.number())
-                .or_insert_with(|| replica.feed().hold_changes_after(position.index));
+                .or_insert_with(|| replica.published_state().pin_changes_after(position.index));
             hold.advance(position.index);
         } else {
-            progress.holds.remove(&partition.number());
+            progress.retention_guards.remove(&partition.number());
         }
     }
 
@@ -258,14 +261,14 @@ impl RunningWatch {
                 else {
                     continue;
                 };
-                let query = RetainChangesQuery { index: Some(index), keep: true };
+                let query = RetainChangesQuery { after_index: Some(index), should_retain: true };
                 queries.push(async move {
-                    self.node.query_partition(partition, &query, Call::with_timeout(KEEP_TIMEOUT)).await
+                    self.node.query_partition(partition, &query, Call::with_timeout(RETAIN_QUERY_TIMEOUT)).await
                 });
             }
             // A failure matters only if the client is also slow, and then the watch ends with STALE_CURSOR.
             join_all(queries).await;
-            tokio::time::sleep(RETAIN_FOR / 3).await;
+            tokio::time::sleep(RETAIN_CHANGES_FOR / 3).await;
         }
     }
 
@@ -274,10 +277,10 @@ impl RunningWatch {
         let cursor = if kind == v1::WatchEventKind::Listed {
             String::new()
         } else {
-            cursor_text(&self.progress.lock().positions)
+            encode_cursor(&self.progress.lock().positions)
         };
         // If the client has disconnected, the task ends through `events.closed()`.
-        let options_applied = self.subject.filter.dead_letters.is_some();
+        let options_applied = self.selection.filter.dead_letters.is_some();
         let _ = self.events.send(Ok(v1::WatchResponse { kind: kind as i32, trigger, cursor, options_applied })).await;
     }
 }
@@ -286,10 +289,10 @@ impl RunningWatch {
 async fn next_changes(
     node: Node,
     partition: Partition,
-    subject: WatchSubject,
+    selection: WatchSelection,
     after: WatchPosition,
 ) -> Result<(Partition, ChangedIds), Error> {
-    let query = ChangesQuery { subject, after, is_remote: partition.complete_replica().is_none() };
+    let query = ChangesQuery { selection, after, is_remote: partition.complete_replica().is_none() };
     let changes = query_with_retry(&node, &partition, &query).await?;
     Ok((partition, changes))
 }
@@ -297,7 +300,7 @@ async fn next_changes(
 /// Runs a query of a watch that has started. It waits for a partition that has no leader, because nothing changes there
 /// meanwhile. It fails if a replica here has halted, or if this node has left the cluster.
 async fn query_with_retry<Q: Query>(node: &Node, partition: &Partition, query: &Q) -> Result<Q::Response, Error> {
-    let is_closed = || partition.local_replica().is_none() && !partition.group().is_vacant();
+    let is_closed = || partition.local_replica().is_none() && !partition.raft_group().has_no_replica();
     loop {
         match node.query_partition(partition, query, Call::with_timeout(READ_TIMEOUT)).await {
             Err(Error::NoQuorum { .. }) if !is_closed() && node.settings_replica().is_ok() => {}
@@ -307,7 +310,7 @@ async fn query_with_retry<Q: Query>(node: &Node, partition: &Partition, query: &
     }
 }
 
-pub fn cursor_text(positions: &BTreeMap<u32, WatchPosition>) -> String {
+pub fn encode_cursor(positions: &BTreeMap<u32, WatchPosition>) -> String {
     let bytes: Vec<u8> = positions
         .iter()
         .flat_map(|(partition, position)| {
@@ -344,7 +347,7 @@ mod tests {
             (3, WatchPosition { index: u64::MAX, watermark_ms: 0 }),
         ]
         .into();
-        assert_eq!(parse_cursor(&cursor_text(&positions)), Some(positions));
+        assert_eq!(parse_cursor(&encode_cursor(&positions)), Some(positions));
         assert_eq!(parse_cursor(""), Some(BTreeMap::new()));
         assert_eq!(parse_cursor("00"), None);
     }

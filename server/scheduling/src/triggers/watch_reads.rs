@@ -26,10 +26,10 @@ use super::list::filter_to_query;
 /// The number of rows in one read.
 const ROWS_PER_READ: usize = 1_000;
 /// How long a replica keeps changes for a watch on another node, unless that renews its request.
-pub(super) const RETAIN_FOR: Duration = Duration::from_secs(10);
+pub(super) const RETAIN_CHANGES_FOR: Duration = Duration::from_secs(10);
 /// If no new entry concerns a watch on another node, the replica waits up to this long before it responds with only its
 /// new position. That avoids a response for every entry.
-const QUIET_FOR: Duration = Duration::from_millis(500);
+const EMPTY_RESPONSE_DELAY: Duration = Duration::from_millis(500);
 /// The longest wait for an entry.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
@@ -52,7 +52,7 @@ impl From<ApplyProgress> for WatchPosition {
 
 /// The triggers that a watch covers. The fields have been validated.
 #[derive(Clone, Message)]
-pub(super) struct WatchSubject {
+pub(super) struct WatchSelection {
     #[prost(string, tag = "1")]
     pub namespace: String,
     /// The id of one trigger, or unset for all that match.
@@ -67,10 +67,10 @@ pub(super) struct WatchSubject {
 pub(super) struct RetainChangesQuery {
     /// A log index. If unset, the replica's applied index is used.
     #[prost(uint64, optional, tag = "1")]
-    pub index: Option<u64>,
+    pub after_index: Option<u64>,
     /// Whether to keep these changes for [`RETAIN_CHANGES_FOR`].
     #[prost(bool, tag = "2")]
-    pub keep: bool,
+    pub should_retain: bool,
 }
 
 #[derive(Message)]
@@ -78,7 +78,7 @@ pub(super) struct RetainedChanges {
     #[prost(message, required, tag = "1")]
     pub position: WatchPosition,
     #[prost(bool, tag = "2")]
-    pub is_kept: bool,
+    pub has_all_changes: bool,
 }
 
 impl Query for RetainChangesQuery {
@@ -86,18 +86,18 @@ impl Query for RetainChangesQuery {
     type Response = RetainedChanges;
 
     async fn run(&self, replica: &Replica) -> Result<RetainedChanges, Error> {
-        let position = WatchPosition::from(*replica.feed().progress().borrow());
-        let index = self.index.unwrap_or(position.index);
-        if self.keep {
-            let hold = replica.feed().hold_changes_after(index);
+        let position = WatchPosition::from(*replica.published_state().watch_progress().borrow());
+        let index = self.after_index.unwrap_or(position.index);
+        if self.should_retain {
+            let hold = replica.published_state().pin_changes_after(index);
             tokio::spawn(async move {
-                tokio::time::sleep(RETAIN_FOR).await;
+                tokio::time::sleep(RETAIN_CHANGES_FOR).await;
                 drop(hold);
             });
         }
-        let is_kept = replica.feed().has_changes_after(index);
+        let is_kept = replica.published_state().has_changes_after(index);
         replica.check_open()?;
-        Ok(RetainedChanges { position, is_kept })
+        Ok(RetainedChanges { position, has_all_changes: is_kept })
     }
 }
 
@@ -105,7 +105,7 @@ impl Query for RetainChangesQuery {
 #[derive(Message)]
 pub(super) struct ListPageQuery {
     #[prost(message, required, tag = "1")]
-    pub subject: WatchSubject,
+    pub selection: WatchSelection,
     /// Empty for the first page.
     #[prost(bytes = "vec", tag = "2")]
     pub after: Vec<u8>,
@@ -125,7 +125,10 @@ impl Query for ListPageQuery {
     type Response = MatchingTriggers;
 
     async fn run(&self, replica: &Replica) -> Result<MatchingTriggers, Error> {
-        let query = ListQuery { present: replica.log_time(), ..SubjectReader::new(replica, &self.subject).query };
+        let query = ListQuery {
+            current_time: replica.time_for_expiry_checks(),
+            ..SelectionReader::new(replica, &self.selection).query
+        };
         let page = replica.read_local(|rows| read::list(rows, &query, Cursor::from_bytes(&self.after)))?;
         Ok(MatchingTriggers {
             triggers: page.items.into_iter().map(|view| trigger_to_proto(replica, view)).collect(),
@@ -138,7 +141,7 @@ impl Query for ListPageQuery {
 #[derive(Message)]
 pub(super) struct TriggersByIdQuery {
     #[prost(message, required, tag = "1")]
-    pub subject: WatchSubject,
+    pub selection: WatchSelection,
     #[prost(string, repeated, tag = "2")]
     pub ids: Vec<String>,
 }
@@ -148,7 +151,7 @@ impl Query for TriggersByIdQuery {
     type Response = MatchingTriggers;
 
     async fn run(&self, replica: &Replica) -> Result<MatchingTriggers, Error> {
-        let reader = SubjectReader::new(replica, &self.subject);
+        let reader = SelectionReader::new(replica, &self.selection);
         let mut matching = MatchingTriggers::default();
         for id in &self.ids {
             let view = reader.get(id)?.filter(|view| reader.matches(view));
@@ -162,7 +165,7 @@ impl Query for TriggersByIdQuery {
 #[derive(Message)]
 pub(super) struct ChangesQuery {
     #[prost(message, required, tag = "1")]
-    pub subject: WatchSubject,
+    pub selection: WatchSelection,
     #[prost(message, required, tag = "2")]
     pub after: WatchPosition,
     /// Whether the watch runs on another node.
@@ -183,8 +186,8 @@ impl Query for ChangesQuery {
     type Response = ChangedIds;
 
     async fn run(&self, replica: &Replica) -> Result<ChangedIds, Error> {
-        let reader = SubjectReader::new(replica, &self.subject);
-        let mut progress = replica.feed().progress();
+        let reader = SelectionReader::new(replica, &self.selection);
+        let mut progress = replica.published_state().watch_progress();
         let started = Instant::now();
         let mut position = self.after;
         loop {
@@ -204,7 +207,7 @@ impl Query for ChangesQuery {
                 position = applied;
             }
             replica.check_open()?;
-            let until = started + if position == self.after { WAIT_MAX } else { QUIET_FOR };
+            let until = started + if position == self.after { WAIT_MAX } else { EMPTY_RESPONSE_DELAY };
             if Instant::now() >= until || tokio::time::timeout_at(until, progress.changed()).await.is_err() {
                 return Ok(ChangedIds { ids: Vec::new(), position });
             }
@@ -213,21 +216,21 @@ impl Query for ChangesQuery {
 }
 
 /// Reads the triggers that a watch covers from a replica.
-struct SubjectReader<'a> {
+struct SelectionReader<'a> {
     replica: &'a Replica,
     id: Option<&'a str>,
     query: ListQuery,
 }
 
-impl<'a> SubjectReader<'a> {
-    fn new(replica: &'a Replica, subject: &'a WatchSubject) -> SubjectReader<'a> {
-        let query = filter_to_query(&mut Violations::new(), subject.namespace.clone(), subject.filter.clone());
-        SubjectReader { replica, id: subject.id.as_deref(), query: ListQuery { limit: ROWS_PER_READ, ..query } }
+impl<'a> SelectionReader<'a> {
+    fn new(replica: &'a Replica, selection: &'a WatchSelection) -> SelectionReader<'a> {
+        let query = filter_to_query(&mut Violations::new(), selection.namespace.clone(), selection.filter.clone());
+        SelectionReader { replica, id: selection.id.as_deref(), query: ListQuery { limit: ROWS_PER_READ, ..query } }
     }
 
     fn get(&self, id: &str) -> Result<Option<TriggerView>, Error> {
-        let now = self.replica.log_time();
-        self.replica.find_local(|rows| read::get_at(rows, &self.query.namespace, id, now))
+        let now = self.replica.time_for_expiry_checks();
+        self.replica.point_read_local(|rows| read::get_at(rows, &self.query.namespace, id, now))
     }
 
     /// Returns the triggers that a command changed between two positions, or that fired between them.
@@ -237,7 +240,7 @@ impl<'a> SubjectReader<'a> {
             let has_new_receipt = |view: &TriggerView| (from.index + 1..=to.index).contains(&view.receipt.log_index);
             // The exception is a change in what blocks the trigger, such as its dependencies. That leaves the receipt
             // as it is.
-            let is_this_trigger = |what: &ChangeKind| match what {
+            let is_this_trigger = |kind: &ChangeKind| match kind {
                 ChangeKind::Trigger { namespace, id: changed } => changed == id && **namespace == self.query.namespace,
                 ChangeKind::Released { .. } => false,
             };
@@ -245,20 +248,22 @@ impl<'a> SubjectReader<'a> {
                 view.content.as_ref().is_some_and(|content| content.links.is_some())
                     && self
                         .replica
-                        .feed()
+                        .published_state()
                         .changes_after(from.index, is_this_trigger)
                         .is_none_or(|found| !found.is_empty())
             };
             let is_changed = |view: &TriggerView| has_new_receipt(view) || may_have_new_obstacles(view);
             return Ok(Vec::from_iter(self.get(id)?.filter(is_changed).map(|view| view.id)));
         }
-        let concerns_namespace = |what: &ChangeKind| match what {
+        let concerns_namespace = |kind: &ChangeKind| match kind {
             ChangeKind::Trigger { namespace, .. } => **namespace == self.query.namespace,
             ChangeKind::Released { .. } => true,
         };
         let mut ids = BTreeSet::new();
         let mut released = BTreeMap::new();
-        for change in self.replica.feed().changes_after(from.index, concerns_namespace).ok_or(Error::StaleCursor)? {
+        for change in
+            self.replica.published_state().changes_after(from.index, concerns_namespace).ok_or(Error::StaleCursor)?
+        {
             match change.kind {
                 ChangeKind::Trigger { id, .. } => drop(ids.insert(id)),
                 // A paused or rate-limited lane has let the triggers past `after` fire. Keep the lane's first such

@@ -8,9 +8,9 @@
 use std::collections::BTreeMap;
 
 use domain::gift::{self, SendWork};
-use domain::payment::WALLET;
+use domain::payment::WALLET_PROVIDER;
 use domain::sale::{self, Availability, Sale};
-use domain::triggers::{GIFT_SEND, PAYMENT_CONFIRM};
+use domain::triggers::{GIFT_SEND_TOPIC, PAYMENT_CONFIRM_TOPIC};
 use prost::Message;
 use scheduler::read::{self, ListQuery};
 use scheduler::record::Topic;
@@ -18,28 +18,28 @@ use scheduler::reply::Outcome;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
-use super::AHEAD_MS;
-use super::part::{DueCell, TopicName};
+use super::LOOKAHEAD_MS;
+use super::evidence::{DueCell, NamespacedTopic};
 
 /// The number of gifts that are read in each partition, starting at the span of time in which most gifts are due.
 const SAMPLED_GIFTS: usize = 16;
 /// The most sales that are read in each partition.
 const SALES_MAX: usize = 1_000;
 /// The buyers of an opening sale are assumed to arrive evenly within this many seconds.
-const RUSH_S: u64 = 60;
+const OPENING_RUSH_SECONDS: u64 = 60;
 
 /// Returns the topics that get a trigger when a gift is sent: the notification of the sender, and the event for the
 /// seller. Each comes with its estimated number of triggers per gift.
-pub(super) fn gift_follow_on(
+pub(super) fn estimate_triggers_per_gift(
     rows: &dyn Read,
     topic: &Topic,
     cells: &[DueCell],
 ) -> Result<BTreeMap<String, f64>, StoreError> {
-    let mut shares = BTreeMap::new();
-    if topic.name != GIFT_SEND {
-        return Ok(shares);
+    let mut triggers_per_gift = BTreeMap::new();
+    if topic.name != GIFT_SEND_TOPIC {
+        return Ok(triggers_per_gift);
     }
-    let Some(fullest) = cells.iter().rev().max_by_key(|cell| cell.certain) else { return Ok(shares) };
+    let Some(fullest) = cells.iter().rev().max_by_key(|cell| cell.certain_count) else { return Ok(triggers_per_gift) };
     let query = ListQuery {
         namespace: topic.namespace.clone(),
         topic: Some(topic.name.clone()),
@@ -50,30 +50,32 @@ pub(super) fn gift_follow_on(
         ..ListQuery::default()
     };
     let sample = read::list(rows, &query, None)?.items;
-    let share = 1.0 / sample.len() as f64;
+    let sample_weight = 1.0 / sample.len() as f64;
     for view in sample {
         let Some(Ok(work)) = view.content.map(|trigger| SendWork::decode(trigger.payload)) else { continue };
         let Some(gift) = gift::get(rows, &topic.namespace, &work.gift)? else { continue };
-        let notification_topic = gift.sender().news_channels().first().map_or("", |channel| channel.topic());
+        let notification_topic = gift.sender().notification_channels().first().map_or("", |channel| channel.topic());
         for name in [notification_topic, &gift.product().topic].into_iter().filter(|name| !name.is_empty()) {
-            *shares.entry(name.to_owned()).or_default() += share;
+            *triggers_per_gift.entry(name.to_owned()).or_default() += sample_weight;
         }
     }
-    Ok(shares)
+    Ok(triggers_per_gift)
 }
 
 /// Returns the payments, approvals and events of the sales that are open or about to open. Each of a sale's topics gets
 /// one certain trigger, so that the verdict requires an executor for it. A sale that has yet to open also gets its rush
 /// of orders as possible triggers.
-pub(super) fn sale_follow_on(
+pub(super) fn estimate_sale_triggers(
     rows: &dyn Read,
-    is_wanted: impl Fn(&str) -> bool,
+    is_wanted_namespace: impl Fn(&str) -> bool,
     now: u64,
-) -> Result<Vec<(TopicName, DueCell)>, StoreError> {
-    let is_near = |sale: &Sale| sale.opens_at <= now + AHEAD_MS && now.max(sale.opens_at) < sale.ends_at();
+) -> Result<Vec<(NamespacedTopic, DueCell)>, StoreError> {
+    let is_near =
+        |sale: &Sale| sale.opens_at <= now + LOOKAHEAD_MS && now.max(sale.opens_at) < sale.effective_closes_at();
     let mut work = Vec::new();
-    for (namespace, id) in
-        sale::find_in_all_namespaces(rows, is_near, SALES_MAX)?.into_iter().filter(|(name, _)| is_wanted(name))
+    for (namespace, id) in sale::find_in_all_namespaces(rows, is_near, SALES_MAX)?
+        .into_iter()
+        .filter(|(name, _)| is_wanted_namespace(name))
     {
         let Some(sale::Answer { sale: Some(sale), items, .. }) = sale::get(rows, &namespace, &id)? else { continue };
         let opens = sale.opens_at.max(now);
@@ -81,20 +83,25 @@ pub(super) fn sale_follow_on(
         for stocked in &items {
             let is_on_sale = stocked.availability(&sale, Timestamp::from_millis(opens)) == Availability::OnSale;
             let Some(item) = stocked.item.as_ref().filter(|_| is_on_sale) else { continue };
-            let needs_provider = item.price_won > 0 && item.providers != [WALLET];
-            for topic in [if needs_provider { PAYMENT_CONFIRM } else { "" }, &item.approval_topic, &item.topic] {
-                *orders.entry(topic).or_default() += u64::from(stocked.free());
+            let needs_provider = item.price_won > 0 && item.providers != [WALLET_PROVIDER];
+            for topic in [if needs_provider { PAYMENT_CONFIRM_TOPIC } else { "" }, &item.approval_topic, &item.topic] {
+                *orders.entry(topic).or_default() += u64::from(stocked.free_units());
             }
         }
-        let admitted = sale.line.as_ref().map_or(u64::MAX, |line| line.active_max.into());
+        let admitted_buyers_max = sale.line.as_ref().map_or(u64::MAX, |line| line.active_max.into());
         for (topic, orders) in orders.into_iter().filter(|(topic, _)| !topic.is_empty()) {
             let name = (namespace.clone(), topic.to_owned());
-            work.push((name.clone(), DueCell { from: opens, to: opens, certain: 1, possible: 0 }));
-            let rush = if opens > now { orders.min(admitted).saturating_sub(1) } else { 0 };
-            for second in 0..RUSH_S {
+            work.push((name.clone(), DueCell { from: opens, to: opens, certain_count: 1, possible_count: 0 }));
+            let rush_orders = if opens > now { orders.min(admitted_buyers_max).saturating_sub(1) } else { 0 };
+            for second in 0..OPENING_RUSH_SECONDS {
                 let at = opens + second * 1_000;
-                let possible = rush * (second + 1) / RUSH_S - rush * second / RUSH_S;
-                work.extend((possible > 0).then(|| (name.clone(), DueCell { from: at, to: at, certain: 0, possible })));
+                let possible =
+                    rush_orders * (second + 1) / OPENING_RUSH_SECONDS - rush_orders * second / OPENING_RUSH_SECONDS;
+                work.extend(
+                    (possible > 0).then(|| {
+                        (name.clone(), DueCell { from: at, to: at, certain_count: 0, possible_count: possible })
+                    }),
+                );
             }
         }
     }

@@ -23,7 +23,7 @@ const REFRESH_PAUSE: Duration = Duration::from_secs(5);
 /// An older verdict is not reported. It may be from an earlier term as the leader.
 const AGE_MAX: Duration = Duration::from_secs(330);
 /// The most problems that are reported, earliest first.
-const NAMED_MAX: usize = 100;
+const REPORTED_PROBLEMS_MAX: usize = 100;
 
 #[derive(Default)]
 struct VerdictCache {
@@ -40,9 +40,9 @@ impl NodeQuery for LatestVerdictQuery {
     type Response = GetVerdictResponse;
     type State = Arc<VerdictCache>;
 
-    async fn run(self, latest: Arc<Arc<VerdictCache>>, _: Partition) -> Result<GetVerdictResponse, Error> {
-        latest.refresh_requested.notify_one();
-        let verdict = latest.verdict.lock().clone();
+    async fn run(self, cache: Arc<Arc<VerdictCache>>, _: Partition) -> Result<GetVerdictResponse, Error> {
+        cache.refresh_requested.notify_one();
+        let verdict = cache.verdict.lock().clone();
         Ok(verdict
             .filter(|(calculated_at, _)| calculated_at.elapsed() < AGE_MAX)
             .map(|(_, verdict)| verdict)
@@ -51,19 +51,19 @@ impl NodeQuery for LatestVerdictQuery {
 }
 
 /// Returns the task that calculates the verdict after each scrape.
-pub(crate) fn refresh_metrics(node: &Node) -> impl Future<Output = ()> + use<> {
+pub(crate) fn metrics_refresh_task(node: &Node) -> impl Future<Output = ()> + use<> {
     let node = node.clone();
-    let latest = Arc::new(VerdictCache::default());
-    node.queries().serve_node::<LatestVerdictQuery>(latest.clone());
+    let cache = Arc::new(VerdictCache::default());
+    node.queries().serve_node_query::<LatestVerdictQuery>(cache.clone());
     async move {
         loop {
-            latest.refresh_requested.notified().await;
+            cache.refresh_requested.notified().await;
             if let Ok(mut verdict) =
                 super::calculate_verdict(&node, EVERY_NAMESPACE, Call::with_timeout(REFRESH_PAUSE)).await
             {
-                verdict.problems.truncate(NAMED_MAX);
+                verdict.problems.truncate(REPORTED_PROBLEMS_MAX);
                 verdict.doubts.clear();
-                *latest.verdict.lock() = Some((Instant::now(), verdict));
+                *cache.verdict.lock() = Some((Instant::now(), verdict));
             }
             tokio::time::sleep(REFRESH_PAUSE).await;
         }
@@ -72,24 +72,30 @@ pub(crate) fn refresh_metrics(node: &Node) -> impl Future<Output = ()> + use<> {
 
 pub(crate) async fn write_metrics(page: &mut MetricsPage, node: &Node) {
     let first_partition = &node.partitions()[0];
-    let verdict = match first_partition.leads() {
+    let verdict = match first_partition.is_leader() {
         true => node
             .queries()
-            .query_node(node.config().node, first_partition, LatestVerdictQuery {})
+            .query_node(node.config().node_id, first_partition, LatestVerdictQuery {})
             .await
             .unwrap_or_default(),
         false => GetVerdictResponse::default(),
     };
-    page.gauge("bosingak_verdict", "The verdict on the next 24 hours: 1 is ready, 2 is uncertain, 3 is not ready.");
+    page.begin_gauge(
+        "bosingak_verdict",
+        "The verdict on the next 24 hours: 1 is ready, 2 is uncertain, 3 is not ready.",
+    );
     if verdict.readiness > 0 {
-        page.value(&[], verdict.readiness.into());
+        page.add_sample(&[], verdict.readiness.into());
     }
-    page.gauge(
+    page.begin_gauge(
         "bosingak_verdict_problems",
         "Triggers or failed attempts in each problem of the verdict. Labels: namespace, topic, kind.",
     );
     for problem in verdict.problems {
         let kind = problem.kind().as_str_name().trim_start_matches("FINDING_KIND_").to_lowercase();
-        page.value(&[("namespace", problem.namespace), ("topic", problem.topic), ("kind", kind)], problem.count as f64);
+        page.add_sample(
+            &[("namespace", problem.namespace), ("topic", problem.topic), ("kind", kind)],
+            problem.count as f64,
+        );
     }
 }

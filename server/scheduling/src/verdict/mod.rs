@@ -25,13 +25,13 @@
 //! - `model`: turns loads into findings and peaks, with the arithmetic of `queue`. Both are pure.
 //! - `text`, `metrics`: the English sentences, and the gauges.
 
+mod evidence;
 mod follow_on;
 mod load;
 mod metrics;
 mod model;
 #[cfg(test)]
 mod nights;
-mod part;
 mod queue;
 mod text;
 
@@ -44,19 +44,19 @@ use proto::v1;
 use rpc::calls::AnyNodeHandler;
 use scheduler::store::Read;
 
-pub(crate) use metrics::{refresh_metrics, write_metrics};
+pub(crate) use metrics::{metrics_refresh_task, write_metrics};
 
 use crate::topics::{TopicHandler, activity};
+use evidence::{EvidenceQuery, PartitionEvidence};
 use load::ClusterEvidence;
-use part::{EvidenceQuery, PartitionEvidence};
 
 /// How far ahead the verdict looks.
-const AHEAD_MS: u64 = 86_400_000;
+const LOOKAHEAD_MS: u64 = 86_400_000;
 /// The work of a partition that takes longer to respond is unknown.
 const PARTITION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Lets the other nodes send the queries of this module.
-pub(crate) fn serve(node: &Node) {
+pub(crate) fn register_queries(node: &Node) {
     node.queries().serve::<EvidenceQuery>();
 }
 
@@ -79,7 +79,7 @@ async fn calculate_verdict(node: &Node, namespace: &str, call: Call) -> Result<v
     let queries: Vec<_> =
         node.partitions().iter().map(|partition| node.query_partition(partition, &query, call)).collect();
     let (parts, recent_activity) =
-        tokio::join!(futures::future::join_all(queries), activity::recent(node, namespace, call));
+        tokio::join!(futures::future::join_all(queries), activity::recent_by_topic(node, namespace, call));
     // A leader counts as new during a grace period in which executors reconnect. That period never ends while a virtual
     // clock stands still, so ignore it.
     let end_virtual_grace = |part: PartitionEvidence| PartitionEvidence {
@@ -87,18 +87,24 @@ async fn calculate_verdict(node: &Node, namespace: &str, call: Call) -> Result<v
         ..part
     };
     let parts = parts.into_iter().map(|part| part.ok().map(end_virtual_grace)).collect();
-    let evidence = ClusterEvidence { now, parts, recent: recent_activity.topics, is_partial: recent_activity.partial };
+    let evidence = ClusterEvidence {
+        now,
+        by_partition: parts,
+        recent_activity: recent_activity.topics,
+        is_activity_incomplete: recent_activity.is_partial,
+    };
     let node = node.clone();
     let judge = move || {
         // Every node has the calendars, in its replica of partition 0.
         let calendars = node.partitions()[0].local_replica();
-        let dates = |namespace: &str, series: &_| {
-            let span = (now, now + AHEAD_MS);
-            let read =
-                |rows: &dyn Read| Ok(crate::series::coming::dates(rows, node.zones(), (namespace, series), span));
+        let occurrences_of = |namespace: &str, series: &_| {
+            let span = (now, now + LOOKAHEAD_MS);
+            let read = |rows: &dyn Read| {
+                Ok(crate::series::upcoming::run_timestamps(rows, node.time_zones(), (namespace, series), span))
+            };
             calendars.as_ref()?.read_local(read).ok()?
         };
-        model::judge(&load::combine(evidence, node.config().default_target, dates))
+        model::judge(&load::combine(evidence, node.config().default_lateness_target, occurrences_of))
     };
     tokio::task::spawn_blocking(judge).await.map_err(|error| Error::Internal(error.to_string()))
 }

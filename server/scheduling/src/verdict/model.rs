@@ -22,11 +22,11 @@ use node::wire;
 use proto::v1::{Finding, FindingKind as Kind, GetVerdictResponse, Peak, Readiness};
 use scheduler::time::Delay;
 
+use super::evidence::{DueCell, NamespacedTopic};
 use super::load::{ClusterLoad, TopicLoad};
-use super::part::{DueCell, TopicName};
 use super::queue::{self, Bottleneck, MissedTarget, TopicFlow, UNKNOWN_MS};
-use super::{AHEAD_MS, text};
-use crate::convert::time_field;
+use super::{LOOKAHEAD_MS, text};
+use crate::convert::timestamp_field_from_ms;
 
 /// Measured speeds and run times are trusted within this factor.
 const MEASUREMENT_MARGIN: f64 = 1.25;
@@ -39,20 +39,20 @@ const ATTEMPTS_MIN: u64 = 3;
 /// Failures are a doubt from one in this many attempts.
 const FAILING_ONE_IN: u64 = 10;
 /// Work that is blocked this far past its due time is a problem.
-const BLOCKED_MS: u64 = 86_400_000;
+const BLOCKED_PROBLEM_AFTER_MS: u64 = 86_400_000;
 /// A worker may pause this long between two polls.
 const POLL_PAUSE_MS: u64 = 600_000;
 /// Work waits this long for a busy executor before another one gets it.
-const STALL_MS: f64 = 1_000.0;
+const BUSY_EXECUTOR_WAIT_MS: f64 = 1_000.0;
 /// The number of triggers in a minute from which they can be a peak.
-const PEAK_MIN: u64 = 10;
+const PEAK_TRIGGERS_PER_MINUTE_MIN: u64 = 10;
 const PEAKS_MAX: usize = 10;
 const PEAKS_OF_TOPIC_MAX: usize = 3;
 /// A peak's finish time is reported if its uncertainty is below this, or within [`MEASUREMENT_MARGIN`].
-const FINISH_WITHIN_MS: f64 = 10_000.0;
+const FINISH_UNCERTAINTY_ALLOWED_MS: f64 = 10_000.0;
 
 /// A run of busy minutes in one topic.
-struct Burst {
+struct PeakEstimate {
     start: u64,
     count: u64,
     /// The earliest and the latest time at which all of it has been dispatched.
@@ -61,13 +61,13 @@ struct Burst {
 
 pub(super) fn judge(cluster: &ClusterLoad) -> GetVerdictResponse {
     let mut verdict = GetVerdictResponse {
-        as_of: time_field(cluster.now),
-        until: time_field(cluster.now + AHEAD_MS),
+        as_of: timestamp_field_from_ms(cluster.now),
+        until: timestamp_field_from_ms(cluster.now + LOOKAHEAD_MS),
         ..Default::default()
     };
     let topics: Vec<_> = cluster.loads.iter().map(|(name, load)| TopicModel::new(cluster, name, load)).collect();
     let groups = executor_groups(&topics);
-    let mut largest = Vec::new();
+    let mut largest_peaks = Vec::new();
     for group in &groups {
         for (topic, executor_delay) in group.iter().zip(executor_delays(group, cluster.now)) {
             for (is_problem, mut finding) in topic.findings(executor_delay) {
@@ -76,28 +76,37 @@ pub(super) fn judge(cluster: &ClusterLoad) -> GetVerdictResponse {
                     _ if is_problem => verdict.problems.push(finding),
                     // The start of blocked work cannot be predicted. Unless the topic sets its own target, it does not
                     // affect the readiness.
-                    Kind::Blocked if topic.load.settings.target_ms == 0 => verdict.unjudged.push(finding),
+                    Kind::Blocked if topic.load.settings.lateness_target_ms == 0 => verdict.unjudged.push(finding),
                     _ => verdict.doubts.push(finding),
                 }
             }
             // The notifications of gifts only repeat the peak of the gifts.
-            if !topic.load.follows_gifts {
-                let mut bursts = topic.bursts();
-                bursts.sort_by_key(|burst| Reverse(burst.count));
-                largest.extend(bursts.into_iter().take(PEAKS_OF_TOPIC_MAX).map(|burst| (burst, topic, group)));
+            if !topic.load.has_work_from_gifts {
+                let mut peaks = topic.find_peaks();
+                peaks.sort_by_key(|burst| Reverse(burst.count));
+                largest_peaks.extend(peaks.into_iter().take(PEAKS_OF_TOPIC_MAX).map(|burst| (burst, topic, group)));
             }
         }
     }
-    if !cluster.unknown.is_empty() || cluster.is_partial {
+    if !cluster.unknown_partitions.is_empty() || cluster.is_activity_incomplete {
         let kind = Kind::Unavailable.into();
-        let count = cluster.unknown.len() as u64;
-        verdict.doubts.push(Finding { kind, count, text: text::unavailable(&cluster.unknown), ..Finding::default() });
+        let count = cluster.unknown_partitions.len() as u64;
+        verdict.doubts.push(Finding {
+            kind,
+            count,
+            text: text::describe_unavailable(&cluster.unknown_partitions),
+            ..Finding::default()
+        });
     }
     for findings in [&mut verdict.problems, &mut verdict.doubts] {
         findings.sort_by_key(|finding| finding.at.map(|at| at.seconds));
     }
-    largest.sort_by_key(|(burst, ..)| Reverse(burst.count));
-    verdict.peaks = largest.into_iter().take(PEAKS_MAX).map(|(burst, topic, group)| topic.peak(burst, group)).collect();
+    largest_peaks.sort_by_key(|(burst, ..)| Reverse(burst.count));
+    verdict.peaks = largest_peaks
+        .into_iter()
+        .take(PEAKS_MAX)
+        .map(|(burst, topic, group)| topic.describe_peak(burst, group))
+        .collect();
     verdict.peaks.sort_by_key(|peak| peak.start.map(|at| at.seconds));
     verdict.set_readiness(match (verdict.problems.is_empty(), verdict.doubts.is_empty()) {
         (false, _) => Readiness::NotReady,
@@ -110,35 +119,45 @@ pub(super) fn judge(cluster: &ClusterLoad) -> GetVerdictResponse {
 /// A topic, with the speeds that follow from its settings and its recent work.
 struct TopicModel<'a> {
     cluster: &'a ClusterLoad,
-    name: &'a TopicName,
+    name: &'a NamespacedTopic,
     load: &'a TopicLoad,
-    count: u64,
+    trigger_count: u64,
     /// The mean time from dispatch to outcome.
     run_ms: Option<f64>,
     /// The triggers per second that its executors are expected to do.
     expected_rate: Option<f64>,
     /// Everything that is known to limit its triggers per second, slowest first.
-    limits: Vec<(Kind, f64)>,
+    speed_limits: Vec<(Kind, f64)>,
 }
 
 impl<'a> TopicModel<'a> {
-    fn new(cluster: &'a ClusterLoad, name: &'a TopicName, load: &'a TopicLoad) -> Self {
-        let TopicLoad { recent, settings, .. } = load;
-        let run_ms = (recent.ended > 0).then(|| recent.run_ms as f64 / recent.ended as f64);
-        let handlers = load.executors.values().sum::<u32>().max(1);
+    fn new(cluster: &'a ClusterLoad, name: &'a NamespacedTopic, load: &'a TopicLoad) -> Self {
+        let TopicLoad { recent_activity: recent, settings, .. } = load;
+        let run_ms = (recent.ended_attempts > 0).then(|| recent.total_run_ms as f64 / recent.ended_attempts as f64);
+        let handlers = load.handlers_by_executor.values().sum::<u32>().max(1);
         // The speed was measured with a certain number of handlers. With fewer it is scaled down, and with more it is
         // no longer a maximum.
-        let limit = recent.speed.filter(|speed| speed.is_limit && handlers <= speed.handlers && !cluster.is_partial);
+        let measured_maximum = recent
+            .speed
+            .filter(|speed| speed.is_top_speed && handlers <= speed.handler_count && !cluster.is_activity_incomplete);
         let expected_rate = recent.speed.zip(run_ms).map(|(speed, run_ms)| {
-            let measured = speed.per_second * f64::from(handlers) / f64::from(speed.handlers.max(handlers));
-            if limit.is_some() { measured } else { measured.max(f64::from(handlers) * 1e3 / (run_ms + TURNAROUND_MS)) }
+            let measured =
+                speed.attempts_per_second * f64::from(handlers) / f64::from(speed.handler_count.max(handlers));
+            if measured_maximum.is_some() {
+                measured
+            } else {
+                measured.max(f64::from(handlers) * 1e3 / (run_ms + TURNAROUND_MS))
+            }
         });
-        let concurrency = run_ms.filter(|ms| *ms > 0.0 && recent.ended >= ATTEMPTS_MIN);
+        let reliable_run_ms = run_ms.filter(|ms| *ms > 0.0 && recent.ended_attempts >= ATTEMPTS_MIN);
         let mut limits = vec![
             (Kind::RateLimit, f64::from(settings.rate_per_second_total)),
-            (Kind::ConcurrencyLimit, concurrency.map_or(0.0, |ms| f64::from(settings.concurrency_total) * 1e3 / ms)),
+            (
+                Kind::ConcurrencyLimit,
+                reliable_run_ms.map_or(0.0, |ms| f64::from(settings.concurrency_total) * 1e3 / ms),
+            ),
             // This is not scaled down for fewer handlers, because the executors that left may have been the slow ones.
-            (Kind::SlowExecutors, limit.map_or(0.0, |speed| speed.per_second)),
+            (Kind::SlowExecutors, measured_maximum.map_or(0.0, |speed| speed.attempts_per_second)),
         ];
         limits.retain(|(_, per_second)| *per_second > 0.0);
         limits.sort_by(|one, other| one.1.total_cmp(&other.1));
@@ -146,39 +165,47 @@ impl<'a> TopicModel<'a> {
             cluster,
             name,
             load,
-            count: load.cells.iter().map(DueCell::count).sum(),
+            trigger_count: load.cells.iter().map(DueCell::worst_case_count).sum(),
             run_ms,
             expected_rate,
-            limits,
+            speed_limits: limits,
         }
     }
 
     /// Returns the reason why none of its work is dispatched.
-    fn stopped_by(&self) -> Option<Kind> {
-        let is_unserved = self.load.served == 0 && self.load.unserved > 0;
+    fn stop_reason(&self) -> Option<Kind> {
+        let is_unserved = self.load.partitions_with_executor == 0 && self.load.partitions_without_executor > 0;
         self.load.pause.as_ref().map(|_| Kind::Paused).or(is_unserved.then_some(Kind::NoExecutor))
     }
 
     /// Returns the speed of the rate limit or concurrency limit, if the executors have kept up with it.
     fn binding_limit(&self) -> Option<f64> {
-        let &(kind, per_second) = self.limits.first()?;
+        let &(kind, per_second) = self.speed_limits.first()?;
         (kind != Kind::SlowExecutors && self.expected_rate? >= KEPT_UP_RATIO * per_second).then_some(per_second)
     }
 
     /// Returns the handlers to set aside for it: those that its limit allows, or one for each job of unknown length.
     fn reserved_handlers(&self) -> f64 {
         match self.expected_rate {
-            Some(_) => self.binding_limit().map_or(0.0, |per_second| (per_second * self.slow_run_ms() / 1e3).ceil()),
-            None => (self.count - self.load.non_overlapping + self.load.running) as f64,
+            Some(_) => {
+                self.binding_limit().map_or(0.0, |per_second| (per_second * self.worst_case_run_ms() / 1e3).ceil())
+            }
+            None => (self.trigger_count - self.load.non_overlapping + self.load.running) as f64,
         }
     }
 
     fn flow(&self, bottleneck: Bottleneck, running: u64) -> TopicFlow<'a> {
-        let unfinished_max = self.count - self.load.non_overlapping + running;
-        TopicFlow { cells: &self.load.cells, bottleneck, target_ms: self.load.target_ms, running, unfinished_max }
+        let unfinished_max = self.trigger_count - self.load.non_overlapping + running;
+        TopicFlow {
+            cells: &self.load.cells,
+            bottleneck,
+            target_ms: self.load.lateness_target_ms,
+            running,
+            unfinished_max,
+        }
     }
 
-    fn slow_run_ms(&self) -> f64 {
+    fn worst_case_run_ms(&self) -> f64 {
         self.run_ms.map_or(UNKNOWN_MS, |ms| ms * MEASUREMENT_MARGIN)
     }
 
@@ -188,44 +215,49 @@ impl<'a> TopicModel<'a> {
         let load = self.load;
         let now = self.cluster.now;
         let mut findings = Vec::new();
-        let has_sure_work = load.cells.iter().any(|cell| cell.certain > 0);
-        let expected = self.count + load.blocked;
+        let has_certain_work = load.cells.iter().any(|cell| cell.certain_count > 0);
+        let expected = self.trigger_count + load.blocked;
         let about_all_work = |kind| Finding {
-            at: time_field(load.cells.first().map_or(now, |first| first.from)),
+            at: timestamp_field_from_ms(load.cells.first().map_or(now, |first| first.from)),
             ..self.finding(kind, expected)
         };
         if load.pause.is_some() && expected > 0 {
-            findings.push((has_sure_work, Finding { pause: load.pause.clone(), ..about_all_work(Kind::Paused) }));
+            findings.push((has_certain_work, Finding { pause: load.pause.clone(), ..about_all_work(Kind::Paused) }));
         }
-        let is_between_polls = load.executors.is_empty() && load.running == 0 && load.target_ms < POLL_PAUSE_MS;
-        let is_connecting = self.stopped_by() != Some(Kind::NoExecutor) && !self.cluster.unknown.is_empty();
-        if expected > 0 && (load.unserved > 0 || is_between_polls) && !is_connecting {
-            findings.push((has_sure_work && load.served == 0, about_all_work(Kind::NoExecutor)));
+        let is_between_polls =
+            load.handlers_by_executor.is_empty() && load.running == 0 && load.lateness_target_ms < POLL_PAUSE_MS;
+        let is_connecting = self.stop_reason() != Some(Kind::NoExecutor) && !self.cluster.unknown_partitions.is_empty();
+        if expected > 0 && (load.partitions_without_executor > 0 || is_between_polls) && !is_connecting {
+            findings.push((has_certain_work && load.partitions_with_executor == 0, about_all_work(Kind::NoExecutor)));
         }
         if let Some(finding) = self.certain_delay() {
             findings.push((true, finding));
-        } else if self.stopped_by().is_none() && load.waiting_ms > load.target_ms {
-            findings.push((true, self.overdue(Kind::Late, load.waiting, load.waiting_ms)));
+        } else if self.stop_reason().is_none() && load.longest_wait_ms > load.lateness_target_ms {
+            findings.push((true, self.overdue_finding(Kind::Late, load.waiting, load.longest_wait_ms)));
         } else if findings.is_empty() {
             findings.extend(self.possible_delay(executor_delay).map(|finding| (false, finding)));
         }
 
-        let failed = load.recent.failed;
-        let completed = load.recent.completed;
-        let are_many = failed > completed || (failed >= ATTEMPTS_MIN && failed * FAILING_ONE_IN >= failed + completed);
+        let failed = load.recent_activity.failed;
+        let completed = load.recent_activity.completed;
+        let has_many_failures =
+            failed > completed || (failed >= ATTEMPTS_MIN && failed * FAILING_ONE_IN >= failed + completed);
         // Failures are over when their triggers have ended, unless more work comes and none has succeeded.
-        if are_many && (load.failed > 0 || (completed == 0 && expected > 0)) {
-            let failing = Finding { error: load.recent.error.clone(), ..self.finding(Kind::Failing, failed) };
+        if has_many_failures && (load.dead_or_retrying > 0 || (completed == 0 && expected > 0)) {
+            let failing = Finding {
+                error: load.recent_activity.most_frequent_error.clone(),
+                ..self.finding(Kind::Failing, failed)
+            };
             findings.push((failed > completed && failed >= ATTEMPTS_MIN, failing));
         }
         if load.blocking_dead_letters > 0 {
             findings.push((true, self.finding(Kind::DeadLetter, load.blocking_dead_letters)));
         }
         if load.blocked > 0 {
-            let is_stuck = load.blocked_ms >= BLOCKED_MS.max(load.target_ms);
-            findings.push((is_stuck, self.overdue(Kind::Blocked, load.blocked, load.blocked_ms)));
+            let is_stuck = load.longest_blocked_ms >= BLOCKED_PROBLEM_AFTER_MS.max(load.lateness_target_ms);
+            findings.push((is_stuck, self.overdue_finding(Kind::Blocked, load.blocked, load.longest_blocked_ms)));
         }
-        if load.lacks_dates {
+        if load.lacks_series_occurrences {
             findings.push((false, self.finding(Kind::Unavailable, 0)));
         }
         findings
@@ -234,17 +266,17 @@ impl<'a> TopicModel<'a> {
     /// Returns the delay that the tightest limit causes even in the best case.
     fn certain_delay(&self) -> Option<Finding> {
         let load = self.load;
-        let missed = self.limits.iter().filter_map(|&(kind, per_second)| {
+        let missed = self.speed_limits.iter().filter_map(|&(kind, per_second)| {
             let (slots, margin) = match kind {
                 // The token bucket allows a burst of a tenth of the rate, and of at least one trigger in each
                 // partition.
-                Kind::RateLimit => (per_second / 10.0 + self.cluster.partitions as f64, 1.0),
+                Kind::RateLimit => (per_second / 10.0 + self.cluster.partition_count as f64, 1.0),
                 Kind::ConcurrencyLimit => (load.settings.concurrency_total.into(), MEASUREMENT_MARGIN),
                 // Executors also take work in advance.
                 _ => (load.credit as f64 + per_second, MEASUREMENT_MARGIN),
             };
-            let bottleneck = Bottleneck { slots, cost_ms: 1e3 / per_second / margin, run_ms: 0.0 };
-            Some((kind, queue::missed_at_best(&load.cells, bottleneck, self.cluster.now, load.target_ms)?))
+            let bottleneck = Bottleneck { slots, ms_per_trigger: 1e3 / per_second / margin, run_ms: 0.0 };
+            Some((kind, queue::missed_at_best(&load.cells, bottleneck, self.cluster.now, load.lateness_target_ms)?))
         });
         self.longest_delay(missed)
     }
@@ -252,22 +284,22 @@ impl<'a> TopicModel<'a> {
     /// Returns the longest delay of the worst case.
     fn possible_delay(&self, executor_delay: Option<MissedTarget>) -> Option<Finding> {
         let load = self.load;
-        let run_ms = self.slow_run_ms();
+        let run_ms = self.worst_case_run_ms();
         let worst = |bottleneck, running| {
             queue::missed_at_worst(&[self.flow(bottleneck, running)], !load.has_several_lanes, self.cluster.now)[0]
         };
         let limit = |limit: u32| (limit > 0).then_some(f64::from(limit));
         // Busy nodes use less than the rate, because its shares move between the partitions.
         let rate = limit(load.settings.rate_per_second_total).and_then(|rate| {
-            worst(Bottleneck { slots: 1.0, cost_ms: 1e3 / rate * MEASUREMENT_MARGIN, run_ms: 0.0 }, 0)
+            worst(Bottleneck { slots: 1.0, ms_per_trigger: 1e3 / rate * MEASUREMENT_MARGIN, run_ms: 0.0 }, 0)
         });
         let concurrency = limit(load.settings.concurrency_total)
-            .and_then(|slots| worst(Bottleneck { slots, cost_ms: run_ms / slots, run_ms }, load.running));
-        let is_limit = self.limits.iter().any(|(kind, _)| *kind == Kind::SlowExecutors);
+            .and_then(|slots| worst(Bottleneck { slots, ms_per_trigger: run_ms / slots, run_ms }, load.running));
+        let has_measured_maximum = self.speed_limits.iter().any(|(kind, _)| *kind == Kind::SlowExecutors);
         let missed = [
             (Kind::RateLimit, rate),
             (if self.run_ms.is_some() { Kind::ConcurrencyLimit } else { Kind::UnknownSpeed }, concurrency),
-            (if is_limit { Kind::SlowExecutors } else { Kind::UnknownSpeed }, executor_delay),
+            (if has_measured_maximum { Kind::SlowExecutors } else { Kind::UnknownSpeed }, executor_delay),
         ];
         self.longest_delay(missed.into_iter().filter_map(|(kind, missed)| Some((kind, missed?))))
     }
@@ -281,48 +313,54 @@ impl<'a> TopicModel<'a> {
             _ => self.expected_rate.unwrap_or(0.0),
         };
         let late_by = proto_duration(missed.late_ms).filter(|_| missed.late_ms < UNKNOWN_MS);
-        Some(Finding { at: time_field(missed.at), late_by, limit, ..self.finding(kind, missed.count) })
+        Some(Finding {
+            at: timestamp_field_from_ms(missed.first_due),
+            late_by,
+            limit,
+            ..self.finding(kind, missed.count)
+        })
     }
 
-    fn overdue(&self, kind: Kind, count: u64, by_ms: u64) -> Finding {
-        let at = time_field(self.cluster.now.saturating_sub(by_ms));
+    fn overdue_finding(&self, kind: Kind, count: u64, by_ms: u64) -> Finding {
+        let at = timestamp_field_from_ms(self.cluster.now.saturating_sub(by_ms));
         Finding { at, late_by: proto_duration(by_ms as f64), ..self.finding(kind, count) }
     }
 
     fn finding(&self, kind: Kind, count: u64) -> Finding {
         let (namespace, topic) = self.name.clone();
-        let target = proto_duration(self.load.target_ms as f64);
+        let target = proto_duration(self.load.lateness_target_ms as f64);
         Finding { kind: kind.into(), namespace, topic, count, target, ..Finding::default() }
     }
 
     /// Returns the topic's peaks. A minute is busy if it has at least a fifth of the work of the busiest minute, and
     /// twice that of the median one. A peak lasts while busy minutes follow each other, or while its backlog remains.
-    fn bursts(&self) -> Vec<Burst> {
+    fn find_peaks(&self) -> Vec<PeakEstimate> {
         let cells = &self.load.cells;
         let now = self.cluster.now;
         let minutes = || cells.chunk_by(|one, next| one.from.max(now) / 60_000 == next.from.max(now) / 60_000);
-        let count = |cells: &[DueCell]| cells.iter().map(DueCell::count).sum::<u64>();
+        let count = |cells: &[DueCell]| cells.iter().map(DueCell::worst_case_count).sum::<u64>();
         let mut counts: Vec<_> = minutes().map(count).collect();
         counts.sort_unstable_by_key(|count| Reverse(*count));
-        let [busiest, median] = [0, AHEAD_MS / 60_000 / 2].map(|rank| counts.get(rank as usize).copied().unwrap_or(0));
-        let threshold = PEAK_MIN.max(busiest / 5).max(median * 2);
-        let fastest = self.limits.first().map_or(f64::INFINITY, |(_, per_second)| *per_second);
+        let [busiest, median] =
+            [0, LOOKAHEAD_MS / 60_000 / 2].map(|rank| counts.get(rank as usize).copied().unwrap_or(0));
+        let threshold = PEAK_TRIGGERS_PER_MINUTE_MIN.max(busiest / 5).max(median * 2);
+        let fastest = self.speed_limits.first().map_or(f64::INFINITY, |(_, per_second)| *per_second);
         let slowest =
             self.binding_limit().or(self.expected_rate).map_or(0.0, |expected_rate| expected_rate.min(fastest));
         let costs = [1e3 / fastest, (1e3 / slowest).min(UNKNOWN_MS)];
         // The earliest and the latest time at which the work so far has been dispatched.
         let mut busy_until = [now as f64; 2];
-        let mut peaks = Vec::<Burst>::new();
+        let mut peaks = Vec::<PeakEstimate>::new();
         // A busy minute that starts by this time extends the last peak. 0 if no peak is in progress.
         let mut open_until = 0;
         for minute in minutes() {
             let start = minute[0].from;
-            let is_high = count(minute) >= threshold;
-            let continues = open_until > 0 && (busy_until[0] > start as f64 || (is_high && start <= open_until));
+            let is_busy = count(minute) >= threshold;
+            let continues = open_until > 0 && (busy_until[0] > start as f64 || (is_busy && start <= open_until));
             for cell in minute {
                 for (busy_until, cost_ms) in busy_until.iter_mut().zip(costs) {
-                    *busy_until =
-                        (busy_until.max(cell.from as f64) + cell.count() as f64 * cost_ms).max(cell.to as f64);
+                    *busy_until = (busy_until.max(cell.from as f64) + cell.worst_case_count() as f64 * cost_ms)
+                        .max(cell.to as f64);
                 }
             }
             match peaks.last_mut() {
@@ -330,17 +368,17 @@ impl<'a> TopicModel<'a> {
                     peak.count += count(minute);
                     peak.dispatched_by = busy_until;
                 }
-                _ if is_high => peaks.push(Burst { start, count: count(minute), dispatched_by: busy_until }),
+                _ if is_busy => peaks.push(PeakEstimate { start, count: count(minute), dispatched_by: busy_until }),
                 _ => {}
             }
-            open_until = if continues || is_high { (start.max(now) / 60_000 + 2) * 60_000 - 1 } else { 0 };
+            open_until = if continues || is_busy { (start.max(now) / 60_000 + 2) * 60_000 - 1 } else { 0 };
         }
         peaks
     }
 
     /// Describes a peak. `group` has the topics that use the same executors, and so may delay it.
-    fn peak(&self, burst: Burst, group: &[&TopicModel<'_>]) -> Peak {
-        let Burst { start, count, dispatched_by: [earliest, latest] } = burst;
+    fn describe_peak(&self, burst: PeakEstimate, group: &[&TopicModel<'_>]) -> Peak {
+        let PeakEstimate { start, count, dispatched_by: [earliest, latest] } = burst;
         let delay_ms = |other: &&TopicModel<'_>| {
             let cost_ms = other.expected_rate.map_or(UNKNOWN_MS, |expected_rate| 1e3 / expected_rate);
             let mut busy_until = 0.0;
@@ -350,7 +388,7 @@ impl<'a> TopicModel<'a> {
                 if cell.from as f64 > latest + during_ms {
                     break;
                 }
-                let work_ms = cell.count() as f64 * cost_ms;
+                let work_ms = cell.worst_case_count() as f64 * cost_ms;
                 busy_until = f64::max(busy_until, cell.from.max(self.cluster.now) as f64) + work_ms;
                 during_ms += (busy_until - start as f64).clamp(0.0, work_ms);
             }
@@ -358,33 +396,39 @@ impl<'a> TopicModel<'a> {
         };
         let uncertainty_ms =
             latest - earliest + group.iter().filter(|other| other.name != self.name).map(delay_ms).sum::<f64>();
-        let allowed_ms =
-            FINISH_WITHIN_MS.max((earliest - start.max(self.cluster.now) as f64) * (MEASUREMENT_MARGIN - 1.0));
-        let is_incomplete = !self.cluster.unknown.is_empty() || self.load.lacks_dates;
-        let obstacle = self.stopped_by().or(is_incomplete.then_some(Kind::Unavailable));
-        let obstacle = obstacle.or((uncertainty_ms > allowed_ms).then_some(Kind::UnknownSpeed));
-        let limit = self.limits.first().map(|(kind, _)| *kind);
+        let allowed_ms = FINISH_UNCERTAINTY_ALLOWED_MS
+            .max((earliest - start.max(self.cluster.now) as f64) * (MEASUREMENT_MARGIN - 1.0));
+        let is_incomplete = !self.cluster.unknown_partitions.is_empty() || self.load.lacks_series_occurrences;
+        let no_finish_reason = self.stop_reason().or(is_incomplete.then_some(Kind::Unavailable));
+        let obstacle = no_finish_reason.or((uncertainty_ms > allowed_ms).then_some(Kind::UnknownSpeed));
+        let limit = self.speed_limits.first().map(|(kind, _)| *kind);
         let (namespace, topic) = self.name.clone();
         Peak {
             namespace,
             topic,
-            start: time_field(start),
+            start: timestamp_field_from_ms(start),
             count,
-            finish: obstacle.map_or_else(|| time_field((latest + self.run_ms.unwrap_or(0.0)) as u64), |_| None),
+            finish: obstacle
+                .map_or_else(|| timestamp_field_from_ms((latest + self.run_ms.unwrap_or(0.0)) as u64), |_| None),
             bound: obstacle.or(limit).unwrap_or(Kind::SlowExecutors).into(),
-            not_before: obstacle.and(limit).and(time_field(earliest as u64)),
+            not_before: obstacle.and(limit).and(timestamp_field_from_ms(earliest as u64)),
         }
     }
 }
 
 /// Divides the topics into groups whose work shares executors, and so one queue.
 fn executor_groups<'a>(topics: &'a [TopicModel<'a>]) -> Vec<Vec<&'a TopicModel<'a>>> {
-    let is_idle = |topic: &&TopicModel<'_>| topic.stopped_by().is_some() || topic.count + topic.load.running == 0;
+    let is_idle =
+        |topic: &&TopicModel<'_>| topic.stop_reason().is_some() || topic.trigger_count + topic.load.running == 0;
     let mut groups = Vec::<Vec<_>>::new();
     for topic in topics.iter().filter(|topic| !is_idle(topic)) {
         let shares_executor = |other: &&TopicModel<'_>| {
             other.name.0 == topic.name.0
-                && other.load.executors.keys().any(|executor| topic.load.executors.contains_key(executor))
+                && other
+                    .load
+                    .handlers_by_executor
+                    .keys()
+                    .any(|executor| topic.load.handlers_by_executor.contains_key(executor))
         };
         let joined =
             groups.extract_if(.., |group| group.iter().any(shares_executor)).flatten().chain([topic]).collect();
@@ -397,7 +441,7 @@ fn executor_groups<'a>(topics: &'a [TopicModel<'a>]) -> Vec<Vec<&'a TopicModel<'
 /// Returns, for each topic of a group, the work that its executors may delay.
 fn executor_delays(group: &[&TopicModel<'_>], now: u64) -> Vec<Option<MissedTarget>> {
     // Shards may send all deliveries to the smallest executor.
-    let slots = f64::from(*group.iter().flat_map(|topic| topic.load.executors.values()).min().unwrap_or(&1));
+    let slots = f64::from(*group.iter().flat_map(|topic| topic.load.handlers_by_executor.values()).min().unwrap_or(&1));
     // A topic forms no queue at the executors if they can spare the handlers that it may occupy.
     let reserved: f64 = group.iter().map(|topic| topic.reserved_handlers()).sum();
     let unreserved = if reserved < slots { slots - reserved } else { slots };
@@ -405,14 +449,15 @@ fn executor_delays(group: &[&TopicModel<'_>], now: u64) -> Vec<Option<MissedTarg
         if topic.expected_rate.is_none() && reserved < slots {
             return TopicFlow {
                 unfinished_max: 0,
-                ..topic.flow(Bottleneck { slots: unreserved, cost_ms: 0.0, run_ms: 0.0 }, 0)
+                ..topic.flow(Bottleneck { slots: unreserved, ms_per_trigger: 0.0, run_ms: 0.0 }, 0)
             };
         }
         let cost_ms = topic
             .expected_rate
             .map_or(UNKNOWN_MS, |expected_rate| 1e3 / expected_rate * MEASUREMENT_MARGIN * slots / unreserved);
-        let run_ms = topic.slow_run_ms() + if topic.load.executors.len() > 1 { STALL_MS } else { 0.0 };
-        let flow = topic.flow(Bottleneck { slots: unreserved, cost_ms, run_ms }, topic.load.running);
+        let run_ms = topic.worst_case_run_ms()
+            + if topic.load.handlers_by_executor.len() > 1 { BUSY_EXECUTOR_WAIT_MS } else { 0.0 };
+        let flow = topic.flow(Bottleneck { slots: unreserved, ms_per_trigger: cost_ms, run_ms }, topic.load.running);
         let is_limited = topic.binding_limit().is_some() && (group.len() == 1 || reserved < slots);
         if is_limited { TopicFlow { cells: &[], running: 0, unfinished_max: 0, ..flow } } else { flow }
     });
@@ -431,16 +476,23 @@ mod tests {
 
     /// Returns a load of due times and counts, whose executor has four handlers and has run jobs of 40 ms.
     fn load(executor: &str, speed: Option<(f64, bool)>, dues: impl IntoIterator<Item = (u64, u64)>) -> TopicLoad {
-        let speed = speed.map(|(per_second, is_limit)| ExecutorSpeed { per_second, is_limit, handlers: 4 });
+        let speed = speed.map(|(per_second, is_limit)| ExecutorSpeed {
+            attempts_per_second: per_second,
+            is_top_speed: is_limit,
+            handler_count: 4,
+        });
         TopicLoad {
-            target_ms: 1_000,
-            cells: dues.into_iter().map(|(at, certain)| DueCell { from: at, to: at, certain, possible: 0 }).collect(),
-            served: 1,
-            executors: [(executor.to_owned(), 4)].into(),
+            lateness_target_ms: 1_000,
+            cells: dues
+                .into_iter()
+                .map(|(at, certain)| DueCell { from: at, to: at, certain_count: certain, possible_count: 0 })
+                .collect(),
+            partitions_with_executor: 1,
+            handlers_by_executor: [(executor.to_owned(), 4)].into(),
             credit: 16,
-            recent: speed.map_or_else(RecentActivity::default, |_| RecentActivity {
-                ended: 10,
-                run_ms: 400,
+            recent_activity: speed.map_or_else(RecentActivity::default, |_| RecentActivity {
+                ended_attempts: 10,
+                total_run_ms: 400,
                 speed,
                 ..RecentActivity::default()
             }),
@@ -450,7 +502,13 @@ mod tests {
 
     fn verdict<const N: usize>(loads: [(&str, TopicLoad); N]) -> GetVerdictResponse {
         let loads = loads.into_iter().map(|(topic, load)| (("shop".into(), topic.into()), load)).collect();
-        judge(&ClusterLoad { now: 0, loads, partitions: 1, unknown: Vec::new(), is_partial: false })
+        judge(&ClusterLoad {
+            now: 0,
+            loads,
+            partition_count: 1,
+            unknown_partitions: Vec::new(),
+            is_activity_incomplete: false,
+        })
     }
 
     #[test]
@@ -468,10 +526,10 @@ mod tests {
     fn work_that_is_due_together_may_wait_for_the_other_topic_of_its_executor() {
         // Either topic alone fits into the slots, and only the urgent one can miss its target.
         let doubts = |name, (from, to), (other_at, other_count)| {
-            let cells = vec![DueCell { from, to, certain: 4, possible: 0 }];
-            let urgent = TopicLoad { target_ms: 50, cells, ..load("w", Some((100.0, true)), []) };
+            let cells = vec![DueCell { from, to, certain_count: 4, possible_count: 0 }];
+            let urgent = TopicLoad { lateness_target_ms: 50, cells, ..load("w", Some((100.0, true)), []) };
             let patient =
-                TopicLoad { target_ms: 3_600_000, ..load("w", Some((10.0, true)), [(other_at, other_count)]) };
+                TopicLoad { lateness_target_ms: 3_600_000, ..load("w", Some((10.0, true)), [(other_at, other_count)]) };
             let doubts = verdict([(name, urgent), ("m", patient)]).doubts;
             doubts.iter().map(|doubt| (doubt.topic == name, doubt.count)).collect::<Vec<_>>()
         };
@@ -502,10 +560,12 @@ mod tests {
 
     #[test]
     fn work_that_is_blocked_for_a_day_is_a_problem() {
-        let problems =
-            |blocked_ms| verdict([("sync", TopicLoad { blocked: 1, blocked_ms, ..load("w", None, []) })]).problems;
-        assert_eq!(problems(BLOCKED_MS - 1), []);
-        assert_eq!(problems(BLOCKED_MS)[0].kind(), Kind::Blocked);
+        let problems = |blocked_ms| {
+            verdict([("sync", TopicLoad { blocked: 1, longest_blocked_ms: blocked_ms, ..load("w", None, []) })])
+                .problems
+        };
+        assert_eq!(problems(BLOCKED_PROBLEM_AFTER_MS - 1), []);
+        assert_eq!(problems(BLOCKED_PROBLEM_AFTER_MS)[0].kind(), Kind::Blocked);
     }
 
     #[test]
@@ -513,7 +573,8 @@ mod tests {
         let readiness = |handlers, count| {
             let executors = [("w".to_owned(), handlers)].into();
             let measured = load("w", Some((100.0, true)), [(60_000, count)]);
-            verdict([("mail", TopicLoad { target_ms: 60_000, executors, ..measured })]).readiness()
+            verdict([("mail", TopicLoad { lateness_target_ms: 60_000, handlers_by_executor: executors, ..measured })])
+                .readiness()
         };
         assert_eq!([readiness(4, 3_000), readiness(1, 3_000)], [Readiness::Ready, Readiness::Uncertain]);
         assert_eq!([readiness(4, 9_000), readiness(16, 9_000)], [Readiness::NotReady, Readiness::Ready]);
@@ -523,7 +584,11 @@ mod tests {
     fn failures_are_over_when_their_triggers_have_completed() {
         let readiness = |unresolved, completed| {
             let recent = RecentActivity { failed: 4, completed, ..RecentActivity::default() };
-            verdict([("mail", TopicLoad { failed: unresolved, recent, ..load("w", None, [(60_000, 1)]) })]).readiness()
+            verdict([(
+                "mail",
+                TopicLoad { dead_or_retrying: unresolved, recent_activity: recent, ..load("w", None, [(60_000, 1)]) },
+            )])
+            .readiness()
         };
         assert_eq!(readiness(1, 1), Readiness::NotReady);
         assert_eq!(readiness(0, 2), Readiness::Ready);
@@ -536,7 +601,7 @@ mod tests {
         let peaks = verdict([("tick", load("w", Some((100.0, true)), dues))]).peaks;
         assert_eq!(
             peaks.iter().map(|peak| (peak.start, peak.count)).collect::<Vec<_>>(),
-            [(time_field(36_000_000), 200)]
+            [(timestamp_field_from_ms(36_000_000), 200)]
         );
     }
 
@@ -550,8 +615,8 @@ mod tests {
     #[test]
     fn the_notifications_of_gifts_are_not_a_second_peak() {
         let gifts = load("gifts", Some((2.0, true)), [(60_000, 100)]);
-        let news = TopicLoad { follows_gifts: true, ..load("news", Some((100.0, true)), [(60_000, 100)]) };
+        let news = TopicLoad { has_work_from_gifts: true, ..load("news", Some((100.0, true)), [(60_000, 100)]) };
         let peaks = verdict([("gift.send", gifts), ("notify.sms", news)]).peaks;
-        assert_eq!(peaks.iter().map(|peak| peak.finish).collect::<Vec<_>>(), [time_field(110_040)]);
+        assert_eq!(peaks.iter().map(|peak| peak.finish).collect::<Vec<_>>(), [timestamp_field_from_ms(110_040)]);
     }
 }

@@ -12,13 +12,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::part::DueCell;
+use super::evidence::DueCell;
 
 /// Stands for an unknown duration, which the worst case takes as very long. It is finite, so that sums stay comparable.
 pub(super) const UNKNOWN_MS: f64 = 1e12;
 
 /// Work may overtake other work that was due this much earlier, because the partitions dispatch independently.
-const OVERTAKES_MS: f64 = 100.0;
+const OVERTAKING_WINDOW_MS: f64 = 100.0;
 
 /// A rate limit, a concurrency limit, or executors.
 #[derive(Clone, Copy, Debug)]
@@ -26,7 +26,7 @@ pub(super) struct Bottleneck {
     /// The number of triggers that pass at once.
     pub slots: f64,
     /// The interval at which further triggers pass.
-    pub cost_ms: f64,
+    pub ms_per_trigger: f64,
     /// How long a trigger keeps its slot.
     pub run_ms: f64,
 }
@@ -35,14 +35,14 @@ pub(super) struct Bottleneck {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct MissedTarget {
     /// The due time of the first such work.
-    pub at: u64,
+    pub first_due: u64,
     pub count: u64,
     pub late_ms: f64,
 }
 
 impl MissedTarget {
     fn add(sum: &mut Option<MissedTarget>, at: u64, count: u64, late_ms: f64) {
-        let sum = sum.get_or_insert(MissedTarget { at, count: 0, late_ms });
+        let sum = sum.get_or_insert(MissedTarget { first_due: at, count: 0, late_ms });
         sum.count += count;
         sum.late_ms = sum.late_ms.max(late_ms);
     }
@@ -58,13 +58,14 @@ pub(super) fn missed_at_best(
     let mut missed = None;
     let mut busy_until = now as f64;
     let mut last_due = 0;
-    for cell in cells.iter().filter(|cell| cell.certain > 0) {
-        busy_until = backlog_end(busy_until).max(cell.from.max(now) as f64) + cell.certain as f64 * bottleneck.cost_ms;
+    for cell in cells.iter().filter(|cell| cell.certain_count > 0) {
+        busy_until = backlog_end(busy_until).max(cell.from.max(now) as f64)
+            + cell.certain_count as f64 * bottleneck.ms_per_trigger;
         last_due = cell.to.max(last_due);
-        let late_ms = busy_until - bottleneck.slots * bottleneck.cost_ms - last_due as f64;
+        let late_ms = busy_until - bottleneck.slots * bottleneck.ms_per_trigger - last_due as f64;
         if late_ms > target_ms as f64 {
-            let count = ((late_ms - target_ms as f64) / bottleneck.cost_ms).ceil() as u64;
-            MissedTarget::add(&mut missed, cell.from, count.min(cell.certain), late_ms);
+            let count = ((late_ms - target_ms as f64) / bottleneck.ms_per_trigger).ceil() as u64;
+            MissedTarget::add(&mut missed, cell.from, count.min(cell.certain_count), late_ms);
         }
     }
     missed
@@ -89,7 +90,7 @@ pub(super) fn missed_at_worst(flows: &[TopicFlow<'_>], is_in_order: bool, now: u
     if flows.iter().map(|flow| flow.unfinished_max).sum::<u64>() as f64 <= slots {
         return missed;
     }
-    let work_max_ms: f64 = flows.iter().map(|flow| flow.unfinished_max as f64 * flow.bottleneck.cost_ms).sum();
+    let work_max_ms: f64 = flows.iter().map(|flow| flow.unfinished_max as f64 * flow.bottleneck.ms_per_trigger).sum();
     let mut cells: Vec<_> = flows
         .iter()
         .enumerate()
@@ -104,7 +105,7 @@ pub(super) fn missed_at_worst(flows: &[TopicFlow<'_>], is_in_order: bool, now: u
     // number of its waiting triggers. `busy_ms` is the work since then.
     let mut waited = BTreeMap::new();
     let mut busy_ms = 0.0;
-    let mut longest_ms = 0.0;
+    let mut longest_wait_ms = 0.0;
     // The earlier cells that may not have been dispatched yet.
     let mut undispatched = Vec::<(usize, &DueCell)>::new();
     let record_misses =
@@ -121,34 +122,34 @@ pub(super) fn missed_at_worst(flows: &[TopicFlow<'_>], is_in_order: bool, now: u
         let from = cell.from.max(now) as f64;
         let to = cell.to.max(now) as f64;
         queue.remove_ended(from);
-        let work_ms = cell.count() as f64 * bottleneck.cost_ms;
-        let ahead_ms = (backlog_end(queue.busy_until) - from).clamp(0.0, queue.work_ms.max(0.0));
-        if is_in_order || ahead_ms == 0.0 {
-            record_misses(&mut missed, &mut waited, std::mem::take(&mut longest_ms));
-            busy_ms = ahead_ms;
+        let work_ms = cell.worst_case_count() as f64 * bottleneck.ms_per_trigger;
+        let backlog_ms = (backlog_end(queue.busy_until) - from).clamp(0.0, queue.work_ms.max(0.0));
+        if is_in_order || backlog_ms == 0.0 {
+            record_misses(&mut missed, &mut waited, std::mem::take(&mut longest_wait_ms));
+            busy_ms = backlog_ms;
         }
         busy_ms += work_ms;
         queue.busy_until = backlog_end(queue.busy_until).max(to) + work_ms;
-        queue.push(queue.busy_until + bottleneck.run_ms, cell.count(), work_ms, bottleneck.run_ms);
-        undispatched.retain(|(_, earlier)| earlier.to.max(now) as f64 + OVERTAKES_MS >= from);
+        queue.push(queue.busy_until + bottleneck.run_ms, cell.worst_case_count(), work_ms, bottleneck.run_ms);
+        undispatched.retain(|(_, earlier)| earlier.to.max(now) as f64 + OVERTAKING_WINDOW_MS >= from);
         if queue.count as f64 > slots {
             // Other flows wait too if this cell takes their slots. A cell that has missed before is not counted again.
             for &(other, earlier) in undispatched.iter().filter(|(other, _)| *other != flow_index) {
-                let count = if missed[other].is_some() { 0 } else { earlier.count() };
+                let count = if missed[other].is_some() { 0 } else { earlier.worst_case_count() };
                 waited.entry(other).or_insert((earlier.from, count));
             }
-            waited.entry(flow_index).or_insert((cell.from, 0)).1 += cell.count();
-            let wait_ms = (busy_ms.min(work_max_ms) - slots * bottleneck.cost_ms).max(0.0) + queue.run_ms;
-            longest_ms = wait_ms.max(longest_ms);
+            waited.entry(flow_index).or_insert((cell.from, 0)).1 += cell.worst_case_count();
+            let wait_ms = (busy_ms.min(work_max_ms) - slots * bottleneck.ms_per_trigger).max(0.0) + queue.run_ms;
+            longest_wait_ms = wait_ms.max(longest_wait_ms);
         }
         undispatched.push((flow_index, cell));
-        if ahead_ms + work_ms < to - from {
+        if backlog_ms + work_ms < to - from {
             // The queue is empty at some time within this cell.
-            record_misses(&mut missed, &mut waited, std::mem::take(&mut longest_ms));
+            record_misses(&mut missed, &mut waited, std::mem::take(&mut longest_wait_ms));
             busy_ms = work_ms;
         }
     }
-    record_misses(&mut missed, &mut waited, longest_ms);
+    record_misses(&mut missed, &mut waited, longest_wait_ms);
     missed
 }
 

@@ -39,7 +39,7 @@ pub(super) fn describe_finding(finding: &Finding, is_problem: bool) -> String {
 }
 
 /// Describes the absence of these partitions, or else of a node.
-pub(super) fn unavailable(partitions: &[usize]) -> String {
+pub(super) fn describe_unavailable(partitions: &[usize]) -> String {
     match partitions {
         [] => "a node is down, so recent speeds and failures are incomplete".to_owned(),
         _ => format!("partitions {partitions:?} have no settled leader, so their work is unknown"),

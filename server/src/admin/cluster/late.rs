@@ -25,7 +25,7 @@ impl AnyNodeHandler<v1::ListLateRequest> for AdminHandler {
         message: v1::ListLateRequest,
         call: Call,
     ) -> Result<v1::ListLateResponse, Error> {
-        Violations::check(|violations| {
+        Violations::collect(|violations| {
             violations.require(message.limit <= LIMIT_MAX, "limit", || {
                 format!("expected 1 to {LIMIT_MAX}, or 0 for {LIMIT_DEFAULT}, got {}", message.limit)
             })
@@ -57,7 +57,7 @@ impl AnyNodeHandler<v1::ListLateRequest> for AdminHandler {
             let local_triggers = self.node.late_triggers().newest(limit as usize).into_iter();
             response
                 .triggers
-                .extend(local_triggers.map(|(partition, late)| wire::late_trigger(own_id, partition, &late)));
+                .extend(local_triggers.map(|(partition, late)| wire::late_trigger_to_proto(own_id, partition, &late)));
         }
         let late_until = |trigger: &v1::LateTrigger| trigger.until.map(|at| (at.seconds, at.nanos));
         response.triggers.sort_by_key(|trigger| std::cmp::Reverse(late_until(trigger)));

@@ -4,13 +4,13 @@
 //! that concern the whole cluster name partition 0.
 
 mod late;
-mod remote;
+mod remote_status;
 mod status;
 
 use std::time::Duration;
 
 use node::call::Call;
-use node::cluster::wrong_state;
+use node::cluster::wrong_state_error;
 use node::error::Error;
 use node::health::drain;
 use node::health::report::{self, Survey};
@@ -24,7 +24,7 @@ use tonic::{Request, Response, Status};
 use super::AdminHandler;
 
 /// How long a call waits for a change of members or replicas.
-pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(600);
+pub(super) const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(600);
 
 #[tonic::async_trait]
 impl ClusterService for AdminHandler {
@@ -40,16 +40,18 @@ impl ClusterService for AdminHandler {
         violations.finish(())?;
         let member =
             raft::Member { node: message.node, endpoint: message.endpoint, peer_endpoint: message.peer_endpoint };
-        self.prepare_member(&member).await?;
-        if self.node.cluster().layout.replicas().is_some() {
-            self.run_membership_change(move |node| async move { node.raft().join(member).await }).await?;
+        self.check_candidate_and_update_addresses(&member).await?;
+        if self.node.cluster().layout.replicas_per_partition().is_some() {
+            self.run_membership_change(move |node| async move { node.raft().add_node_as_learner(member).await })
+                .await?;
             self.node.cluster().layout.publish(self.node.raft()).await;
             // Create the missing replicas even if many triggers are due soon: lacking replicas is the greater risk.
-            self.move_all(v1::RebalanceRequest { repair_only: true, force: true, ..Default::default() }).await?;
+            self.rebalance_until_done(v1::RebalanceRequest { repair_only: true, force: true, ..Default::default() })
+                .await?;
         } else {
             self.run_membership_change(move |node| async move { node.raft().add_node(member).await }).await?;
         }
-        let warnings = node::health::founders::warning(&self.node).into_iter().collect();
+        let warnings = node::health::initial_members::outdated_list_warning(&self.node).into_iter().collect();
         Ok(Response::new(v1::AddNodeResponse { partitions: self.partition_statuses().await, warnings }))
     }
 
@@ -59,7 +61,7 @@ impl ClusterService for AdminHandler {
     ) -> Result<Response<v1::RemoveNodeResponse>, Status> {
         let node = request.into_inner().node;
         self.find_member(node)?;
-        let has_replica_count = self.node.cluster().layout.replicas().is_some();
+        let has_replica_count = self.node.cluster().layout.replicas_per_partition().is_some();
         let is_last_voter = match has_replica_count {
             true => self.node.raft().members().len() == 1,
             false => self.node.raft().status().iter().any(|group| report::voters(group) == [node]),
@@ -72,13 +74,13 @@ impl ClusterService for AdminHandler {
             .into());
         }
         if has_replica_count {
-            let survey = report::survey(&self.node, report::LONG_SURVEY_TIMEOUT).await;
+            let survey = report::survey_all_nodes(&self.node, report::LONG_SURVEY_TIMEOUT).await;
             if !has_lost_data(&survey, node) {
-                self.move_all(v1::RebalanceRequest { without: node, ..Default::default() }).await?;
+                self.rebalance_until_done(v1::RebalanceRequest { without: node, ..Default::default() }).await?;
             }
         }
-        let removal_check = drain::check_removal(&self.node, node, drain::CATCH_UP_WITHIN).await;
-        removal_check.map_err(|reason| wrong_state(0, reason))?;
+        let removal_check = drain::check_safe_to_remove(&self.node, node, drain::CATCH_UP_TIMEOUT).await;
+        removal_check.map_err(|reason| wrong_state_error(0, reason))?;
         self.run_membership_change(move |local_node| async move { local_node.raft().remove_node(node).await }).await?;
         Ok(Response::new(v1::RemoveNodeResponse { partitions: self.partition_statuses().await }))
     }
@@ -87,15 +89,15 @@ impl ClusterService for AdminHandler {
         &self,
         request: Request<v1::DrainNodeRequest>,
     ) -> Result<Response<v1::DrainNodeResponse>, Status> {
-        let call = Call::for_stream_item(request.metadata(), CHANGE_TIMEOUT);
-        Ok(Response::new(self.drain(request.into_inner(), call).await?))
+        let call = Call::for_stream_item(request.metadata(), MEMBERSHIP_CHANGE_TIMEOUT);
+        Ok(Response::new(self.drain_or_undrain(request.into_inner(), call).await?))
     }
 
     async fn advance_clock(
         &self,
         request: Request<v1::AdvanceClockRequest>,
     ) -> Result<Response<v1::AdvanceClockResponse>, Status> {
-        let response = self.advance(request.into_inner()).await.map_err(Status::from)?;
+        let response = self.advance_test_clock(request.into_inner()).await.map_err(Status::from)?;
         Ok(Response::new(response))
     }
 }
@@ -108,10 +110,10 @@ impl AnyNodeHandler<v1::AcceptClockRequest> for AdminHandler {
         call: Call,
     ) -> Result<v1::AcceptClockResponse, Error> {
         let partition = self.node.partition(message.partition)?;
-        if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+        if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);
         }
-        let accepted = partition.accept_clock()?;
+        let accepted = partition.accept_own_clock()?;
         tracing::warn!(partition = partition.number(), %accepted, "an operator accepted this node's clock");
         Ok(v1::AcceptClockResponse { accepted: Some(wire::timestamp_to_proto(accepted)) })
     }
@@ -128,7 +130,7 @@ impl AdminHandler {
         F: Future<Output = Result<(), raft::ChangeError>> + Send + 'static,
     {
         let change = tokio::spawn(change(self.node.clone()));
-        match tokio::time::timeout(CHANGE_TIMEOUT, change).await {
+        match tokio::time::timeout(MEMBERSHIP_CHANGE_TIMEOUT, change).await {
             Ok(Ok(result)) => result.map_err(|error| change_error(0, error)),
             Ok(Err(panic)) => Err(Error::Internal(panic.to_string())),
             Err(_) => Err(Error::MembershipBusy {
@@ -145,7 +147,7 @@ fn is_host_and_port(address: &str) -> bool {
 
 /// Returns whether a member runs with an empty data directory.
 pub(super) fn has_lost_data(survey: &Survey, member: u64) -> bool {
-    matches!(survey.get(&member), Some(Ok(report)) if report.is_empty())
+    matches!(survey.get(&member), Some(Ok(report)) if report.has_no_data())
 }
 
 pub(super) fn change_error(partition: u32, error: raft::ChangeError) -> Error {
@@ -157,7 +159,7 @@ pub(super) fn change_error(partition: u32, error: raft::ChangeError) -> Error {
         ChangeError::Busy => Error::MembershipBusy { reason: "another membership change is in progress".into() },
         ChangeError::UnknownNode(node) => Error::UnknownNode { node },
         ChangeError::Refused(reason) | ChangeError::TimedOut(reason) => Error::MembershipBusy { reason },
-        ChangeError::Permanent(reason) => wrong_state(partition, reason),
+        ChangeError::Permanent(reason) => wrong_state_error(partition, reason),
         ChangeError::Unavailable(reason) => Error::NoQuorum { partition, reason },
     }
 }

@@ -4,11 +4,11 @@
 //! does not take them for zeros. The **survey** is the set of health reports of all nodes.
 
 use node::call::Call;
-use node::cluster::fitness::Cause;
+use node::cluster::fitness::UnfitCause;
 use node::error::Error;
 use node::health::alarms;
+use node::health::manual_review;
 use node::health::report::{self, Survey};
-use node::health::review;
 use node::leadership::dispatch::DispatchStatus;
 use node::metrics::lateness;
 use node::partition::Partition;
@@ -18,9 +18,9 @@ use proto::admin::v1;
 use rpc::calls::AnyNodeHandler;
 use scheduler::read::TopicCounts;
 use scheduler::time::{Delay, Timestamp};
-use scheduler::upgrade::build_level;
+use scheduler::upgrade::max_supported_level;
 
-use super::{has_lost_data, remote};
+use super::{has_lost_data, remote_status};
 use crate::admin::{AdminHandler, counts, executors, scrub};
 
 /// The fields of a partition's status that need a running replica on this node.
@@ -50,16 +50,17 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
             let partitions = self.local_status().await;
             return Ok(v1::StatusResponse { node: own_id, partitions, ..Default::default() });
         }
-        let ((partitions, survey), (executors, executor_partitions), erased_data, ()) = tokio::join!(
+        let ((partitions, survey), (executors, partitions_that_reported_executors), erased_data, ()) = tokio::join!(
             self.status_with_survey(call),
-            executors::collect(&self.node),
-            scrub::status(&self.node),
+            executors::collect_from_leaders(&self.node),
+            scrub::erased_data_by_node(&self.node),
             self.node.raft().refresh_is_removed()
         );
         if !self.node.is_member() {
             return Ok(self.status_of_non_member());
         }
-        let is_led_here = |executor: &v1::ExecutorStatus| self.node.partitions()[executor.partition as usize].leads();
+        let is_led_here =
+            |executor: &v1::ExecutorStatus| self.node.partitions()[executor.partition as usize].is_leader();
         let (executors, remote_executors) = executors.into_iter().partition(is_led_here);
         let unreachable = report::unreachable_members(&self.node, &survey);
         let nodes = self.node.raft().members().into_iter().map(|member| v1::NodeStatus {
@@ -69,22 +70,22 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
             reachable: !unreachable.contains(&member.node),
             draining: match survey.get(&member.node) {
                 Some(Ok(report)) => report.drained,
-                _ => self.node.cluster().drained.contains(member.node),
+                _ => self.node.cluster().drained_nodes.contains(member.node),
             },
             feature_level: match member.node == own_id {
-                true => build_level(),
-                false => self.node.cluster().levels.reported_by(member.node).unwrap_or(0),
+                true => max_supported_level(),
+                false => self.node.cluster().feature_levels.reported_by(member.node).unwrap_or(0),
             },
             zone: self.node.cluster().layout.zone(member.node).unwrap_or_default(),
             lost_data: has_lost_data(&survey, member.node),
-            unfit: match self.node.fitness().cause_of(member.node) {
+            unfit: match self.node.fitness().unfit_cause_of(member.node) {
                 // A bad connection between two nodes does not show which of them is at fault.
-                None | Some(Cause::Link(_)) => String::new(),
+                None | Some(UnfitCause::ConnectionToPeer(_)) => String::new(),
                 Some(cause) => cause.to_string(),
             },
         });
         Ok(v1::StatusResponse {
-            cluster: self.node.config().cluster.clone(),
+            cluster: self.node.config().cluster_name.clone(),
             cluster_id: self.node.raft().cluster_id().map(|id| format!("{id:016x}")).unwrap_or_default(),
             node: own_id,
             version: env!("CARGO_PKG_VERSION").into(),
@@ -93,21 +94,24 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
             warnings: [
                 node::health::warnings::about_drained_nodes(&survey),
                 node::health::placement::warnings(&self.node, &survey),
-                scrub::warnings(&erased_data, self.node.current_time()),
+                scrub::overdue_warnings(&erased_data, self.node.current_time()),
                 scheduling::topic_warnings(&self.node).await,
-                node::health::warnings::for_cluster(&self.node, scheduling::series::warnings(&self.node).await),
+                node::health::warnings::for_cluster(
+                    &self.node,
+                    scheduling::series::skipping_warnings(&self.node).await,
+                ),
             ]
             .concat(),
             alarms: alarms::from_survey(&self.node, &survey),
             // Gifts and orders that need manual review.
-            review_alarms: review::alarms(&survey),
+            review_alarms: manual_review::alarms(&survey),
             executors,
             remote_executors,
-            executor_partitions,
+            executor_partitions: partitions_that_reported_executors,
             // 0 means that every node has every partition.
-            replicas: self.node.cluster().layout.replicas().unwrap_or(0),
+            replicas: self.node.cluster().layout.replicas_per_partition().unwrap_or(0),
             // The replicas that are being filled from a snapshot.
-            copies: survey.values().flatten().flat_map(|report| report.copies.clone()).collect(),
+            copies: survey.values().flatten().flat_map(|report| report.snapshot_copies.clone()).collect(),
             not_member: false,
             erased_data,
         })
@@ -116,7 +120,7 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
 
 impl AdminHandler {
     pub(in crate::admin) async fn partition_statuses(&self) -> Vec<v1::PartitionStatus> {
-        match self.node.cluster().layout.replicas() {
+        match self.node.cluster().layout.replicas_per_partition() {
             Some(_) => self.status_with_survey(Call::with_timeout(report::LONG_SURVEY_TIMEOUT)).await.0,
             None => self.local_status().await,
         }
@@ -132,7 +136,7 @@ impl AdminHandler {
             ..Default::default()
         });
         v1::StatusResponse {
-            cluster: self.node.config().cluster.clone(),
+            cluster: self.node.config().cluster_name.clone(),
             node: self.node.raft().id(),
             version: env!("CARGO_PKG_VERSION").into(),
             partitions: partitions.collect(),
@@ -146,10 +150,10 @@ impl AdminHandler {
     async fn status_with_survey(&self, call: Call) -> (Vec<v1::PartitionStatus>, Survey) {
         let (mut partitions, survey, remote) = tokio::join!(
             self.local_status(),
-            report::survey(&self.node, report::SHORT_SURVEY_TIMEOUT),
-            remote::fetch(&self.node, call)
+            report::survey_all_nodes(&self.node, report::SHORT_SURVEY_TIMEOUT),
+            remote_status::fetch_from_leaders(&self.node, call)
         );
-        remote::fill(&self.node, &mut partitions, &remote, &survey);
+        remote_status::fill_remote_partitions(&self.node, &mut partitions, &remote, &survey);
         for partition in &mut partitions {
             add_leader_report(partition, &survey);
         }
@@ -163,13 +167,14 @@ impl AdminHandler {
         });
         let results = futures::future::join_all(queries).await;
         for (partition, (dispatcher_state, counts)) in self.node.partitions().iter().zip(results) {
-            let mut status = partition_status(partition, dispatcher_state.as_ref(), counts, self.node.clock().wall());
+            let mut status =
+                partition_status(partition, dispatcher_state.as_ref(), counts, self.node.clock().wall_time());
             // An operator can pin a partition's leadership to a node. A pin to a node that is no longer a voter has no
             // effect, so it is reported as none (0).
             status.pinned_to = self
                 .node
                 .cluster()
-                .pins
+                .leader_pins
                 .pinned_node(status.partition)
                 .filter(|pinned_node| status.voters.contains(pinned_node))
                 .unwrap_or(0);
@@ -184,10 +189,10 @@ fn add_leader_report(partition: &mut v1::PartitionStatus, survey: &Survey) {
     let report = survey.get(&partition.leader).and_then(|report| report.as_ref().ok());
     if let Some(replica) = report.and_then(|report| report.replica(partition.partition))
         && partition.lag.is_empty()
-        && !replica.lag.is_empty()
+        && !replica.entries_behind_by_node.is_empty()
     {
-        partition.lag.clone_from(&replica.lag);
-        partition.clock_hold.clone_from(&replica.clock_hold);
+        partition.lag.clone_from(&replica.entries_behind_by_node);
+        partition.clock_hold.clone_from(&replica.clock_alarm);
         partition.unknown.retain(|field| !LEADER_REPORT_FIELDS.contains(&field.as_str()));
     }
 }
@@ -198,13 +203,13 @@ fn partition_status(
     counts: Option<TopicCounts>,
     now: Timestamp,
 ) -> v1::PartitionStatus {
-    let status = partition.group().status();
+    let status = partition.raft_group().status();
     let backlog =
         dispatcher_state.map(|state| Backlog::of_partition(partition, &state.dispatcher, now)).unwrap_or_default();
     let is_running = status.health == raft::Health::Running;
     // A partition that is not open has no counts, but the rest of its status is still returned.
     let counts = counts.filter(|_| is_running);
-    let watermark = if is_running { partition.watermark_here() } else { Timestamp::MIN };
+    let watermark = if is_running { partition.local_watermark() } else { Timestamp::MIN };
     let field_groups = [
         (REPLICA_FIELDS, is_running),
         (COUNT_FIELDS, counts.is_some()),
@@ -215,7 +220,7 @@ fn partition_status(
     let counts = counts.unwrap_or_default();
     v1::PartitionStatus {
         partition: status.partition,
-        leader: status.leadership.leader.as_ref().filter(|_| status.led).map_or(0, |leader| leader.node),
+        leader: status.leadership.leader.as_ref().filter(|_| status.has_live_leader).map_or(0, |leader| leader.node),
         term: status.leadership.term,
         last_log_index: status.last_index,
         committed_index: status.committed_index,
@@ -229,20 +234,20 @@ fn partition_status(
         fired: counts.fired + counts.retrying,
         dead_lettered: counts.dead_lettered,
         in_flight: backlog.in_flight as u64,
-        lag: report::lag(&status),
+        lag: report::entries_behind_by_node(&status),
         // The reason why the partition's time does not advance, or empty.
         clock_hold: partition.clock_alarm().unwrap_or_default(),
         // The canary is the partition's periodic end-to-end test trigger.
         canary_age: partition.canary_age().map(|age| wire::delay_to_proto(Delay::from_millis(age.as_millis() as u64))),
-        canary_overdue: partition.canary_overdue().is_some(),
+        canary_overdue: partition.canary_age_if_overdue().is_some(),
         completed_total: counts.completed_total,
-        oldest_overdue: backlog.oldest.map(wire::delay_to_proto),
+        oldest_overdue: backlog.oldest_overdue_age.map(wire::delay_to_proto),
         lateness: dispatcher_state.map(|state| v1::LatenessCounts {
-            bounds_ms: lateness::BOUNDS_MS.into(),
+            bounds_ms: lateness::BUCKET_BOUNDS_MS.into(),
             counts: state.lateness.counts().into(),
         }),
         health: health_to_proto(&status.health).into(),
-        feature_level: partition.level_here(),
+        feature_level: partition.local_feature_level(),
         pinned_to: 0,
         unknown: unknown.map(|field| (*field).to_owned()).collect(),
     }
@@ -250,7 +255,7 @@ fn partition_status(
 
 fn health_to_proto(health: &raft::Health) -> v1::ReplicaHealth {
     match health {
-        raft::Health::Vacant => v1::ReplicaHealth::Vacant,
+        raft::Health::NoReplica => v1::ReplicaHealth::Vacant,
         raft::Health::Running => v1::ReplicaHealth::Running,
         raft::Health::Rebuilding => v1::ReplicaHealth::Rebuilding,
         raft::Health::Halted(_) => v1::ReplicaHealth::Halted,

@@ -36,10 +36,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const WAIT_MAX: Duration = Duration::from_secs(20);
 
 /// Lets other nodes ask for this node's report, and returns the task that scrubs it. `calls` must include `Forecast`.
-pub(crate) fn task(node: &Node, calls: &[Arc<CallHandler>]) -> BoxFuture<'static, ()> {
+pub(crate) fn background_task(node: &Node, calls: &[Arc<CallHandler>]) -> BoxFuture<'static, ()> {
     let control = Arc::new(ScrubControl::default());
-    node.queries().serve_node::<ScrubQuery>((node.downgrade(), control.clone()));
-    schedule::run(node.clone(), control, peak::serve(node, calls)).boxed()
+    node.queries().serve_node_query::<ScrubQuery>((node.downgrade(), control.clone()));
+    schedule::run(node.clone(), control, peak::register_query_and_get_forecast(node, calls)).boxed()
 }
 
 /// Asks a node for its [`ScrubReport`].
@@ -50,26 +50,26 @@ struct ScrubQuery {
     force_until_ms: u64,
     /// For each partition, an index that the node's replica must have applied in order to know all erasures.
     #[prost(uint64, repeated, tag = "2")]
-    applied: Vec<u64>,
+    required_indexes: Vec<u64>,
 }
 
 #[derive(Message)]
 struct ScrubReport {
     /// The time of the oldest erasure whose data may still be in the node's files.
     #[prost(uint64, optional, tag = "1")]
-    erased_at_ms: Option<u64>,
+    oldest_erasure_ms: Option<u64>,
     /// The node's `storage.erase_within`.
     #[prost(uint64, tag = "2")]
     erase_within_ms: u64,
     /// The reason why the node's last scrub did not finish, or empty.
     #[prost(string, tag = "3")]
-    obstacle: String,
+    failure_reason: String,
     /// The reason why the node may have more erased data than it reports, or empty.
     #[prost(string, tag = "4")]
-    unknown: String,
+    incomplete_reason: String,
     /// The last index that it has applied in each partition.
     #[prost(uint64, repeated, tag = "5")]
-    applied: Vec<u64>,
+    applied_indexes: Vec<u64>,
     /// The time of the newest of those entries.
     #[prost(uint64, tag = "6")]
     watermark_ms: u64,
@@ -83,20 +83,20 @@ impl NodeQuery for ScrubQuery {
     async fn run(self, state: Arc<Self::State>, _: Partition) -> Result<ScrubReport, Error> {
         let (node, control) = &*state;
         let node = node.upgrade().ok_or(Error::ShuttingDown)?;
-        control.force(Timestamp::from_millis(self.force_until_ms));
-        let applied = node.applied_indexes();
-        let pending = PendingScrubs::read(&node, self.applied).await;
-        let erased_at_ms = pending.oldest().map(Timestamp::as_millis);
+        control.force_scrub(Timestamp::from_millis(self.force_until_ms));
+        let applied_indexes = node.applied_indexes();
+        let pending = PendingScrubs::read(&node, self.required_indexes).await;
+        let erased_at_ms = pending.oldest_erasure().map(Timestamp::as_millis);
         Ok(ScrubReport {
-            erased_at_ms,
+            oldest_erasure_ms: erased_at_ms,
             erase_within_ms: erase_within(&node).as_millis(),
-            obstacle: if erased_at_ms.is_some() { control.obstacle() } else { String::new() },
-            unknown: pending.unknown,
-            applied,
+            failure_reason: if erased_at_ms.is_some() { control.failure_reason() } else { String::new() },
+            incomplete_reason: pending.incomplete_reason,
+            applied_indexes,
             watermark_ms: node
                 .partitions()
                 .iter()
-                .map(|partition| partition.watermark_here().as_millis())
+                .map(|partition| partition.local_watermark().as_millis())
                 .max()
                 .unwrap_or(0),
         })
@@ -110,7 +110,13 @@ async fn collect_reports(node: &Node, query: &ScrubQuery, timeout: Duration) -> 
         let response =
             tokio::time::timeout(timeout, node.queries().query_node(id, &node.partitions()[0], query.clone()));
         let report = if unreachable.contains(&id) { None } else { response.await.ok().and_then(Result::ok) };
-        (id, report.unwrap_or_else(|| ScrubReport { unknown: "it does not respond".into(), ..ScrubReport::default() }))
+        (
+            id,
+            report.unwrap_or_else(|| ScrubReport {
+                incomplete_reason: "it does not respond".into(),
+                ..ScrubReport::default()
+            }),
+        )
     };
     join_all(node.raft().members().iter().map(|member| query_node(member.node))).await
 }
@@ -118,26 +124,26 @@ async fn collect_reports(node: &Node, query: &ScrubQuery, timeout: Duration) -> 
 /// Returns the nodes that may have data that was erased until this time.
 fn nodes_with_erased_data(reports: Vec<(u64, ScrubReport)>, until: Timestamp) -> Vec<ErasedData> {
     let erased_data_of = |(node, report): (u64, ScrubReport)| {
-        let erased_at = report.erased_at_ms.map(Timestamp::from_millis).filter(|time| *time <= until);
-        (erased_at.is_some() || !report.unknown.is_empty()).then(|| ErasedData {
+        let erased_at = report.oldest_erasure_ms.map(Timestamp::from_millis).filter(|time| *time <= until);
+        (erased_at.is_some() || !report.incomplete_reason.is_empty()).then(|| ErasedData {
             node,
             erased_at: erased_at.map(wire::timestamp_to_proto),
             deadline: erased_at
                 .map(|time| wire::timestamp_to_proto(time.after(Delay::from_millis(report.erase_within_ms)))),
-            obstacle: report.obstacle,
-            unknown: report.unknown,
+            obstacle: report.failure_reason,
+            unknown: report.incomplete_reason,
         })
     };
     reports.into_iter().filter_map(erased_data_of).collect()
 }
 
 /// Returns the nodes whose files may have erased data.
-pub(super) async fn status(node: &Node) -> Vec<ErasedData> {
+pub(super) async fn erased_data_by_node(node: &Node) -> Vec<ErasedData> {
     nodes_with_erased_data(collect_reports(node, &ScrubQuery::default(), SHORT_SURVEY_TIMEOUT).await, Timestamp::MAX)
 }
 
 /// Returns a warning for each node that has missed its deadline.
-pub(super) fn warnings(status: &[ErasedData], now: Timestamp) -> Vec<String> {
+pub(super) fn overdue_warnings(status: &[ErasedData], now: Timestamp) -> Vec<String> {
     let overdue = status
         .iter()
         .filter(|erased| erased.deadline.is_some_and(|time| time.seconds < wire::timestamp_to_proto(now).seconds));
@@ -149,15 +155,16 @@ pub(super) fn warnings(status: &[ErasedData], now: Timestamp) -> Vec<String> {
 }
 
 pub(crate) async fn write_metric(page: &mut MetricsPage, node: &Node) {
-    page.gauge(
+    page.begin_gauge(
         "bosingak_erased_data_overdue_seconds",
         "Time for which erased data has stayed in this node's files beyond storage.erase_within, or 0.",
     );
     // A disk that hangs must not hold up the other metrics.
     if let Ok(pending) = tokio::time::timeout(LONG_SURVEY_TIMEOUT, PendingScrubs::read(node, Vec::new())).await {
-        let overdue =
-            pending.oldest().map_or(Delay::ZERO, |time| node.current_time().since(time.after(erase_within(node))));
-        page.value(&[], overdue.as_millis() as f64 / 1_000.0);
+        let overdue = pending
+            .oldest_erasure()
+            .map_or(Delay::ZERO, |time| node.current_time().since(time.after(erase_within(node))));
+        page.add_sample(&[], overdue.as_millis() as f64 / 1_000.0);
     }
 }
 
@@ -177,13 +184,16 @@ impl AnyNodeHandler<ScrubRequest> for AdminHandler {
         // A replica that lags may not know of an erasure yet, and would report that nothing is left. So find the
         // highest applied index of each partition, and require every replica to reach it.
         let mut now = self.node.current_time();
-        let mut applied = vec![0; self.node.partitions().len()];
+        let mut required_indexes = vec![0; self.node.partitions().len()];
         for (_, report) in collect_reports(&self.node, &ScrubQuery::default(), node_timeout).await {
             now = now.max(Timestamp::from_millis(report.watermark_ms));
-            applied.iter_mut().zip(report.applied).for_each(|(highest, index)| *highest = index.max(*highest));
+            required_indexes
+                .iter_mut()
+                .zip(report.applied_indexes)
+                .for_each(|(highest, index)| *highest = index.max(*highest));
         }
         let until = requested_until.min(now);
-        let query = ScrubQuery { force_until_ms: until.as_millis(), applied };
+        let query = ScrubQuery { force_until_ms: until.as_millis(), required_indexes };
         loop {
             let remaining = nodes_with_erased_data(collect_reports(&self.node, &query, node_timeout).await, until);
             if remaining.is_empty() || Instant::now() + POLL_INTERVAL >= deadline {
@@ -202,20 +212,20 @@ mod tests {
     fn a_node_is_listed_until_it_is_known_to_be_clean_and_warned_about_after_its_deadline() {
         let at = |seconds: u64| Timestamp::from_millis(seconds * 1_000);
         let erased = |seconds| ScrubReport {
-            erased_at_ms: Some(at(seconds).as_millis()),
+            oldest_erasure_ms: Some(at(seconds).as_millis()),
             erase_within_ms: 60_000,
-            obstacle: "the disk is nearly full".into(),
+            failure_reason: "the disk is nearly full".into(),
             ..ScrubReport::default()
         };
-        let silent = ScrubReport { unknown: "it does not respond".into(), ..ScrubReport::default() };
+        let silent = ScrubReport { incomplete_reason: "it does not respond".into(), ..ScrubReport::default() };
         let listed = nodes_with_erased_data(
             vec![(1, ScrubReport::default()), (2, erased(10)), (3, erased(11)), (4, silent)],
             at(10),
         );
         assert_eq!(listed.iter().map(|it| it.node).collect::<Vec<_>>(), [2, 4]);
-        assert_eq!(warnings(&listed, at(70)), [""; 0]);
+        assert_eq!(overdue_warnings(&listed, at(70)), [""; 0]);
         assert_eq!(
-            warnings(&listed, at(71)),
+            overdue_warnings(&listed, at(71)),
             ["node 2: erased data is still on disk after storage.erase_within: the disk is nearly full"]
         );
     }

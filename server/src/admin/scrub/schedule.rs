@@ -33,7 +33,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// With less time left, a scrub cannot wait for the ten minutes that a leader keeps the log of a follower that is down.
 const URGENT_WITHIN: Delay = Delay::from_secs(15 * 60);
 /// The hours of the day, in Korean time, that are far enough from midnight.
-const CALM_HOURS: Range<u64> = 2..23;
+const LOW_LOAD_HOURS: Range<u64> = 2..23;
 
 // The ages of an erasure, in eighths of `storage.erase_within`.
 /// From here on, its partition is scrubbed along with another one, because all partitions share the log.
@@ -47,25 +47,25 @@ const AGE_FORCED: u64 = u64::MAX;
 #[derive(Default)]
 pub(super) struct ScrubControl {
     forced_until_ms: AtomicU64,
-    forced: Notify,
-    obstacle: watch::Sender<String>,
+    force_requested: Notify,
+    failure_reason: watch::Sender<String>,
 }
 
 impl ScrubControl {
     /// Makes the task remove at once what was erased until this time.
-    pub fn force(&self, until: Timestamp) {
+    pub fn force_scrub(&self, until: Timestamp) {
         if self.forced_until_ms.fetch_max(until.as_millis(), Ordering::Relaxed) < until.as_millis() {
-            self.forced.notify_one();
+            self.force_requested.notify_one();
         }
     }
 
     /// Returns the reason why the last attempt did not finish, or an empty text.
-    pub fn obstacle(&self) -> String {
-        self.obstacle.borrow().clone()
+    pub fn failure_reason(&self) -> String {
+        self.failure_reason.borrow().clone()
     }
 
     async fn wait_for_next_check(&self) {
-        let _ = tokio::time::timeout(CHECK_INTERVAL, self.forced.notified()).await;
+        let _ = tokio::time::timeout(CHECK_INTERVAL, self.force_requested.notified()).await;
     }
 }
 
@@ -75,12 +75,12 @@ pub(super) fn erase_within(node: &Node) -> Delay {
 }
 
 /// Scrubs this node whenever that is due, until dropped.
-pub(super) async fn run(node: Node, control: Arc<ScrubControl>, forecast: Arc<CallHandler>) {
-    let task = ScrubTask { node, control, forecast };
+pub(super) async fn run(node: Node, control: Arc<ScrubControl>, forecast_handler: Arc<CallHandler>) {
+    let task = ScrubTask { node, control, forecast_handler };
     loop {
         task.control.wait_for_next_check().await;
         let obstacle = task.scrub_if_due().await.err().unwrap_or_default();
-        if task.control.obstacle.send_replace(obstacle.clone()) != obstacle && !obstacle.is_empty() {
+        if task.control.failure_reason.send_replace(obstacle.clone()) != obstacle && !obstacle.is_empty() {
             tracing::warn!(obstacle, "removing erased data from the disk did not finish, and will be retried");
         }
     }
@@ -89,29 +89,30 @@ pub(super) async fn run(node: Node, control: Arc<ScrubControl>, forecast: Arc<Ca
 struct ScrubTask {
     node: Node,
     control: Arc<ScrubControl>,
-    forecast: Arc<CallHandler>,
+    forecast_handler: Arc<CallHandler>,
 }
 
 impl ScrubTask {
     async fn scrub_if_due(&self) -> Result<(), String> {
         let pending = PendingScrubs::read(&self.node, Vec::new()).await;
-        let Some(oldest) = pending.oldest().filter(|oldest| self.age_in_eighths(*oldest) >= AGE_TO_START) else {
+        let Some(oldest) = pending.oldest_erasure().filter(|oldest| self.age_in_eighths(*oldest) >= AGE_TO_START)
+        else {
             return Ok(());
         };
         let mut rewritten = Vec::new();
         let mut result = Ok(());
         for unscrubbed in
-            pending.partitions.iter().filter(|unscrubbed| self.age_in_eighths(unscrubbed.since) >= AGE_TO_JOIN)
+            pending.partitions.iter().filter(|unscrubbed| self.age_in_eighths(unscrubbed.oldest_erasure) >= AGE_TO_JOIN)
         {
-            if unscrubbed.rows_since.is_some_and(|since| self.age_in_eighths(since) >= AGE_TO_JOIN)
-                && let Err(reason) = self.rewrite(unscrubbed.partition, oldest).await
+            if unscrubbed.oldest_erasure_in_tables.is_some_and(|since| self.age_in_eighths(since) >= AGE_TO_JOIN)
+                && let Err(reason) = self.rewrite_tables(unscrubbed.partition, oldest).await
             {
                 result = Err(format!("partition {}: {reason}", unscrubbed.partition));
                 continue;
             }
             rewritten.push(unscrubbed.partition);
         }
-        self.wait_for_calm(oldest).await;
+        self.wait_for_low_load(oldest).await;
         self.node.raft().scrub_files(rewritten.clone(), self.is_urgent(oldest)).await?;
         if !rewritten.is_empty() {
             tracing::info!(partitions = ?rewritten, "removed erased data from the disk");
@@ -119,20 +120,21 @@ impl ScrubTask {
         result
     }
 
-    async fn rewrite(&self, partition: u32, oldest: Timestamp) -> Result<(), String> {
-        self.wait_for_calm(oldest).await;
+    async fn rewrite_tables(&self, partition: u32, oldest: Timestamp) -> Result<(), String> {
+        self.wait_for_low_load(oldest).await;
         let raft = self.node.raft().clone();
-        let ranges = |store: &raft::Store| erasure::ranges(&RaftRows(store)).map_err(|error| error.to_string());
-        let mut next = Some(run_blocking(move || raft.rewrite(partition, &ranges)).await?);
+        let ranges =
+            |store: &raft::Store| erasure::key_ranges_to_scrub(&RaftRows(store)).map_err(|error| error.to_string());
+        let mut next = Some(run_blocking(move || raft.begin_row_scrub(partition, &ranges)).await?);
         while let Some(rewrite) = next {
-            self.wait_for_calm(oldest).await;
-            next = run_blocking(move || rewrite.step()).await?;
+            self.wait_for_low_load(oldest).await;
+            next = run_blocking(move || rewrite.scrub_next_range()).await?;
         }
         Ok(())
     }
 
     /// Waits for midnight and peaks to pass, as long as the erasure at this time can wait.
-    async fn wait_for_calm(&self, erased_at: Timestamp) {
+    async fn wait_for_low_load(&self, erased_at: Timestamp) {
         while must_wait(self.age_in_eighths(erased_at), self.node.current_time(), self.has_peak()).await {
             self.control.wait_for_next_check().await;
         }
@@ -140,7 +142,10 @@ impl ScrubTask {
 
     /// Returns whether a peak is near. A failed forecast counts as no peak, so that a lasting failure delays no scrub.
     async fn has_peak(&self) -> bool {
-        matches!(peak::find(&self.node, &self.forecast, Call::with_timeout(LONG_SURVEY_TIMEOUT)).await, Ok(Some(_)))
+        matches!(
+            peak::find(&self.node, &self.forecast_handler, Call::with_timeout(LONG_SURVEY_TIMEOUT)).await,
+            Ok(Some(_))
+        )
     }
 
     fn is_urgent(&self, erased_at: Timestamp) -> bool {
@@ -158,8 +163,8 @@ impl ScrubTask {
 }
 
 async fn must_wait(age: u64, now: Timestamp, has_peak: impl Future<Output = bool>) -> bool {
-    let hour = now.since(Day::of(now).start()).as_millis() / 3_600_000;
-    (age < AGE_TO_IGNORE_MIDNIGHT && !CALM_HOURS.contains(&hour)) || (age < AGE_TO_IGNORE_PEAKS && has_peak.await)
+    let hour = now.since(Day::containing(now).start()).as_millis() / 3_600_000;
+    (age < AGE_TO_IGNORE_MIDNIGHT && !LOW_LOAD_HOURS.contains(&hour)) || (age < AGE_TO_IGNORE_PEAKS && has_peak.await)
 }
 
 async fn run_blocking<T: Send + 'static>(
@@ -174,7 +179,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_scrub_avoids_peaks_and_midnight_until_its_deadline_is_near() {
-        let midnight = Day::of(Timestamp::from_millis(1_802_530_800_000)).start();
+        let midnight = Day::containing(Timestamp::from_millis(1_802_530_800_000)).start();
         for (age, hour, has_peak, expected) in [
             (4, 12, false, false),
             (5, 12, true, true),

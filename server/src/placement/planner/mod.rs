@@ -20,7 +20,7 @@ pub struct Host {
     /// Empty if it is unset or unknown. The node is then a zone of its own.
     pub zone: String,
     /// If false, the node may keep its replicas but gets no new ones.
-    pub available: bool,
+    pub accepts_new_replicas: bool,
 }
 
 /// The goal of a plan.
@@ -60,25 +60,25 @@ impl Goal {
 
 /// Returns the best voters of each partition, sorted. `hosts` must be sorted by node. A node that is not among them
 /// loses its replicas, and a partition gets fewer than `replicas` only if there are too few hosts.
-pub fn layout(hosts: &[Host], current: &[Vec<u64>], replicas: u32, goal: Goal) -> Vec<Vec<u64>> {
+pub fn best_layout(hosts: &[Host], current_voters: &[Vec<u64>], replicas: u32, goal: Goal) -> Vec<Vec<u64>> {
     let costs = goal.costs();
     // With at most this many replicas in each zone, a majority survives the loss of any zone.
-    let zone_share = ((i64::from(replicas) - 1) / 2).max(1);
+    let replicas_per_zone_max = ((i64::from(replicas) - 1) / 2).max(1);
     let zones = group_by_zone(hosts);
     // The first vertices are the hosts.
     let mut network = FlowNetwork { edges: Vec::new(), outgoing: vec![Vec::new(); hosts.len()] };
     let mut loads = vec![0; hosts.len()];
     let mut edges_by_partition = Vec::new();
-    for voters in current {
+    for voters in current_voters {
         let partition = network.add_vertex();
         let mut edges = Vec::new();
         for zone_hosts in &zones {
             let zone = network.add_vertex();
             for nth in (1..=i64::from(replicas)).take(zone_hosts.len()) {
-                network.add_edge(partition, zone, costs.crowded_zone * (nth - zone_share).max(0));
+                network.add_edge(partition, zone, costs.crowded_zone * (nth - replicas_per_zone_max).max(0));
             }
             for index in zone_hosts {
-                let cost = match (voters.contains(&hosts[*index].node), hosts[*index].available) {
+                let cost = match (voters.contains(&hosts[*index].node), hosts[*index].accepts_new_replicas) {
                     (true, true) => 0,
                     // If there are too many replicas, the plan removes unreachable ones first.
                     (true, false) => costs.copy / 2,
@@ -100,7 +100,7 @@ pub fn layout(hosts: &[Host], current: &[Vec<u64>], replicas: u32, goal: Goal) -
     }
     let chosen_nodes = |mut edges: Vec<(u64, usize)>| {
         edges.sort_unstable();
-        edges.into_iter().filter(|(_, edge)| !network.edges[*edge].is_free).map(|(node, _)| node).collect()
+        edges.into_iter().filter(|(_, edge)| !network.edges[*edge].has_capacity).map(|(node, _)| node).collect()
     };
     edges_by_partition.into_iter().map(chosen_nodes).collect()
 }
@@ -109,7 +109,7 @@ pub fn layout(hosts: &[Host], current: &[Vec<u64>], replicas: u32, goal: Goal) -
 fn group_by_zone(hosts: &[Host]) -> Vec<Vec<usize>> {
     let mut zones: Vec<Vec<usize>> = Vec::new();
     for (index, host) in hosts.iter().enumerate() {
-        match zones.iter_mut().find(|zone| share_zone(&hosts[zone[0]], host)) {
+        match zones.iter_mut().find(|zone| have_same_zone(&hosts[zone[0]], host)) {
             Some(zone) => zone.push(index),
             None => zones.push(vec![index]),
         }
@@ -119,13 +119,16 @@ fn group_by_zone(hosts: &[Host]) -> Vec<Vec<usize>> {
 
 /// Returns the layout for [`Goal::Repair`] that gives the nodes in `avoided` no new replica. It uses them after all if
 /// a partition would otherwise have fewer replicas, or be in fewer zones.
-pub fn repair_avoiding(hosts: &[Host], current: &[Vec<u64>], replicas: u32, avoided: &[u64]) -> Vec<Vec<u64>> {
-    let best = layout(hosts, current, replicas, Goal::Repair);
+pub fn repair_avoiding(hosts: &[Host], current_voters: &[Vec<u64>], replicas: u32, avoided: &[u64]) -> Vec<Vec<u64>> {
+    let best = best_layout(hosts, current_voters, replicas, Goal::Repair);
     if avoided.is_empty() {
         return best;
     }
-    let avoid = |host: &Host| Host { available: host.available && !avoided.contains(&host.node), ..host.clone() };
-    let alternative = layout(&hosts.iter().map(avoid).collect::<Vec<_>>(), current, replicas, Goal::Repair);
+    let avoid = |host: &Host| Host {
+        accepts_new_replicas: host.accepts_new_replicas && !avoided.contains(&host.node),
+        ..host.clone()
+    };
+    let alternative = best_layout(&hosts.iter().map(avoid).collect::<Vec<_>>(), current_voters, replicas, Goal::Repair);
     let zones = |voters: &[u64]| zone_count(hosts, voters);
     let is_as_safe =
         alternative.iter().zip(&best).all(|(voters, best)| voters.len() == best.len() && zones(voters) >= zones(best));
@@ -133,12 +136,18 @@ pub fn repair_avoiding(hosts: &[Host], current: &[Vec<u64>], replicas: u32, avoi
 }
 
 /// Returns the partitions that would be in more zones than in `wanted` if a repair could use every host.
-pub fn short_of_zones(hosts: &[Host], current: &[Vec<u64>], replicas: u32, wanted: &[Vec<u64>]) -> Vec<u32> {
-    if hosts.iter().all(|host| host.available) {
+pub fn partitions_short_of_zones(
+    hosts: &[Host],
+    current_voters: &[Vec<u64>],
+    replicas: u32,
+    wanted: &[Vec<u64>],
+) -> Vec<u32> {
+    if hosts.iter().all(|host| host.accepts_new_replicas) {
         return Vec::new();
     }
-    let all_available: Vec<Host> = hosts.iter().map(|host| Host { available: true, ..host.clone() }).collect();
-    let best = layout(&all_available, current, replicas, Goal::Repair);
+    let all_available: Vec<Host> =
+        hosts.iter().map(|host| Host { accepts_new_replicas: true, ..host.clone() }).collect();
+    let best = best_layout(&all_available, current_voters, replicas, Goal::Repair);
     let is_short = |partition: &u32| {
         zone_count(hosts, &wanted[*partition as usize]) < zone_count(hosts, &best[*partition as usize])
     };
@@ -147,14 +156,14 @@ pub fn short_of_zones(hosts: &[Host], current: &[Vec<u64>], replicas: u32, wante
 
 fn zone_count(hosts: &[Host], voters: &[u64]) -> usize {
     let used: Vec<&Host> = hosts.iter().filter(|host| voters.contains(&host.node)).collect();
-    (0..used.len()).filter(|index| !used[..*index].iter().any(|earlier| share_zone(earlier, used[*index]))).count()
+    (0..used.len()).filter(|index| !used[..*index].iter().any(|earlier| have_same_zone(earlier, used[*index]))).count()
 }
 
 /// Returns the moves from one layout to another, in the order in which they must run. No move puts more replicas of a
 /// partition into a zone than it has at the start or at the end.
-pub fn moves(hosts: &[Host], current: &[Vec<u64>], wanted: &[Vec<u64>]) -> Vec<Move> {
+pub fn moves_between(hosts: &[Host], current: &[Vec<u64>], wanted: &[Vec<u64>]) -> Vec<Move> {
     let host = |node: u64| hosts.iter().find(|host| host.node == node);
-    let in_same_zone = |a: u64, b: u64| host(a).zip(host(b)).is_some_and(|(a, b)| share_zone(a, b));
+    let in_same_zone = |a: u64, b: u64| host(a).zip(host(b)).is_some_and(|(a, b)| have_same_zone(a, b));
     let mut moves = Vec::new();
     for ((partition, current), wanted) in (0..).zip(current).zip(wanted) {
         let mut voters = current.clone();
@@ -167,7 +176,7 @@ pub fn moves(hosts: &[Host], current: &[Vec<u64>], wanted: &[Vec<u64>]) -> Vec<M
             let remove = surplus.iter().copied().min_by_key(|node| {
                 let is_replaced = add.is_some_and(|add| in_same_zone(add, *node));
                 let voters_in_zone = voters.iter().filter(|other| in_same_zone(**other, *node)).count();
-                (!is_replaced, host(*node).is_some_and(|host| host.available), Reverse(voters_in_zone))
+                (!is_replaced, host(*node).is_some_and(|host| host.accepts_new_replicas), Reverse(voters_in_zone))
             });
             if add.is_none() && remove.is_none() {
                 break;
@@ -181,7 +190,7 @@ pub fn moves(hosts: &[Host], current: &[Vec<u64>], wanted: &[Vec<u64>]) -> Vec<M
     moves
 }
 
-fn share_zone(a: &Host, b: &Host) -> bool {
+fn have_same_zone(a: &Host, b: &Host) -> bool {
     !a.zone.is_empty() && a.zone == b.zone
 }
 
@@ -194,7 +203,7 @@ struct FlowNetwork {
 struct Edge {
     to: usize,
     cost: i64,
-    is_free: bool,
+    has_capacity: bool,
 }
 
 /// The cost and the last edge of the cheapest path to each vertex, or `None` if there is no path.
@@ -208,7 +217,7 @@ impl FlowNetwork {
 
     fn add_edge(&mut self, from: usize, to: usize, cost: i64) -> usize {
         let edge = self.edges.len();
-        self.edges.extend([Edge { to, cost, is_free: true }, Edge { to: from, cost: -cost, is_free: false }]);
+        self.edges.extend([Edge { to, cost, has_capacity: true }, Edge { to: from, cost: -cost, has_capacity: false }]);
         self.outgoing[from].push(edge);
         self.outgoing[to].push(edge ^ 1);
         edge
@@ -225,8 +234,8 @@ impl FlowNetwork {
                 continue;
             }
             for edge in &self.outgoing[from] {
-                let Edge { to, cost, is_free } = self.edges[*edge];
-                if is_free && paths[to].is_none_or(|(best_cost, _)| cost_so_far + cost < best_cost) {
+                let Edge { to, cost, has_capacity } = self.edges[*edge];
+                if has_capacity && paths[to].is_none_or(|(best_cost, _)| cost_so_far + cost < best_cost) {
                     paths[to] = Some((cost_so_far + cost, *edge));
                     queue.push_back((to, cost_so_far + cost));
                 }
@@ -239,8 +248,8 @@ impl FlowNetwork {
     fn send_replica(&mut self, paths: &CheapestPaths, start: usize, end: usize) {
         let mut vertex = end;
         while let Some((_, edge)) = paths[vertex].filter(|_| vertex != start) {
-            self.edges[edge].is_free = false;
-            self.edges[edge ^ 1].is_free = true;
+            self.edges[edge].has_capacity = false;
+            self.edges[edge ^ 1].has_capacity = true;
             vertex = self.edges[edge ^ 1].to;
         }
     }

@@ -8,16 +8,17 @@ use super::*;
 
 /// Returns one host for each character, which is its zone. `-` means no zone.
 fn hosts(zones: &str) -> Vec<Host> {
-    let host = |(node, zone): (u64, char)| Host { node, zone: zone.to_string().replace('-', ""), available: true };
+    let host =
+        |(node, zone): (u64, char)| Host { node, zone: zone.to_string().replace('-', ""), accepts_new_replicas: true };
     (1..).zip(zones.chars()).map(host).collect()
 }
 
 fn bootstrap(hosts: &[Host], partitions: usize) -> Vec<Vec<u64>> {
-    layout(hosts, &vec![Vec::new(); partitions], 3, Goal::Balance)
+    best_layout(hosts, &vec![Vec::new(); partitions], 3, Goal::Balance)
 }
 
 fn plan(hosts: &[Host], current: &[Vec<u64>], replicas: u32, goal: Goal) -> Vec<Move> {
-    moves(hosts, current, &layout(hosts, current, replicas, goal))
+    moves_between(hosts, current, &best_layout(hosts, current, replicas, goal))
 }
 
 fn loads(hosts: &[Host], layout: &[Vec<u64>]) -> Vec<usize> {
@@ -27,7 +28,7 @@ fn loads(hosts: &[Host], layout: &[Vec<u64>]) -> Vec<usize> {
 /// Returns the number of voters in the zone of each host.
 fn in_zones(hosts: &[Host], voters: &[u64]) -> Vec<usize> {
     let voting = || hosts.iter().filter(|host| voters.contains(&host.node));
-    hosts.iter().map(|host| voting().filter(|other| *other == host || share_zone(host, other)).count()).collect()
+    hosts.iter().map(|host| voting().filter(|other| *other == host || have_same_zone(host, other)).count()).collect()
 }
 
 /// Returns hosts, and a layout that may use two nodes that are leaving.
@@ -49,7 +50,7 @@ fn doubling_the_nodes_moves_half_of_the_replicas() {
     for zones in ["------", "abcabc"] {
         let (all, before) = (hosts(zones), bootstrap(&hosts(&zones[..3]), 16));
         assert_eq!(plan(&all, &before, 3, Goal::Balance).len(), 24);
-        assert_eq!(loads(&all, &layout(&all, &before, 3, Goal::Balance)), [8; 6]);
+        assert_eq!(loads(&all, &best_layout(&all, &before, 3, Goal::Balance)), [8; 6]);
         assert_eq!(plan(&all, &before, 3, Goal::Repair), []);
     }
 }
@@ -72,8 +73,8 @@ fn a_new_node_gets_exactly_the_replicas_of_the_one_that_it_replaces() {
 #[test]
 fn an_unavailable_node_gets_no_replica_and_loses_a_surplus_one() {
     let mut all = hosts("----");
-    all[0].available = false;
-    let after = layout(&all, &[vec![2], vec![1, 2], vec![1, 2, 3, 4]], 3, Goal::Repair);
+    all[0].accepts_new_replicas = false;
+    let after = best_layout(&all, &[vec![2], vec![1, 2], vec![1, 2, 3, 4]], 3, Goal::Repair);
     assert_eq!((&after[0], &after[2]), (&vec![2, 3, 4], &vec![2, 3, 4]));
     assert!(after[1].len() == 3 && after[1].starts_with(&[1, 2]), "{after:?}");
 }
@@ -104,7 +105,7 @@ fn planning_again_after_each_move_ends_in_a_safe_and_even_layout() {
         }
         let sizes = in_zones(&hosts, &hosts.iter().map(|host| host.node).collect::<Vec<_>>());
         let minority = (replicas - 1) / 2;
-        let rank = |at: usize| hosts[..at].iter().filter(|other| share_zone(other, &hosts[at])).count();
+        let rank = |at: usize| hosts[..at].iter().filter(|other| have_same_zone(other, &hosts[at])).count();
         if (0..hosts.len()).filter(|at| rank(*at) < minority).count() >= replicas {
             let mut counts = current.iter().flat_map(|voters| in_zones(&hosts, voters));
             assert!(counts.all(|count| count <= minority), "seed {seed}: a zone has a majority");
@@ -141,7 +142,7 @@ fn no_layout_is_better_than_the_planned_one() {
             };
             all = all.iter().flat_map(longer).collect();
         }
-        let planned = faults(&layout(&hosts, &current, replicas, Goal::Balance));
+        let planned = faults(&best_layout(&hosts, &current, replicas, Goal::Balance));
         assert_eq!(Some(planned), all.iter().map(faults).min(), "seed {seed}");
     }
 }
@@ -149,7 +150,8 @@ fn no_layout_is_better_than_the_planned_one() {
 #[test]
 fn a_repair_avoids_a_node_unless_that_costs_a_replica_or_a_zone() {
     let repaired = |zones: &str| {
-        let hosts = (1..).zip(zones.chars()).map(|(node, zone)| Host { node, zone: zone.into(), available: true });
+        let hosts =
+            (1..).zip(zones.chars()).map(|(node, zone)| Host { node, zone: zone.into(), accepts_new_replicas: true });
         repair_avoiding(&hosts.collect::<Vec<_>>(), &[vec![1, 2, 9]], 3, &[1, 3]).remove(0)
     };
     assert_eq!([repaired("abcc"), repaired("abca"), repaired("abc")], [[1, 2, 4], [1, 2, 3], [1, 2, 3]]);
@@ -158,9 +160,9 @@ fn a_repair_avoids_a_node_unless_that_costs_a_replica_or_a_zone() {
 #[test]
 fn a_repair_reports_when_an_absent_node_costs_a_zone() {
     let short = |absent: u64| {
-        let host = |(node, zone): (u64, &str)| Host { node, zone: zone.into(), available: node != absent };
+        let host = |(node, zone): (u64, &str)| Host { node, zone: zone.into(), accepts_new_replicas: node != absent };
         let (hosts, current) = ([(1, "a"), (3, "c"), (4, "a"), (5, "b")].map(host), [vec![1, 2, 3]]);
-        short_of_zones(&hosts, &current, 3, &layout(&hosts, &current, 3, Goal::Repair))
+        partitions_short_of_zones(&hosts, &current, 3, &best_layout(&hosts, &current, 3, Goal::Repair))
     };
     assert_eq!([0, 4, 5].map(short), [vec![], vec![], vec![0]]);
 }

@@ -71,17 +71,17 @@ impl Setup {
             let listeners = until(async || Listeners::bind(&config).await.ok()).await;
             let addresses = listeners.addresses().expect("bound");
             let (endpoint, peer_endpoint) = (addresses.client.to_string(), addresses.peers.to_string());
-            members.push(raft::Member { node: config.node, endpoint, peer_endpoint });
+            members.push(raft::Member { node: config.node_id, endpoint, peer_endpoint });
             bound.push((config, listeners));
         }
         let clock = Clock::virtual_at(Timestamp::from_millis(self.now));
         let starting = bound.into_iter().map(async |(config, listeners)| {
-            let config = Config { members: members.clone(), ..config };
+            let config = Config { initial_members: members.clone(), ..config };
             Server::start(config, listeners, clock.clone()).await.expect("starts")
         });
         let servers = within(join_all(starting)).await;
         let nodes: Vec<Node> = servers.iter().map(|server| server.node().clone()).collect();
-        Node::link_process_nodes(&nodes);
+        Node::register_nodes_in_process(&nodes);
         within(join_all(nodes.iter().map(Node::wait_until_ready))).await;
         Nodes { setup: self, servers, release: None, _ports: ports, address: members.remove(0).endpoint }
     }
@@ -107,7 +107,7 @@ impl Setup {
             let now = Timestamp::from_millis(self.now);
             return block_in_place(|| server::restore::restore(&from, &config, options, now)).map(drop);
         };
-        bosingakd.args(["restore", "--cluster", self.name]).arg("--data").arg(&config.data).args(self.flags());
+        bosingakd.args(["restore", "--cluster", self.name]).arg("--data").arg(&config.data_dir).args(self.flags());
         let status = bosingakd.args(from.iter().map(|it| format!("--from={}", it.display()))).status();
         assert!(status.expect("starts").success());
         Ok(())
@@ -181,7 +181,7 @@ impl Setup {
         for option in self.options().iter().chain(&own) {
             values.read_flag(option).expect("an option");
         }
-        Config::check(&values).expect("allowed")
+        Config::from_options(&values).expect("allowed")
     }
 
     /// Returns the server of `GOLDEN_RELEASE`, with a system clock that stands at `now` (see `clock.c`).
@@ -197,7 +197,7 @@ impl Nodes {
     /// Stops the nodes, and verifies what they leave behind.
     pub async fn stop(self) {
         drop(self.release);
-        within(join_all(self.servers.into_iter().map(Server::stop))).await;
+        within(join_all(self.servers.into_iter().map(Server::stop_without_handover))).await;
         self.setup.assert_sound().await;
     }
 }

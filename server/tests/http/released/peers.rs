@@ -36,7 +36,7 @@ async fn the_nodes_of_release_4_get_the_same_responses() {
     caller.ask("until NEWS_SENT GET /v1/namespaces/burst/gifts/unsettled-2/notifications").await;
     let nodes = caller.nodes;
     let pinned = &nodes.servers[0].node().partitions()[0];
-    until(async || pinned.leads().then_some(())).await;
+    until(async || pinned.is_leader().then_some(())).await;
     let text = fs::read_to_string(golden_file(&format!("peers.{}.txt", RELEASE_4.number))).expect("a golden file");
     let mut wrong = Vec::new();
     for line in text.lines() {

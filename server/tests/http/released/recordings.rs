@@ -125,7 +125,7 @@ impl Recording {
     async fn replay(&self, setup: Setup, requests: &str) {
         let mut caller = Caller::start(setup).await;
         // Leaders end the notifications that the release kept for erased people, which changes the pending triggers.
-        let is_cleaned = |rows: &dyn Read| Ok(gift::is_cleaned(rows)? || !gift::has_gifts(rows)?);
+        let is_cleaned = |rows: &dyn Read| Ok(gift::is_level_4_cleanup_complete(rows)? || !gift::has_gifts(rows)?);
         for partition in caller.nodes.servers.iter().flat_map(|server| server.node().partitions()) {
             let is_done =
                 || partition.local_replica().is_none_or(|replica| replica.read_local(is_cleaned).expect("read"));

@@ -107,12 +107,12 @@ async fn limits_are_divided_calendars_are_copied_and_old_watches_are_stale() {
     restore_in(&root, "data", "split", PLANNED, END + 60_000).expect("restored");
     let shares = each_partition(&root.join("split"), |rows| {
         let settings = read::find_topic(rows, "default", "carts").expect("readable").expect("a topic").settings;
-        (settings.rate_milli_per_second, settings.concurrency_max)
+        (settings.rate_milli_per_second, settings.concurrency_per_partition)
     });
     assert_eq!(shares.iter().map(|(rate, _)| rate).sum::<u64>(), 100_000, "{shares:?}");
     assert_eq!(shares.iter().map(|(_, concurrency)| concurrency).sum::<u32>(), 20, "{shares:?}");
     let versions = each_partition(&root.join("split"), |rows| {
-        domain::calendar::row(rows, "default", "office").expect("readable").version
+        domain::calendar::get_or_empty(rows, "default", "office").expect("readable").version
     });
     // Partition 1 may have been stopped before it had copied the calendar.
     assert_eq!(versions.into_iter().step_by(2).collect::<Vec<_>>(), [1; 4]);
@@ -188,7 +188,7 @@ async fn replay(caller: &mut Caller, file: &str, any: &[&'static str], skipped: 
         println!("{file}: {request}");
         if request.contains("/work/complete ") {
             // An outcome names the partition of its delivery.
-            let partition = routing::partition(&caller.said["namespace"], &caller.said["id"], PARTITIONS);
+            let partition = routing::partition_of(&caller.said["namespace"], &caller.said["id"], PARTITIONS);
             let (before, after) = request.split_once(r#""partition":"#).expect("a partition");
             request = format!(r#"{before}"partition":{partition}{}"#, &after[1..]);
         } else if request.contains("reconciliation?asOf=2031-03-05") {
@@ -215,7 +215,7 @@ fn as_released_in(file: &str, request: &str, mut answer: Value) -> Value {
 /// Reads each partition of a data directory, in order.
 fn each_partition<T>(dir: &Path, read: impl Fn(&dyn Read) -> T) -> Vec<T> {
     let mut found = BTreeMap::new();
-    raft::verify::directory(dir, &mut |_| {}, &mut |partition| {
+    raft::verify::check_directory(dir, &mut |_| {}, &mut |partition| {
         found.insert(partition.number, read(&RaftRows(partition.store)));
     })
     .expect("a data directory");

@@ -1,4 +1,5 @@
-//! A node with 1 GiB of memory keeps serving a client while it gets the most costly requests and files, eight at a time.
+//! A node with 1 GiB of memory keeps serving a client while it gets the most costly requests and files, eight at a
+//! time.
 
 use std::time::Duration;
 
@@ -24,7 +25,9 @@ const BATCH: &str = "/bosingak.v1.SchedulerService/BatchSchedule";
 #[tokio::test(flavor = "multi_thread")]
 async fn costly_requests_do_not_end_a_node() {
     let scene = capped_node().await;
-    for service in protojson::POOL.services().filter(|service| service.package_name().starts_with("bosingak")) {
+    for service in
+        protojson::DESCRIPTOR_POOL.services().filter(|service| service.package_name().starts_with("bosingak"))
+    {
         for method in service.methods() {
             let path = format!("/{}/{}", service.full_name(), method.name());
             for list in lists_in(&method.input()) {
@@ -41,7 +44,7 @@ async fn costly_requests_do_not_end_a_node() {
         Bytes::from(v1::BatchScheduleRequest { items }.encode_to_vec())
     };
     let item = record::request("", "large", in_ms(3_600_000));
-    let items = lists_in(&protojson::describe("bosingak.v1.BatchScheduleRequest").unwrap()).remove(0);
+    let items = lists_in(&protojson::message_descriptor("bosingak.v1.BatchScheduleRequest").unwrap()).remove(0);
     let labels = (0..1_000).map(|n| (n.to_string(), "v".to_owned())).collect();
     let largest = batch(v1::ScheduleRequest { payload: vec![7; 64 << 10].into(), ..item.clone() });
     for (what, message) in [

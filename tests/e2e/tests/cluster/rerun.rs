@@ -34,7 +34,7 @@ async fn an_interrupted_api_key_is_finished_and_a_removed_one_never_returns() {
     let token = || tls::Access::read(shop.join("orders.access")).unwrap().api_key().unwrap().to_owned();
     let first = token();
     let key = tls::ApiKey { secret: first.replace("orders.", ""), ..tls::ApiKey::new("orders", "service") };
-    assert!(read("node-1/keys.toml").contains(&key.row()));
+    assert!(read("node-1/keys.toml").contains(&key.keys_file_entry()));
     shell.run(new, 0, &["nothing was changed"]).await;
 
     fs::write(shop.join("node-1/keys.toml"), &without).unwrap();

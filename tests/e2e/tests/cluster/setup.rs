@@ -151,7 +151,7 @@ async fn setup_and_serve_make_a_cluster_that_can_grow() {
 
     let check = "bosingakd check --config shop/node-1/bosingakd.toml";
     let long_ago = std::time::SystemTime::now() - std::time::Duration::from_secs(50 * 365 * 86_400);
-    let expired = tls::Authority::generate(long_ago).unwrap().pair().unwrap().certificate;
+    let expired = tls::Authority::generate(long_ago).unwrap().ca_certificate_and_key().unwrap().certificate;
     fs::write(dir.path().join("ca.pem"), fs::read_to_string(shop.join("ca.pem")).unwrap() + &expired).unwrap();
     shell.run(check, 0, &["node-1/ca.pem is not read", "tls.ca_file has expired"]).await;
     fs::remove_file(dir.path().join("ca.pem")).unwrap();

@@ -20,11 +20,11 @@ fn write_keys(folder: &Path) -> (PathBuf, Vec<String>) {
     keys.push(tls::ApiKey { topics: vec!["campaign.*".into()], ..key("marketer", "marketer") });
     keys.push(tls::ApiKey { namespaces: vec!["mall".into()], ..key("tenant", "operator") });
     let deny = vec!["full-data".into(), "refunds-beyond-terms".into()];
-    keys.push(tls::ApiKey { deny, ..key("agent", "support") });
-    let rows: Vec<String> = keys.iter().map(tls::ApiKey::row).collect();
+    keys.push(tls::ApiKey { denied_rights: deny, ..key("agent", "support") });
+    let rows: Vec<String> = keys.iter().map(tls::ApiKey::keys_file_entry).collect();
     let path = folder.join("keys.toml");
     std::fs::write(&path, format!("node_secrets = [{:?}]\n{}", tls::new_secret(), rows.join("\n"))).expect("written");
-    (path, keys.iter().map(tls::ApiKey::token).collect())
+    (path, keys.iter().map(tls::ApiKey::bearer_token).collect())
 }
 
 async fn browse(tools: Tools, script: &'static str, setup: serde_json::Value) {

@@ -3,7 +3,7 @@
 use std::time::SystemTime;
 
 use tls::Connector;
-use tls::folder::{Folder, TLS_FILES};
+use tls::folder::{SecretsFolder, TLS_FILES};
 
 use super::{Cluster, Options};
 use crate::caller::CONNECTOR;
@@ -27,9 +27,9 @@ impl Cluster {
 
     /// Writes certificates next to the configuration of each node.
     fn certify(&self) -> Result<Connector, tls::Error> {
-        let mut folder = Folder::open(self.root(), SystemTime::now())?;
+        let mut folder = SecretsFolder::open(self.root(), SystemTime::now())?;
         for node in self.nodes() {
-            folder.certify(node.id, &[node.client.ip().to_string()], false)?;
+            folder.write_node_certificate(node.id, &[node.client.ip().to_string()], false)?;
         }
         Connector::new(Some(folder.ca()), None)
     }

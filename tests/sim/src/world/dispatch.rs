@@ -14,8 +14,8 @@ use proto::v1;
 use proto::v1::work_response::Message;
 use scheduler::command::{Abort, Kind};
 use scheduler::dispatcher::{Action, Config, Decision, HeldLease, Origin, Outcome, SessionId, Term};
+use scheduler::injected_bugs::{self, Bug};
 use scheduler::lane::{Generation, LaneId, Position, TopicId};
-use scheduler::planted::{self, Bug};
 use scheduler::read;
 use scheduler::reply::{Effect, Reply};
 use scheduler::time::{Now, Timestamp, Uptime};
@@ -88,7 +88,7 @@ impl World {
         }
         let watermark = node.machine.watermark();
         let begins = Term { epoch: node.machine.epoch(), term, first_index: leading.first_index + 1, watermark };
-        let mut driver = Driver::new(Config { floor_rows: 64, ..Config::default() }, begins, now, self.elapsed());
+        let mut driver = Driver::new(Config { rows_per_removal: 64, ..Config::default() }, begins, now, self.elapsed());
         driver.begin(now, watermark, node.machine.topics().iter().cloned());
         let mut desk = Desk {
             driver,
@@ -107,10 +107,10 @@ impl World {
             rates: DeliveryRates::default(),
         };
         if self.gifts.is_some() {
-            desk.internal = self.open_own(number, &mut desk, triggers::INTERNAL, now);
+            desk.internal = self.open_own(number, &mut desk, triggers::INTERNAL_TOPIC, now);
         }
         if self.link.is_some() {
-            desk.steps = self.open_own(number, &mut desk, triggers::REMOTE, now);
+            desk.steps = self.open_own(number, &mut desk, triggers::REMOTE_STEP_TOPIC, now);
         }
         for (stream, hello) in std::mem::take(&mut self.nodes[number].hellos) {
             desk.inbox.push_back(Heard::Open(stream, hello.0));
@@ -131,7 +131,7 @@ impl World {
             bytes_max: usize::MAX,
             ..Default::default()
         };
-        let opened = desk.driver.dispatcher.open(now, hello, &StoreRows(&self.nodes[number].store));
+        let opened = desk.driver.dispatcher.open_session(now, hello, &StoreRows(&self.nodes[number].store));
         let opened =
             opened.map_err(|error| self.broke(format!("the dispatcher of node {number} cannot open: {error}")));
         opened.ok().map(|welcome| welcome.session)
@@ -163,7 +163,9 @@ impl World {
 
     /// Queues an applied entry for the dispatcher, after a random delay.
     pub fn feed_dispatcher(&mut self, number: usize, mut fed: AppliedEntry) {
-        if planted::is(Bug::DispatchesAborted) && fed.effects.iter().any(|one| matches!(one, Effect::Aborted { .. })) {
+        if injected_bugs::is_enabled(Bug::DispatchesAborted)
+            && fed.effects.iter().any(|one| matches!(one, Effect::Aborted { .. }))
+        {
             fed.effects.retain(|effect| !matches!(effect, Effect::Ended { .. }));
         }
         let lag = self.swarm.feed_lag;
@@ -191,7 +193,7 @@ impl World {
     pub fn decided(&mut self, number: usize, proposal: Proposal, how: Option<(u64, Timestamp, Reply)>) {
         let decision = match how {
             Some((index, time, reply)) => Decision::Applied { index, time, reply },
-            None => Decision::Again,
+            None => Decision::ProposeAgain,
         };
         let lag = self.decision_lag();
         let at = self.now() + lag;
@@ -232,14 +234,14 @@ impl World {
         let (present, elapsed) = (self.now(), self.elapsed());
         while desk.decisions.front().is_some_and(|(at, ..)| *at <= present) {
             let Some((_, proposal, decision)) = desk.decisions.pop_front() else { break };
-            desk.driver.decided(now, elapsed, proposal, decision);
+            desk.driver.handle_proposal_result(now, elapsed, proposal, decision);
         }
         while let Some(heard) = desk.inbox.pop_front() {
             self.hear(number, desk, heard, now);
         }
-        desk.driver.raise_floors(elapsed, self.nodes[number].machine.level());
-        let floors = desk.driver.floors_at().map(|at| at - elapsed);
-        if !self.is_trusted(number) && !planted::is(Bug::DeliversWithoutLease) {
+        desk.driver.raise_floors_if_due(elapsed, self.nodes[number].machine.feature_level());
+        let floors = desk.driver.raise_floors_at().map(|at| at - elapsed);
+        if !self.is_trusted(number) && !injected_bugs::is_enabled(Bug::DeliversWithoutLease) {
             self.coverage.withheld += u64::from(!std::mem::replace(&mut desk.withheld, true));
             return Some(
                 floors.map_or(LEADER_LEASE_RECHECK, |floors| floors.min(LEADER_LEASE_RECHECK)).as_micros() as Micros
@@ -254,8 +256,8 @@ impl World {
                 return None;
             }
         };
-        if !planted::is_any() {
-            desk.driver.dispatcher.check_invariants(now.up, &actions, more);
+        if !injected_bugs::is_any_enabled() {
+            desk.driver.dispatcher.check_invariants(now.uptime, &actions, more);
         }
         for action in actions {
             self.perform(number, desk, action, now);
@@ -272,19 +274,19 @@ impl World {
             Heard::Open(stream, hello) => self.open_session(number, desk, stream, hello, now),
             Heard::Credit(stream, credit) => {
                 if let Some((session, _)) = desk.streams.get(&stream) {
-                    desk.driver.dispatcher.resize(*session, credit.max_in_flight, credit.withdrawn);
-                    desk.driver.dispatcher.credit(now, *session, credit.deliveries);
+                    desk.driver.dispatcher.resize_session(*session, credit.max_in_flight, credit.withdrawn);
+                    desk.driver.dispatcher.grant_credit(now, *session, credit.deliveries);
                 }
             }
             Heard::Drain(stream) => {
                 if let Some((session, _)) = desk.streams.get(&stream) {
-                    desk.driver.dispatcher.drain(*session);
+                    desk.driver.dispatcher.drain_session(*session);
                 }
             }
             Heard::Close(stream) => {
                 if let Some((session, _)) = desk.streams.remove(&stream) {
                     desk.sessions.remove(&session);
-                    desk.driver.dispatcher.close(session);
+                    desk.driver.dispatcher.close_session(session);
                 }
             }
             Heard::Abort(from, command, generation) => {
@@ -295,12 +297,12 @@ impl World {
             }
             Heard::Extend(stream, leases, not_started) => {
                 if not_started {
-                    desk.driver.dispatcher.not_started(now, &leases);
+                    desk.driver.dispatcher.restart_max_run_time(now, &leases);
                     self.coverage.extended_before_start += leases.len() as u64;
                 } else {
-                    desk.driver.dispatcher.claim(now, &leases);
+                    desk.driver.dispatcher.claim_offers(now, &leases);
                 }
-                let extended = desk.driver.dispatcher.extend(now, leases);
+                let extended = desk.driver.dispatcher.extend_leases(now, leases);
                 self.coverage.extended += extended.extended.len() as u64;
                 self.send_down(stream, Message::Extended(wire::extended(extended)));
             }
@@ -308,28 +310,33 @@ impl World {
                 if let Some(session) = desk.internal {
                     let count = outcomes.len() as u32;
                     outcomes.iter().for_each(|outcome| self.withdraw_payment(number, desk, &outcome.lease));
-                    desk.driver.dispatcher.report(now, Origin::Session(session), &triggers::INTERNAL.into(), outcomes);
-                    desk.driver.dispatcher.credit(now, session, count);
+                    desk.driver.dispatcher.report_outcomes(
+                        now,
+                        Origin::Session(session),
+                        &triggers::INTERNAL_TOPIC.into(),
+                        outcomes,
+                    );
+                    desk.driver.dispatcher.grant_credit(now, session, count);
                 }
             }
             Heard::Step(outcome) => {
                 if let Some(session) = desk.steps {
-                    let executor = triggers::REMOTE.into();
-                    desk.driver.dispatcher.report(now, Origin::Session(session), &executor, vec![outcome]);
-                    desk.driver.dispatcher.credit(now, session, 1);
+                    let executor = triggers::REMOTE_STEP_TOPIC.into();
+                    desk.driver.dispatcher.report_outcomes(now, Origin::Session(session), &executor, vec![outcome]);
+                    desk.driver.dispatcher.grant_credit(now, session, 1);
                 }
             }
             Heard::Report(stream, outcomes) => {
                 if let Some((session, executor)) = desk.streams.get(&stream).cloned() {
                     let dispatcher = &mut desk.driver.dispatcher;
-                    if dispatcher.has_undecided() {
+                    if dispatcher.has_undecided_outcomes() {
                         self.end_deferral(number);
                     }
                     let node = &self.nodes[number];
                     let from = Origin::Session(session);
                     desk.may_defer = node.rounds.allows_deferral(now.time)
-                        && matches!(dispatcher.may_defer(from, &outcomes, &StoreRows(&node.store)), Ok(true));
-                    dispatcher.report(now, from, &executor, outcomes);
+                        && matches!(dispatcher.may_defer_commit(from, &outcomes, &StoreRows(&node.store)), Ok(true));
+                    dispatcher.report_outcomes(now, from, &executor, outcomes);
                 }
             }
         }
@@ -338,7 +345,7 @@ impl World {
     /// Withdraws an undelivered payment at the end of its order's hold, as the server does.
     fn withdraw_payment(&mut self, number: usize, desk: &mut Desk, lease: &HeldLease) {
         let rows = &self.nodes[number].store;
-        let withdrawn = domain::sale::withdrawal(rows, &lease.namespace, &lease.id).and_then(|found| {
+        let withdrawn = domain::sale::find_payment_withdrawal(rows, &lease.namespace, &lease.id).and_then(|found| {
             found.map_or(Ok(false), |found| desk.driver.dispatcher.withdraw(found, &StoreRows(rows)))
         });
         match withdrawn {
@@ -360,7 +367,8 @@ impl World {
         let held_before = held(desk);
         let executor: Arc<str> = hello.executor.as_str().into();
         let hello = v1::Hello { accepts_offers: self.nodes[number].build >= LEVEL_0_5, ..hello };
-        let opened = desk.driver.dispatcher.open(now, wire::hello(hello), &StoreRows(&self.nodes[number].store));
+        let opened =
+            desk.driver.dispatcher.open_session(now, wire::hello(hello), &StoreRows(&self.nodes[number].store));
         let welcome = match opened {
             Ok(welcome) => welcome,
             Err(error) => return self.broke(format!("the dispatcher of node {number} cannot open: {error}")),
@@ -387,7 +395,9 @@ impl World {
                 deliveries.into_iter().for_each(|delivery| self.begin_step(number, delivery));
             }
             Action::Deliver { session, deliveries } => {
-                let Some(&stream) = desk.sessions.get(&session) else { return desk.driver.dispatcher.drain(session) };
+                let Some(&stream) = desk.sessions.get(&session) else {
+                    return desk.driver.dispatcher.drain_session(session);
+                };
                 let executor = desk.streams.get(&stream).map(|(_, executor)| executor.to_string()).unwrap_or_default();
                 for delivery in &deliveries {
                     self.check_rate(number, desk, delivery.topic.id, now);
@@ -406,7 +416,7 @@ impl World {
                 self.send_down(stream, Message::Deliveries(v1::Deliveries { deliveries }));
             }
             Action::Propose { ticket, command } => {
-                let proposal = Proposal::of(ticket, &command);
+                let proposal = Proposal::new(ticket, &command);
                 match &command {
                     Kind::Retry(retry) if retry.lease_expired => self.coverage.leases_expired += 1,
                     Kind::Retry(retry) if retry.error.starts_with("exceeded") => self.coverage.overran += 1,
@@ -447,14 +457,14 @@ impl World {
         let Some(topic) = self.nodes[number].machine.topics().iter().find(|topic| topic.id == id) else { return };
         let rate = topic.settings.rate_milli_per_second;
         self.coverage.limited_deliveries += u64::from(rate > 0);
-        if !desk.rates.allows(now.up, topic) {
+        if !desk.rates.allows(now.uptime, topic) {
             self.rate_exceeded.get_or_insert_with(|| format!("{} exceeded {rate}/1000 a second", topic.name));
         }
     }
 
     fn clocks(&mut self, number: usize) -> Now {
         let up = Uptime::from_millis(self.nodes[number].clock.mono(self.now()) / MS);
-        Now { time: self.stamp(number), up }
+        Now { time: self.stamp(number), uptime: up }
     }
 
     /// Returns the time until the node's monotonic clock reaches `at`.
@@ -466,7 +476,7 @@ impl World {
     /// Returns whether the node's dispatcher has this row in flight.
     pub fn holds(&self, number: usize, lane: LaneId, position: Position) -> bool {
         let desk = self.nodes[number].office.as_ref().and_then(|office| office.desk.as_ref());
-        desk.is_some_and(|desk| desk.driver.dispatcher.holds(lane, position))
+        desk.is_some_and(|desk| desk.driver.dispatcher.has_lease(lane, position))
     }
 
     /// Closes the dispatcher at the end of a term, and redirects its executors to the new leader.

@@ -14,7 +14,7 @@
 
 use std::rc::Rc;
 
-use scheduler::planted::{self, Bug};
+use scheduler::injected_bugs::{self, Bug};
 
 use crate::disk::{Entry, Log};
 use crate::events::{MS, Micros};
@@ -303,7 +303,7 @@ impl World {
             let at = self.now() + self.swarm.sync + self.rng.below(self.swarm.sync_jitter + 1) + self.slow[node];
             self.at_node(at, node, NodeEvent::Synced(name));
         }
-        if planted::is(Bug::AcknowledgesBeforeSync) {
+        if injected_bugs::is_enabled(Bug::AcknowledgesBeforeSync) {
             self.commit_more(node);
         }
     }
@@ -319,7 +319,7 @@ impl World {
     /// Returns the last index that a node treats as durable.
     fn durable(&self, node: usize) -> u64 {
         let log = &self.nodes[node].member.log;
-        if planted::is(Bug::AcknowledgesBeforeSync) { log.last().0 } else { log.synced() }
+        if injected_bugs::is_enabled(Bug::AcknowledgesBeforeSync) { log.last().0 } else { log.synced() }
     }
 
     fn acknowledge(&mut self, node: usize) {
@@ -393,7 +393,7 @@ impl World {
         member.commit = member.commit.max(commit.min(member.verified));
         let safe = member.log.synced() >= last;
         self.write(node);
-        if empty || safe || planted::is(Bug::AcknowledgesBeforeSync) {
+        if empty || safe || injected_bugs::is_enabled(Bug::AcknowledgesBeforeSync) {
             self.acknowledge(node);
         }
         self.apply(node);
@@ -439,7 +439,7 @@ impl World {
         leading.matched[node] = own;
         let mut matched = leading.matched;
         matched.sort_unstable();
-        let majority = if planted::is(Bug::CommitsAlone) { own } else { matched[NODES - 1 - NODES / 2] };
+        let majority = if injected_bugs::is_enabled(Bug::CommitsAlone) { own } else { matched[NODES - 1 - NODES / 2] };
         // An entry of an earlier term is committed only through a later entry of the current term.
         if majority > member.commit && member.log.term_at(majority) == Some(leading.term) {
             member.commit = majority;

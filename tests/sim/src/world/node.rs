@@ -11,11 +11,11 @@ use leader::rounds::Rounds;
 use leader::time_rules::ClockSample;
 use prost::Message as _;
 use scheduler::command::{Entry, Kind};
+use scheduler::injected_bugs::{self, Bug};
 use scheduler::keys;
 use scheduler::machine::{Applied, Machine};
 use scheduler::memory::MemoryStore;
 use scheduler::overlay::Overlay;
-use scheduler::planted::{self, Bug};
 use scheduler::record::retention;
 use scheduler::reply::{Effect, Outcome as State, Receipt, Refusal, Reply};
 use scheduler::upgrade::{LEVEL_0_3, LEVEL_PREVIOUS};
@@ -123,8 +123,8 @@ impl Node {
 impl Node {
     /// Rebuilds the in-memory state from the rows. Fails if their feature level is too high for the node's build.
     pub fn restore(&mut self) -> Result<(), scheduler::store::StoreError> {
-        self.dues.restore(&self.store)?;
-        self.machine.restored(&self.store)
+        self.dues.rebuild_from_rows(&self.store)?;
+        self.machine.reload_from_store(&self.store)
     }
 
     /// Returns the number of entries of the current term that are in flight.
@@ -144,7 +144,7 @@ fn is_snooze(payload: &Bytes, place: usize) -> bool {
 /// Creates the state machine of a build.
 #[must_use]
 pub fn machine_of(build: u32) -> Machine<Composed> {
-    Machine::of_build(Composed { changed: Changed { build } }, build)
+    Machine::with_supported_level(Composed { changed: Changed { build } }, build)
 }
 
 impl World {
@@ -223,7 +223,7 @@ impl World {
                 let error = self.rng.below(4 * MS);
                 let wall = there.clock.wall(self.epoch, now.saturating_sub(error));
                 let level = there.build;
-                self.nodes[number].samples.insert(other as u64, ClockSample { wall, mono });
+                self.nodes[number].samples.insert(other as u64, ClockSample { wall, monotonic: mono });
                 self.nodes[number].levels.insert(other, level);
             }
         }
@@ -265,20 +265,21 @@ impl World {
     pub fn apply_part(&mut self, number: usize, part: &[(u64, u64, Option<Bytes>)]) -> Result<(), String> {
         let now = self.now();
         let node = &mut self.nodes[number];
-        planted::at_node(node.clock.wall(self.epoch, now), number as u64);
+        injected_bugs::set_current_node(node.clock.wall(self.epoch, now), number as u64);
         let mut overlay = Overlay::new(&node.store);
         let mut all: Vec<(u64, &Bytes, Applied)> = Vec::new();
         let mut raised = 0;
         for (index, term, payload) in part {
             self.committed.insert(*index, *term);
             let Some(payload) = payload else { continue };
-            let level = node.machine.level();
+            let level = node.machine.feature_level();
             let applied = node.machine.apply(*index, payload.clone(), &mut overlay).map_err(|halt| halt.to_string())?;
             if let Some(links) = &mut self.links {
                 links.applied(payload, &applied, &overlay);
             }
-            raised += u64::from(applied.level > level);
-            self.coverage.levels_raised_from_previous += u64::from(level == LEVEL_PREVIOUS && applied.level > level);
+            raised += u64::from(applied.feature_level > level);
+            self.coverage.levels_raised_from_previous +=
+                u64::from(level == LEVEL_PREVIOUS && applied.feature_level > level);
             all.push((*index, payload, applied));
         }
         let writes = overlay.into_writes();
@@ -320,9 +321,9 @@ impl World {
         if at.0 - node.checkpoint.at.0 >= self.swarm.checkpoint_every && at.0 <= node.member.log.synced() {
             // Simulate a compaction. It decides what to drop by the marks of the previous checkpoint.
             if self.rng.coin()
-                && let Ok(marks) = retention::marks(&*node.checkpoint.rows)
+                && let Ok(marks) = retention::read_marks(&*node.checkpoint.rows)
             {
-                node.store.retain(|key, value| !marks.drops(key, value));
+                node.store.retain(|key, value| !marks.may_drop_row(key, value));
             }
             node.checkpoint = Checkpoint { at, rows: Arc::new(node.store.clone()) };
             node.member.log.purge(at.0.saturating_sub(self.swarm.keep));
@@ -334,11 +335,11 @@ impl World {
 
     /// Starts counting the rows of the wheel slots that must be split next.
     pub fn count_slots(&mut self, number: usize) {
-        if !planted::is_any() {
+        if !injected_bugs::is_any_enabled() {
             self.nodes[number].dues.wheel().check_invariants();
         }
         for counting in self.nodes[number].dues.begin_splits() {
-            match counting.count(&self.nodes[number].store) {
+            match counting.count_due_triggers(&self.nodes[number].store) {
                 Ok(counts) => {
                     // A slow count on a follower may be overtaken by a snapshot.
                     let is_slow = self.nodes[number].office.is_none() && self.rng.chance(250_000);
@@ -369,7 +370,7 @@ impl World {
     pub fn install(&mut self, number: usize, at: (u64, u64), rows: Rows) {
         self.coverage.snapshots += 1;
         let mut store = (*rows).clone();
-        if planted::is(Bug::SnapshotForgetsIds) {
+        if injected_bugs::is_enabled(Bug::SnapshotForgetsIds) {
             store.retain(|key, _| key.first() != Some(&keys::ID));
         }
         let node = &mut self.nodes[number];
@@ -400,7 +401,7 @@ impl World {
                 let (generation, attempt) = (generation.number(), *attempt);
                 let token = convert::token(token.map(wire::token).as_ref());
                 let asks_snooze = is_snooze(payload, place);
-                let is_snooze = asks_snooze && applied.level >= LEVEL_0_3;
+                let is_snooze = asks_snooze && applied.feature_level >= LEVEL_0_3;
                 coverage.snoozes += u64::from(is_snooze);
                 coverage.snoozes_as_retries += u64::from(asks_snooze && !is_snooze);
                 self.counted.push(attempts::Counted { index, place, generation, attempt, token, is_snooze });

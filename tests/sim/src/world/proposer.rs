@@ -10,7 +10,7 @@ use leader::entry::{self, Commands};
 use leader::queue::{Limits, QueuedCommands};
 use leader::time_rules::{ClockReading, TimeRules};
 use scheduler::command::Kind;
-use scheduler::planted::{self, Bug};
+use scheduler::injected_bugs::{self, Bug};
 use scheduler::reply::Reply;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_3;
@@ -24,7 +24,7 @@ use crate::world::workloads::gifts::callers::is_support;
 use crate::world::{Call, NodeEvent, Response, Rpc, World, wire};
 
 /// The server's defaults.
-pub const LIMITS: Limits = Limits { entry_bytes_max: 256 << 10, outstanding_max: 3, queue_bytes_max: 32 << 20 };
+pub const LIMITS: Limits = Limits { entry_bytes_max: 256 << 10, entries_in_flight_max: 3, queue_bytes_max: 32 << 20 };
 /// Two calls are enough to make a round linger, because a run has few callers.
 pub const BUSY_CALLS: usize = 2;
 /// The maximum time for which a new leader waits for a majority of clocks to agree.
@@ -130,7 +130,7 @@ impl World {
         let node = &mut self.nodes[number];
         if let Some(office) = &mut node.office {
             for (other, sample) in &node.samples {
-                office.rules.sample(*other, *sample);
+                office.rules.record_sample(*other, *sample);
             }
         }
     }
@@ -139,12 +139,12 @@ impl World {
     pub fn stamp(&mut self, number: usize) -> Timestamp {
         let now = self.now();
         let node = &mut self.nodes[number];
-        let reading = ClockReading { wall: node.clock.wall(self.epoch, now), mono: node.clock.mono_duration(now) };
+        let reading = ClockReading { wall: node.clock.wall(self.epoch, now), monotonic: node.clock.mono_duration(now) };
         let Some(office) = &mut node.office else { return reading.wall };
-        let stamp = office.rules.stamp(reading);
-        office.hold = stamp.alarm.as_ref().is_some_and(|alarm| alarm.is_hold());
+        let stamp = office.rules.choose_entry_time(reading);
+        office.hold = stamp.alarm.as_ref().is_some_and(|alarm| alarm.is_time_uncertain());
         self.coverage.clock_alarms += u64::from(stamp.alarm.is_some());
-        if planted::is(Bug::TimeStepsBack) { reading.wall } else { stamp.time }
+        if injected_bugs::is_enabled(Bug::TimeStepsBack) { reading.wall } else { stamp.time }
     }
 
     /// Returns the time until entries can have the timestamp `at`, but at most [`LOOK_AGAIN`]. Returns zero if they can
@@ -188,8 +188,8 @@ impl World {
             return;
         }
         let left = |until: Duration| until.saturating_sub(now).as_micros() as Micros;
-        let (lingers, pause) = (node.rounds.closed_until(now).map(left), left(node.queue.empty_entry_from()));
-        let bare = match node.dues.next_entry() {
+        let (lingers, pause) = (node.rounds.no_round_before(now).map(left), left(node.queue.earliest_empty_entry_at()));
+        let bare = match node.dues.next_entry_needed() {
             NextEntry::Never => None,
             NextEntry::Soon => Some(pause),
             NextEntry::At(at) => {
@@ -199,7 +199,7 @@ impl World {
         };
         self.coverage.lingered += u64::from(lingers.is_some());
         if bare == Some(0) {
-            let batch = self.nodes[number].queue.take(now);
+            let batch = self.nodes[number].queue.take_batch(now);
             self.end_deferral(number);
             self.coverage.bare_entries += u64::from(batch.is_empty());
             if !self.submit(number, batch) {
@@ -232,7 +232,7 @@ impl World {
         }
         if office.hold && fresh {
             // The partition is new, so a wrong clock cannot fire anything early, and a time near 1970 would be useless.
-            office.rules.accept(ClockReading { wall, mono });
+            office.rules.accept_own_clock(ClockReading { wall, monotonic: mono });
             office.hold = false;
         }
         office.agree_until = None;
@@ -247,13 +247,13 @@ impl World {
         let (now, elapsed) = (self.now(), self.elapsed());
         let node = &mut self.nodes[number];
         let under_way = node.under_way();
-        node.queue.forget(|to| matches!(to, ReplyTo::Caller { until, .. } if *until < now));
-        node.queue.next(elapsed, under_way).or_else(|| {
-            if node.queue.joins() {
+        node.queue.drop_abandoned(|to| matches!(to, ReplyTo::Caller { until, .. } if *until < now));
+        node.queue.take_batch_if_ready(elapsed, under_way).or_else(|| {
+            if node.queue.try_join_round() {
                 node.rounds.join(());
             }
-            node.rounds.start(elapsed, |()| node.queue.admit());
-            node.queue.next(elapsed, under_way)
+            node.rounds.start_if_due(elapsed, |()| node.queue.admit_to_round());
+            node.queue.take_batch_if_ready(elapsed, under_way)
         })
     }
 
@@ -261,8 +261,8 @@ impl World {
     fn enqueue(&mut self, number: usize, commands: Commands, to: ReplyTo) -> bool {
         let (now, node) = (self.elapsed(), &mut self.nodes[number]);
         let is_full = node.queue.push(commands, to);
-        node.rounds.arrived(now);
-        if node.queue.joins() {
+        node.rounds.record_call_queued(now);
+        if node.queue.try_join_round() {
             node.rounds.join(());
         }
         is_full || node.rounds.is_due(now)
@@ -301,7 +301,7 @@ impl World {
         // If another leader's entry replaced this node's at that index, the term has ended and `submitted` was cleared.
         let Some(submitted) = self.nodes[number].submitted.remove(&index) else { return };
         let now = self.elapsed();
-        self.nodes[number].rounds.decided(now, submitted.began);
+        self.nodes[number].rounds.record_entry_decided(now, submitted.began);
         self.answer_all(number, index, time, submitted.to, replies);
     }
 
@@ -375,7 +375,7 @@ impl World {
         let now = self.elapsed();
         let node = &mut self.nodes[number];
         node.queue.push(Commands::of(kind), ReplyTo::Dispatcher(proposal));
-        if node.queue.joins() {
+        if node.queue.try_join_round() {
             node.rounds.defer(now, ());
             self.coverage.deferred += 1;
         }
@@ -385,7 +385,7 @@ impl World {
     pub fn end_deferral(&mut self, number: usize) {
         let node = &mut self.nodes[number];
         if !node.rounds.take_deferred().is_empty() {
-            node.queue.admit();
+            node.queue.admit_to_round();
         }
     }
 
@@ -417,22 +417,24 @@ impl World {
         }
         match call.ask.clone() {
             // Callers wait for the level, so only a new leader that has not applied it yet gets here.
-            Rpc::Decide(Kind::Abort(_) | Kind::RetryNow(_)) if self.nodes[number].machine.level() < LEVEL_0_3 => {
+            Rpc::Decide(Kind::Abort(_) | Kind::RetryNow(_))
+                if self.nodes[number].machine.feature_level() < LEVEL_0_3 =>
+            {
                 self.answer_caller(number, call.caller, call.number, call.attempt, Err(wire::not_leader(None)));
             }
             Rpc::Decide(Kind::Business(command))
-                if self.nodes[number].machine.level() < LEVEL_0_3 && is_support(&command) =>
+                if self.nodes[number].machine.feature_level() < LEVEL_0_3 && is_support(&command) =>
             {
                 self.answer_caller(number, call.caller, call.number, call.attempt, Err(wire::not_leader(None)));
             }
             Rpc::Decide(Kind::Abort(command)) => self.abort(number, call, command),
             Rpc::Decide(kind) => {
-                if planted::is(Bug::AnswersStepEarly) && self.is_gateway(call.caller) {
+                if injected_bugs::is_enabled(Bug::AnswersStepEarly) && self.is_gateway(call.caller) {
                     self.answer_before_commit(number, &call, kind.clone());
                 }
                 let held = self.nodes[number].office.as_ref().is_some_and(|office| office.hold);
                 let commands = Commands::of(kind);
-                if held && commands.is_relative() {
+                if held && commands.has_relative_due_time() {
                     let error = wire::clock_held();
                     return self.answer_caller(number, call.caller, call.number, call.attempt, Err(error));
                 }
@@ -462,7 +464,7 @@ impl World {
 
     fn read(&mut self, number: usize, call: Call) {
         let now = self.now();
-        if planted::is(Bug::ReadsWithoutBarrier) {
+        if injected_bugs::is_enabled(Bug::ReadsWithoutBarrier) {
             let said = self.look(number, &call.ask);
             return self.answer_caller(number, call.caller, call.number, call.attempt, said);
         }

@@ -109,13 +109,13 @@ impl World {
     /// Starts an attempt for a delivery of the topic of steps.
     pub fn begin_step(&mut self, node: usize, delivery: Delivery) {
         let payload = Trigger::decode(delivery.row.value.clone()).unwrap_or_default().payload;
-        let Some(step) = Step::of(&delivery.row.id, &payload) else {
+        let Some(step) = Step::from_trigger(&delivery.row.id, &payload) else {
             return self.broke(format!("{} is not a step", &*delivery.row.id));
         };
         let until = self.now() + self.nodes[node].clock.lasts(ATTEMPT);
         let (Some(link), Some(office)) = (&mut self.link, &self.nodes[node].office) else { return };
         link.attempts_made += 1;
-        let (number, target) = (link.attempts_made, of_wallet(step.record(), PARTITIONS));
+        let (number, target) = (link.attempts_made, of_wallet(step.target_record_id(), PARTITIONS));
         let outcome = wire::run_internal(delivery);
         link.attempts.insert(number, Attempt { node, term: office.term, step, target, outcome, call: 0, until });
         self.at_node(until, node, NodeEvent::Step(number, StepEvent::TimeOut));
@@ -162,8 +162,8 @@ impl World {
     fn step_answered(&mut self, number: u64, reply: Bytes) {
         let Some(attempt) = self.link.as_ref().and_then(|link| link.attempts.get(&number)) else { return };
         let reply = domain::Reply::decode(reply).expect("a reply of the domain");
-        let answered = reply.clone().own::<domain::wallet::Wallets>().expect("a reply of wallets");
-        let result = attempt.step.result(reply).expect("a reply to this step");
+        let answered = reply.clone().decode_business_answer::<domain::wallet::Wallets>().expect("a reply of wallets");
+        let result = attempt.step.completion_command(reply).expect("a reply to this step");
         if attempt.target != FIRST {
             let (movement, coverage) = (answered.answer.movement, &mut self.coverage);
             coverage.steps_across += 1;
@@ -193,7 +193,7 @@ impl World {
         let (caller, gateway) = (link.gateway, self.caller_address(link.gateway));
         match message {
             Message::Request { attempt, call, node, step, until } => {
-                let business = Business { namespace: NAMESPACE.to_owned(), body: encoded(step.command()) };
+                let business = Business { namespace: NAMESPACE.to_owned(), body: encoded(step.target_command()) };
                 let ask = Rpc::Decide(Kind::Business(business));
                 let call = Call { caller, number: attempt, attempt: call, ask, until, passed_on: false };
                 self.send(gateway, node, || Event::Call(node, Box::new(call.clone())));
@@ -211,7 +211,7 @@ impl World {
     pub fn answer_before_commit(&mut self, number: usize, call: &Call, kind: Kind) {
         let node = &self.nodes[number];
         let mut machine = machine_of(node.build);
-        machine.restored(&node.store).expect("the rows can be read");
+        machine.reload_from_store(&node.store).expect("the rows can be read");
         let payload = entry::encode(machine.watermark(), [Commands::of(kind)].iter(), node.build);
         let applied = machine.apply(node.applied + 1, payload, &mut Overlay::new(&node.store));
         if let Some(reply) = applied.ok().and_then(|mut applied| applied.replies.pop()) {

@@ -7,9 +7,9 @@ use bytes::Bytes;
 use leader::entry::Commands;
 use scheduler::command::{Business, Kind};
 use scheduler::domain::{Domain, DomainContext, DomainError};
+use scheduler::injected_bugs::{self, Bug};
 use scheduler::keys;
 use scheduler::machine::FEATURE_LEVEL;
-use scheduler::planted::{self, Bug};
 use scheduler::upgrade::{LEVEL_PREVIOUS, level_to_write};
 
 use crate::events::{MS, Micros, SECOND};
@@ -34,9 +34,9 @@ pub struct Changed {
 
 impl Domain for Changed {
     fn apply(&self, cx: &mut DomainContext<'_, '_, '_>, _: &str, body: &Bytes) -> Result<Bytes, DomainError> {
-        let level = if planted::is(Bug::GatesOnBuild) { self.build } else { cx.level() };
+        let level = if injected_bugs::is_enabled(Bug::GatesOnBuild) { self.build } else { cx.feature_level() };
         let row = if level >= NEW { b'n' } else { b'o' };
-        cx.put(&[keys::DOMAIN_FIRST, row], cx.index().to_be_bytes().to_vec())?;
+        cx.put(&[keys::FIRST_DOMAIN_TAG, row], cx.log_index().to_be_bytes().to_vec())?;
         Ok(body.clone())
     }
 }
@@ -95,9 +95,9 @@ impl World {
         let added = Kind::Business(Business { namespace: NAMESPACE.into(), body: Bytes::from_static(b"which") });
         let node = &self.nodes[number];
         let others = (0..NODES).filter(|&other| other != number).map(|other| node.levels.get(&other).copied());
-        let level = match planted::is(Bug::WritesOwnLevel) {
+        let level = match injected_bugs::is_enabled(Bug::WritesOwnLevel) {
             true => node.build,
-            false => level_to_write(node.machine.level(), node.build, others),
+            false => level_to_write(node.machine.feature_level(), node.build, others),
         };
         self.coverage.levels_held_back += u64::from(level < node.build);
         (level, Some(Commands::of(added)))

@@ -13,8 +13,8 @@ use scheduler::command::{Label, Token};
 use scheduler::dispatcher::{
     Delivery, ExtendResult, HeldLease, Hello, Outcome, OutcomeResult, RetryHints, Verdict, WorkResult,
 };
+use scheduler::injected_bugs::{self, Bug};
 use scheduler::lane::Generation;
-use scheduler::planted::{self, Bug};
 use scheduler::record::Trigger;
 use scheduler::reply::{Outcome as State, Receipt, Refusal, Reply};
 use scheduler::time::{Delay, Timestamp};
@@ -55,10 +55,20 @@ fn token_of(token: Option<v1::FencingToken>) -> Token {
 #[must_use]
 pub fn delivery(delivery: Delivery) -> v1::Delivery {
     let record = Trigger::decode(delivery.row.value.clone()).unwrap_or_default();
-    let inherited = delivery.is_inherited(record.progress.as_ref());
+    let inherited = delivery.is_in_doubt_only_by_failover(record.progress.as_ref());
     let no_earlier_effect = delivery.has_no_earlier_effect(record.progress.as_ref());
-    let Delivery { topic, row, token: fencing, lease, first, is_offer, needs_drain, .. } = delivery;
-    let due = record.progress.as_ref().map_or(row.position.due, |progress| Timestamp::from_millis(progress.due));
+    let Delivery {
+        topic,
+        row,
+        token: fencing,
+        lease_duration: lease,
+        is_certainly_first: first,
+        is_offer,
+        needs_drain,
+        ..
+    } = delivery;
+    let due =
+        record.progress.as_ref().map_or(row.position.due, |progress| Timestamp::from_millis(progress.first_due_ms));
     let requested_due = record.requested_due(due).map(moment);
     let idempotency_key = record.idempotency_key(&topic.namespace, &row.id, row.position.generation);
     let (child_counts, dependencies) = (links::child_counts(&record), links::dependencies(&record));
@@ -87,7 +97,7 @@ pub fn delivery(delivery: Delivery) -> v1::Delivery {
         offer: is_offer,
         drain: needs_drain,
         max_run_time: (max_run_ms > 0).then(|| length(Delay::from_millis(max_run_ms))),
-        created: Some(moment(Timestamp::from_millis(record.created))),
+        created: Some(moment(Timestamp::from_millis(record.created_ms))),
         no_earlier_effect,
         inherited,
         child_counts,
@@ -121,7 +131,7 @@ pub fn hello(hello: v1::Hello) -> Hello {
         namespace: hello.namespace.into(),
         topics: hello.topics.into_iter().map(Into::into).collect(),
         in_flight_max: hello.max_in_flight,
-        held: hello.held.into_iter().map(held).collect(),
+        held_leases: hello.held.into_iter().map(held).collect(),
         bytes_max: usize::MAX,
         credit: hello.credit,
         instance: hello.instance,
@@ -180,7 +190,9 @@ pub fn outcome(outcome: v1::DeliveryOutcome) -> Result<Outcome, String> {
             WorkResult::Retry { error: failure.error, after: Delay::from_millis(after.as_millis() as u64), hints }
         }
         Some(Given::Fail(failure)) => WorkResult::Fail { error: failure.error },
-        Some(Given::Release(_)) if planted::is(Bug::ReleaseUsesAttempt) => WorkResult::retry("released".into()),
+        Some(Given::Release(_)) if injected_bugs::is_enabled(Bug::ReleaseUsesAttempt) => {
+            WorkResult::retry("released".into())
+        }
         Some(Given::Release(release)) => WorkResult::Release { no_effect: release.no_effect },
         Some(Given::Snooze(snooze)) => {
             let after = snooze.after.and_then(|after| Duration::try_from(after).ok()).unwrap_or_default();
@@ -211,14 +223,14 @@ pub fn outcome(outcome: v1::DeliveryOutcome) -> Result<Outcome, String> {
 /// Converts the result of a successful handler. In the simulation, the result is the encoded domain command itself.
 fn done(trigger: &str, result: Option<prost_types::Any>) -> Result<WorkResult, String> {
     let Some(result) = result else {
-        return match results::is_needed(trigger) {
+        return match results::is_result_required(trigger) {
             true => Err(format!("{trigger}: expected what came of it")),
             false => Ok(WorkResult::success(bytes::Bytes::new())),
         };
     };
     let command = domain::Command::decode(&result.value[..]).map_err(|error| format!("{trigger}: {error}"))?;
     let kind = command.kind.ok_or_else(|| format!("{trigger}: expected a command"))?;
-    results::done(trigger, kind).map_err(|expected| format!("{trigger}: {expected}"))
+    results::to_work_result(trigger, kind).map_err(|expected| format!("{trigger}: {expected}"))
 }
 
 /// Converts the verdict on a report to its message.
@@ -266,7 +278,7 @@ pub fn receipt(receipt: &Receipt) -> v1::Receipt {
             (State::Aborted, _) => v1::Execution::MayHaveRun,
             _ => v1::Execution::Unspecified,
         } as i32,
-        decided: Some(moment(receipt.decided)),
+        decided: Some(moment(receipt.decided_at)),
         executor: receipt.executor.clone(),
         attempt: receipt.attempt,
         token: receipt.token.map(token),

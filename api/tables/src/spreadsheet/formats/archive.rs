@@ -9,9 +9,9 @@ use std::rc::Rc;
 
 use zip::ZipArchive;
 
-use super::unreadable;
+use super::damaged_file_error;
 use crate::message::{Audience, Message};
-use crate::spreadsheet::budget::{Budget, PIECE_BYTES_MAX, check_piece_size};
+use crate::spreadsheet::budget::{BUFFERED_ITEM_BYTES_MAX, Budget, check_buffered_item_size};
 
 const PARTS_MAX: u64 = 65_535;
 /// The work that is charged for a compressed byte. Reading it takes time even if it unpacks to nothing.
@@ -40,48 +40,48 @@ impl<'a> Archive<'a> {
         // An ods file starts with its media type.
         let is_ods = memchr::memmem::find(&bytes[..bytes.len().min(128)], b"opendocument").is_some();
         let format = if is_ods { "ods" } else { "xlsx" };
-        let bytes_left = Rc::new(Cell::new(PIECE_BYTES_MAX));
+        let bytes_left = Rc::new(Cell::new(BUFFERED_ITEM_BYTES_MAX));
         let zip = ZipArchive::new(LimitedSource { bytes: Cursor::new(bytes), bytes_left: bytes_left.clone() });
         // The read limit is only for the directory, so lift it now. 0 means that the directory used it up.
         if bytes_left.replace(usize::MAX) == 0 {
-            return Err(unreadable(format, "the directory of its archive is too large"));
+            return Err(damaged_file_error(format, "the directory of its archive is too large"));
         }
-        let zip = zip.map_err(|error| unreadable(format, error))?;
+        let zip = zip.map_err(|error| damaged_file_error(format, error))?;
         // The declared sizes may be wrong or missing, so `Part` counts too.
-        budget.check_declared(zip.decompressed_size().unwrap_or(0))?;
+        budget.check_declared_unpacked_size(zip.decompressed_size().unwrap_or(0))?;
         let parts = zip.file_names_raw().map(normalize_name).zip(0..).collect();
         Ok(Archive { budget, zip, parts, file_bytes: bytes.len() as u64 })
     }
 
-    pub fn has(&self, name: &str) -> bool {
-        self.find(name).is_some()
+    pub fn has_part(&self, name: &str) -> bool {
+        self.find_part(name).is_some()
     }
 
     /// Returns the index of a part.
-    pub fn find(&self, name: &str) -> Option<usize> {
+    pub fn find_part(&self, name: &str) -> Option<usize> {
         self.parts.get(&normalize_name(name.as_bytes())).copied()
     }
 
-    pub fn require(&self, name: &str) -> Result<usize, Message> {
-        self.find(name).ok_or_else(|| unreadable("a workbook", format!("{name} is missing")))
+    pub fn require_part(&self, name: &str) -> Result<usize, Message> {
+        self.find_part(name).ok_or_else(|| damaged_file_error("a workbook", format!("{name} is missing")))
     }
 
     /// Returns the name of the format if the archive is clearly no workbook.
-    pub fn other_format(&self) -> Option<Message> {
-        if self.has("Index/Document.iwa") {
+    pub fn non_workbook_format(&self) -> Option<Message> {
+        if self.has_part("Index/Document.iwa") {
             Some(message!("a Numbers document", "Numbers 문서"))
-        } else if self.has("word/document.xml") {
+        } else if self.has_part("word/document.xml") {
             Some(message!("a Word document", "Word 문서"))
         } else {
             let has_workbook = self.parts.keys().any(|name| String::from_utf8_lossy(name).contains("workbook"));
-            (!has_workbook && !self.has("_rels/.rels")).then(|| message!("a zip archive", "zip 압축 파일"))
+            (!has_workbook && !self.has_part("_rels/.rels")).then(|| message!("a zip archive", "zip 압축 파일"))
         }
     }
 
-    pub fn part(&mut self, index: usize) -> Result<BufReader<Part<'_>>, Message> {
-        let file = self.zip.by_index(index).map_err(|error| unreadable("a workbook", error))?;
+    pub fn open_part(&mut self, index: usize) -> Result<BufReader<Part<'_>>, Message> {
+        let file = self.zip.by_index(index).map_err(|error| damaged_file_error("a workbook", error))?;
         self.budget.charge_work(WORK_PER_PACKED_BYTE * file.compressed_size().min(self.file_bytes) as usize)?;
-        Ok(BufReader::new(Part { file: Box::new(file), budget: self.budget, piece_bytes: 0 }))
+        Ok(BufReader::new(Part { file: Box::new(file), budget: self.budget, buffered_item_bytes: 0 }))
     }
 }
 
@@ -89,22 +89,24 @@ impl<'a> Archive<'a> {
 pub struct Part<'a> {
     file: Box<dyn Read + 'a>,
     budget: &'a Budget,
-    piece_bytes: usize,
+    buffered_item_bytes: usize,
 }
 
 impl Part<'_> {
     /// Marks the start of a tag, text or record, whose size is limited.
-    pub fn start_piece(&mut self) {
-        self.piece_bytes = 0;
+    pub fn start_buffered_item(&mut self) {
+        self.buffered_item_bytes = 0;
     }
 }
 
 impl Read for Part<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let length = self.file.read(buffer)?;
-        self.piece_bytes += length;
-        let counted =
-            self.budget.charge_unpacked(length).and_then(|()| check_piece_size(self.piece_bytes, "a text or tag"));
+        self.buffered_item_bytes += length;
+        let counted = self
+            .budget
+            .charge_unpacked(length)
+            .and_then(|()| check_buffered_item_size(self.buffered_item_bytes, "a text or tag"));
         counted.map_err(|error| io::Error::new(io::ErrorKind::QuotaExceeded, BudgetExceeded(error)))?;
         Ok(length)
     }
@@ -126,7 +128,7 @@ impl std::error::Error for BudgetExceeded {}
 pub fn read_error_message(error: &io::Error) -> Message {
     match error.get_ref().and_then(|inner| inner.downcast_ref()) {
         Some(BudgetExceeded(message)) => message.clone(),
-        None => unreadable("a workbook", error),
+        None => damaged_file_error("a workbook", error),
     }
 }
 

@@ -15,7 +15,7 @@ pub struct SheetChooser<'a> {
     /// Whether the file is known to have several visible sheets before they are read.
     pub has_several_visible: bool,
     wanted_name: Option<&'a str>,
-    score: HeaderScorer<'a>,
+    score_header: HeaderScorer<'a>,
     rows_max: usize,
     sheets: Vec<SheetSummary>,
     best: Option<Sheet<'a>>,
@@ -30,12 +30,17 @@ struct SheetSummary {
 }
 
 impl<'a> SheetChooser<'a> {
-    pub fn new(wanted_name: Option<&'a str>, rows_max: usize, score: HeaderScorer<'a>, budget: &'a Budget) -> Self {
+    pub fn new(
+        wanted_name: Option<&'a str>,
+        rows_max: usize,
+        score_header: HeaderScorer<'a>,
+        budget: &'a Budget,
+    ) -> Self {
         SheetChooser {
             budget,
             has_several_visible: false,
             wanted_name,
-            score,
+            score_header,
             rows_max,
             sheets: Vec::new(),
             best: None,
@@ -43,12 +48,12 @@ impl<'a> SheetChooser<'a> {
     }
 
     /// Returns the number of sheets that have been added.
-    pub fn count(&self) -> usize {
+    pub fn sheet_count(&self) -> usize {
         self.sheets.len()
     }
 
     /// Returns the next sheet to fill. If it need not be read, its `error` is already set, so the reader skips it.
-    pub fn start(&mut self, name: &str, is_hidden: bool) -> Sheet<'a> {
+    pub fn start_sheet(&mut self, name: &str, is_hidden: bool) -> Sheet<'a> {
         let name = truncate_name(name);
         let has_candidate = self.sheets.iter().any(|sheet| sheet.is_candidate);
         let may_be_only_visible = !self.has_several_visible && self.sheets.iter().all(|sheet| sheet.is_hidden);
@@ -57,14 +62,14 @@ impl<'a> SheetChooser<'a> {
             self.best = None;
         }
         // A score of 0 stops the reader after the first rows, and 1 lets it read the whole sheet.
-        let header_score: HeaderScorer<'a> = match self.is_wanted(name) {
+        let score_header: HeaderScorer<'a> = match self.is_wanted(name) {
             _ if has_candidate => &|_| 0,
             Some(_) => &|_| 1,
             None if is_hidden => &|_| 0,
             None if may_be_only_visible => &|_| 1,
-            None => self.score,
+            None => self.score_header,
         };
-        let mut sheet = Sheet::new(name, self.rows_max, header_score, self.budget);
+        let mut sheet = Sheet::new(name, self.rows_max, score_header, self.budget);
         sheet.is_hidden = is_hidden;
         sheet.error = (self.is_wanted(name) == Some(false))
             .then(|| message!("another sheet is wanted", "다른 시트를 선택했습니다."));
@@ -72,7 +77,7 @@ impl<'a> SheetChooser<'a> {
     }
 
     /// Takes a sheet that has been read, and keeps it if it is the best so far.
-    pub fn add(&mut self, sheet: Sheet<'a>) -> Result<(), Message> {
+    pub fn finish_sheet(&mut self, sheet: Sheet<'a>) -> Result<(), Message> {
         check_sheet_count(self.sheets.len() + 1)?;
         // Comparing a text with the known headers takes longer than storing it.
         let head = sheet.rows.iter().take(HEADER_SEARCH_ROWS).flat_map(|row| row.filled_cells());
@@ -80,7 +85,8 @@ impl<'a> SheetChooser<'a> {
         self.budget.check_work_left()?;
         let is_hidden = sheet.is_hidden;
         let is_empty = sheet.rows.is_empty() && sheet.error.is_none();
-        let is_candidate = self.is_wanted(&sheet.name).unwrap_or_else(|| !is_hidden && (self.score)(&sheet.rows) > 0);
+        let is_candidate =
+            self.is_wanted(&sheet.name).unwrap_or_else(|| !is_hidden && (self.score_header)(&sheet.rows) > 0);
         self.sheets.push(SheetSummary { name: sheet.name.clone(), is_hidden, is_empty, is_candidate });
         // A sheet without a header is kept for the error message.
         if is_candidate || self.best.is_none() && !is_hidden {
@@ -112,7 +118,7 @@ impl<'a> SheetChooser<'a> {
         if let Some(error) = sheet.error.take() {
             return Err(error);
         }
-        sheet.fill_merged()?;
+        sheet.fill_merged_cells()?;
         let others = names(&|other| !other.is_empty && other.name != sheet.name);
         if self.wanted_name.is_none() && !others.is_empty() {
             let name = &sheet.name;

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use csv_core::ReadFieldResult;
 
 use crate::message::Message;
-use crate::spreadsheet::budget::{Budget, PIECE_BYTES_MAX};
+use crate::spreadsheet::budget::{BUFFERED_ITEM_BYTES_MAX, Budget};
 use crate::spreadsheet::row::{CellContent, Row, trim_visible};
 use crate::spreadsheet::sheet::{HEADER_SEARCH_ROWS, HeaderScorer, Sheet};
 
@@ -16,28 +16,29 @@ const CELLS_MAX: u16 = 16_384;
 pub fn read<'a>(
     text: &str,
     rows_max: usize,
-    score: HeaderScorer<'_>,
+    score_header: HeaderScorer<'_>,
     budget: &'a Budget,
 ) -> Result<Sheet<'a>, Message> {
     let first_rows =
         |separator: u8| rows(text, separator).take(HEADER_SEARCH_ROWS).map_while(Result::ok).collect::<Vec<_>>();
     // In a tie the last one wins, so the comma is preferred.
-    let separator = b"|\t;,".iter().copied().max_by_key(|separator| score(&first_rows(*separator))).unwrap_or(b',');
+    let separator =
+        b"|\t;,".iter().copied().max_by_key(|separator| score_header(&first_rows(*separator))).unwrap_or(b',');
     // A CSV file is one sheet without a name. The constant header score 1 means that it is always read to its end.
     let mut sheet = Sheet::new("", rows_max, &|_| 1, budget);
     sheet.is_csv = true;
-    rows(text, separator).try_for_each(|row| sheet.push(row?))?;
+    rows(text, separator).try_for_each(|row| sheet.push_row(row?))?;
     Ok(sheet)
 }
 
 fn rows(text: &str, separator: u8) -> impl Iterator<Item = Result<Row, Message>> {
     let parser = csv_core::ReaderBuilder::new().delimiter(separator).build();
-    let mut reader = RowReader { parser, rest: text.as_bytes(), buffer: vec![0; 256], row_number: 0 };
-    std::iter::from_fn(move || reader.row().map_err(|error| error.in_row(reader.row_number)).transpose())
+    let mut reader = CsvRowReader { parser, rest: text.as_bytes(), buffer: vec![0; 256], row_number: 0 };
+    std::iter::from_fn(move || reader.next_row().map_err(|error| error.with_row_number(reader.row_number)).transpose())
 }
 
 /// Reads cell by cell, so that a line is rejected at a limit instead of after it is stored.
-struct RowReader<'a> {
+struct CsvRowReader<'a> {
     parser: csv_core::Reader,
     rest: &'a [u8],
     buffer: Vec<u8>,
@@ -45,9 +46,9 @@ struct RowReader<'a> {
     row_number: u32,
 }
 
-impl RowReader<'_> {
+impl CsvRowReader<'_> {
     /// Returns the next row that is not empty.
-    fn row(&mut self) -> Result<Option<Row>, Message> {
+    fn next_row(&mut self) -> Result<Option<Row>, Message> {
         loop {
             // The parser skips empty lines, but a spreadsheet counts them.
             self.row_number += 1 + self.rest.iter().take_while(|byte| **byte == b'\n').count() as u32;
@@ -57,7 +58,9 @@ impl RowReader<'_> {
             let mut has_line_break = false;
             let mut is_row_complete = false;
             while !is_row_complete {
-                let Some((length, ends_row)) = self.cell(PIECE_BYTES_MAX - row.text_bytes())? else { return Ok(None) };
+                let Some((length, ends_row)) = self.read_cell(BUFFERED_ITEM_BYTES_MAX - row.text_bytes())? else {
+                    return Ok(None);
+                };
                 let cell = String::from_utf8_lossy(&self.buffer[..length]);
                 let column = row.width() as u16;
                 if column == CELLS_MAX {
@@ -77,14 +80,14 @@ impl RowReader<'_> {
     }
 
     /// Reads a cell into the buffer. Returns its length, and whether it is the last of its row.
-    fn cell(&mut self, length_max: usize) -> Result<Option<(usize, bool)>, Message> {
+    fn read_cell(&mut self, length_max: usize) -> Result<Option<(usize, bool)>, Message> {
         let mut length = 0;
         loop {
             let (result, read, written) = self.parser.read_field(self.rest, &mut self.buffer[length..]);
             self.rest = &self.rest[read..];
             length += written;
             if length > length_max {
-                let mib = PIECE_BYTES_MAX >> 20;
+                let mib = BUFFERED_ITEM_BYTES_MAX >> 20;
                 return Err(message!(
                     "expected at most {mib} MiB in a row: look for a quotation mark that is not closed",
                     "한 행이 {mib} MiB를 넘습니다. 닫히지 않은 따옴표가 있는지 확인하세요.",

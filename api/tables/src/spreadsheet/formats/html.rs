@@ -1,7 +1,7 @@
 //! Reads the tables of a web page, which many admin sites export under the name `.xls`. Each table is a sheet.
 
 use super::chooser::SheetChooser;
-use super::unsupported;
+use super::unsupported_format_error;
 use super::xml::unescaped;
 use crate::message::Message;
 use crate::spreadsheet::sheet::{COLUMNS_MAX, Sheet};
@@ -35,20 +35,23 @@ pub fn read(page: &str, chooser: &mut SheetChooser<'_>) -> Result<(), Message> {
             ("frameset", _) => {
                 let name =
                     message!("a web page whose sheets are in other files", "시트가 다른 파일에 들어 있는 웹 페이지");
-                return Err(unsupported(name));
+                return Err(unsupported_format_error(name));
             }
             ("table", Some(_)) => {
-                return Err(unsupported(message!("a web page with nested tables", "표 안에 표가 있는 웹 페이지")));
+                return Err(unsupported_format_error(message!(
+                    "a web page with nested tables",
+                    "표 안에 표가 있는 웹 페이지"
+                )));
             }
             ("table", None) => {
-                let name = format!("table {}", chooser.count() + 1);
+                let name = format!("table {}", chooser.sheet_count() + 1);
                 // `false`: the sheet is not hidden.
-                open_table = Some((chooser.start(&name, false), OpenTable::default()));
+                open_table = Some((chooser.start_sheet(&name, false), OpenTable::default()));
             }
             ("/table", _) => {
                 if let Some((mut sheet, mut table)) = open_table.take() {
                     sheet.error = sheet.error.take().or_else(|| table.end_cell(&mut sheet).err());
-                    chooser.add(sheet)?;
+                    chooser.finish_sheet(sheet)?;
                 }
             }
             (_, Some((sheet, table))) if sheet.error.is_none() => sheet.error = table.visit(name, tag, sheet).err(),
@@ -127,7 +130,7 @@ impl OpenTable {
             ("tr", _) => {
                 self.rows += 1;
                 self.column = 0;
-                sheet.hides_rows = tag.replace(' ', "").contains("display:none");
+                sheet.are_new_rows_hidden = tag.replace(' ', "").contains("display:none");
             }
             ("td" | "th", _) => self.start_cell(tag, sheet)?,
             ("br" | "/p" | "/div" | "/li", Some(cell)) => cell.text.push('\n'),
@@ -157,7 +160,7 @@ impl OpenTable {
             self.first_free_rows.resize(COLUMNS_MAX as usize, 0);
             let covered = self.first_free_rows.iter_mut().take(end as usize).skip(self.column as usize);
             covered.for_each(|first_free_row| *first_free_row = row + rows);
-            sheet.merge(position, row + rows - 1)?;
+            sheet.record_merged_area(position, row + rows - 1)?;
         }
         self.cell = Some(OpenCell { position, text: String::new() });
         self.column = end;
@@ -166,7 +169,7 @@ impl OpenTable {
 
     fn end_cell(&mut self, sheet: &mut Sheet<'_>) -> Result<(), Message> {
         let Some(OpenCell { position: (row, column), text }) = self.cell.take() else { return Ok(()) };
-        sheet.put(row, column, &text)
+        sheet.put_cell(row, column, &text)
     }
 }
 

@@ -23,30 +23,30 @@ pub fn read<'a>(
     bytes: &[u8],
     sheet_name: Option<&'a str>,
     rows_max: usize,
-    score: HeaderScorer<'a>,
+    score_header: HeaderScorer<'a>,
     budget: &'a Budget,
 ) -> Result<Sheet<'a>, Message> {
-    let mut chooser = SheetChooser::new(sheet_name, rows_max, score, budget);
+    let mut chooser = SheetChooser::new(sheet_name, rows_max, score_header, budget);
     // xlsx, xlsb and ods files start with the signature of a zip archive, and xls files with that of a compound file.
     if bytes.starts_with(b"PK\x03\x04") {
         let mut archive = Archive::open(bytes, budget)?;
         if ods::is_encrypted(&mut archive) {
             return Err(password_error());
-        } else if archive.has("content.xml") {
+        } else if archive.has_part("content.xml") {
             ods::read(&mut archive, &mut chooser)?;
-        } else if archive.has("xl/workbook.bin") {
+        } else if archive.has_part("xl/workbook.bin") {
             excel::xlsb::read(&mut archive, &mut chooser)?;
-        } else if let Some(name) = archive.other_format() {
-            return Err(unsupported(name));
+        } else if let Some(name) = archive.non_workbook_format() {
+            return Err(unsupported_format_error(name));
         } else {
             excel::xlsx::read(&mut archive, &mut chooser)?;
         }
     } else if bytes.starts_with(b"\xd0\xcf\x11\xe0") {
         excel::xls::read(bytes, &mut chooser)?;
     } else if bytes.starts_with(b"%PDF-") {
-        return Err(unsupported(message!("a PDF file", "PDF")));
+        return Err(unsupported_format_error(message!("a PDF file", "PDF")));
     } else {
-        let text = input::file::decode(bytes).map_err(|error| {
+        let text = input::file::decode_text(bytes).map_err(|error| {
             message!(
                 "{error}, or a workbook such as xlsx",
                 "표로 읽을 수 없는 파일입니다. xlsx 또는 ‘CSV UTF-8’ 형식으로 저장하세요.",
@@ -55,13 +55,13 @@ pub fn read<'a>(
         let start = text.trim_start().chars().take(2_000).collect::<String>().to_ascii_lowercase();
         let is_markup = start.starts_with('<');
         if is_markup && start.contains("<workbook") {
-            return Err(unsupported(message!("an XML Spreadsheet 2003", "XML 스프레드시트 2003")));
+            return Err(unsupported_format_error(message!("an XML Spreadsheet 2003", "XML 스프레드시트 2003")));
         } else if start.starts_with("mime-version:") {
-            return Err(unsupported(message!("a web archive (MHTML)", "웹 보관 파일, MHTML")));
+            return Err(unsupported_format_error(message!("a web archive (MHTML)", "웹 보관 파일, MHTML")));
         } else if is_markup && ["<html", "<table", "<meta", "<style"].iter().any(|tag| start.contains(tag)) {
             html::read(&text, &mut chooser)?;
         } else if start.starts_with("<?xml") {
-            return Err(unsupported(message!("an XML file", "XML")));
+            return Err(unsupported_format_error(message!("an XML file", "XML")));
         } else if sheet_name.is_some() {
             return Err(message!(
                 cli: "a CSV file has no sheets: leave out --sheet",
@@ -69,7 +69,7 @@ pub fn read<'a>(
                 "CSV 파일에는 시트가 없습니다. ‘시트’ 칸을 비워 두세요.",
             ));
         } else {
-            return delimited::read(&text, rows_max, score, budget);
+            return delimited::read(&text, rows_max, score_header, budget);
         }
     }
     chooser.choose()
@@ -83,7 +83,7 @@ fn password_error() -> Message {
     )
 }
 
-fn unsupported(name: Message) -> Message {
+fn unsupported_format_error(name: Message) -> Message {
     message!(
         [name] cli: "it is {name}, which cannot be read: save the table as xlsx or CSV",
         "the file is {name}, which cannot be read: save the table as xlsx or CSV",
@@ -91,7 +91,7 @@ fn unsupported(name: Message) -> Message {
     )
 }
 
-fn unreadable(format: &str, error: impl std::fmt::Display) -> Message {
+fn damaged_file_error(format: &str, error: impl std::fmt::Display) -> Message {
     // The error may quote the file.
     let error = error.to_string();
     let error = input::text::truncate(&error, 200);

@@ -7,7 +7,7 @@ use quick_xml::events::BytesStart;
 
 use super::archive::Archive;
 use super::chooser::SheetChooser;
-use super::excel::{clock_text, number_text};
+use super::excel::{format_hh_mm_ss, number_text};
 use super::xml::{self, XmlEvent, attribute};
 use crate::message::Message;
 use crate::spreadsheet::cell::NOT_CALCULATED;
@@ -22,7 +22,7 @@ const STYLE_BYTES: usize = 128;
 
 /// Returns whether an archive is an ods file with a password. Other formats have no manifest.
 pub fn is_encrypted(archive: &mut Archive<'_>) -> bool {
-    let Some(manifest) = archive.find("META-INF/manifest.xml") else { return false };
+    let Some(manifest) = archive.find_part("META-INF/manifest.xml") else { return false };
     let mut has_encryption_data = false;
     // Errors are ignored, because the table can be read even if the manifest is damaged.
     let _ = xml::walk(archive, manifest, |event| {
@@ -38,7 +38,7 @@ pub fn read(archive: &mut Archive<'_>, chooser: &mut SheetChooser<'_>) -> Result
     let mut open_sheet = None::<(Sheet<'_>, SheetReader)>;
     // A drawing in a sheet may have tables of its own.
     let mut depth = 0;
-    let content = archive.require("content.xml")?;
+    let content = archive.require_part("content.xml")?;
     xml::walk(archive, content, |event| {
         depth += i32::from(matches!(event, XmlEvent::Start("table", _)))
             - i32::from(matches!(event, XmlEvent::End("table")));
@@ -55,12 +55,12 @@ pub fn read(archive: &mut Archive<'_>, chooser: &mut SheetChooser<'_>) -> Result
             XmlEvent::Start("table", element) if depth == 1 => {
                 let is_hidden = attribute(element, "style-name").is_some_and(|name| hidden_styles.contains(&*name));
                 open_sheet = Some((
-                    chooser.start(&attribute(element, "name").unwrap_or_default(), is_hidden),
+                    chooser.start_sheet(&attribute(element, "name").unwrap_or_default(), is_hidden),
                     SheetReader::default(),
                 ));
             }
             XmlEvent::End("table") if depth == 0 => {
-                return open_sheet.take().map_or(Ok(()), |(sheet, _)| chooser.add(sheet));
+                return open_sheet.take().map_or(Ok(()), |(sheet, _)| chooser.finish_sheet(sheet));
             }
             event => {
                 if let Some((sheet, reader)) = open_sheet.as_mut().filter(|(sheet, _)| sheet.error.is_none()) {
@@ -94,11 +94,11 @@ impl SheetReader {
             XmlEvent::Start("table-row", row) => {
                 self.column = 0;
                 self.row_repeats = count_attribute(row, "number-rows-repeated").max(1);
-                sheet.hides_rows = attribute(row, "visibility").is_some_and(|value| value != "visible");
+                sheet.are_new_rows_hidden = attribute(row, "visibility").is_some_and(|value| value != "visible");
             }
             XmlEvent::End("table-row") => {
                 let end = self.row.saturating_add(self.row_repeats);
-                sheet.repeat(std::mem::replace(&mut self.row, end), end)?;
+                sheet.repeat_row(std::mem::replace(&mut self.row, end), end)?;
             }
             XmlEvent::Start("table-cell" | "covered-table-cell", cell) => {
                 self.cell = Some(cell.clone().into_owned());
@@ -123,7 +123,7 @@ impl SheetReader {
         }
         if self.displayed_text.len() > CELL_BYTES_MAX {
             let error = message!("expected at most 1 MiB in a cell", "1 MiB를 넘는 셀이 있습니다.");
-            return Err(error.in_row(self.row.saturating_add(1)));
+            return Err(error.with_row_number(self.row.saturating_add(1)));
         }
         Ok(())
     }
@@ -141,11 +141,11 @@ impl SheetReader {
         if !text.is_empty() {
             if end > COLUMNS_MAX {
                 // This fails with the message for that limit.
-                return sheet.put(self.row, end - 1, text);
+                return sheet.put_cell(self.row, end - 1, text);
             }
-            (self.column..end).try_for_each(|column| sheet.put(self.row, column, text))?;
+            (self.column..end).try_for_each(|column| sheet.put_cell(self.row, column, text))?;
             let last_row = self.row.saturating_add(count_attribute(&cell, "number-rows-spanned").saturating_sub(1));
-            sheet.merge((self.row, self.column), last_row)?;
+            sheet.record_merged_area((self.row, self.column), last_row)?;
         }
         self.column = end;
         Ok(())
@@ -169,7 +169,7 @@ fn cell_text(cell: &BytesStart<'_>, displayed_text: &str) -> String {
         "date" => Some(attribute(cell, "date-value")?.trim_end_matches("T00:00:00").replace('T', " ")),
         "time" => {
             let time: SignedDuration = attribute(cell, "time-value")?.parse().ok()?;
-            Some(clock_text(time.as_secs_f64().round() as i64))
+            Some(format_hh_mm_ss(time.as_secs_f64().round() as i64))
         }
         "boolean" => Some(attribute(cell, "boolean-value")?.to_uppercase()),
         _ => attribute(cell, "string-value").filter(|text| !text.is_empty()).map(String::from),

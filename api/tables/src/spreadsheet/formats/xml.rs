@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use quick_xml::events::{BytesStart, Event};
 
 use super::archive::{Archive, read_error_message};
-use super::unreadable;
+use super::damaged_file_error;
 use crate::message::Message;
 
 /// The parser keeps the name of each open element in memory, so the depth and the names are limited.
@@ -40,14 +40,14 @@ pub fn walk(
         }
         Ok(())
     };
-    let malformed = |error: &dyn std::fmt::Display| unreadable("a workbook", error);
-    let mut reader = quick_xml::Reader::from_reader(archive.part(part)?);
+    let malformed = |error: &dyn std::fmt::Display| damaged_file_error("a workbook", error);
+    let mut reader = quick_xml::Reader::from_reader(archive.open_part(part)?);
     reader.config_mut().expand_empty_elements = true;
     let mut buffer = Vec::new();
     let mut depth = 0;
     loop {
         buffer.clear();
-        reader.get_mut().get_mut().start_piece();
+        reader.get_mut().get_mut().start_buffered_item();
         match reader.read_event_into(&mut buffer) {
             Ok(Event::Start(element)) => {
                 depth += 1;

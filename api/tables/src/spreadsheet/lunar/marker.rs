@@ -78,13 +78,13 @@ pub struct CalendarMark {
     pub is_lunar: Option<bool>,
     pub is_leap: Option<bool>,
     /// The lunar month and day, if the cell holds a date.
-    pub day: Option<(i8, i8)>,
+    pub lunar_month_and_day: Option<(i8, i8)>,
 }
 
 impl CalendarMark {
     /// Returns whether the mark could give a row another date than the one in its date cell.
     pub fn may_change_date(self) -> bool {
-        self.is_lunar == Some(true) || self.is_leap == Some(true) || self.day.is_some()
+        self.is_lunar == Some(true) || self.is_leap == Some(true) || self.lunar_month_and_day.is_some()
     }
 }
 
@@ -103,7 +103,7 @@ pub struct MarkerColumn {
     pub index: usize,
     pub header: String,
     pub subject: MarkerSubject,
-    pub fit: HeaderFit,
+    pub header_fit: HeaderFit,
     /// The meaning of a cell with `-`. In a column that uses `+` for solar dates, it marks a lunar date. Otherwise it
     /// counts as an empty cell, or is invalid (`None`).
     dash_mark: Option<CalendarMark>,
@@ -112,7 +112,13 @@ pub struct MarkerColumn {
 impl MarkerColumn {
     /// Returns the marker if the column is one. `date_header` is the header of the dates. `is_user_mapped` means that
     /// the user named the column as a marker.
-    pub fn find(index: usize, header: &str, date_header: &str, rows: &[Row], is_chosen: bool) -> Option<MarkerColumn> {
+    pub fn detect(
+        index: usize,
+        header: &str,
+        date_header: &str,
+        rows: &[Row],
+        is_user_mapped: bool,
+    ) -> Option<MarkerColumn> {
         let values = || rows.iter().map(|row| row.cell(index)).filter(|text| !text.is_empty());
         let is_sign = |text: &str| text.len() <= 3 && matches!(normalize_ascii(text).as_str(), "+" | "-");
         let has_plus = || values().any(|text| matches!(text, "+" | "＋"));
@@ -129,8 +135,8 @@ impl MarkerColumn {
             .and_then(|calendar_words| subject_of(&calendar_words));
         let (subject, fit) = match header_subject {
             Some(subject) => (subject, HeaderFit::Good),
-            None if is_chosen && has_plus() => (MarkerSubject::Calendar, HeaderFit::Good),
-            None if is_chosen => (mentioned_subject(&normalized).unwrap_or(MarkerSubject::Lunar), HeaderFit::Good),
+            None if is_user_mapped && has_plus() => (MarkerSubject::Calendar, HeaderFit::Good),
+            None if is_user_mapped => (mentioned_subject(&normalized).unwrap_or(MarkerSubject::Lunar), HeaderFit::Good),
             None if !SURNAME_HEADERS.contains(&normalized.as_str()) && has_lunar_words(values) => {
                 let is_clear = || mentioned_subject(&normalized).is_some() || values().any(mentions_lunar);
                 let fit = if is_neutral {
@@ -162,12 +168,12 @@ impl MarkerColumn {
         };
         // A column 양력 with dates is an ordinary column.
         let has_dates = || values().any(|text| text.bytes().filter(u8::is_ascii_digit).count() > 1);
-        let is_marker = subject != MarkerSubject::Solar || is_chosen || !has_dates();
-        is_marker.then(|| MarkerColumn { index, header: header.to_owned(), subject, fit, dash_mark })
+        let is_marker = subject != MarkerSubject::Solar || is_user_mapped || !has_dates();
+        is_marker.then(|| MarkerColumn { index, header: header.to_owned(), subject, header_fit: fit, dash_mark })
     }
 
     /// Returns the meaning of a cell, or `None` if it has none or several.
-    pub fn read(&self, text: &str) -> Option<CalendarMark> {
+    pub fn parse_cell(&self, text: &str) -> Option<CalendarMark> {
         let lunar = |is_lunar| CalendarMark { is_lunar: Some(is_lunar), ..CalendarMark::default() };
         if text.is_empty() {
             return Some(CalendarMark::default());
@@ -192,7 +198,7 @@ impl MarkerColumn {
     }
 
     /// Describes the values that the column may have.
-    pub fn expected(&self) -> Message {
+    pub fn expected_values(&self) -> Message {
         match self.subject {
             MarkerSubject::Lunar => message!(
                 "음력 or 양력, Y or N, or a lunar date such as 2027-08-15",
@@ -299,16 +305,18 @@ fn mark_of_words(text: &str) -> Option<CalendarMark> {
     Some(CalendarMark {
         is_lunar: which_of(Word::Lunar, Word::Solar)?,
         is_leap: which_of(Word::Leap, Word::Regular)?,
-        day: None,
+        lunar_month_and_day: None,
     })
 }
 
 /// Reads a lunar date, with or without its year.
 fn mark_of_date(text: &str) -> Option<CalendarMark> {
     // The second prefix supplies an arbitrary year for a date that has none.
-    let date = ["lunar ", "lunar 2000-"].iter().find_map(|start| lunar_formats::marked(&format!("{start}{text}")))?;
+    let date = ["lunar ", "lunar 2000-"]
+        .iter()
+        .find_map(|start| lunar_formats::parse_if_marked_lunar(&format!("{start}{text}")))?;
     let is_day = (1..=12).contains(&date.month) && (1..=30).contains(&date.day);
-    is_day.then_some(CalendarMark { day: Some((date.month, date.day)), ..CalendarMark::default() })
+    is_day.then_some(CalendarMark { lunar_month_and_day: Some((date.month, date.day)), ..CalendarMark::default() })
 }
 
 fn parse_yes_or_no(text: &str) -> Option<bool> {

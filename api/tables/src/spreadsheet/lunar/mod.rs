@@ -14,13 +14,13 @@ mod marker;
 
 use std::collections::BTreeMap;
 
-use input::date_formats::Order;
+use input::date_formats::DateOrder;
 use input::lunar;
 use input::lunar_formats::{self, is_lunar_header};
 
 use super::{Column, Field, Record, Row, Table, cell, normalize_header};
 use crate::message::{Message, warning_with_list};
-use crate::text::{sanitize, truncate};
+use crate::text::{escape_controls, truncate_to_width};
 use marker::{CalendarMark, HeaderFit, MarkerColumn, MarkerSubject, is_personal_date, mentions_lunar};
 
 /// The prefixes that make a date lunar for [`lunar_formats`].
@@ -37,7 +37,7 @@ pub struct LunarColumns {
     date_header: String,
     markers: Vec<MarkerColumn>,
     /// The indexes and headers of the columns that speak of lunar dates, but not of these.
-    unrelated: BTreeMap<usize, String>,
+    unrelated_columns: BTreeMap<usize, String>,
 }
 
 /// An error in a column that marks lunar dates.
@@ -45,16 +45,16 @@ pub struct MarkerError {
     pub header: String,
     pub text: Box<Message>,
     /// Whether the column could be applied, if the user confirmed that it belongs to the dates.
-    pub is_unclear: bool,
+    pub needs_confirmation: bool,
 }
 
 impl MarkerError {
     fn new(marker: &MarkerColumn, text: Message) -> MarkerError {
-        MarkerError { header: marker.header.clone(), text: text.into(), is_unclear: false }
+        MarkerError { header: marker.header.clone(), text: text.into(), needs_confirmation: false }
     }
 
     pub(crate) fn message(&self) -> Message {
-        let header = sanitize(&truncate(&self.header, 60));
+        let header = escape_controls(&truncate_to_width(&self.header, 60));
         let text = &self.text;
         message!([text] "{header}: {text}", "{header}: {text}")
     }
@@ -69,24 +69,28 @@ impl From<MarkerError> for String {
 /// The column whose dates a marker describes.
 #[derive(PartialEq, Eq)]
 enum MarkerTarget {
-    Date,
-    Other,
+    DateColumn,
+    OtherColumn,
     Unclear,
 }
 
 impl LunarColumns {
     /// Finds the markers of the dates in `field`, among the columns that have no field. `user_mapped_indexes` has the
     /// columns that the user named as markers.
-    pub fn find<F: Field>(table: &Table<F>, field: F, chosen: &[usize]) -> Result<LunarColumns, MarkerError> {
+    pub fn find<F: Field>(
+        table: &Table<F>,
+        field: F,
+        user_mapped_indexes: &[usize],
+    ) -> Result<LunarColumns, MarkerError> {
         let Some(date) = table.columns.for_field(field) else { return Ok(LunarColumns::default()) };
         let mut lunar_columns =
             LunarColumns { date_index: date.index, date_header: date.header.clone(), ..LunarColumns::default() };
         let mut markers = Vec::new();
         for Column { index, header, .. } in table.columns.all().iter().filter(|column| column.field.is_none()) {
-            match MarkerColumn::find(*index, header, &date.header, &table.rows, chosen.contains(index)) {
+            match MarkerColumn::detect(*index, header, &date.header, &table.rows, user_mapped_indexes.contains(index)) {
                 Some(marker) => markers.push(marker),
                 None if table.rows.iter().any(|row| mentions_lunar(row.cell(*index))) => {
-                    lunar_columns.unrelated.insert(*index, header.clone());
+                    lunar_columns.unrelated_columns.insert(*index, header.clone());
                 }
                 None => {}
             }
@@ -100,32 +104,33 @@ impl LunarColumns {
         } else if markers.is_empty() {
             return Ok(lunar_columns);
         }
-        let rows: Vec<&Row> = table.rows.iter().filter(|row| table.defect(row).is_none()).collect();
+        let rows: Vec<&Row> = table.rows.iter().filter(|row| table.row_structure_error(row).is_none()).collect();
         let is_other = |column: &&Column<F>| markers.iter().all(|marker| marker.index != column.index);
         let others: Vec<&Column<F>> = table.columns.all().iter().filter(is_other).collect();
         for marker in markers {
-            let may_change_date =
-                rows.iter().any(|row| marker.read(row.cell(marker.index)).is_none_or(CalendarMark::may_change_date));
-            let target = if chosen.contains(&marker.index) {
-                MarkerTarget::Date
+            let may_change_date = rows
+                .iter()
+                .any(|row| marker.parse_cell(row.cell(marker.index)).is_none_or(CalendarMark::may_change_date));
+            let target = if user_mapped_indexes.contains(&marker.index) {
+                MarkerTarget::DateColumn
             } else {
                 marker_target(&marker, date, &others, &rows)
             };
             match target {
-                MarkerTarget::Date => lunar_columns.markers.push(marker),
+                MarkerTarget::DateColumn => lunar_columns.markers.push(marker),
                 _ if !may_change_date => {}
-                MarkerTarget::Other => {
-                    lunar_columns.unrelated.insert(marker.index, marker.header);
+                MarkerTarget::OtherColumn => {
+                    lunar_columns.unrelated_columns.insert(marker.index, marker.header);
                 }
                 MarkerTarget::Unclear => {
-                    let dates = truncate(&date.header, 60);
+                    let dates = truncate_to_width(&date.header, 60);
                     let text = message!(
                         cli: "it may or may not make the dates in {dates:?} lunar: mark them in their cells, as in 음력 \
                               2027-08-15, and leave the column out with --ignore-column",
                         "it may or may not make the dates in {dates:?} lunar",
                         "이 열이 {dates:?} 열의 음력 여부를 나타내는지 분명하지 않습니다.",
                     );
-                    return Err(MarkerError { is_unclear: true, ..MarkerError::new(&marker, text) });
+                    return Err(MarkerError { needs_confirmation: true, ..MarkerError::new(&marker, text) });
                 }
             }
         }
@@ -137,15 +142,15 @@ impl LunarColumns {
     /// column has a `2`, its `1` may not mean "yes" either.
     fn check(&self, rows: &[&Row]) -> Result<(), MarkerError> {
         let mut has_calendar = is_lunar_header(&self.date_header)
-            || rows.iter().any(|row| lunar_formats::marked(row.cell(self.date_index)).is_some());
+            || rows.iter().any(|row| lunar_formats::parse_if_marked_lunar(row.cell(self.date_index)).is_some());
         let mut leap_marker = None;
         for marker in &self.markers {
             let read_mark = |row: &&Row| {
                 let text = row.cell(marker.index);
                 let number = row.number;
-                marker.read(text).ok_or_else(|| {
-                    let expected = marker.expected();
-                    let got = truncate(text, 40);
+                marker.parse_cell(text).ok_or_else(|| {
+                    let expected = marker.expected_values();
+                    let got = truncate_to_width(text, 40);
                     let text = message!(
                         [expected] "expected {expected}, got {got:?} in row {number}",
                         "{number}행의 값({got:?})을 알 수 없습니다. 쓸 수 있는 값은 {expected}입니다.",
@@ -185,8 +190,9 @@ impl LunarColumns {
     }
 
     /// Returns whether a column is applied to the dates, or is covered by [`warnings`](Self::warnings).
-    pub fn uses<F>(&self, column: &Column<F>) -> bool {
-        self.markers.iter().any(|marker| marker.index == column.index) || self.unrelated.contains_key(&column.index)
+    pub fn applies_or_warns_about<F>(&self, column: &Column<F>) -> bool {
+        self.markers.iter().any(|marker| marker.index == column.index)
+            || self.unrelated_columns.contains_key(&column.index)
     }
 
     pub fn warnings(&self) -> Vec<String> {
@@ -194,40 +200,49 @@ impl LunarColumns {
     }
 
     pub(crate) fn warning(&self) -> Option<Message> {
-        let dates = truncate(&self.date_header, 60);
+        let dates = truncate_to_width(&self.date_header, 60);
         let text = message!(
             "columns that mention lunar dates, but do not change {dates:?}",
             "음력이 적혀 있지만 {dates:?} 열의 날짜에는 적용하지 않는 열",
         );
-        warning_with_list(text, self.unrelated.values())
+        warning_with_list(text, self.unrelated_columns.values())
     }
 
     /// Returns the prefix that [`lunar_formats`] needs to read a date in the right calendar, and the text of the date.
     /// The prefix is empty for a solar date, and both are empty if there is no date.
-    pub fn read<'a, F: Field>(&self, record: &Record<'a, F>, field: F) -> Result<(&'static str, &'a str), String> {
+    pub fn prefix_and_date<'a, F: Field>(
+        &self,
+        record: &Record<'a, F>,
+        field: F,
+    ) -> Result<(&'static str, &'a str), String> {
         record.text(field)?;
         let Some(column) = record.table.columns.for_field(field) else { return Ok(("", "")) };
-        Ok(self.read_cell(record.row, column)?)
+        Ok(self.prefix_and_date_in_cell(record.row, column)?)
     }
 
     /// Does the same as [`prefix_and_date`](Self::prefix_and_date) for a row and a column.
-    pub fn read_cell<'a, F>(&self, row: &'a Row, column: &Column<F>) -> Result<(&'static str, &'a str), MarkerError> {
+    pub fn prefix_and_date_in_cell<'a, F>(
+        &self,
+        row: &'a Row,
+        column: &Column<F>,
+    ) -> Result<(&'static str, &'a str), MarkerError> {
         let mut marks =
-            self.markers.iter().map(|marker| (marker, marker.read(row.cell(marker.index)).unwrap_or_default()));
+            self.markers.iter().map(|marker| (marker, marker.parse_cell(row.cell(marker.index)).unwrap_or_default()));
         let text = row.cell(column.index);
         // A marker may hold the lunar date itself. It then fills an empty date cell, and must agree with any other.
-        let marker_with_date = marks.clone().find(|(_, mark)| mark.day.is_some() && column.index == self.date_index);
+        let marker_with_date =
+            marks.clone().find(|(_, mark)| mark.lunar_month_and_day.is_some() && column.index == self.date_index);
         let (text, has_lunar_column) = match marker_with_date {
             Some((marker, _)) if text.is_empty() => (row.cell(marker.index), true),
             _ if text.is_empty() => return Ok(("", "")),
             _ => (text, is_lunar_header(&column.header)),
         };
-        let marked_in_cell = lunar_formats::marked(text);
+        let marked_in_cell = lunar_formats::parse_if_marked_lunar(text);
         let mut is_lunar = (has_lunar_column || marked_in_cell.is_some()).then_some(true);
         let mut is_leap = marked_in_cell.and_then(|date| date.is_leap.then_some(true));
         let contradiction = |marker: &MarkerColumn| {
-            let got = truncate(row.cell(marker.index), 40);
-            let date = truncate(text, 40);
+            let got = truncate_to_width(row.cell(marker.index), 40);
+            let date = truncate_to_width(text, 40);
             let text = message!(
                 "{got:?} contradicts the date {date:?} or another of its markers",
                 "이 값({got:?})이 날짜({date:?}) 또는 다른 음력 표시와 맞지 않습니다.",
@@ -246,7 +261,9 @@ impl LunarColumns {
             _ => "",
         };
         match marker_with_date {
-            Some((marker, CalendarMark { day: Some(day), .. })) if !falls_on(&format!("{prefix}{text}"), day) => {
+            Some((marker, CalendarMark { lunar_month_and_day: Some(day), .. }))
+                if !falls_on_lunar_day(&format!("{prefix}{text}"), day) =>
+            {
                 Err(contradiction(marker))
             }
             _ => Ok((prefix, text)),
@@ -262,17 +279,17 @@ fn merge_answer(known: &mut Option<bool>, answer: Option<bool>) -> bool {
 /// Returns whether the date in `text` has this lunar month and day. Years are not compared, because the marker may hold
 /// a date of birth. The last day of a short month counts as the 30th. Returns `true` for an unreadable date, which is
 /// rejected later, when it is parsed.
-fn falls_on(text: &str, (month, day): (i8, i8)) -> bool {
-    if let Some(date) = lunar_formats::marked(text) {
+fn falls_on_lunar_day(text: &str, (month, day): (i8, i8)) -> bool {
+    if let Some(date) = lunar_formats::parse_if_marked_lunar(text) {
         return date.month == month && (date.day == day || (date.day, day) == (29, 30));
     }
-    let orders = [Order::YearMonthDay, Order::DayMonthYear, Order::MonthDayYear];
+    let orders = [DateOrder::YearMonthDay, DateOrder::DayMonthYear, DateOrder::MonthDayYear];
     let dates: Vec<_> =
-        orders.iter().filter_map(|order| Some(cell::day_and_time(text, Some(*order)).ok()?.0)).collect();
+        orders.iter().filter_map(|order| Some(cell::parse_date_and_time(text, Some(*order)).ok()?.0)).collect();
     let is_that_day = |date| {
         lunar::month_of(date).is_some_and(|lunar_month| {
             lunar_month.number == month
-                && (date - lunar_month.first).get_days() + 1 == i32::from(day.min(lunar_month.days))
+                && (date - lunar_month.first_day).get_days() + 1 == i32::from(day.min(lunar_month.day_count))
         })
     };
     dates.is_empty() || dates.into_iter().any(is_that_day)
@@ -287,9 +304,12 @@ fn marker_target<F>(marker: &MarkerColumn, date: &Column<F>, others: &[&Column<F
     let is_date = |column: &Column<F>| column.index == date.index;
     let is_other_personal_date = |column: &Column<F>| !is_date(column) && is_personal_date(&column.header);
     let has_dates = |column: &Column<F>| {
-        column.field.is_none() && rows.iter().any(|row| cell::day_and_time(row.cell(column.index), None).is_ok())
+        column.field.is_none() && rows.iter().any(|row| cell::parse_date_and_time(row.cell(column.index), None).is_ok())
     };
-    let has_days = || rows.iter().any(|row| marker.read(row.cell(marker.index)).is_some_and(|mark| mark.day.is_some()));
+    let has_days = || {
+        rows.iter()
+            .any(|row| marker.parse_cell(row.cell(marker.index)).is_some_and(|mark| mark.lunar_month_and_day.is_some()))
+    };
     let name = normalize_header(&marker.header);
     let date_name = normalize_header(&date.header);
     let is_solar = ["양력", "solar"].iter().any(|word| date_name.contains(word))
@@ -302,23 +322,23 @@ fn marker_target<F>(marker: &MarkerColumn, date: &Column<F>, others: &[&Column<F
 
     // Dates that are declared as solar have been converted already.
     let is_converted = is_solar && !has_days() || names_other_date && (is_send_date || has_days());
-    if is_converted || marker.fit == HeaderFit::Poor && !is_date_personal {
-        MarkerTarget::Other
-    } else if marker.fit != HeaderFit::Good {
+    if is_converted || marker.header_fit == HeaderFit::Poor && !is_date_personal {
+        MarkerTarget::OtherColumn
+    } else if marker.header_fit != HeaderFit::Good {
         MarkerTarget::Unclear
     } else if date_name.len() > 2 && name.contains(&date_name) {
-        MarkerTarget::Date
+        MarkerTarget::DateColumn
     } else if !others.iter().any(|column| is_other_personal_date(column)) {
         let is_clear = !names_other_date && (is_date_personal || is_beside(&is_date) || !is_beside(&has_dates));
-        if is_clear { MarkerTarget::Date } else { MarkerTarget::Unclear }
+        if is_clear { MarkerTarget::DateColumn } else { MarkerTarget::Unclear }
     } else {
         match (is_beside(&is_date), is_beside(&is_other_personal_date)) {
-            _ if names_other_date => MarkerTarget::Other,
-            (true, false) => MarkerTarget::Date,
-            (false, true) => MarkerTarget::Other,
-            _ if is_send_date && !is_date_personal => MarkerTarget::Other,
+            _ if names_other_date => MarkerTarget::OtherColumn,
+            (true, false) => MarkerTarget::DateColumn,
+            (false, true) => MarkerTarget::OtherColumn,
+            _ if is_send_date && !is_date_personal => MarkerTarget::OtherColumn,
             // A marker usually follows its date.
-            (true, true) if !is_date_personal && left.is_some_and(is_other_personal_date) => MarkerTarget::Other,
+            (true, true) if !is_date_personal && left.is_some_and(is_other_personal_date) => MarkerTarget::OtherColumn,
             _ => MarkerTarget::Unclear,
         }
     }

@@ -16,11 +16,11 @@ use proto::gift::v1::{
     CancelGiftRequest, EditGiftRequest, GetGiftRequest, Gift, GiftReceipt, GiftState, ListAttentionRequest,
     ListGiftsRequest, OpenGiftRequest, ResolveGiftRequest, SearchGiftsRequest, WatchGiftRequest,
 };
-use tables::events::english;
+use tables::events::to_english;
 
 use crate::common::failure::Failure;
-use crate::common::output::{Format, LABEL_COLUMNS, warn};
-use crate::common::table::{sanitize, truncate};
+use crate::common::output::{Format, LABEL_WIDTH, warn};
+use crate::common::table::{escape_controls, truncate_to_width};
 use crate::common::{Confirm, Context, json, money, paging, timestamp, when};
 
 #[derive(Subcommand)]
@@ -212,7 +212,7 @@ pub async fn run(context: &mut Context, subcommand: GiftSubcommand) -> Result<u8
         GiftSubcommand::Refund(options) => support::refund(context, options).await,
         GiftSubcommand::Watch { id, sender, count } => watch(context, id, sender, count).await,
         GiftSubcommand::Erase(options) => privacy::erase(context, options).await,
-        GiftSubcommand::Retention(options) => privacy::retention(context, options).await,
+        GiftSubcommand::Retention(options) => privacy::show_or_set_retention(context, options).await,
         GiftSubcommand::Open { link } => open(context, &link).await,
         GiftSubcommand::Redeem(options) => redeem::run(context, options).await,
         GiftSubcommand::Attention { limit } => {
@@ -228,10 +228,12 @@ pub async fn run(context: &mut Context, subcommand: GiftSubcommand) -> Result<u8
                 (true, false) => "was used",
                 (false, _) => "was not sent, which refunds it,",
             };
-            confirm.ask(&format!("recording that {} {outcome}", sanitize(&id)))?;
+            confirm.ask(&format!("recording that {} {outcome}", escape_controls(&id)))?;
             let request = ResolveGiftRequest { gift_id: id, was_sent, operator, shop, ..Default::default() };
             let gift = context.client.resolve_gift(request).await?;
-            context.out.print(&gift, &format!("{} is {}", sanitize(&gift.id), show::state(&gift)))?;
+            context
+                .out
+                .print_json_or_line(&gift, &format!("{} is {}", escape_controls(&gift.id), show::state_name(&gift)))?;
             Ok(0)
         }
     }
@@ -244,7 +246,7 @@ fn parse_day(text: &str) -> Result<jiff::civil::Date, &'static str> {
         "yesterday" | "어제" => today.yesterday().ok(),
         "today" | "오늘" => Some(today),
         "tomorrow" | "내일" => today.tomorrow().ok(),
-        text => input::time::day(text),
+        text => input::time::parse_date(text),
     };
     day.ok_or("expected a day such as 2027-02-14")
 }
@@ -252,22 +254,22 @@ fn parse_day(text: &str) -> Result<jiff::civil::Date, &'static str> {
 async fn cancel(context: &mut Context, request: CancelGiftRequest) -> Result<u8, Failure> {
     let response = context.client.cancel_gift(request).await?;
     let gift = response.gift.clone().unwrap_or_default();
-    let price = money::price(gift.product.as_ref().map_or(0, |product| product.price_won));
-    let id = sanitize(&gift.id);
-    let log_position = log_position(response.receipt);
+    let price = money::format_won(gift.product.as_ref().map_or(0, |product| product.price_won));
+    let id = escape_controls(&gift.id);
+    let log_position = format_log_position(response.receipt);
     let line = match gift.state() {
         GiftState::PendingPayment => {
             format!("{id} is cancelled; if its payment was captured, {price} will be refunded{log_position}")
         }
         _ => format!("{id} is cancelled in time, {price} will be refunded{log_position}"),
     };
-    context.out.print(&response, &line)?;
+    context.out.print_json_or_line(&response, &line)?;
     Ok(0)
 }
 
 async fn edit(context: &mut Context, options: EditOptions) -> Result<u8, Failure> {
     let recipient = options.recipient.into_party();
-    let send = options.at.as_deref().map(people::send_time).transpose()?;
+    let send = options.at.as_deref().map(people::parse_send_time).transpose()?;
     if recipient.is_none() && options.message.is_none() && send.is_none() {
         let hint = "--at 2027-02-14, --message TEXT or --to-phone NUMBER";
         return Err(Failure::usage("--at", "no change is given", hint));
@@ -285,12 +287,12 @@ async fn edit(context: &mut Context, options: EditOptions) -> Result<u8, Failure
     let gift = response.gift.clone().unwrap_or_default();
     let line = format!(
         "{} will be sent {}, version {}",
-        sanitize(&gift.id),
-        timestamp::with_korean(gift.send_at),
+        escape_controls(&gift.id),
+        timestamp::format_with_korean_time(gift.send_at),
         gift.version
     );
-    context.out.print(&response, &line)?;
-    response.warnings.iter().for_each(|warning| warn(context.out.format, &sanitize(warning)));
+    context.out.print_json_or_line(&response, &line)?;
+    response.warnings.iter().for_each(|warning| warn(context.out.format, &escape_controls(warning)));
     Ok(0)
 }
 
@@ -307,13 +309,13 @@ async fn watch(context: &mut Context, id: String, sender: SenderCheck, count: u6
         let Some(gift) = gift else { break };
         updates += 1;
         if context.out.format != Format::Table {
-            context.out.event(&json::value(&gift)?)?;
+            context.out.stream_json_line(&json::to_value(&gift)?)?;
             continue;
         }
         let last_event = gift.events.last().cloned().unwrap_or_default();
-        let event_text = truncate(&sanitize(&english(&last_event.what)), 100);
-        let line = format!("{:<20} {:<15} {event_text}", timestamp::show(last_event.at), show::state(&gift));
-        context.out.line(line.trim_end())?;
+        let event_text = truncate_to_width(&escape_controls(&to_english(&last_event.what)), 100);
+        let line = format!("{:<20} {:<15} {event_text}", timestamp::format(last_event.at), show::state_name(&gift));
+        context.out.write_line(line.trim_end())?;
         context.out.flush()?;
     }
     Ok(0)
@@ -323,22 +325,22 @@ async fn open(context: &mut Context, link: &str) -> Result<u8, Failure> {
     let token = link_token(link)?;
     let page = context.client.open_gift(OpenGiftRequest { token, ..Default::default() }).await?;
     if context.out.is_json() {
-        context.out.message(&page)?;
+        context.out.write_as_json(&page)?;
         return Ok(0);
     }
     if page.passed_on {
-        context.out.line("this gift was passed on to another person, so this link is no longer valid")?;
+        context.out.write_line("this gift was passed on to another person, so this link is no longer valid")?;
         return Ok(0);
     }
     let gift = page.gift.unwrap_or_default();
-    context.out.fields(LABEL_COLUMNS, &show::detail(&gift))?;
-    context.out.fields(LABEL_COLUMNS, &[("CODE", sanitize(&page.code))])?;
+    context.out.write_fields(LABEL_WIDTH, &show::detail_fields(&gift))?;
+    context.out.write_fields(LABEL_WIDTH, &[("CODE", escape_controls(&page.code))])?;
     Ok(0)
 }
 
 /// Returns the token at the end of a link.
 fn link_token(link: &str) -> Result<String, Failure> {
-    let token = input::link::token(link);
+    let token = input::link::token_from_url(link);
     if token.is_empty() {
         return Err(Failure::usage("LINK", "expected a link to a gift, or its last part", "https://…/g/…"));
     }
@@ -347,15 +349,15 @@ fn link_token(link: &str) -> Result<String, Failure> {
 
 /// Prints a gift with its history.
 fn print_with_history(context: &mut Context, gift: &Gift) -> Result<u8, Failure> {
-    context.out.print_fields(gift, &show::detail(gift))?;
+    context.out.print_json_or_fields(gift, &show::detail_fields(gift))?;
     if !context.out.is_json() {
-        context.out.section(&show::history_table(&gift.events))?;
+        context.out.write_table_section(&show::history_table(&gift.events))?;
     }
     Ok(0)
 }
 
 /// Formats the position of the log entry that decided the request.
-fn log_position(receipt: Option<GiftReceipt>) -> String {
+fn format_log_position(receipt: Option<GiftReceipt>) -> String {
     let describe =
         |receipt: GiftReceipt| format!(" (partition {}, log index {})", receipt.partition, receipt.log_index);
     receipt.map(describe).unwrap_or_default()

@@ -50,7 +50,7 @@ impl RecipientOptions {
 }
 
 /// Parses a send time: a timestamp, a local time or a date. The default zone is the recipient's.
-pub fn send_time(text: &str) -> Result<SendTime, Failure> {
+pub fn parse_send_time(text: &str) -> Result<SendTime, Failure> {
     let when = match due::parse_timestamp_or_local("--at", text)? {
         when::When::At(at) => send_time::When::At(at),
         when::When::Local(local) => send_time::When::Local(local),
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     fn local(text: &str) -> (String, String) {
-        match send_time(text).map(|time| time.when) {
+        match parse_send_time(text).map(|time| time.when) {
             Ok(Some(send_time::When::Local(local))) => (local.date_time, local.time_zone),
             other => panic!("{text}: {other:?}"),
         }
@@ -77,10 +77,10 @@ mod tests {
         assert_eq!(local("2027-02-14"), ("2027-02-14T00:00".into(), String::new()));
         assert_eq!(local("2027-02-14 09:30"), ("2027-02-14T09:30".into(), String::new()));
         assert_eq!(local("2027-02-14 America/New_York"), ("2027-02-14T00:00".into(), "America/New_York".into()));
-        let moment = send_time("2027-02-13T15:00:00Z").expect("a moment");
+        let moment = parse_send_time("2027-02-13T15:00:00Z").expect("a moment");
         assert!(matches!(moment.when, Some(send_time::When::At(_))));
         for text in ["", "tomorrow", "2027-02-30", "in an hour"] {
-            let error = send_time(text).expect_err("no time");
+            let error = parse_send_time(text).expect_err("no time");
             assert!(error.message().starts_with("--at"), "{}", error.message());
         }
     }

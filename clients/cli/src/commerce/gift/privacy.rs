@@ -65,11 +65,11 @@ pub async fn erase(context: &mut Context, options: EraseOptions) -> Result<u8, F
     }
     let EraseGiftDataResponse { erased, pending, .. } = total;
     let text = format!("gifts erased: {erased}; gifts that will be erased when they end: {pending}");
-    context.out.print(&total, &text)?;
+    context.out.print_json_or_line(&total, &text)?;
     Ok(0)
 }
 
-pub async fn retention(context: &mut Context, options: RetentionOptions) -> Result<u8, Failure> {
+pub async fn show_or_set_retention(context: &mut Context, options: RetentionOptions) -> Result<u8, Failure> {
     if let Some(days) = options.keep_days {
         let namespace = &context.namespace;
         options.confirm.ask(&format!("deleting the gifts of {namespace} that ended more than {days} days ago"))?;
@@ -77,10 +77,10 @@ pub async fn retention(context: &mut Context, options: RetentionOptions) -> Resu
     // In the API, 0 days means forever.
     if let Some(keep_days) = options.keep_days.or(options.forever.then_some(0)) {
         let response = context.client.send(SetGiftRetentionRequest { keep_days, ..Default::default() }).await?;
-        context.out.print(&response, &describe_retention(keep_days))?;
+        context.out.print_json_or_line(&response, &describe_retention(keep_days))?;
     } else {
         let response = context.client.send(GetGiftRetentionRequest::default()).await?;
-        context.out.print(&response, &describe_retention(response.keep_days))?;
+        context.out.print_json_or_line(&response, &describe_retention(response.keep_days))?;
     }
     Ok(0)
 }

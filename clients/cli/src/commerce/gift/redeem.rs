@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use proto::gift::v1::RedeemGiftRequest;
 
-use super::log_position;
+use super::format_log_position;
 use crate::common::failure::Failure;
-use crate::common::table::sanitize;
+use crate::common::table::escape_controls;
 use crate::common::{Context, money};
 
 /// The environment variable that holds the terminal's secret if no file is given.
@@ -43,9 +43,10 @@ pub async fn run(context: &mut Context, options: RedeemOptions) -> Result<u8, Fa
     };
     let response = context.client.redeem_gift(request).await?;
     let product = response.gift.clone().unwrap_or_default().product.unwrap_or_default();
-    let product_name = sanitize(&format!("{} {}", product.brand, product.name));
-    let line = format!("{product_name} for {}{}", money::price(product.price_won), log_position(response.receipt));
-    context.out.print(&response, &line)?;
+    let product_name = escape_controls(&format!("{} {}", product.brand, product.name));
+    let line =
+        format!("{product_name} for {}{}", money::format_won(product.price_won), format_log_position(response.receipt));
+    context.out.print_json_or_line(&response, &line)?;
     Ok(0)
 }
 
@@ -57,7 +58,7 @@ fn read_terminal_secret(file: Option<&Path>, from_environment: Option<String>) -
     let (argument, text) = match (file, from_environment) {
         (Some(file), _) => {
             let argument = "--terminal-secret-file";
-            let content = input::file::read(file);
+            let content = input::file::read_text(file);
             (argument, content.map_err(|error| usage_error(argument, format!("{}: {error}", file.display())))?)
         }
         (None, Some(text)) => (SECRET_VARIABLE, text),

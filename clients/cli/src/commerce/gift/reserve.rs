@@ -7,7 +7,7 @@ use proto::product::v1::GetProductRequest;
 use super::{people, show};
 use crate::common::failure::Failure;
 use crate::common::output::{print_note, warn};
-use crate::common::table::sanitize;
+use crate::common::table::escape_controls;
 use crate::common::{Context, money, timestamp};
 
 #[derive(Args)]
@@ -52,7 +52,7 @@ pub struct ReserveOptions {
 }
 
 pub async fn run(context: &mut Context, options: ReserveOptions) -> Result<u8, Failure> {
-    let send_time = people::send_time(&options.at)?;
+    let send_time = people::parse_send_time(&options.at)?;
     let amount_won = match options.amount {
         Some(amount) => amount,
         None => {
@@ -89,24 +89,24 @@ pub async fn run(context: &mut Context, options: ReserveOptions) -> Result<u8, F
     let gift = response.gift.clone().unwrap_or_default();
     let payment = response.payment.clone().unwrap_or_default();
     let line = match gift.state() {
-        GiftState::Failed => format!("{} was not paid: {}", sanitize(&gift.id), sanitize(&payment.error)),
+        GiftState::Failed => format!("{} was not paid: {}", escape_controls(&gift.id), escape_controls(&payment.error)),
         _ => format!(
             "{} is {}, {} captured, to be sent {}",
-            sanitize(&gift.id),
-            show::state(&gift),
-            money::price(payment.captured_won),
-            timestamp::with_korean(gift.send_at),
+            escape_controls(&gift.id),
+            show::state_name(&gift),
+            money::format_won(payment.captured_won),
+            timestamp::format_with_korean_time(gift.send_at),
         ),
     };
-    context.out.print(&response, &line)?;
-    response.warnings.iter().for_each(|warning| warn(context.out.format, &sanitize(warning)));
+    context.out.print_json_or_line(&response, &line)?;
+    response.warnings.iter().for_each(|warning| warn(context.out.format, &escape_controls(warning)));
     if gift.state() == GiftState::PendingPayment {
-        let id = sanitize(&gift.id);
+        let id = escape_controls(&gift.id);
         print_note(
             context.out.format,
             &format!("the payment has no result yet; follow it with `bosingak gift watch {id}`"),
         );
     }
     // The call succeeds even if the payment is declined, but a script must not continue.
-    Ok(if gift.state() == GiftState::Failed { crate::common::failure::CONFLICT } else { 0 })
+    Ok(if gift.state() == GiftState::Failed { crate::common::failure::EXIT_CONFLICT } else { 0 })
 }

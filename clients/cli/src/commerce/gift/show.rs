@@ -1,14 +1,14 @@
 //! Formats gifts as text.
 
 use proto::gift::v1::{Gift, GiftEvent, Party};
-use tables::events::english;
+use tables::events::to_english;
 
 use crate::commerce::channel_name;
-use crate::common::table::{Table, sanitize, truncate};
+use crate::common::table::{Table, escape_controls, truncate_to_width};
 use crate::common::{money, timestamp};
 
 /// Returns the name of the state without its protocol prefix.
-pub fn state(gift: &Gift) -> String {
+pub fn state_name(gift: &Gift) -> String {
     gift.state().as_str_name().trim_start_matches("GIFT_STATE_").to_owned()
 }
 
@@ -17,15 +17,15 @@ pub fn table(gifts: &[Gift]) -> Table {
     let mut table = Table::new(&["ID", "STATE", "PRODUCT", "PRICE", "TO", "SEND AT", "EXPIRES", "SEND AT IN KOREA"]);
     for gift in gifts {
         let product = gift.product.clone().unwrap_or_default();
-        table.row([
+        table.add_row([
             gift.id.clone(),
-            state(gift),
-            truncate(&sanitize(&product.name), 30),
-            money::price(product.price_won),
-            truncate(&describe_party(gift.recipient.as_ref()), 40),
-            timestamp::show(gift.send_at),
-            timestamp::show(gift.expires_at),
-            timestamp::korean(gift.send_at),
+            state_name(gift),
+            truncate_to_width(&escape_controls(&product.name), 30),
+            money::format_won(product.price_won),
+            truncate_to_width(&describe_party(gift.recipient.as_ref()), 40),
+            timestamp::format(gift.send_at),
+            timestamp::format(gift.expires_at),
+            timestamp::format_korean_time(gift.send_at),
         ]);
     }
     table
@@ -36,38 +36,38 @@ pub fn review_table(gifts: &[Gift]) -> Table {
     let mut table = Table::new(&["ID", "STATE", "PRICE", "CHANNEL", "TROUBLE"]);
     for gift in gifts {
         let price = gift.product.as_ref().map_or(0, |product| product.price_won);
-        table.row([
+        table.add_row([
             gift.id.clone(),
-            state(gift),
-            money::price(price),
+            state_name(gift),
+            money::format_won(price),
             channel_name(gift.channel().as_str_name()),
-            truncate(&sanitize(&english(&gift.trouble)), 100),
+            truncate_to_width(&escape_controls(&to_english(&gift.trouble)), 100),
         ]);
     }
     table
 }
 
 /// Returns the fields of a gift as pairs of label and value.
-pub fn detail(gift: &Gift) -> Vec<(&'static str, String)> {
+pub fn detail_fields(gift: &Gift) -> Vec<(&'static str, String)> {
     let product = gift.product.clone().unwrap_or_default();
     let local_time =
         gift.send_at_local.as_ref().map(|local_time| format!("{} {}", local_time.date_time, local_time.time_zone));
     vec![
-        ("ID", sanitize(&gift.id)),
-        ("STATE", state(gift)),
-        ("PRODUCT", sanitize(&format!("{} {}", product.brand, product.name))),
-        ("PRICE", money::price(product.price_won)),
+        ("ID", escape_controls(&gift.id)),
+        ("STATE", state_name(gift)),
+        ("PRODUCT", escape_controls(&format!("{} {}", product.brand, product.name))),
+        ("PRICE", money::format_won(product.price_won)),
         ("FROM", describe_party(gift.sender.as_ref())),
         ("TO", describe_party(gift.recipient.as_ref())),
-        ("MESSAGE", sanitize(&gift.message)),
-        ("SEND AT", timestamp::with_korean(gift.send_at)),
-        ("LOCAL TIME", sanitize(&local_time.unwrap_or_default())),
+        ("MESSAGE", escape_controls(&gift.message)),
+        ("SEND AT", timestamp::format_with_korean_time(gift.send_at)),
+        ("LOCAL TIME", escape_controls(&local_time.unwrap_or_default())),
         ("CHANNEL", channel_name(gift.channel().as_str_name())),
-        ("EXPIRES", timestamp::with_korean(gift.expires_at)),
+        ("EXPIRES", timestamp::format_with_korean_time(gift.expires_at)),
         ("PASSED ON", if gift.transferred { "yes".to_owned() } else { String::new() }),
-        ("SHOP", sanitize(&gift.shop)),
-        ("TROUBLE", sanitize(&english(&gift.trouble))),
-        ("CREATED", timestamp::show(gift.created)),
+        ("SHOP", escape_controls(&gift.shop)),
+        ("TROUBLE", escape_controls(&to_english(&gift.trouble))),
+        ("CREATED", timestamp::format(gift.created)),
         ("VERSION", gift.version.to_string()),
     ]
 }
@@ -77,12 +77,12 @@ pub fn detail(gift: &Gift) -> Vec<(&'static str, String)> {
 pub fn history_table(events: &[GiftEvent]) -> Table {
     let mut table = Table::new(&["AT", "STATE", "WHAT", "LOG INDEX", "STORED AS"]);
     for event in events {
-        table.row([
-            timestamp::show(event.at),
+        table.add_row([
+            timestamp::format(event.at),
             event.state().as_str_name().trim_start_matches("GIFT_STATE_").to_owned(),
-            truncate(&sanitize(&english(&event.what)), 100),
+            truncate_to_width(&escape_controls(&to_english(&event.what)), 100),
             event.log_index.to_string(),
-            truncate(&sanitize(&event.what), 60),
+            truncate_to_width(&escape_controls(&event.what), 60),
         ]);
     }
     table
@@ -95,7 +95,7 @@ fn describe_party(party: Option<&Party>) -> String {
     let address = addresses.into_iter().find(|address| !address.is_empty());
     let parts = [Some(&party.name), address, Some(&party.id)];
     let parts: Vec<&str> = parts.into_iter().flatten().map(String::as_str).filter(|part| !part.is_empty()).collect();
-    sanitize(&parts[..parts.len().min(2)].join(" "))
+    escape_controls(&parts[..parts.len().min(2)].join(" "))
 }
 
 #[cfg(test)]
@@ -128,7 +128,7 @@ mod tests {
 
     #[test]
     fn control_characters_in_a_message_are_escaped() {
-        let rows = detail(&gift());
+        let rows = detail_fields(&gift());
         assert!(rows.contains(&("MESSAGE", "축하해\\u{1b}[2J".to_owned())), "{rows:?}");
         assert!(rows.contains(&("CHANNEL", String::new())));
     }

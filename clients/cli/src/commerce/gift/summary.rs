@@ -29,15 +29,15 @@ pub async fn run(context: &mut Context, day: jiff::civil::Date) -> Result<u8, Fa
         }
     }
     if context.out.is_json() {
-        context.out.message(&total)?;
+        context.out.write_as_json(&total)?;
     } else {
         let mut table =
             Table::new(&["DUE", "WAITING", "SENT", "UNKNOWN", "FAILED", "CANCELLED OR UNPAID", "PENDING PAYMENT"]);
-        table.row(
+        table.add_row(
             [total.due, total.waiting, total.sent, total.unknown, total.failed, total.cancelled, total.pending_payment]
                 .map(|count| count.to_string()),
         );
-        context.out.table(&table)?;
+        context.out.write_table(&table)?;
     }
     Ok(0)
 }

@@ -4,9 +4,9 @@
 use clap::Args;
 use proto::gift::v1::{FindGiftsRequest, RefundGiftRequest, ResendGiftRequest};
 
-use super::{log_position, show};
+use super::{format_log_position, show};
 use crate::common::failure::{Failure, UPGRADE_HINT};
-use crate::common::table::sanitize;
+use crate::common::table::escape_controls;
 use crate::common::{Confirm, Context, money, paging};
 
 #[derive(Args)]
@@ -62,7 +62,7 @@ pub async fn resend(context: &mut Context, options: ResendOptions) -> Result<u8,
     let response = context.client.resend_gift(request).await?;
     if corrects_phone && !response.corrected {
         let failure = Failure::error("the server ignored --phone, and resent the link to the old number");
-        return Err(failure.or_hint(UPGRADE_HINT));
+        return Err(failure.with_default_hint(UPGRADE_HINT));
     }
     // `replayed` means that an earlier call had the same request id, so this one changed nothing.
     let outcome = match (corrects_phone, response.replayed) {
@@ -71,22 +71,23 @@ pub async fn resend(context: &mut Context, options: ResendOptions) -> Result<u8,
         (false, true) => "was already sent again by this request",
         (false, false) => "will be sent again",
     };
-    context
-        .out
-        .print(&response, &format!("the link of {} {outcome}{}", sanitize(&id), log_position(response.receipt)))?;
+    context.out.print_json_or_line(
+        &response,
+        &format!("the link of {} {outcome}{}", escape_controls(&id), format_log_position(response.receipt)),
+    )?;
     Ok(0)
 }
 
 pub async fn refund(context: &mut Context, options: RefundOptions) -> Result<u8, Failure> {
     let RefundOptions { id, expected, reason, confirm } = options;
-    let shown_id = sanitize(&id);
+    let shown_id = escape_controls(&id);
     confirm.ask(&format!("taking {shown_id} back from its recipient and refunding it"))?;
     let reason = reason.unwrap_or_default();
     let request = RefundGiftRequest { gift_id: id, expected_version: expected, reason, ..Default::default() };
     let response = context.client.refund_gift(request).await?;
     let product = response.gift.as_ref().and_then(|gift| gift.product.as_ref());
-    let price = money::price(product.map_or(0, |product| product.price_won));
-    let line = format!("{shown_id} is cancelled, {price} will be refunded{}", log_position(response.receipt));
-    context.out.print(&response, &line)?;
+    let price = money::format_won(product.map_or(0, |product| product.price_won));
+    let line = format!("{shown_id} is cancelled, {price} will be refunded{}", format_log_position(response.receipt));
+    context.out.print_json_or_line(&response, &line)?;
     Ok(0)
 }

@@ -16,9 +16,9 @@ use serde_json::json;
 
 use super::statement::{self, Amounts, ListedPayment, Statement};
 use super::{repair, toss};
-use crate::common::failure::{Failure, PARTIAL, none_if_not_found};
+use crate::common::failure::{EXIT_PARTIAL, Failure, none_if_not_found};
 use crate::common::output::{print_note, warn};
-use crate::common::table::{Table, sanitize};
+use crate::common::table::{Table, escape_controls};
 use crate::common::{Context, text_file, when};
 
 /// The number of payments that are read concurrently.
@@ -75,11 +75,13 @@ pub async fn run(context: &mut Context, options: &CompareOptions) -> Result<u8, 
     let mut discrepancies = Vec::new();
     for (id, at_provider) in listed {
         let in_ledger = ledger_payments.try_next().await?.flatten();
-        let if_missing = if in_ledger.is_some() { CAPTURE_MISSING } else { ownership.unknown_capture(id) };
+        let if_missing = if in_ledger.is_some() { CAPTURE_MISSING } else { ownership.classify_unknown_capture(id) };
         let in_ledger = in_ledger.unwrap_or_default();
         let Some((at_provider, difference)) = compare(*at_provider, &in_ledger, if_missing) else { continue };
         let advice = match difference {
-            REFUND_MISSING => repair::advice(&client, &context.namespace, &in_ledger, at_provider.refunded).await?,
+            REFUND_MISSING => {
+                repair::missing_refund_advice(&client, &context.namespace, &in_ledger, at_provider.refunded).await?
+            }
             AMOUNTS_DIFFER
                 if at_provider.captured == in_ledger.captured_won
                     && repair::was_refunded_manually(&client, &in_ledger).await? =>
@@ -100,7 +102,7 @@ pub async fn run(context: &mut Context, options: &CompareOptions) -> Result<u8, 
     }
     discrepancies.sort_by_key(|discrepancy| discrepancy.name == FOREIGN_ORDER_ID.0);
     print(context, &discrepancies, listed.len())?;
-    Ok(if discrepancies.is_empty() { 0 } else { PARTIAL })
+    Ok(if discrepancies.is_empty() { 0 } else { EXIT_PARTIAL })
 }
 
 /// A payment on which the provider and the ledger disagree.
@@ -123,13 +125,13 @@ fn print(context: &mut Context, discrepancies: &[Discrepancy<'_>], payment_count
                 "toDo": advice,
             })
         };
-        return context.out.list("differences", discrepancies.iter().map(object).collect(), None);
+        return context.out.write_json_list("differences", discrepancies.iter().map(object).collect(), None);
     }
     let mut table = Table::new(&["ORDER", "DIFFERENCE", "CAPTURED", "IN BOOKS", "REFUNDED", "IN BOOKS", "TO DO"]);
     for Discrepancy { id, name, advice, at_provider, in_ledger } in discrepancies {
         let won = input::number::grouped;
-        table.row([
-            sanitize(id),
+        table.add_row([
+            escape_controls(id),
             (*name).into(),
             won(at_provider.captured),
             won(in_ledger.captured_won),
@@ -139,7 +141,7 @@ fn print(context: &mut Context, discrepancies: &[Discrepancy<'_>], payment_count
         ]);
     }
     if !discrepancies.is_empty() {
-        context.out.table(&table)?;
+        context.out.write_table(&table)?;
     }
     let foreign = match discrepancies.iter().filter(|discrepancy| discrepancy.name == FOREIGN_ORDER_ID.0).count() {
         0 => String::new(),
@@ -147,7 +149,7 @@ fn print(context: &mut Context, discrepancies: &[Discrepancy<'_>], payment_count
     };
     let differing = discrepancies.len();
     let namespace = &context.namespace;
-    context.out.line(&format!(
+    context.out.write_line(&format!(
         "{differing} of {payment_count} payments differ from the ledger of namespace {namespace}{foreign}"
     ))
 }
@@ -192,7 +194,7 @@ impl<'a> OrderIdOwnership<'a> {
         let listed_sales: BTreeSet<&str> = statement.payments.keys().filter_map(|id| sale_of(id)).collect();
         for sale in listed_sales {
             let result = client.send(GetSaleRequest { sale_id: sale.to_owned(), ..Default::default() }).await;
-            if none_if_not_found(result).map_err(|error| Failure::from(error).with_subject(sale))?.is_some() {
+            if none_if_not_found(result).map_err(|error| Failure::from(error).with_prefix(sale))?.is_some() {
                 ownership.sales.insert(sale);
             }
         }
@@ -200,7 +202,7 @@ impl<'a> OrderIdOwnership<'a> {
     }
 
     /// Returns the difference to report for a capture that is not in the ledger.
-    fn unknown_capture(&self, id: &str) -> Difference {
+    fn classify_unknown_capture(&self, id: &str) -> Difference {
         let has_prefix = self.gift_prefixes.iter().any(|prefix| id.starts_with(prefix.as_str()));
         match sale_of(id) {
             _ if self.owns_all => CAPTURE_MISSING,
@@ -233,7 +235,7 @@ async fn ledger_payment(client: &Client, id: &str) -> Result<Option<Payment>, Fa
         return Ok(None);
     }
     let result = client.get_payment(GetPaymentRequest { id: id.to_owned(), ..Default::default() }).await;
-    none_if_not_found(result).map_err(|error| Failure::from(error).with_subject(id))
+    none_if_not_found(result).map_err(|error| Failure::from(error).with_prefix(id))
 }
 
 /// Returns the provider's amounts and the difference, if any. `if_missing` is the difference to report for a capture
@@ -252,13 +254,13 @@ fn compare(at_provider: ListedPayment, in_ledger: &Payment, if_missing: Differen
         }
         ListedPayment::OtherCurrency => return Some((Amounts::default(), FOREIGN_ORDER_ID)),
     };
-    difference(at_provider, in_ledger)
+    find_difference(at_provider, in_ledger)
         .map(|kind| (at_provider, if kind == CAPTURE_MISSING { if_missing } else { kind }))
 }
 
 /// Compares the amounts of one payment. A capture that is still in progress or unknown in the ledger is not reported,
 /// because executors will get its result from the provider.
-fn difference(at_provider: Amounts, in_ledger: &Payment) -> Option<Difference> {
+fn find_difference(at_provider: Amounts, in_ledger: &Payment) -> Option<Difference> {
     if matches!(in_ledger.state(), PaymentState::InProgress | PaymentState::Unknown) {
         (at_provider.refunded > 0).then_some(REFUND_MISSING)
     } else if in_ledger.captured_won == 0 {
@@ -288,10 +290,10 @@ mod tests {
             ("charge-1", FOREIGN_ORDER_ID),
             ("MC4yNTE3MzkyNzQ=", FOREIGN_ORDER_ID),
         ] {
-            assert_eq!(ownership.unknown_capture(id), expected, "{id}");
+            assert_eq!(ownership.classify_unknown_capture(id), expected, "{id}");
         }
         ownership.owns_all = true;
-        assert_eq!(ownership.unknown_capture("charge-1"), CAPTURE_MISSING);
+        assert_eq!(ownership.classify_unknown_capture("charge-1"), CAPTURE_MISSING);
     }
 
     #[test]
@@ -331,7 +333,7 @@ mod tests {
             (9, 0, &refunded, Some(AMOUNTS_DIFFER)),
         ] {
             assert_eq!(
-                difference(Amounts { captured, refunded: back }, in_ledger),
+                find_difference(Amounts { captured, refunded: back }, in_ledger),
                 expected,
                 "{captured} {back} {in_ledger:?}"
             );

@@ -2,9 +2,9 @@
 
 use proto::payment::v1::{ListPaymentsRequest, Payment, PaymentState};
 
-use super::{refund_state, state};
+use super::{refund_state_name, state_name};
 use crate::common::failure::Failure;
-use crate::common::table::{Table, sanitize, truncate};
+use crate::common::table::{Table, escape_controls, truncate_to_width};
 use crate::common::{Context, money, paging};
 
 #[derive(clap::Args, Debug)]
@@ -41,21 +41,21 @@ pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Fail
         }
         request.page_token = page.next_page_token;
     }
-    paging::print_first(&mut context.out, "payments", &payments, limit, table)?;
+    paging::print_up_to_limit(&mut context.out, "payments", &payments, limit, table)?;
     Ok(0)
 }
 
 fn table(payments: &[Payment]) -> Table {
     let mut table = Table::new(&["ID", "PROVIDER", "KEY", "AMOUNT", "STATE", "REFUND", "ERROR"]);
     for payment in payments {
-        table.row([
+        table.add_row([
             payment.id.clone(),
             payment.provider.clone(),
             payment.payment_key.clone(),
-            money::price(payment.amount_won),
-            state(payment).to_owned(),
-            refund_state(payment).unwrap_or_default().to_owned(),
-            truncate(&sanitize(&payment.error), 60),
+            money::format_won(payment.amount_won),
+            state_name(payment).to_owned(),
+            refund_state_name(payment).unwrap_or_default().to_owned(),
+            truncate_to_width(&escape_controls(&payment.error), 60),
         ]);
     }
     table

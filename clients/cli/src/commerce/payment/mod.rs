@@ -15,7 +15,7 @@ use proto::payment::v1::{
 };
 
 use crate::common::failure::{self, Failure};
-use crate::common::table::{Table, sanitize};
+use crate::common::table::{Table, escape_controls};
 use crate::common::{Confirm, Context, money, timestamp, when};
 
 #[derive(Subcommand)]
@@ -106,7 +106,7 @@ pub async fn run(context: &mut Context, subcommand: PaymentSubcommand) -> Result
     match subcommand {
         PaymentSubcommand::Get { id } => {
             let payment = context.client.get_payment(GetPaymentRequest { id, ..Default::default() }).await?;
-            context.out.print_fields(&payment, &detail(&payment))?;
+            context.out.print_json_or_fields(&payment, &detail_fields(&payment))?;
             Ok(0)
         }
         PaymentSubcommand::List(options) => list::run(context, options).await,
@@ -118,7 +118,7 @@ pub async fn run(context: &mut Context, subcommand: PaymentSubcommand) -> Result
             } else {
                 "was captured"
             };
-            confirm.ask(&format!("recording that the payment of {} {outcome}", sanitize(&id)))?;
+            confirm.ask(&format!("recording that the payment of {} {outcome}", escape_controls(&id)))?;
             let request = ResolvePaymentRequest {
                 id,
                 was_captured: !resolution.not_captured,
@@ -130,7 +130,7 @@ pub async fn run(context: &mut Context, subcommand: PaymentSubcommand) -> Result
             let payment = context.client.resolve_payment(request).await.map_err(Failure::from).map_err(|failure| {
                 let hint = "`bosingak payment get ID`; one without a result can be resolved ten minutes after it began \
                             (an order), or after a day (a gift)";
-                if failure.code() == failure::CONFLICT { failure.or_hint(hint) } else { failure }
+                if failure.exit_code() == failure::EXIT_CONFLICT { failure.with_default_hint(hint) } else { failure }
             })?;
             print_state(context, &payment)
         }
@@ -149,17 +149,20 @@ pub async fn run(context: &mut Context, subcommand: PaymentSubcommand) -> Result
 
 /// Prints the state of a payment after an operator's decision.
 fn print_state(context: &mut Context, payment: &Payment) -> Result<u8, Failure> {
-    let refund = refund_state(payment).map(|refund| format!(", its refund is {refund}")).unwrap_or_default();
-    context.out.print(payment, &format!("the payment of {} is {}{refund}", sanitize(&payment.id), state(payment)))?;
+    let refund = refund_state_name(payment).map(|refund| format!(", its refund is {refund}")).unwrap_or_default();
+    context.out.print_json_or_line(
+        payment,
+        &format!("the payment of {} is {}{refund}", escape_controls(&payment.id), state_name(payment)),
+    )?;
     Ok(0)
 }
 
-fn state(payment: &Payment) -> &'static str {
+fn state_name(payment: &Payment) -> &'static str {
     payment.state().as_str_name().trim_start_matches("PAYMENT_STATE_")
 }
 
 /// Returns the name of the refund's state, or `None` if no refund was requested.
-fn refund_state(payment: &Payment) -> Option<&'static str> {
+fn refund_state_name(payment: &Payment) -> Option<&'static str> {
     let name = payment.refund().as_str_name().trim_start_matches("REFUND_STATE_");
     (name != "UNSPECIFIED").then_some(name)
 }
@@ -171,17 +174,20 @@ async fn reconcile(context: &mut Context, as_of: Option<String>, shows_days: boo
         report.days.clear();
     }
     if context.out.is_json() {
-        context.out.message(&report)?;
+        context.out.write_as_json(&report)?;
     } else {
-        context.out.line(&format!("as of {}, in won", timestamp::show(report.as_of)))?;
-        context.out.table(&balance_table(&report))?;
+        context.out.write_line(&format!("as of {}, in won", timestamp::format(report.as_of)))?;
+        context.out.write_table(&balance_table(&report))?;
         if report.difference_won != 0 {
-            let alarm = format!("it does not add up: {} too much was captured", money::won(report.difference_won));
+            let alarm = format!(
+                "it does not add up: {} too much was captured",
+                money::format_signed_won(report.difference_won)
+            );
             let alarm = context.out.in_red(&alarm);
-            context.out.line(&alarm)?;
+            context.out.write_line(&alarm)?;
         }
     }
-    Ok(if report.difference_won == 0 { 0 } else { failure::PARTIAL })
+    Ok(if report.difference_won == 0 { 0 } else { failure::EXIT_PARTIAL })
 }
 
 /// Returns a table of the ledger's accounts. Money is held for gifts that are not sent yet, in transit while a gift is
@@ -197,8 +203,8 @@ fn balance_table(report: &ReconcileResponse) -> Table {
             balance.refunded_won,
             balance.wallet_won,
         ]
-        .map(money::grouped);
-        table.row([label, captured, held, in_transit, delivered, refunded, wallet]);
+        .map(money::format_without_currency);
+        table.add_row([label, captured, held, in_transit, delivered, refunded, wallet]);
     };
     for day in &report.days {
         add_row(day.date.clone(), &day.change.unwrap_or_default());
@@ -207,25 +213,25 @@ fn balance_table(report: &ReconcileResponse) -> Table {
     table
 }
 
-fn detail(payment: &Payment) -> Vec<(&'static str, String)> {
-    let price_unless_zero = |won: u64| if won == 0 { String::new() } else { money::price(won) };
+fn detail_fields(payment: &Payment) -> Vec<(&'static str, String)> {
+    let price_unless_zero = |won: u64| if won == 0 { String::new() } else { money::format_won(won) };
     vec![
-        ("ID", sanitize(&payment.id)),
-        ("PROVIDER", sanitize(&payment.provider)),
-        ("ORDER", sanitize(&payment.order_id)),
-        ("AMOUNT", money::price(payment.amount_won)),
-        ("STATE", state(payment).to_owned()),
-        ("CAPTURED", money::price(payment.captured_won)),
-        ("CAPTURED AT", timestamp::with_relative(payment.captured_at)),
-        ("METHOD", sanitize(&payment.method)),
+        ("ID", escape_controls(&payment.id)),
+        ("PROVIDER", escape_controls(&payment.provider)),
+        ("ORDER", escape_controls(&payment.order_id)),
+        ("AMOUNT", money::format_won(payment.amount_won)),
+        ("STATE", state_name(payment).to_owned()),
+        ("CAPTURED", money::format_won(payment.captured_won)),
+        ("CAPTURED AT", timestamp::format_with_relative(payment.captured_at)),
+        ("METHOD", escape_controls(&payment.method)),
         ("REFUNDABLE", if payment.whole_refund_only { "only as a whole" } else { "" }.to_owned()),
-        ("REFUND BY", timestamp::with_relative(payment.refundable_until)),
-        ("REFUND", refund_state(payment).unwrap_or_default().to_owned()),
+        ("REFUND BY", timestamp::format_with_relative(payment.refundable_until)),
+        ("REFUND", refund_state_name(payment).unwrap_or_default().to_owned()),
         // `owed_won` is the refund that is in progress or has failed. `owed_next_won` is refunded after it.
         ("OWED", price_unless_zero(payment.owed_won)),
         ("OWED NEXT", price_unless_zero(payment.owed_next_won)),
-        ("REFUNDED AT", timestamp::with_relative(payment.refunded_at)),
-        ("ERROR", sanitize(&payment.error)),
+        ("REFUNDED AT", timestamp::format_with_relative(payment.refunded_at)),
+        ("ERROR", escape_controls(&payment.error)),
     ]
 }
 

@@ -21,24 +21,24 @@ const OPERATOR_OPTION: &str = "--operator \"$USER\"";
 
 /// Returns what to do about a payment of which the provider has refunded `refunded_won`, or `None` if executors will
 /// record that by themselves.
-pub async fn advice(
+pub async fn missing_refund_advice(
     client: &Client,
     namespace: &str,
     payment: &Payment,
     refunded_won: u64,
 ) -> Result<Option<String>, Failure> {
-    let missing_refund = MissingRefund { namespace, payment, refunded_won };
-    let to_failure = |error| Failure::from(error).with_subject(&payment.id);
-    let order = match find_owner(client, &payment.id).await? {
-        PaymentOwner::Gift(gift) => return Ok(missing_refund.gift_advice(gift.state())),
-        PaymentOwner::Order(order) => order,
-        PaymentOwner::Deleted => return Ok(Some(LOOK_UP_ADVICE.to_owned())),
+    let missing_refund = MissingRefund { namespace, payment, provider_refunded_won: refunded_won };
+    let to_failure = |error| Failure::from(error).with_prefix(&payment.id);
+    let order = match find_purchase(client, &payment.id).await? {
+        Purchase::Gift(gift) => return Ok(missing_refund.gift_advice(gift.state())),
+        Purchase::Order(order) => order,
+        Purchase::Deleted => return Ok(Some(LOOK_UP_ADVICE.to_owned())),
     };
-    let cancellation = match missing_refund.missing_won(&order) {
+    let cancel_options = match missing_refund.missing_won(&order) {
         0 => None,
         won => matching_cancel_options(client, &order, won).await.map_err(to_failure)?,
     };
-    Ok(missing_refund.order_advice(&order, cancellation))
+    Ok(missing_refund.order_advice(&order, cancel_options))
 }
 
 /// Returns whether an operator has recorded a refund of this payment, which the provider then may not know.
@@ -47,33 +47,33 @@ pub async fn was_refunded_manually(client: &Client, payment: &Payment) -> Result
         return Ok(true);
     }
     // Before release 0.4.0, only the history recorded it.
-    Ok(match find_owner(client, &payment.id).await? {
-        PaymentOwner::Gift(gift) => gift.events.iter().any(|event| event.what.contains(MANUAL_REFUND_EVENT)),
-        PaymentOwner::Order(order) => order.events.iter().any(|event| event.what.contains(MANUAL_REFUND_EVENT)),
-        PaymentOwner::Deleted => false,
+    Ok(match find_purchase(client, &payment.id).await? {
+        Purchase::Gift(gift) => gift.events.iter().any(|event| event.what.contains(MANUAL_REFUND_EVENT)),
+        Purchase::Order(order) => order.events.iter().any(|event| event.what.contains(MANUAL_REFUND_EVENT)),
+        Purchase::Deleted => false,
     })
 }
 
 /// The gift or order to which a payment belongs.
-enum PaymentOwner {
+enum Purchase {
     Gift(Box<Gift>),
     Order(Box<Order>),
     /// Its retention has ended, and only the ledger remembers the payment.
     Deleted,
 }
 
-async fn find_owner(client: &Client, id: &str) -> Result<PaymentOwner, Failure> {
+async fn find_purchase(client: &Client, payment_id: &str) -> Result<Purchase, Failure> {
     // The id of an order's payment is `SALE=ORDER`. A gift's payment has the id of the gift.
-    let result = if let Some((sale, order)) = id.split_once('=') {
+    let result = if let Some((sale, order)) = payment_id.split_once('=') {
         let request = GetOrderRequest { sale_id: sale.into(), order_id: order.into(), ..Default::default() };
-        client.send(request).await.map(|result| PaymentOwner::Order(Box::new(result.order.unwrap_or_default())))
+        client.send(request).await.map(|result| Purchase::Order(Box::new(result.order.unwrap_or_default())))
     } else {
-        let request = GetGiftRequest { gift_id: id.into(), ..Default::default() };
-        client.get_gift(request).await.map(|gift| PaymentOwner::Gift(Box::new(gift)))
+        let request = GetGiftRequest { gift_id: payment_id.into(), ..Default::default() };
+        client.get_gift(request).await.map(|gift| Purchase::Gift(Box::new(gift)))
     };
     Ok(none_if_not_found(result)
-        .map_err(|error| Failure::from(error).with_subject(id))?
-        .unwrap_or(PaymentOwner::Deleted))
+        .map_err(|error| Failure::from(error).with_prefix(payment_id))?
+        .unwrap_or(Purchase::Deleted))
 }
 
 /// Returns the options of an `order cancel` that would refund exactly this amount now.
@@ -100,19 +100,19 @@ async fn matching_cancel_options(client: &Client, order: &Order, won: u64) -> Re
 struct MissingRefund<'a> {
     namespace: &'a str,
     payment: &'a Payment,
-    refunded_won: u64,
+    provider_refunded_won: u64,
 }
 
 impl MissingRefund<'_> {
     fn gift_advice(&self, state: GiftState) -> Option<String> {
         let id = [self.payment.id.as_str()];
         match state {
-            _ if self.is_refunding() => self.open_refund_advice(self.payment.captured_won),
+            _ if self.has_open_refund() => self.open_refund_advice(self.payment.captured_won),
             // The cluster never refunds a part of a gift.
-            _ if self.refunded_won < self.payment.amount_won => Some(LOOK_UP_ADVICE.to_owned()),
-            GiftState::Sent | GiftState::Accepted => Some(self.command("gift refund", "--reason restore", &id)),
+            _ if self.provider_refunded_won < self.payment.amount_won => Some(LOOK_UP_ADVICE.to_owned()),
+            GiftState::Sent | GiftState::Accepted => Some(self.command_line("gift refund", "--reason restore", &id)),
             GiftState::PendingPayment | GiftState::Reserved | GiftState::Sending | GiftState::SendUnknown => {
-                Some(self.command("gift cancel", "--reason restore", &id))
+                Some(self.command_line("gift cancel", "--reason restore", &id))
             }
             _ => Some(LOOK_UP_ADVICE.to_owned()),
         }
@@ -126,22 +126,22 @@ impl MissingRefund<'_> {
         }
         let won = self.missing_won(order);
         if won == 0 {
-            return self.open_refund_advice(self.owed_won(order));
+            return self.open_refund_advice(self.requested_refunds_won(order));
         }
         // With this id, a second run of the command changes nothing.
-        let request_id = format!("restore-{}", self.refunded_won);
+        let request_id = format!("restore-{}", self.provider_refunded_won);
         let ids = [order.sale_id.as_str(), &order.id];
         if let Some(options) = cancel_options {
-            return Some(self.command(
+            return Some(self.command_line(
                 "order cancel",
                 &format!("{options} --request-id {request_id} --reason restore"),
                 &ids,
             ));
         }
-        let has_cards = order.units > 1 && order.vouchers.iter().any(|voucher| voucher.value_won > 0);
-        let voucher_option = if has_cards { " --voucher NUMBER" } else { "" };
+        let has_several_gift_cards = order.units > 1 && order.vouchers.iter().any(|voucher| voucher.value_won > 0);
+        let voucher_option = if has_several_gift_cards { " --voucher NUMBER" } else { "" };
         let options = format!("--amount {won}{voucher_option} --id {request_id} --reason restore {OPERATOR_OPTION}");
-        let refund = self.command("order refund", &options, &ids);
+        let refund = self.command_line("order refund", &options, &ids);
         Some(match order.cancelled_units < order.units {
             true => format!("repeat its cancellation and compare again; if it had none: {refund}"),
             false => refund,
@@ -149,34 +149,35 @@ impl MissingRefund<'_> {
     }
 
     /// Returns the sum of an order's refunds, including those that are not complete.
-    fn owed_won(&self, order: &Order) -> u64 {
+    fn requested_refunds_won(&self, order: &Order) -> u64 {
         // An order without vouchers was never completed. If its money was captured anyway, too late or with the wrong
         // amount, all of it is refunded, and `order.refund_won` does not count that.
         if order.vouchers.is_empty() { self.payment.captured_won } else { order.refund_won }
     }
 
     fn missing_won(&self, order: &Order) -> u64 {
-        self.refunded_won.saturating_sub(self.owed_won(order))
+        self.provider_refunded_won.saturating_sub(self.requested_refunds_won(order))
     }
 
-    fn is_refunding(&self) -> bool {
+    fn has_open_refund(&self) -> bool {
         matches!(self.payment.refund(), RefundState::Requested | RefundState::Failed)
     }
 
     /// Returns the advice for a payment whose refunds the ledger already owes.
     fn open_refund_advice(&self, owed_won: u64) -> Option<String> {
         let id = [self.payment.id.as_str()];
-        (self.payment.refund() == RefundState::Failed).then(|| match self.refunded_won >= owed_won {
+        (self.payment.refund() == RefundState::Failed).then(|| match self.provider_refunded_won >= owed_won {
             true => {
-                let resolve = self.command("payment resolve-refund", &format!("--note restore {OPERATOR_OPTION}"), &id);
+                let resolve =
+                    self.command_line("payment resolve-refund", &format!("--note restore {OPERATOR_OPTION}"), &id);
                 format!("already paid, so pay nothing: {resolve}")
             }
-            false => self.command("payment retry-refund", OPERATOR_OPTION, &id),
+            false => self.command_line("payment retry-refund", OPERATOR_OPTION, &id),
         })
     }
 
     /// Formats a command line. Ids need no quotes, but one may look like an option.
-    fn command(&self, name: &str, options: &str, ids: &[&str]) -> String {
+    fn command_line(&self, name: &str, options: &str, ids: &[&str]) -> String {
         let namespace = match self.namespace {
             "" | "default" => String::new(),
             namespace => format!(" --namespace={namespace}"),
@@ -217,7 +218,11 @@ mod tests {
             (GiftState::Expired, RefundState::Failed, 9, Some("already paid, so pay nothing: bosingak")),
             (GiftState::Expired, RefundState::Failed, 4, Some("bosingak payment retry-refund g ")),
         ] {
-            let case = MissingRefund { namespace: "default", payment: &payment("g", refund), refunded_won };
+            let case = MissingRefund {
+                namespace: "default",
+                payment: &payment("g", refund),
+                provider_refunded_won: refunded_won,
+            };
             assert_begins(case.gift_advice(state), expected);
         }
     }
@@ -236,15 +241,22 @@ mod tests {
             (&cancelled, RefundState::Failed, 3, Some("bosingak payment retry-refund s=o ")),
             (&unpaid, RefundState::Requested, 9, None),
         ] {
-            let case = MissingRefund { namespace: "default", payment: &payment("s=o", refund), refunded_won };
+            let case = MissingRefund {
+                namespace: "default",
+                payment: &payment("s=o", refund),
+                provider_refunded_won: refunded_won,
+            };
             assert_begins(case.order_advice(order, None), expected);
         }
     }
 
     #[test]
     fn a_command_names_its_namespace_and_protects_an_id_with_a_hyphen() {
-        let case =
-            MissingRefund { namespace: "shop", payment: &payment("-g", RefundState::Unspecified), refunded_won: 9 };
+        let case = MissingRefund {
+            namespace: "shop",
+            payment: &payment("-g", RefundState::Unspecified),
+            provider_refunded_won: 9,
+        };
         assert_eq!(
             case.gift_advice(GiftState::Sent).unwrap(),
             "bosingak gift refund --reason restore --namespace=shop -- -g"

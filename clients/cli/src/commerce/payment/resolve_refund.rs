@@ -4,7 +4,7 @@ use proto::payment::v1::{GetPaymentRequest, Payment, ResolveRefundRequest};
 
 use crate::common::failure::{self, Failure};
 use crate::common::output::{print_note, warn};
-use crate::common::table::sanitize;
+use crate::common::table::escape_controls;
 use crate::common::{Confirm, Context, money};
 
 pub(super) async fn run(
@@ -12,21 +12,24 @@ pub(super) async fn run(
     request: ResolveRefundRequest,
     confirm: Confirm,
 ) -> Result<Payment, Failure> {
-    let id = sanitize(&request.id);
+    let id = escape_controls(&request.id);
     let format = context.out.format;
     let before = context.client.get_payment(GetPaymentRequest { id: request.id.clone(), ..Default::default() }).await?;
     // Nodes of release 0.3.0 report no amount.
-    let amount = if before.owed_won == 0 { "the failed refund".to_owned() } else { money::price(before.owed_won) };
+    let amount = if before.owed_won == 0 { "the failed refund".to_owned() } else { money::format_won(before.owed_won) };
     confirm.ask(&format!("recording that you pay {amount} of {id} by other means"))?;
     let after = context.client.resolve_refund(request).await.map_err(Failure::from).map_err(|failure| {
         let hint = "`bosingak payment get ID`, and pay nothing: the refund may be in progress, or recorded already";
-        if failure.code() == failure::CONFLICT { failure.or_hint(hint) } else { failure }
+        if failure.exit_code() == failure::EXIT_CONFLICT { failure.with_default_hint(hint) } else { failure }
     })?;
     if let won @ 1.. = after.refunded_won.saturating_sub(before.refunded_won) {
-        print_note(format, &format!("{} are recorded: pay exactly that, unless it is paid already", money::price(won)));
+        print_note(
+            format,
+            &format!("{} are recorded: pay exactly that, unless it is paid already", money::format_won(won)),
+        );
     }
     if after.owed_won > 0 {
-        let still_owed = money::price(after.owed_won);
+        let still_owed = money::format_won(after.owed_won);
         warn(
             format,
             &format!("a further refund of {still_owed} goes to the provider; if it fails, record it separately"),

@@ -5,13 +5,13 @@
 
 use std::collections::BTreeMap;
 
-use tables::spreadsheet::{Choices, Field, Record, Table, normalize_header};
+use tables::spreadsheet::{Field, ReadOptions, Record, Table, normalize_header};
 
 use super::transactions::{self, TransactionRow};
 
 pub const FILE_MIB_MAX: u64 = 1_024;
 /// The states of Toss Payments in which a payment was requested but not captured.
-pub const NOT_CAPTURED: [&str; 5] = ["READY", "IN_PROGRESS", "WAITING_FOR_DEPOSIT", "ABORTED", "EXPIRED"];
+pub const NOT_CAPTURED_STATUSES: [&str; 5] = ["READY", "IN_PROGRESS", "WAITING_FOR_DEPOSIT", "ABORTED", "EXPIRED"];
 
 /// The amounts of one payment, in won.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -46,25 +46,25 @@ pub struct Statement {
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum StatementField {
-    Order,
+    OrderId,
     Captured,
     Refunded,
     Balance,
     Status,
     Amount,
-    Key,
+    TransactionKey,
     Currency,
 }
 
 impl Field for StatementField {
     const HEADERS: &'static [(StatementField, &'static [&'static str])] = &[
-        (StatementField::Order, &["order_id", "주문번호"]),
+        (StatementField::OrderId, &["order_id", "주문번호"]),
         (StatementField::Captured, &["captured_won", "totalAmount", "결제금액", "결제액"]),
         (StatementField::Refunded, &["refunded_won", "cancelAmount", "취소금액", "취소액"]),
         (StatementField::Balance, &["balanceAmount", "잔액"]),
         (StatementField::Status, &["status"]),
         (StatementField::Amount, &["amount"]),
-        (StatementField::Key, &["transactionKey"]),
+        (StatementField::TransactionKey, &["transactionKey"]),
         (StatementField::Currency, &["currency"]),
     ];
     const ROWS_MAX: usize = 5_000_000;
@@ -72,14 +72,14 @@ impl Field for StatementField {
 
 /// Reads transactions as JSON or a table, or a table of payments. Rows of one order are added up.
 pub fn parse(bytes: &[u8], sheet: Option<&str>) -> Result<Statement, String> {
-    let json = input::file::decode(bytes).ok().filter(|text| text.trim_start().starts_with(['[', '{']));
+    let json = input::file::decode_text(bytes).ok().filter(|text| text.trim_start().starts_with(['[', '{']));
     let json_error = match json.map(|text| transactions::parse_json(&text)) {
         Some(Ok(statement)) => return Ok(statement),
         result => result.and_then(Result::err),
     };
     // The title of a table may start with a bracket too.
-    let table = Table::<StatementField>::from_bytes(bytes, &Choices::sheet(sheet)).map_err(String::from);
-    let table = table.and_then(|table| table.require(&[StatementField::Order]).map(|()| table));
+    let table = Table::<StatementField>::from_bytes(bytes, &ReadOptions::for_sheet(sheet)).map_err(String::from);
+    let table = table.and_then(|table| table.require_columns(&[StatementField::OrderId]).map(|()| table));
     let table = table.map_err(|error| json_error.unwrap_or(error))?;
 
     let has_column = |field| table.columns.for_field(field).is_some();
@@ -92,34 +92,40 @@ pub fn parse(bytes: &[u8], sheet: Option<&str>) -> Result<Statement, String> {
         && has_column(StatementField::Amount)
         && has_column(StatementField::Status)
     {
-        (vec![StatementField::Amount], vec![StatementField::Key, StatementField::Currency], read_transactions(&table)?)
+        (
+            vec![StatementField::Amount],
+            vec![StatementField::TransactionKey, StatementField::Currency],
+            read_transactions(&table)?,
+        )
     } else {
-        table.require(&[StatementField::Captured, refund_field])?;
+        table.require_columns(&[StatementField::Captured, refund_field])?;
         (vec![StatementField::Captured, refund_field], Vec::new(), read_payments(&table, refund_field)?)
     };
     // A remark in a header may name another unit, as in `amount (USD)`.
-    for column in
-        amount_fields.iter().filter_map(|field| table.columns.for_field(*field)).filter(|column| column.has_note)
+    for column in amount_fields
+        .iter()
+        .filter_map(|field| table.columns.for_field(*field))
+        .filter(|column| column.has_bracketed_note)
     {
         let note = normalize_header(column.header.split_once(['(', '[']).unwrap_or_default().1);
         if !["원", "won", "krw"].contains(&note.as_str()) {
             return Err(format!("expected amounts in won, got the header {:?}: remove its remark", column.header));
         }
     }
-    let used_fields = [vec![StatementField::Order, StatementField::Status], amount_fields, other_fields].concat();
+    let used_fields = [vec![StatementField::OrderId, StatementField::Status], amount_fields, other_fields].concat();
     let warnings = table.warnings(|column| column.field.is_some_and(|field| used_fields.contains(&field)));
     Ok(Statement { warnings, ..statement })
 }
 
 fn read_transactions(table: &Table<StatementField>) -> Result<Statement, String> {
-    let rows = table.parse(|row| {
+    let rows = table.parse_rows(|row| {
         let is_won = table.columns.for_field(StatementField::Currency).is_none()
-            || text(&row, StatementField::Currency)?.eq_ignore_ascii_case("KRW");
+            || field_text(&row, StatementField::Currency)?.eq_ignore_ascii_case("KRW");
         Ok(TransactionRow {
             order_id: order_id(&row)?,
-            key: text(&row, StatementField::Key)?.to_owned(),
-            status: text(&row, StatementField::Status)?.to_uppercase(),
-            won: is_won.then(|| won(&row, StatementField::Amount)).transpose()?,
+            transaction_key: field_text(&row, StatementField::TransactionKey)?.to_owned(),
+            status: field_text(&row, StatementField::Status)?.to_uppercase(),
+            won: is_won.then(|| parse_won(&row, StatementField::Amount)).transpose()?,
         })
     })?;
     transactions::sum_by_order(rows)
@@ -128,16 +134,19 @@ fn read_transactions(table: &Table<StatementField>) -> Result<Statement, String>
 /// `refund_field` is the column of the refunded or the remaining amount.
 fn read_payments(table: &Table<StatementField>, refund_field: StatementField) -> Result<Statement, String> {
     let mut payments = BTreeMap::<String, Amounts>::new();
-    table.parse(|row| {
+    table.parse_rows(|row| {
         let sum = payments.entry(order_id(&row)?).or_default();
-        if NOT_CAPTURED.contains(&text(&row, StatementField::Status)?.to_uppercase().as_str()) {
+        if NOT_CAPTURED_STATUSES.contains(&field_text(&row, StatementField::Status)?.to_uppercase().as_str()) {
             return Ok(());
         }
-        let won = |field| if matches!(text(&row, field)?, "" | "-") { Ok(0) } else { won(&row, field) };
+        let won = |field| if matches!(field_text(&row, field)?, "" | "-") { Ok(0) } else { parse_won(&row, field) };
         let captured = won(StatementField::Captured)?;
-        let other_amount = won(refund_field)?;
-        let refunded =
-            if refund_field == StatementField::Balance { captured.saturating_sub(other_amount) } else { other_amount };
+        let refunded_or_balance = won(refund_field)?;
+        let refunded = if refund_field == StatementField::Balance {
+            captured.saturating_sub(refunded_or_balance)
+        } else {
+            refunded_or_balance
+        };
         sum.captured = sum.captured.saturating_add(captured);
         sum.refunded = sum.refunded.saturating_add(refunded);
         Ok(())
@@ -148,26 +157,26 @@ fn read_payments(table: &Table<StatementField>, refund_field: StatementField) ->
 
 /// Returns the text of a field. Fails if the row ends before it, because a truncated row would otherwise look like a
 /// payment without a refund.
-fn text<'a>(row: &Record<'a, StatementField>, field: StatementField) -> Result<&'a str, String> {
-    if row.ends_before(field) { Err("it has fewer cells than the header".to_owned()) } else { row.text(field) }
+fn field_text<'a>(row: &Record<'a, StatementField>, field: StatementField) -> Result<&'a str, String> {
+    if row.csv_line_ends_before(field) { Err("it has fewer cells than the header".to_owned()) } else { row.text(field) }
 }
 
 fn order_id(row: &Record<'_, StatementField>) -> Result<String, String> {
     let is_id = |id: &String| (1..=128).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_graphic());
-    row.value(StatementField::Order, "the id of a gift or SALE=ORDER", |id| {
+    row.parse_field(StatementField::OrderId, "the id of a gift or SALE=ORDER", |id| {
         Some(input::text::normalize_ascii(id)).filter(is_id)
     })
 }
 
-fn won(row: &Record<'_, StatementField>, field: StatementField) -> Result<u64, String> {
+fn parse_won(row: &Record<'_, StatementField>, field: StatementField) -> Result<u64, String> {
     // An amount that is merged over several rows counts once.
     if row.is_merged(field) {
         return Ok(0);
     }
     // Spreadsheets show refunds with a minus.
-    row.value(field, "whole won, such as 4500 or 4,500", |text| {
+    row.parse_field(field, "whole won, such as 4500 or 4,500", |text| {
         let text = if field == StatementField::Captured { text } else { text.trim_start_matches('-') };
-        input::number::won(&tables::spreadsheet::cell::expand_scientific(text))
+        input::number::parse_won(&tables::spreadsheet::cell::expand_scientific(text))
     })
 }
 

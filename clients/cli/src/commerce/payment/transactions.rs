@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use executor::providers::toss::Transaction;
 
-use super::statement::{Amounts, ListedPayment, NOT_CAPTURED, Statement};
+use super::statement::{Amounts, ListedPayment, NOT_CAPTURED_STATUSES, Statement};
 
 /// The default and the maximum size of a page of `GET /v1/transactions`.
 const PAGE_SIZES: [usize; 2] = [100, 5_000];
@@ -12,7 +12,7 @@ const PAGE_SIZES: [usize; 2] = [100, 5_000];
 /// One transaction.
 pub struct TransactionRow {
     /// Empty if the list has no such column.
-    pub key: String,
+    pub transaction_key: String,
     pub order_id: String,
     pub status: String,
     /// `None` in another currency.
@@ -23,7 +23,7 @@ impl From<Transaction> for TransactionRow {
     fn from(transaction: Transaction) -> Self {
         let won = (transaction.currency == "KRW").then_some(transaction.amount.abs() as u64);
         TransactionRow {
-            key: transaction.transaction_key,
+            transaction_key: transaction.transaction_key,
             order_id: transaction.order_id,
             status: transaction.status,
             won,
@@ -34,7 +34,7 @@ impl From<Transaction> for TransactionRow {
 #[derive(Default)]
 struct OrderTotals {
     amounts: Amounts,
-    is_cancelled: bool,
+    is_fully_refunded: bool,
     is_other_currency: bool,
 }
 
@@ -50,11 +50,11 @@ pub fn parse_json(text: &str) -> Result<Statement, String> {
 pub fn sum_by_order(rows: impl IntoIterator<Item = TransactionRow>) -> Result<Statement, String> {
     let mut sums = BTreeMap::<String, OrderTotals>::new();
     let mut seen_keys = HashSet::new();
-    for TransactionRow { key, order_id, status, won } in rows {
+    for TransactionRow { transaction_key: key, order_id, status, won } in rows {
         let is_capture = match status.as_str() {
             "DONE" => true,
             "CANCELED" | "PARTIAL_CANCELED" => false,
-            status if NOT_CAPTURED.contains(&status) => continue,
+            status if NOT_CAPTURED_STATUSES.contains(&status) => continue,
             status => return Err(format!("the order {order_id:?} has a transaction of the unknown status {status:?}")),
         };
         if !key.is_empty() && !seen_keys.insert((key, is_capture)) {
@@ -63,7 +63,7 @@ pub fn sum_by_order(rows: impl IntoIterator<Item = TransactionRow>) -> Result<St
         let sum = sums.entry(order_id).or_default();
         let total = if is_capture { &mut sum.amounts.captured } else { &mut sum.amounts.refunded };
         *total = total.saturating_add(won.unwrap_or(0));
-        sum.is_cancelled |= status == "CANCELED";
+        sum.is_fully_refunded |= status == "CANCELED";
         sum.is_other_currency |= won.is_none();
     }
     let payments = sums.into_iter().map(|(id, sum)| (id, to_payment(&sum))).collect();
@@ -72,9 +72,11 @@ pub fn sum_by_order(rows: impl IntoIterator<Item = TransactionRow>) -> Result<St
 
 fn to_payment(sum: &OrderTotals) -> ListedPayment {
     match sum.amounts {
-        _ if sum.is_other_currency && !sum.is_cancelled => ListedPayment::OtherCurrency,
-        Amounts { captured: 0, refunded } => ListedPayment::RefundsOnly { won: refunded, is_full: sum.is_cancelled },
-        Amounts { captured, .. } if sum.is_cancelled => {
+        _ if sum.is_other_currency && !sum.is_fully_refunded => ListedPayment::OtherCurrency,
+        Amounts { captured: 0, refunded } => {
+            ListedPayment::RefundsOnly { won: refunded, is_full: sum.is_fully_refunded }
+        }
+        Amounts { captured, .. } if sum.is_fully_refunded => {
             ListedPayment::Complete(Amounts { captured, refunded: captured })
         }
         amounts => ListedPayment::Complete(amounts),

@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use proto::sale::v1::{EnterLineRequest, GetPlaceRequest, JoinLineRequest, LeaveLineRequest, Line, Place, PlaceState};
 
 use crate::common::failure::Failure;
-use crate::common::table::sanitize;
+use crate::common::table::escape_controls;
 use crate::common::{Context, duration, timestamp};
 
 #[derive(Subcommand)]
@@ -44,7 +44,9 @@ pub async fn run(context: &mut Context, subcommand: LineSubcommand) -> Result<u8
             let joined =
                 client.send(JoinLineRequest { sale_id: sale, user_id: user, priority, ..Default::default() }).await?;
             let entry = describe(&joined.place.clone().unwrap_or_default());
-            return out.print(&joined, &format!("{entry}\ntoken: {}", sanitize(&joined.token))).map(|()| 0);
+            return out
+                .print_json_or_line(&joined, &format!("{entry}\ntoken: {}", escape_controls(&joined.token)))
+                .map(|()| 0);
         }
         LineSubcommand::Get(EntryKey { sale, user }) => {
             client.send(GetPlaceRequest { sale_id: sale, user_id: user, ..Default::default() }).await?.place
@@ -57,7 +59,7 @@ pub async fn run(context: &mut Context, subcommand: LineSubcommand) -> Result<u8
         }
     };
     let entry = entry.unwrap_or_default();
-    out.print(&entry, &describe(&entry))?;
+    out.print_json_or_line(&entry, &describe(&entry))?;
     Ok(0)
 }
 
@@ -67,21 +69,21 @@ fn describe(entry: &Place) -> String {
         PlaceState::Completed => "has bought, and is out of the line".to_owned(),
         PlaceState::Expired | PlaceState::Unspecified => "is out of the line".to_owned(),
         _ if entry.sale_closed => {
-            return format!("{} is in the line, and the sale is closed", sanitize(&entry.user_id));
+            return format!("{} is in the line, and the sale is closed", escape_controls(&entry.user_id));
         }
-        PlaceState::Active => format!("can order until {}", timestamp::with_relative(entry.ends_at)),
+        PlaceState::Active => format!("can order until {}", timestamp::format_with_relative(entry.ends_at)),
         PlaceState::Waiting if entry.may_enter => "may enter now".to_owned(),
         PlaceState::Waiting => {
-            let wait = duration::show(Duration::from_secs(entry.wait_seconds.into()));
+            let wait = duration::format(Duration::from_secs(entry.wait_seconds.into()));
             let again = if entry.rejoins > 0 { " again" } else { "" };
             format!("waits{again} at position {}, for about {wait}", entry.position)
         }
     };
     let units = if entry.free == 1 { "unit is" } else { "units are" };
-    format!("{} {status}; {} {units} free, {} held", sanitize(&entry.user_id), entry.free, entry.held)
+    format!("{} {status}; {} {units} free, {} held", escape_controls(&entry.user_id), entry.free, entry.held)
 }
 
 /// Formats the number of users in a line, by state.
-pub(super) fn counts(line: &Line) -> String {
+pub(super) fn format_user_counts(line: &Line) -> String {
     format!("{} waiting, {} may enter, {} of {} inside", line.waiting, line.offered, line.active, line.active_max)
 }

@@ -93,7 +93,7 @@ pub async fn run(context: &mut Context, subcommand: SaleSubcommand) -> Result<u8
     let sale = match subcommand {
         SaleSubcommand::Put(options) => Some(put::run(context, *options).await?),
         SaleSubcommand::Update(options) => Some(update::run(context, *options).await?),
-        SaleSubcommand::Get { id } => Some(get(&context.client, &id).await?),
+        SaleSubcommand::Get { id } => Some(get_sale(&context.client, &id).await?),
         SaleSubcommand::Open { id, closes } => {
             let (closes_at, closes_at_local) = settings::parse_time("--closes", closes.as_deref())?;
             let request = OpenSaleRequest { sale_id: id, closes_at, closes_at_local, ..Default::default() };
@@ -113,7 +113,7 @@ pub async fn run(context: &mut Context, subcommand: SaleSubcommand) -> Result<u8
     Ok(0)
 }
 
-async fn get(client: &client::Client, id: &str) -> Result<Sale, client::Error> {
+async fn get_sale(client: &client::Client, id: &str) -> Result<Sale, client::Error> {
     Ok(client.send(GetSaleRequest { sale_id: id.to_owned(), ..Default::default() }).await?.sale.unwrap_or_default())
 }
 
@@ -129,7 +129,7 @@ fn order_pages(client: &client::Client, sale: &str) -> impl Stream<Item = Result
 }
 
 /// Returns the ids of `--item`. Fails if there are none, or if the sale lacks one of them.
-fn named_items(sale: &Sale, ids: &[String]) -> Result<Vec<String>, Failure> {
+fn validate_item_ids(sale: &Sale, ids: &[String]) -> Result<Vec<String>, Failure> {
     let item_ids: Vec<&str> = sale.items.iter().map(|item| item.id.as_str()).collect();
     let message = match ids.iter().find(|id| !item_ids.contains(&id.as_str())) {
         Some(id) => format!("the sale has no item {id:?}"),
@@ -140,7 +140,7 @@ fn named_items(sale: &Sale, ids: &[String]) -> Result<Vec<String>, Failure> {
 }
 
 /// Returns the ids of the items of a show. As in `sale shows`, an item without a show counts as a show by itself.
-fn items_of_show(sale: &Sale, argument: &str, show: &str) -> Result<Vec<String>, Failure> {
+fn items_of_show(sale: &Sale, option_name: &str, show: &str) -> Result<Vec<String>, Failure> {
     let price_classes = sale.items.iter().filter(|item| !show.is_empty() && item.show == show);
     let mut ids: Vec<String> = price_classes.map(|item| item.id.clone()).collect();
     if ids.is_empty() && sale.items.iter().any(|item| item.show.is_empty() && item.id == show) {
@@ -148,7 +148,7 @@ fn items_of_show(sale: &Sale, argument: &str, show: &str) -> Result<Vec<String>,
     }
     if ids.is_empty() {
         let message = format!("the sale has no show {show:?}");
-        return Err(Failure::usage(argument, message, "`bosingak sale shows ID` lists the shows"));
+        return Err(Failure::usage(option_name, message, "`bosingak sale shows ID` lists the shows"));
     }
     Ok(ids)
 }
@@ -161,7 +161,7 @@ async fn list(context: &mut Context, limit: usize) -> Result<u8, Failure> {
         Ok((page.sales, page.next_page_token))
     });
     let (sales, has_more) = listing.await?;
-    context.out.print_list("sales", &sales, view::table)?;
+    context.out.print_json_or_table("sales", &sales, view::table)?;
     note_if_more(context, has_more);
     Ok(0)
 }

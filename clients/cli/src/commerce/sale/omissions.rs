@@ -11,7 +11,7 @@ use crate::common::failure::Failure;
 use crate::common::omissions::{self, Omission, OmissionRules};
 
 const OMISSION_RULES: OmissionRules = OmissionRules {
-    ignored: &[
+    response_only_fields: &[
         "state",
         "version",
         "availability",
@@ -42,7 +42,7 @@ const OMISSION_RULES: OmissionRules = OmissionRules {
         ("spentPercent", "60"),
         ("expiredPercent", "90"),
     ],
-    groups: &["cancelTerms"],
+    grouping_messages: &["cancelTerms"],
 };
 
 /// The settings whose option has another name than their field.
@@ -93,8 +93,12 @@ pub(super) struct OmittedSetting {
 }
 
 /// Returns the settings that `stored` has and `request` leaves out.
-pub(super) fn find(stored: &Sale, request: &Sale, explicit: &ExplicitSettings) -> Result<Vec<OmittedSetting>, Failure> {
-    let all_omissions = omissions::find(&without_derived(stored.clone(), request), request, &OMISSION_RULES)?;
+pub(super) fn find_omitted_settings(
+    stored: &Sale,
+    request: &Sale,
+    explicit: &ExplicitSettings,
+) -> Result<Vec<OmittedSetting>, Failure> {
+    let all_omissions = omissions::find_omissions(&without_derived(stored.clone(), request), request, &OMISSION_RULES)?;
     Ok(all_omissions.iter().filter_map(|omission| explicit.describe_omission(omission)).collect())
 }
 
@@ -191,8 +195,9 @@ mod tests {
 
     /// Returns the omissions of a file. Safeguards are marked with `!`.
     fn omitted(stored: &Value, file: &Value) -> Vec<String> {
-        let sale = |value: &Value| crate::common::json::message::<Sale>(value.clone()).expect("a sale");
-        let found = find(&sale(stored), &sale(file), &ExplicitSettings::File(file.clone())).expect("compared");
+        let sale = |value: &Value| crate::common::json::to_message::<Sale>(value.clone()).expect("a sale");
+        let found =
+            find_omitted_settings(&sale(stored), &sale(file), &ExplicitSettings::File(file.clone())).expect("compared");
         found.iter().map(|one| format!("{}{one}", if one.is_safeguard { "!" } else { "" })).collect()
     }
 

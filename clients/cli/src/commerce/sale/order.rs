@@ -5,14 +5,14 @@ use proto::sale::v1::{
     GetOrderRequest, ListOrdersRequest, Order, OrderEvent, OrderState, PayOrderRequest, PlaceOrderRequest, Voucher,
     WatchOrderRequest,
 };
-use tables::events::english;
+use tables::events::to_english;
 pub(super) use tables::orders::{is_used, order_state};
 
 use super::{export, note_if_more, refund};
 use crate::common::failure::Failure;
 use crate::common::output::{print_note, warn};
 use crate::common::paging::collect_pages;
-use crate::common::table::{Table, sanitize};
+use crate::common::table::{Table, escape_controls};
 use crate::common::{Context, json, money, timestamp};
 
 #[derive(Subcommand)]
@@ -129,7 +129,7 @@ pub async fn run(context: &mut Context, subcommand: OrderSubcommand) -> Result<u
         OrderSubcommand::Pay { sale, id, payment_key, amount, wallet } => {
             let amount = match amount {
                 Some(amount) => amount,
-                None => get(context, sale.clone(), id.clone()).await?.price_won,
+                None => get_order(context, sale.clone(), id.clone()).await?.price_won,
             };
             let provider = if wallet { "wallet" } else { "" }.to_owned();
             let payment_key = payment_key.unwrap_or_default();
@@ -154,13 +154,13 @@ pub async fn run(context: &mut Context, subcommand: OrderSubcommand) -> Result<u
             let order = refund::cancel(context, options).await?;
             print(context, &order)?;
         }
-        OrderSubcommand::Quote(cancellation) => refund::quote(context, cancellation).await?,
+        OrderSubcommand::Quote(cancellation) => refund::print_cancel_quote(context, cancellation).await?,
         OrderSubcommand::Refund(options) => {
-            let order = refund::refund(context, options).await?;
+            let order = refund::refund_chosen_amount(context, options).await?;
             print(context, &order)?;
         }
         OrderSubcommand::Get { sale, id } => {
-            let order = get(context, sale, id).await?;
+            let order = get_order(context, sale, id).await?;
             print(context, &order)?;
         }
         OrderSubcommand::Watch { sale, id } => watch(context, sale, id).await?,
@@ -176,7 +176,7 @@ pub async fn run(context: &mut Context, subcommand: OrderSubcommand) -> Result<u
     Ok(0)
 }
 
-pub(super) async fn get(context: &Context, sale_id: String, order_id: String) -> Result<Order, Failure> {
+pub(super) async fn get_order(context: &Context, sale_id: String, order_id: String) -> Result<Order, Failure> {
     Ok(context
         .client
         .send(GetOrderRequest { sale_id, order_id, ..Default::default() })
@@ -189,13 +189,13 @@ async fn watch(context: &mut Context, sale_id: String, order_id: String) -> Resu
     let mut changes = context.client.watch_order(WatchOrderRequest { sale_id, order_id, ..Default::default() });
     while let Some(order) = changes.next().await? {
         if context.out.is_json() {
-            context.out.event(&json::value(&order)?)?;
+            context.out.stream_json_line(&json::to_value(&order)?)?;
         } else {
             let (time, event_text) =
                 order.events.last().map_or((order.placed, "placed"), |event| (event.at, &event.what));
             let reason = if order.rejection.is_empty() { String::new() } else { format!(": {}", order.rejection) };
-            let event_text = sanitize(&format!("{}{reason}", english(event_text)));
-            context.out.line(&format!("{} {}: {event_text}", timestamp::show(time), order_state(&order)))?;
+            let event_text = escape_controls(&format!("{}{reason}", to_english(event_text)));
+            context.out.write_line(&format!("{} {}: {event_text}", timestamp::format(time), order_state(&order)))?;
             context.out.flush()?;
         }
     }
@@ -210,16 +210,16 @@ pub(super) fn print(context: &mut Context, order: &Order) -> Result<(), Failure>
 /// Prints a response as JSON, or its order as text.
 fn print_response(context: &mut Context, response: &impl prost::Name, order: Option<&Order>) -> Result<(), Failure> {
     if context.out.is_json() {
-        context.out.message(response)
+        context.out.write_as_json(response)
     } else {
         print_text(context, order.unwrap_or(&Order::default()))
     }
 }
 
 fn print_text(context: &mut Context, order: &Order) -> Result<(), Failure> {
-    let id = sanitize(&order.id);
-    let user = sanitize(&order.user_id);
-    let item = sanitize(&order.item_id);
+    let id = escape_controls(&order.id);
+    let user = escape_controls(&order.user_id);
+    let item = escape_controls(&order.item_id);
     let units = order.units;
     let number = order.number;
     let summary = match order.state() {
@@ -229,42 +229,44 @@ fn print_text(context: &mut Context, order: &Order) -> Result<(), Failure> {
         OrderState::Pending if order.awaits_approval => {
             format!(
                 "{units} of {item} for {user} awaiting approval until {}",
-                timestamp::with_relative(order.expires_at)
+                timestamp::format_with_relative(order.expires_at)
             )
         }
         OrderState::Failed if !order.rejection.is_empty() => {
-            format!("{units} of {item} for {user}: rejected: {}", sanitize(&order.rejection))
+            format!("{units} of {item} for {user}: rejected: {}", escape_controls(&order.rejection))
         }
         OrderState::Pending => {
-            let until = timestamp::with_relative(order.expires_at);
-            format!("{units} of {item} for {user} to be paid until {until}: {}", money::price(order.price_won))
+            let until = timestamp::format_with_relative(order.expires_at);
+            format!("{units} of {item} for {user} to be paid until {until}: {}", money::format_won(order.price_won))
         }
         _ => format!("{units} of {item} for {user}: {}", order_state(order)),
     };
-    context.out.line(&format!("{id}: {summary}"))?;
+    context.out.write_line(&format!("{id}: {summary}"))?;
     if order.refund_won > 0 {
-        context.out.line(&format!(
+        context.out.write_line(&format!(
             "Refunds: {} of {}",
-            money::price(order.refund_won),
-            money::price(order.price_won)
+            money::format_won(order.refund_won),
+            money::format_won(order.price_won)
         ))?;
     }
     if order.awaits_approval {
         print_note(
             context.out.format,
-            &format!("`bosingak order watch {} {id}` shows the decision", sanitize(&order.sale_id)),
+            &format!("`bosingak order watch {} {id}` shows the decision", escape_controls(&order.sale_id)),
         );
     } else if order.state() == OrderState::Pending {
-        context.out.line(&format!("Its id at the payment provider: {}", sanitize(&order.payment_order_id)))?;
+        context
+            .out
+            .write_line(&format!("Its id at the payment provider: {}", escape_controls(&order.payment_order_id)))?;
     }
-    context.out.section(&history_table(&order.events))?;
-    context.out.section(&voucher_table(&order.vouchers))
+    context.out.write_table_section(&history_table(&order.events))?;
+    context.out.write_table_section(&voucher_table(&order.vouchers))
 }
 
 fn history_table(events: &[OrderEvent]) -> Table {
     let mut table = Table::new(&["AT", "WHAT"]);
     for event in events {
-        table.row([timestamp::show(event.at), english(&event.what)]);
+        table.add_row([timestamp::format(event.at), to_english(&event.what)]);
     }
     table
 }
@@ -276,10 +278,10 @@ fn voucher_table(vouchers: &[Voucher]) -> Table {
             "" => grouped_code(&voucher.code),
             holder => format!("passed to {holder}"),
         };
-        table.row([
+        table.add_row([
             code,
             voucher_state(voucher),
-            timestamp::with_relative(voucher.expires_at),
+            timestamp::format_with_relative(voucher.expires_at),
             seat_or_balance(voucher),
         ]);
     }
@@ -290,8 +292,8 @@ fn voucher_table(vouchers: &[Voucher]) -> Table {
 pub(super) fn seat_or_balance(voucher: &Voucher) -> String {
     match (voucher.seat.as_str(), voucher.value_won) {
         ("", 0) => String::new(),
-        ("", value) => format!("{} of {}", money::price(voucher.balance_won), money::price(value)),
-        (seat, _) => format!("seat {}", sanitize(seat)),
+        ("", value) => format!("{} of {}", money::format_won(voucher.balance_won), money::format_won(value)),
+        (seat, _) => format!("seat {}", escape_controls(seat)),
     }
 }
 
@@ -306,17 +308,30 @@ pub(super) fn voucher_state(voucher: &Voucher) -> String {
     voucher.state().as_str_name().trim_start_matches("VOUCHER_STATE_").to_lowercase()
 }
 
-async fn list(context: &mut Context, user: String, sale: String, attention: bool, limit: usize) -> Result<u8, Failure> {
+async fn list(
+    context: &mut Context,
+    user: String,
+    sale: String,
+    only_needing_review: bool,
+    limit: usize,
+) -> Result<u8, Failure> {
     let client = context.client.clone();
     let listing = collect_pages(limit, async |page_size, page_token| {
         let user_id = user.clone();
         let sale_id = sale.clone();
-        let request = ListOrdersRequest { user_id, sale_id, page_size, page_token, attention, ..Default::default() };
+        let request = ListOrdersRequest {
+            user_id,
+            sale_id,
+            page_size,
+            page_token,
+            attention: only_needing_review,
+            ..Default::default()
+        };
         let page = client.send(request).await?;
         Ok((page.orders, page.next_page_token))
     });
     let (orders, has_more) = listing.await?;
-    context.out.print_list("orders", &orders, table)?;
+    context.out.print_json_or_table("orders", &orders, table)?;
     note_if_more(context, has_more);
     Ok(0)
 }
@@ -324,14 +339,14 @@ async fn list(context: &mut Context, user: String, sale: String, attention: bool
 fn table(orders: &[Order]) -> Table {
     let mut table = Table::new(&["SALE", "ORDER", "ITEM", "USER", "UNITS", "STATE", "PLACED"]);
     for order in orders {
-        table.row([
+        table.add_row([
             order.sale_id.clone(),
             order.id.clone(),
             order.item_id.clone(),
             order.user_id.clone(),
             order.units.to_string(),
             order_state(order),
-            timestamp::show(order.placed),
+            timestamp::format(order.placed),
         ]);
     }
     table

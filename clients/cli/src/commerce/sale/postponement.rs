@@ -9,11 +9,16 @@ use proto::v1::LocalTime;
 
 use crate::common::failure::Failure;
 use crate::common::output::Format;
-use crate::common::table::sanitize;
+use crate::common::table::escape_controls;
 use crate::common::{Confirm, timestamp, when};
 
 /// Asks only on a terminal. A script gets the server's warning afterwards.
-pub(super) fn ask(confirm: Confirm, format: Format, before: &Sale, after: &Sale) -> Result<(), Failure> {
+pub(super) fn confirm_later_dates(
+    confirm: Confirm,
+    format: Format,
+    before: &Sale,
+    after: &Sale,
+) -> Result<(), Failure> {
     let postponements = describe_postponements(before, after);
     if postponements.is_empty() || !confirm.is_interactive(format) {
         return Ok(());
@@ -29,13 +34,13 @@ fn describe_postponements(before: &Sale, after: &Sale) -> Vec<String> {
     let mut postponements = Vec::new();
     for old in before.items.iter().filter(|old| is_ticket(old) && old.sold + old.held > 0) {
         let Some(new) = after.items.iter().find(|new| new.id == old.id) else { continue };
-        let id = sanitize(&old.id);
+        let id = escape_controls(&old.id);
         for (event, old_time, new_time) in [
-            ("starts", old.starts_at, resolved(new.starts_at, new.starts_at_local.as_ref())),
-            ("expires", old.valid_until, resolved(new.valid_until, new.valid_until_local.as_ref())),
+            ("starts", old.starts_at, resolve_time(new.starts_at, new.starts_at_local.as_ref())),
+            ("expires", old.valid_until, resolve_time(new.valid_until, new.valid_until_local.as_ref())),
         ] {
             if new_time.map(|at| at.seconds) > old_time.map(|at| at.seconds) {
-                postponements.push(format!("{id} {event} {}", timestamp::with_relative(new_time)));
+                postponements.push(format!("{id} {event} {}", timestamp::format_with_relative(new_time)));
             }
         }
         if old.valid_days != 0 && new.valid_days > old.valid_days {
@@ -46,7 +51,7 @@ fn describe_postponements(before: &Sale, after: &Sale) -> Vec<String> {
 }
 
 /// Returns `None` for a local time that cannot be resolved, which the server rejects.
-fn resolved(at: Option<Timestamp>, local: Option<&LocalTime>) -> Option<Timestamp> {
+fn resolve_time(at: Option<Timestamp>, local: Option<&LocalTime>) -> Option<Timestamp> {
     at.or_else(|| {
         // The option name is empty, because it appears only in the error, which is discarded.
         local.and_then(|time| when::resolve_timestamp("", &format!("{} {}", time.date_time, time.time_zone)).ok())
@@ -61,7 +66,8 @@ mod tests {
 
     #[test]
     fn only_later_dates_of_sold_tickets_are_questioned() {
-        let sale = |item: Value| -> Sale { crate::common::json::message(json!({ "items": [item] })).expect("a sale") };
+        let sale =
+            |item: Value| -> Sale { crate::common::json::to_message(json!({ "items": [item] })).expect("a sale") };
         let before =
             |sold| sale(json!({ "id": "a", "sold": sold, "validDays": 1, "startsAt": "2027-03-31T10:00:00Z" }));
         let on = |at| json!({ "id": "a", "startsAtLocal": { "dateTime": at, "timeZone": "Asia/Seoul" } });

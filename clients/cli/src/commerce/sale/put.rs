@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use proto::sale::v1::{Item, PutSaleRequest, Sale};
 
-use super::omissions::{ExplicitSettings, find};
+use super::omissions::{ExplicitSettings, find_omitted_settings};
 use super::settings::{ItemOptions, SaleOptions};
 use super::update::warn_about_change;
 use crate::common::failure::{Failure, none_if_not_found};
@@ -46,20 +46,20 @@ pub struct PutOptions {
 
 pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, Failure> {
     let PutOptions { expected, create_only, yes, .. } = options;
-    let (sale, given) = build_sale(options, context.out.format)?;
-    let before = none_if_not_found(super::get(&context.client, &sale.id).await)?.unwrap_or_default();
-    let omitted = if create_only { Vec::new() } else { find(&before, &sale, &given)? };
+    let (sale, explicit_settings) = build_sale(options, context.out.format)?;
+    let before = none_if_not_found(super::get_sale(&context.client, &sale.id).await)?.unwrap_or_default();
+    let omitted = if create_only { Vec::new() } else { find_omitted_settings(&before, &sale, &explicit_settings)? };
     let update_hint = "`bosingak sale update`, which changes only what it names";
     let dropped = omissions::confirm_dropping(Confirm::new(yes), context.out.format, &omitted, update_hint)?;
     let expected_version = dropped.expected_version(expected, before.version);
     if !dropped.is_confirmed && !yes && is_in_use(&before) && omitted.iter().any(|setting| setting.is_safeguard) {
-        let lost = omissions::list(&omitted);
+        let lost = omissions::join_with_commas(&omitted);
         let message = format!("the sale is in use, and this put leaves out {lost}; nothing was changed");
         let hint = format!("{update_hint}, or the same with --yes to remove them");
         return Err(Failure::usage("--yes", message, hint));
     }
     if !create_only {
-        super::postponement::ask(Confirm::new(yes), context.out.format, &before, &sale)?;
+        super::postponement::confirm_later_dates(Confirm::new(yes), context.out.format, &before, &sale)?;
     }
     let request = PutSaleRequest { sale: Some(sale), expected_version, create_only, ..Default::default() };
     let after = context.client.send(request).await?.sale.unwrap_or_default();
@@ -78,11 +78,11 @@ fn is_in_use(sale: &Sale) -> bool {
 /// Returns the sale that the options describe, and the settings that they name.
 fn build_sale(mut options: PutOptions, format: Format) -> Result<(Sale, ExplicitSettings), Failure> {
     if let Some(file) = &options.file {
-        let (parsed, given) = from_file(file)?;
-        return Ok((Sale { id: options.id, ..parsed }, given));
+        let (parsed, explicit_settings) = from_file(file)?;
+        return Ok((Sale { id: options.id, ..parsed }, explicit_settings));
     }
     let mut item = Item { id: options.item.unwrap_or_default(), ..Item::default() };
-    options.item_options.read_files(format)?;
+    options.item_options.load_seats_file(format)?;
     options.item_options.apply(&mut item)?;
     let mut sale = Sale { id: options.id, items: vec![item], ..Sale::default() };
     options.sale_options.apply(&mut sale)?;
@@ -112,7 +112,7 @@ mod tests {
     fn parsed(options: &str) -> (Sale, ExplicitSettings) {
         let line =
             format!("put s --item a --stock 1 --opens 2027-01-01T00:00:00Z --closes 2028-01-01T00:00:00Z {options}");
-        build_sale(crate::common::options::parse(line.split_whitespace()), Format::Table).expect(options)
+        build_sale(crate::common::option_names::parse_options(line.split_whitespace()), Format::Table).expect(options)
     }
 
     #[test]
@@ -136,7 +136,7 @@ mod tests {
             ("--name n --title t --user-limit 4", "", &[]),
         ] {
             let (after, given) = parsed(new);
-            let omitted = find(&parsed(old).0, &after, &given).expect("compared");
+            let omitted = find_omitted_settings(&parsed(old).0, &after, &given).expect("compared");
             let lost: Vec<_> = omitted.iter().filter(|setting| setting.is_safeguard).map(ToString::to_string).collect();
             let is_expected = lost.iter().zip(expected).all(|(text, option)| text.contains(option));
             assert!(is_expected && lost.len() == expected.len(), "{old} -> {new}: {lost:?}");
@@ -158,12 +158,16 @@ mod tests {
         ] {
             let (stored, same) = parsed(&format!("--line 9 {option} {value}"));
             let (bare, given) = parsed("--line 9");
-            let lost = omissions::list(&find(&stored, &bare, &given).expect("compared"));
+            let lost = omissions::join_with_commas(&find_omitted_settings(&stored, &bare, &given).expect("compared"));
             assert!(lost.ends_with(&format!("({option})")) && !lost.contains(", "), "{option}: {lost}");
-            assert!(find(&stored, &stored, &same).expect("compared").is_empty(), "{option}");
+            assert!(find_omitted_settings(&stored, &stored, &same).expect("compared").is_empty(), "{option}");
         }
         let (explicit, given) = parsed("--user-limit 1 --line 6000");
-        assert!(find(&parsed("--user-limit 4 --line 9").0, &explicit, &given).expect("compared").is_empty());
+        assert!(
+            find_omitted_settings(&parsed("--user-limit 4 --line 9").0, &explicit, &given)
+                .expect("compared")
+                .is_empty()
+        );
     }
 
     #[test]
@@ -192,7 +196,7 @@ mod tests {
             (sale.items[0].stock, sale.opens_at_local.clone().expect("local").date_time.as_str()),
             (5, "2027-03-01T12:00")
         );
-        assert_eq!(read(&protojson::value(&sale).expect("shown").to_string()).expect("read again"), sale);
+        assert_eq!(read(&protojson::to_proto_json(&sale).expect("shown").to_string()).expect("read again"), sale);
         for (text, expected) in [
             ("{", "--file: expected JSON"),
             ("{\"stok\": 5}", "--file: stok: no such field"),

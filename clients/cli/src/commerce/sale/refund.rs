@@ -10,7 +10,7 @@ use super::order;
 use crate::common::failure::Failure;
 use crate::common::operation_id::{OperationId, warn_of_reused_id};
 use crate::common::output::warn;
-use crate::common::table::sanitize;
+use crate::common::table::escape_controls;
 use crate::common::{Confirm, Context, money};
 
 /// The units to cancel, and the terms to apply.
@@ -91,23 +91,23 @@ pub(super) async fn cancel(context: &Context, options: CancelOptions) -> Result<
     Ok(context.client.send(request).await?.order.unwrap_or_default())
 }
 
-pub(super) async fn quote(context: &mut Context, cancellation: Cancellation) -> Result<(), Failure> {
+pub(super) async fn print_cancel_quote(context: &mut Context, cancellation: Cancellation) -> Result<(), Failure> {
     let Cancellation { sale: sale_id, id: order_id, units, seats, vouchers, in_full } = cancellation;
     let units = units.unwrap_or_default();
     let request = QuoteCancelRequest { sale_id, order_id, units, seats, vouchers, in_full, ..Default::default() };
     let quote = context.client.send(request).await?;
     warn_of_obstacle(context, quote.refund_obstacle());
     if context.out.is_json() {
-        return context.out.message(&quote);
+        return context.out.write_as_json(&quote);
     }
     if quote.vouchers.is_empty() {
-        return context.out.line("nothing is left to cancel");
+        return context.out.write_line("nothing is left to cancel");
     }
     let numbers = quote.vouchers.iter().map(u32::to_string).collect::<Vec<_>>().join(",");
     let noun = if quote.vouchers.len() == 1 { "voucher" } else { "vouchers" };
-    let refund = money::price(quote.refund_won);
-    let fee = money::price(quote.fee_won);
-    context.out.line(&format!("cancelling {noun} {numbers} now refunds {refund}; the fee is {fee}"))
+    let refund = money::format_won(quote.refund_won);
+    let fee = money::format_won(quote.fee_won);
+    context.out.write_line(&format!("cancelling {noun} {numbers} now refunds {refund}; the fee is {fee}"))
 }
 
 fn warn_of_obstacle(context: &Context, obstacle: RefundObstacle) {
@@ -135,14 +135,14 @@ async fn refund_obstacle(context: &Context, order: &Order, won: u64) -> RefundOb
     }
 }
 
-pub(super) async fn refund(context: &Context, options: RefundOptions) -> Result<Order, Failure> {
+pub(super) async fn refund_chosen_amount(context: &Context, options: RefundOptions) -> Result<Order, Failure> {
     let RefundOptions { sale, order: order_id, amount, voucher, reason, operator, id, confirm } = options;
-    let before = order::get(context, sale.clone(), order_id.clone()).await?;
+    let before = order::get_order(context, sale.clone(), order_id.clone()).await?;
     warn_of_obstacle(context, refund_obstacle(context, &before, amount).await);
-    let [amount_text, price, refunded] = [amount, before.price_won, before.refund_won].map(money::price);
+    let [amount_text, price, refunded] = [amount, before.price_won, before.refund_won].map(money::format_won);
     confirm.ask(&format!(
         "refunding {amount_text} to {} (price {price}, refunded {refunded})",
-        sanitize(&before.user_id)
+        escape_controls(&before.user_id)
     ))?;
     let voucher = voucher.unwrap_or_default();
     let request = RefundOrderRequest {

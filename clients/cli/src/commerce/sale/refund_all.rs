@@ -54,10 +54,10 @@ struct RefundPreview {
 pub(super) async fn run(context: &mut Context, options: RefundAllOptions) -> Result<u8, Failure> {
     let client = &context.client;
     let RefundAllOptions { id, item, show, reason, confirm } = options;
-    let sale = super::get(client, &id).await?;
+    let sale = super::get_sale(client, &id).await?;
     let items = match show {
         Some(show) => super::items_of_show(&sale, "--show", &show)?,
-        None => super::named_items(&sale, &item)?,
+        None => super::validate_item_ids(&sale, &item)?,
     };
     let item_names = items.join(", ");
     if let Some(show) = partly_covered_show(&sale, &items) {
@@ -65,7 +65,7 @@ pub(super) async fn run(context: &mut Context, options: RefundAllOptions) -> Res
     }
     let RefundPreview { total: RefundTotal { orders, refund_won }, used_vouchers } =
         preview(client, &id, &items).await?;
-    let sum = money::price(refund_won);
+    let sum = money::format_won(refund_won);
     let orders = plural(orders, "order");
     let used_vouchers = plural(used_vouchers, "used voucher");
     confirm.ask(&format!("cancelling all {orders} of {item_names}, with {used_vouchers}, and refunding {sum}"))?;
@@ -76,12 +76,17 @@ pub(super) async fn run(context: &mut Context, options: RefundAllOptions) -> Res
     update::read_modify_write(client, &id, take_off_sale).await?;
     let RefundTotal { orders, refund_won } = cancel_all(context, &id, &items, &reason.unwrap_or_default()).await?;
     if context.out.is_json() {
-        return context.out.json(&serde_json::json!({ "cancelled": orders, "refundWon": refund_won })).map(|()| 0);
+        return context
+            .out
+            .write_json(&serde_json::json!({ "cancelled": orders, "refundWon": refund_won }))
+            .map(|()| 0);
     }
     let is_or_are = if items.len() == 1 { "is" } else { "are" };
     let orders = if orders == 1 { "1 order was".to_owned() } else { format!("{orders} orders were") };
-    context.out.line(&format!("{item_names} {is_or_are} off sale, and {orders} cancelled in full. None is left."))?;
-    context.out.line(&format!("The refunds amount to {}.", money::price(refund_won)))?;
+    context
+        .out
+        .write_line(&format!("{item_names} {is_or_are} off sale, and {orders} cancelled in full. None is left."))?;
+    context.out.write_line(&format!("The refunds amount to {}.", money::format_won(refund_won)))?;
     print_note(context.out.format, "refunds that the provider rejects show up in `bosingak order list --attention`");
     Ok(0)
 }
@@ -103,7 +108,7 @@ async fn preview(client: &Client, sale: &str, items: &[String]) -> Result<Refund
         for order in page.iter().filter(|order| must_cancel(order, items)) {
             preview.total.orders += 1;
             preview.total.refund_won += full_refund(order);
-            preview.used_vouchers += valid_vouchers(order).filter(|voucher| is_used(voucher)).count();
+            preview.used_vouchers += unrevoked_vouchers(order).filter(|voucher| is_used(voucher)).count();
         }
     }
     Ok(preview)
@@ -115,18 +120,18 @@ async fn cancel_all(context: &Context, sale: &str, items: &[String], reason: &st
     let mut total = RefundTotal::default();
     let mut last_progress = Instant::now();
     // An order that is being paid can be cancelled only when its payment has a result.
-    while let left @ 1.. = count_orders_to_cancel(&super::get(client, sale).await?, items) {
+    while let left @ 1.. = count_orders_to_cancel(&super::get_sale(client, sale).await?, items) {
         if last_progress.elapsed() > client.policy().total {
             let cancelled = total.orders;
             let message =
                 format!("{cancelled} orders were cancelled; {left} are left, whose payments have no result yet");
-            return Err(Failure::error(message).or_hint("the same command again later"));
+            return Err(Failure::error(message).with_default_hint("the same command again later"));
         }
         let mut pages = std::pin::pin!(super::order_pages(client, sale));
         while let Some(mut page) = pages.try_next().await? {
             page.retain(|order| must_cancel(order, items));
             let before = total.orders;
-            cancel(client, page, reason, &mut total).await?;
+            cancel_orders(client, page, reason, &mut total).await?;
             if total.orders > before {
                 last_progress = Instant::now();
                 print_note(context.out.format, &format!("{} cancelled", total.orders));
@@ -137,7 +142,7 @@ async fn cancel_all(context: &Context, sale: &str, items: &[String], reason: &st
     Ok(total)
 }
 
-async fn cancel(
+async fn cancel_orders(
     client: &Client,
     orders: Vec<Order>,
     reason: &str,
@@ -179,7 +184,7 @@ fn must_cancel(order: &Order, items: &[String]) -> bool {
     items.contains(&order.item_id) && matches!(order.state(), OrderState::Pending | OrderState::Completed)
 }
 
-fn valid_vouchers(order: &Order) -> impl Iterator<Item = &Voucher> {
+fn unrevoked_vouchers(order: &Order) -> impl Iterator<Item = &Voucher> {
     order.vouchers.iter().filter(|voucher| voucher.state() != VoucherState::Revoked)
 }
 
@@ -189,7 +194,7 @@ fn full_refund(order: &Order) -> u64 {
     // Only a gift card has a `value_won`. It refunds no more than its balance.
     let unit_refund =
         |voucher: &Voucher| if voucher.value_won > 0 { voucher.balance_won.min(unit_won) } else { unit_won };
-    valid_vouchers(order).map(unit_refund).sum::<u64>().min(order.price_won.saturating_sub(order.refund_won))
+    unrevoked_vouchers(order).map(unit_refund).sum::<u64>().min(order.price_won.saturating_sub(order.refund_won))
 }
 
 #[cfg(test)]

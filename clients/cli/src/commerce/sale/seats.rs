@@ -27,26 +27,27 @@ pub(super) async fn run(
     let seat_map =
         context.client.send(ListSeatsRequest { sale_id, item_id, names: lists_names, ..Default::default() }).await?;
     if context.out.is_json() {
-        return context.out.message(&seat_map).map(|()| 0);
+        return context.out.write_as_json(&seat_map).map(|()| 0);
     }
     if seat_map.blocks.is_empty() {
-        return context.out.line("the item has no named seats: `bosingak sale get` shows its stock").map(|()| 0);
+        return context.out.write_line("the item has no named seats: `bosingak sale get` shows its stock").map(|()| 0);
     }
     // `seats` has one character per seat, and `.` is a free one.
-    let obstacle = super::view::unavailable_reason(seat_map.availability()).filter(|_| seat_map.seats.contains('.'));
+    let unavailable_reason =
+        super::view::unavailable_reason(seat_map.availability()).filter(|_| seat_map.seats.contains('.'));
     if lists_names {
         // Uses the separator that `order place --seat` accepts.
         let mut table = Table::new(&["STATE", "SEATS"]);
         for (state, seats) in [
-            (obstacle.unwrap_or("free"), &seat_map.free_seats),
+            (unavailable_reason.unwrap_or("free"), &seat_map.free_seats),
             ("held", &seat_map.held_seats),
             ("sold", &seat_map.sold_seats),
         ] {
-            table.row([state.to_owned(), seats.join(",")]);
+            table.add_row([state.to_owned(), seats.join(",")]);
         }
-        return context.out.table(&table).map(|()| 0);
+        return context.out.write_table(&table).map(|()| 0);
     }
-    let (legend, seats) = match obstacle {
+    let (legend, seats) = match unavailable_reason {
         Some(_) => ("SEATS (x not on sale, h held, s sold)", seat_map.seats.replace('.', "x")),
         None => ("SEATS (. free, h held, s sold)", seat_map.seats.clone()),
     };
@@ -55,10 +56,10 @@ pub(super) async fn run(
     for block in &seat_map.blocks {
         for row in (block.first_row..).take(block.rows.max(1) as usize) {
             let name = if row == 0 { block.section.clone() } else { format!("{}-{row}", block.section) };
-            table.row([name, seats.by_ref().take(block.seats_per_row as usize).collect()]);
+            table.add_row([name, seats.by_ref().take(block.seats_per_row as usize).collect()]);
         }
     }
-    context.out.table(&table).map(|()| 0)
+    context.out.write_table(&table).map(|()| 0)
 }
 
 #[cfg(test)]

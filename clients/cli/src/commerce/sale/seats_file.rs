@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use proto::sale::v1::SeatBlock;
-use tables::spreadsheet::{Choices, Field, Record, Table, normalize_header};
+use tables::spreadsheet::{Field, ReadOptions, Record, Table, normalize_header};
 
 use crate::common::failure::Failure;
 use crate::common::format::Format;
@@ -29,7 +29,7 @@ impl Field for SeatField {
 
 /// Reads the file, and prints its warnings.
 pub(super) fn read(path: &Path, sheet: Option<&str>, format: Format) -> Result<Vec<SeatBlock>, Failure> {
-    let (blocks, warnings) = text_file::read_table(path, &Choices::sheet(sheet))
+    let (blocks, warnings) = text_file::read_table(path, &ReadOptions::for_sheet(sheet))
         .and_then(|table| parse_blocks(&table))
         .map_err(|error| {
             let hint = "a line `section,rows,seats per row`, then lines such as `A,10,20`";
@@ -41,8 +41,8 @@ pub(super) fn read(path: &Path, sheet: Option<&str>, format: Format) -> Result<V
 
 /// Returns the blocks and the warnings.
 fn parse_blocks(table: &Table<SeatField>) -> Result<(Vec<SeatBlock>, Vec<String>), String> {
-    table.require(&[SeatField::Section, SeatField::Rows, SeatField::SeatsPerRow])?;
-    let blocks = table.parse(|row| parse_block(&row))?;
+    table.require_columns(&[SeatField::Section, SeatField::Rows, SeatField::SeatsPerRow])?;
+    let blocks = table.parse_rows(|row| parse_block(&row))?;
     let (Some((first, after_first)), Some((last, before_last))) = (blocks.split_first(), blocks.split_last()) else {
         return Err("expected blocks below the header, got none".to_owned());
     };
@@ -50,7 +50,7 @@ fn parse_blocks(table: &Table<SeatField>) -> Result<(Vec<SeatBlock>, Vec<String>
     // A row of totals may have an unknown label, or none. So the first and the last row are compared with the sums of
     // the others.
     for (index, block, others) in [(0, first, after_first), (before_last.len(), last, before_last)] {
-        if !equals_sums(block, others) {
+        if !looks_like_totals_row(block, others) {
             continue;
         }
         let number = table.rows[index].number;
@@ -70,7 +70,7 @@ fn parse_blocks(table: &Table<SeatField>) -> Result<(Vec<SeatBlock>, Vec<String>
 }
 
 /// Returns whether a block has the numbers that a row of totals would have. Such a row may leave `rows` empty.
-fn equals_sums(block: &SeatBlock, others: &[SeatBlock]) -> bool {
+fn looks_like_totals_row(block: &SeatBlock, others: &[SeatBlock]) -> bool {
     let sum = |count: fn(&SeatBlock) -> u64| others.iter().map(count).fold(0, u64::saturating_add);
     let sums = [
         sum(|other| other.seats_per_row.into()),
@@ -81,8 +81,8 @@ fn equals_sums(block: &SeatBlock, others: &[SeatBlock]) -> bool {
 
 fn parse_block(row: &Record<'_, SeatField>) -> Result<SeatBlock, String> {
     let number = |field: SeatField, minimum: u32| {
-        row.value(field, "a whole number such as 20", |text| {
-            let number = if text.is_empty() { 0 } else { u32::try_from(input::number::whole(text)?).ok()? };
+        row.parse_field(field, "a whole number such as 20", |text| {
+            let number = if text.is_empty() { 0 } else { u32::try_from(input::number::parse_whole(text)?).ok()? };
             (number >= minimum).then_some(number)
         })
     };
@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<(Vec<SeatBlock>, Vec<String>), String> {
-        parse_blocks(&Table::from_bytes(text.as_bytes(), &Choices::sheet(None))?)
+        parse_blocks(&Table::from_bytes(text.as_bytes(), &ReadOptions::for_sheet(None))?)
     }
 
     #[test]

@@ -166,7 +166,7 @@ impl SaleOptions {
 impl ItemOptions {
     /// Reads `--seats-file`. Call it once before `apply`, which may run several times: standard input can be read only
     /// once.
-    pub(super) fn read_files(&mut self, format: Format) -> Result<(), Failure> {
+    pub(super) fn load_seats_file(&mut self, format: Format) -> Result<(), Failure> {
         if let Some(path) = self.seats_file.take() {
             self.seats = seats_file::read(&path, self.sheet.take().as_deref(), format)?;
         }
@@ -239,9 +239,9 @@ impl ItemOptions {
         }
         // The server accepts `pay_within` only with a price, and `approve_within` only with an approval topic and no
         // price. So a stored timeout is dropped when it no longer applies.
-        let is_paid = item.price_won > 0;
-        let needs_only_approval = !is_paid && !item.approval_topic.is_empty();
-        item.pay_within = self.pay_within.map(duration::to_proto).or(item.pay_within.filter(|_| is_paid));
+        let has_price = item.price_won > 0;
+        let needs_only_approval = !has_price && !item.approval_topic.is_empty();
+        item.pay_within = self.pay_within.map(duration::to_proto).or(item.pay_within.filter(|_| has_price));
         item.approve_within =
             self.approve_within.map(duration::to_proto).or(item.approve_within.filter(|_| needs_only_approval));
         Ok(())
@@ -292,7 +292,7 @@ pub(super) fn parse_time(
 }
 
 fn parse_units(text: &str) -> Result<u32, &'static str> {
-    input::number::whole(text)
+    input::number::parse_whole(text)
         .and_then(|units| units.try_into().ok())
         .ok_or("expected a whole number such as 1000 or 1,000")
 }

@@ -4,34 +4,34 @@ use proto::sale::v1::{ListShowsRequest, PriceClass};
 
 use super::view;
 use crate::common::failure::Failure;
-use crate::common::table::{Table, sanitize, truncate};
+use crate::common::table::{Table, escape_controls, truncate_to_width};
 use crate::common::{Context, duration, money};
 
 pub(super) async fn run(context: &mut Context, sale_id: String, available: bool) -> Result<u8, Failure> {
     let response = context.client.send(ListShowsRequest { sale_id, available, ..Default::default() }).await?;
     if context.out.is_json() {
-        return context.out.message(&response).map(|()| 0);
+        return context.out.write_as_json(&response).map(|()| 0);
     }
     if !response.title.is_empty() {
-        context.out.line(&format!("{}\n", sanitize(&response.title)))?;
+        context.out.write_line(&format!("{}\n", escape_controls(&response.title)))?;
     }
     let mut table = Table::new(&["SHOW", "STARTS", "FREE", "HELD", "PRICE CLASSES", "DURATION", "DESCRIPTION"]);
     for show in &response.shows {
-        table.row([
+        table.add_row([
             show.id.clone(),
             view::format_time(show.starts_at, show.starts_at_local.as_ref()),
             show.free.to_string(),
             show.held.to_string(),
             show.classes.iter().map(describe_class).collect::<Vec<_>>().join(", "),
-            duration::from_proto(show.duration).map(duration::show).unwrap_or_default(),
-            truncate(&show.description, 60),
+            duration::from_proto(show.duration).map(duration::format).unwrap_or_default(),
+            truncate_to_width(&show.description, 60),
         ]);
     }
-    context.out.table(&table).map(|()| 0)
+    context.out.write_table(&table).map(|()| 0)
 }
 
 fn describe_class(class: &PriceClass) -> String {
-    let obstacle = view::unavailable_reason(class.availability()).unwrap_or("off sale");
-    let availability = if class.on_sale { format!("{} free", class.free) } else { obstacle.to_owned() };
-    format!("{} {} ({availability})", class.item_id, money::price(class.price_won))
+    let unavailable_reason = view::unavailable_reason(class.availability()).unwrap_or("off sale");
+    let availability = if class.on_sale { format!("{} free", class.free) } else { unavailable_reason.to_owned() };
+    format!("{} {} ({availability})", class.item_id, money::format_won(class.price_won))
 }

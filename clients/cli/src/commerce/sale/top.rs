@@ -12,8 +12,8 @@ use serde_json::json;
 use unicode_width::UnicodeWidthStr;
 
 use crate::common::failure::Failure;
-use crate::common::table::{Table, sanitize, truncate};
-use crate::common::{Context, duration, fit, json, output, plural, timestamp};
+use crate::common::table::{Table, escape_controls, truncate_to_width};
+use crate::common::{Context, duration, json, output, plural, text_fit, timestamp};
 
 /// The live view reports an outage after this time, or after one interval if that is longer.
 const OUTAGE_AFTER: Duration = Duration::from_secs(2);
@@ -36,7 +36,7 @@ pub struct TopOptions {
 struct SaleLeader {
     partition: u32,
     leader: u64,
-    executors: usize,
+    payment_executors: usize,
 }
 
 /// The space that is available for the view.
@@ -62,8 +62,8 @@ pub(super) async fn run(context: &mut Context, options: TopOptions) -> Result<u8
         return Err(Failure::usage("--interval", "expected at least 100ms", "--interval 2s"));
     }
     let Context { client, out, namespace, .. } = context;
-    let is_live = output::is_live(out.format);
-    let mut before = super::get(client, &options.id).await?;
+    let is_live = output::shows_live_view(out.format);
+    let mut before = super::get_sale(client, &options.id).await?;
     let mut last_poll = Instant::now();
     let policy = client.policy();
     let total_timeout = if is_live { policy.total.min(OUTAGE_AFTER.max(options.interval)) } else { policy.total };
@@ -73,37 +73,44 @@ pub(super) async fn run(context: &mut Context, options: TopOptions) -> Result<u8
     let clear_screen = format!("{}{}", MoveTo(0, 0), Clear(ClearType::FromCursorDown));
     loop {
         tokio::time::sleep(options.interval).await;
-        let sale = match super::get(client, &options.id).await {
+        let sale = match super::get_sale(client, &options.id).await {
             Ok(sale) => sale,
             // Keep the view open: it is needed most during an outage.
             Err(error) if is_live => {
                 let screen =
                     outage_screen(&options.id, last_poll.elapsed(), &error.to_string(), ScreenSize::of_terminal());
-                out.bytes(format!("{clear_screen}{}", out.in_red(&screen)).as_bytes())?;
+                out.write_bytes(format!("{clear_screen}{}", out.in_red(&screen)).as_bytes())?;
                 out.flush()?;
                 continue;
             }
             Err(error) => return Err(error.into()),
         };
-        let seconds = std::mem::replace(&mut last_poll, Instant::now()).elapsed().as_secs_f64();
+        let elapsed_seconds = std::mem::replace(&mut last_poll, Instant::now()).elapsed().as_secs_f64();
         let sale_leader = find_leader(client, namespace, &options.id).await;
         if out.is_json() {
             let (leader, executors) =
-                sale_leader.map(|sale_leader| (sale_leader.leader, sale_leader.executors)).unzip();
-            let rates = rates(&before, &sale, seconds);
-            let sale = json::value(&sale)?;
+                sale_leader.map(|sale_leader| (sale_leader.leader, sale_leader.payment_executors)).unzip();
+            let rates = rates_per_second(&before, &sale, elapsed_seconds);
+            let sale = json::to_value(&sale)?;
             return out
-                .json(&json!({ "sale": sale, "perSecond": rates, "leader": leader, "paymentExecutors": executors }))
+                .write_json(
+                    &json!({ "sale": sale, "perSecond": rates, "leader": leader, "paymentExecutors": executors }),
+                )
                 .map(|()| 0);
         }
         if !is_live {
             return out
-                .bytes(sale_screen(&before, &sale, seconds, sale_leader, ScreenSize::UNLIMITED).as_bytes())
+                .write_bytes(
+                    sale_screen(&before, &sale, elapsed_seconds, sale_leader, ScreenSize::UNLIMITED).as_bytes(),
+                )
                 .map(|()| 0);
         }
-        out.bytes(
-            format!("{clear_screen}{}", sale_screen(&before, &sale, seconds, sale_leader, ScreenSize::of_terminal()))
-                .as_bytes(),
+        out.write_bytes(
+            format!(
+                "{clear_screen}{}",
+                sale_screen(&before, &sale, elapsed_seconds, sale_leader, ScreenSize::of_terminal())
+            )
+            .as_bytes(),
         )?;
         out.flush()?;
         before = sale;
@@ -123,7 +130,9 @@ async fn find_leader(client: &Client, namespace: &str, sale: &str) -> Option<Sal
     Some(SaleLeader {
         partition,
         leader,
-        executors: connected.filter(|entry| entry.subscribed.iter().any(|topic| topic == "payment.confirm")).count(),
+        payment_executors: connected
+            .filter(|entry| entry.subscribed.iter().any(|topic| topic == "payment.confirm"))
+            .count(),
     })
 }
 
@@ -132,7 +141,7 @@ fn sum_results(sale: &Sale, count: impl Fn(&Results) -> u64) -> u64 {
 }
 
 /// Returns the rates per second of orders, duplicate requests, each rejection reason, and admitted users.
-fn rates(before: &Sale, sale: &Sale, seconds: f64) -> BTreeMap<String, f64> {
+fn rates_per_second(before: &Sale, sale: &Sale, seconds: f64) -> BTreeMap<String, f64> {
     let counters = |sale: &Sale| {
         let orders =
             sum_results(sale, |results| results.completed + results.pending + results.failed + results.cancelled);
@@ -154,18 +163,19 @@ fn rates(before: &Sale, sale: &Sale, seconds: f64) -> BTreeMap<String, f64> {
 
 fn sale_screen(before: &Sale, sale: &Sale, seconds: f64, sale_leader: Option<SaleLeader>, size: ScreenSize) -> String {
     let state = match sale.state() {
-        SaleState::Scheduled => format!("opens {}", timestamp::relative(sale.opens_at)),
-        SaleState::Open => format!("is open, and closes {}", timestamp::relative(sale.closes_at)),
+        SaleState::Scheduled => format!("opens {}", timestamp::format_relative(sale.opens_at)),
+        SaleState::Open => format!("is open, and closes {}", timestamp::format_relative(sale.closes_at)),
         SaleState::Closed if sale.close_when_sold_out => "is closed".to_owned(),
-        SaleState::Closed | SaleState::Unspecified => format!("closed {}", timestamp::relative(sale.closes_at)),
+        SaleState::Closed | SaleState::Unspecified => format!("closed {}", timestamp::format_relative(sale.closes_at)),
     };
     let rates: Vec<String> =
-        rates(before, sale, seconds).iter().rev().map(|(name, rate)| format!("{rate:.1} {name}")).collect();
-    let oldest = sale.unknown_since.map(|since| format!(", the oldest began {}", timestamp::relative(Some(since))));
+        rates_per_second(before, sale, seconds).iter().rev().map(|(name, rate)| format!("{rate:.1} {name}")).collect();
+    let oldest =
+        sale.unknown_since.map(|since| format!(", the oldest began {}", timestamp::format_relative(Some(since))));
     let unknown = u64::from(sale.unknown_payments);
     let declined = sum_results(sale, |results| results.declined);
     let paying = sum_results(sale, |results| results.paying).saturating_sub(unknown);
-    let sale_leader = sale_leader.map(|SaleLeader { partition, leader, executors }| {
+    let sale_leader = sale_leader.map(|SaleLeader { partition, leader, payment_executors: executors }| {
         format!("node {leader} leads partition {partition}; {} of payment.confirm", plural(executors, "executor"))
     });
     let approval =
@@ -175,7 +185,7 @@ fn sale_screen(before: &Sale, sale: &Sale, seconds: f64, sale_leader: Option<Sal
     let fields = [
         ("SALE", format!("{} {state}", sale.id)),
         ("PER SECOND", rates.join(", ")),
-        ("LINE", sale.line.as_ref().map_or("none".to_owned(), super::line::counts)),
+        ("LINE", sale.line.as_ref().map_or("none".to_owned(), super::line::format_user_counts)),
         (
             "PAYMENTS",
             format!("{paying} in progress, {declined} declined, {unknown} unknown{}", oldest.unwrap_or_default()),
@@ -195,21 +205,21 @@ fn sale_screen(before: &Sale, sale: &Sale, seconds: f64, sale_leader: Option<Sal
 }
 
 /// Returns the screen that is shown while the sale cannot be read.
-fn outage_screen(sale: &str, since: Duration, error: &str, size: ScreenSize) -> String {
-    let since = duration::show(Duration::from_secs(since.as_secs().max(1)));
+fn outage_screen(sale: &str, outage_duration: Duration, error: &str, size: ScreenSize) -> String {
+    let since = duration::format(Duration::from_secs(outage_duration.as_secs().max(1)));
     let fields = [("SALE", format!("{sale} is unknown: no answer for {since}")), ("ERROR", error.to_owned())];
     clip_to_screen(&field_lines(fields.into_iter(), size.columns), size)
 }
 
 fn clip_to_screen(lines: &[String], size: ScreenSize) -> String {
-    lines.iter().take(size.lines).map(|line| truncate(line, size.columns) + "\n").collect()
+    lines.iter().take(size.lines).map(|line| truncate_to_width(line, size.columns) + "\n").collect()
 }
 
 fn field_lines(fields: impl Iterator<Item = (&'static str, String)>, columns: usize) -> Vec<String> {
     let mut lines = Vec::new();
     for (name, text) in fields {
         for (index, line) in
-            fit::wrap(&sanitize(&text), " ", columns.saturating_sub(LABEL_WIDTH)).into_iter().enumerate()
+            text_fit::wrap(&escape_controls(&text), " ", columns.saturating_sub(LABEL_WIDTH)).into_iter().enumerate()
         {
             lines.push(format!("{:<LABEL_WIDTH$}{line}", if index == 0 { name } else { "" }));
         }
@@ -223,8 +233,16 @@ fn item_lines(before: &Sale, items: &[Item], seconds: f64, columns: usize) -> Ve
         let mut table = Table::new(&["ITEM", "FREE", "HELD", "SOLD", "USED", "SPENT", "RUNS OUT"]);
         for item in items {
             let [free, held, sold, used] = [item.free, item.held, item.sold, item.used].map(|count| count.to_string());
-            let id = truncate(&item.id, id_columns);
-            table.row([id, free, held, sold, used, super::view::spent(item), sell_out_estimate(before, item, seconds)]);
+            let id = truncate_to_width(&item.id, id_columns);
+            table.add_row([
+                id,
+                free,
+                held,
+                sold,
+                used,
+                super::view::format_gift_card_spending(item),
+                sell_out_estimate(before, item, seconds),
+            ]);
         }
         table.to_string().lines().map(str::to_owned).collect()
     };
@@ -242,7 +260,7 @@ fn sell_out_estimate(before: &Sale, item: &Item, seconds: f64) -> String {
         (_, 0) => String::new(),
         (free, newly_taken) => format!(
             "in {}",
-            duration::show(Duration::from_secs_f64((f64::from(free) * seconds / f64::from(newly_taken)).ceil()))
+            duration::format(Duration::from_secs_f64((f64::from(free) * seconds / f64::from(newly_taken)).ceil()))
         ),
     }
 }

@@ -8,7 +8,7 @@ use super::postponement;
 use super::settings::{ItemOptions, SaleOptions};
 use crate::common::failure::Failure;
 use crate::common::output::warn;
-use crate::common::table::sanitize;
+use crate::common::table::escape_controls;
 use crate::common::{Confirm, Context, timestamp};
 
 /// The maximum number of attempts while other callers change the sale concurrently.
@@ -69,12 +69,12 @@ pub(super) async fn run(context: &Context, mut options: UpdateOptions) -> Result
     if !options.changes_items() && options.sale_options == SaleOptions::default() && options.remove.is_empty() {
         return Err(Failure::usage("sale update", "no setting to change is named", "--stock 200, or --remove line"));
     }
-    options.item_options.read_files(context.out.format)?;
+    options.item_options.load_seats_file(context.out.format)?;
     if options.confirm.is_interactive(context.out.format) {
-        let before = super::get(&context.client, &options.id).await?;
+        let before = super::get_sale(&context.client, &options.id).await?;
         let mut after = before.clone();
         options.apply(&mut after)?;
-        postponement::ask(options.confirm, context.out.format, &before, &after)?;
+        postponement::confirm_later_dates(options.confirm, context.out.format, &before, &after)?;
     }
     let (before, after) = read_modify_write(&context.client, &options.id, |sale| options.apply(sale)).await?;
     warn_about_change(context, &before, &after);
@@ -90,7 +90,7 @@ pub(super) async fn read_modify_write(
 ) -> Result<(Sale, Sale), Failure> {
     let mut attempts = 0;
     loop {
-        let before = super::get(client, id).await?;
+        let before = super::get_sale(client, id).await?;
         let mut sale = before.clone();
         edit(&mut sale)?;
         if sale == before {
@@ -109,10 +109,12 @@ pub(super) async fn read_modify_write(
 
 /// Prints the server's warnings about a change, and warns if it has reopened the sale.
 pub(super) fn warn_about_change(context: &Context, before: &Sale, after: &Sale) {
-    after.warnings.iter().for_each(|warning| warn(context.out.format, &sanitize(warning)));
+    after.warnings.iter().for_each(|warning| warn(context.out.format, &escape_controls(warning)));
     let new_state = match (before.state(), after.state()) {
         (SaleState::Closed, SaleState::Open) => "is open again".to_owned(),
-        (SaleState::Closed, SaleState::Scheduled) => format!("opens again {}", timestamp::relative(after.opens_at)),
+        (SaleState::Closed, SaleState::Scheduled) => {
+            format!("opens again {}", timestamp::format_relative(after.opens_at))
+        }
         _ => return,
     };
     warn(context.out.format, &format!("the sale was closed, and {new_state}; `bosingak sale close` closes it"));
@@ -146,7 +148,7 @@ impl UpdateOptions {
         let item_ids = match (&self.of_show, &sale.items[..]) {
             (Some(show), _) => super::items_of_show(sale, "--of-show", show)?,
             (None, [only]) if self.item.is_empty() => vec![only.id.clone()],
-            (None, _) => super::named_items(sale, &self.item)?,
+            (None, _) => super::validate_item_ids(sale, &self.item)?,
         };
         for item in sale.items.iter_mut().filter(|item| item_ids.contains(&item.id)) {
             self.remove.iter().for_each(|setting| setting.remove_from_item(item));
@@ -230,8 +232,9 @@ mod tests {
     }
 
     fn updated(options: &str) -> Result<Sale, Failure> {
-        let mut sale = crate::common::json::message(stored()).expect("a sale");
-        crate::common::options::parse::<UpdateOptions>(format!("update s {options}").split(' ')).apply(&mut sale)?;
+        let mut sale = crate::common::json::to_message(stored()).expect("a sale");
+        crate::common::option_names::parse_options::<UpdateOptions>(format!("update s {options}").split(' '))
+            .apply(&mut sale)?;
         Ok(sale)
     }
 
@@ -269,7 +272,7 @@ mod tests {
                 let (parent, field) = pointer.rsplit_once('/').expect("a pointer");
                 expected.pointer_mut(parent).expect(pointer)[field] = value.clone();
             }
-            assert_eq!(Ok(updated(options).expect(options)), crate::common::json::message(expected), "{options}");
+            assert_eq!(Ok(updated(options).expect(options)), crate::common::json::to_message(expected), "{options}");
         }
     }
 

@@ -7,44 +7,44 @@ use proto::v1::LocalTime;
 use super::line;
 use crate::common::failure::Failure;
 use crate::common::output::Output;
-use crate::common::table::{Table, sanitize, truncate};
+use crate::common::table::{Table, escape_controls, truncate_to_width};
 use crate::common::{duration, money, timestamp};
 
 /// Prints a sale in the chosen format.
 pub(super) fn print(out: &mut Output, sale: &Sale) -> Result<(), Failure> {
     let fields = [
-        ("ID", sanitize(&sale.id)),
-        ("TITLE", sanitize(&sale.title)),
-        ("STATE", state(sale)),
+        ("ID", escape_controls(&sale.id)),
+        ("TITLE", escape_controls(&sale.title)),
+        ("STATE", describe_state(sale)),
         ("OPENS", format_time(sale.opens_at, sale.opens_at_local.as_ref())),
         ("CLOSES", format_time(sale.closes_at, sale.closes_at_local.as_ref())),
         ("VERSION", sale.version.to_string()),
-        ("LINE", sale.line.as_ref().map(line::counts).unwrap_or_default()),
+        ("LINE", sale.line.as_ref().map(line::format_user_counts).unwrap_or_default()),
         ("OPTIONS", describe_options(sale)),
     ];
-    out.print_fields(sale, &fields)?;
+    out.print_json_or_fields(sale, &fields)?;
     if out.is_json() {
         return Ok(());
     }
-    out.line("")?;
-    out.table(&item_table(&sale.items))?;
+    out.write_line("")?;
+    out.write_table(&item_table(&sale.items))?;
     let mut table = Table::new(&["ITEM", "TERMS"]);
     let rows = sale.items.iter().map(|item| [item.id.clone(), describe_terms(item)]);
-    rows.filter(|[_, terms]| !terms.is_empty()).for_each(|row| table.row(row));
-    out.section(&table)
+    rows.filter(|[_, terms]| !terms.is_empty()).for_each(|row| table.add_row(row));
+    out.write_table_section(&table)
 }
 
 pub(super) fn table(sales: &[Sale]) -> Table {
     let mut table = Table::new(&["ID", "STATE", "OPENS", "CLOSES", "TITLE"]);
     for sale in sales {
-        let opens = truncate(&format_time(sale.opens_at, sale.opens_at_local.as_ref()), 60);
-        let closes = truncate(&format_time(sale.closes_at, sale.closes_at_local.as_ref()), 60);
-        table.row([sale.id.clone(), state(sale), opens, closes, truncate(&sale.title, 40)]);
+        let opens = truncate_to_width(&format_time(sale.opens_at, sale.opens_at_local.as_ref()), 60);
+        let closes = truncate_to_width(&format_time(sale.closes_at, sale.closes_at_local.as_ref()), 60);
+        table.add_row([sale.id.clone(), describe_state(sale), opens, closes, truncate_to_width(&sale.title, 40)]);
     }
     table
 }
 
-fn state(sale: &Sale) -> String {
+fn describe_state(sale: &Sale) -> String {
     let state = sale.state().as_str_name().trim_start_matches("SALE_STATE_").to_lowercase();
     match unavailable_reason(sale.availability()) {
         Some(obstacle) if sale.state() == SaleState::Open => format!("{state} ({obstacle})"),
@@ -70,7 +70,7 @@ fn describe_options(sale: &Sale) -> String {
         (line.rejoin_max > 0).then(|| format!("line rejoin {}", line.rejoin_max)),
         line.restrict_reads.then(|| "line restricts reads".to_owned()),
         sale.close_when_sold_out.then(|| "closes when sold out".to_owned()),
-        (!sale.rejection_topic.is_empty()).then(|| format!("rejections to {}", sanitize(&sale.rejection_topic))),
+        (!sale.rejection_topic.is_empty()).then(|| format!("rejections to {}", escape_controls(&sale.rejection_topic))),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
@@ -79,15 +79,20 @@ fn describe_options(sale: &Sale) -> String {
 pub(super) fn format_time(at: Option<Timestamp>, local: Option<&LocalTime>) -> String {
     match local {
         Some(local) => {
-            format!("{} {} ({})", sanitize(&local.date_time), sanitize(&local.time_zone), timestamp::relative(at))
+            format!(
+                "{} {} ({})",
+                escape_controls(&local.date_time),
+                escape_controls(&local.time_zone),
+                timestamp::format_relative(at)
+            )
         }
-        None => timestamp::with_relative(at),
+        None => timestamp::format_with_relative(at),
     }
 }
 
 /// Formats the sum that was spent of an item's gift cards. Empty for other items.
-pub(super) fn spent(item: &Item) -> String {
-    if item.gift_card.is_some() || item.spent_won > 0 { money::price(item.spent_won) } else { String::new() }
+pub(super) fn format_gift_card_spending(item: &Item) -> String {
+    if item.gift_card.is_some() || item.spent_won > 0 { money::format_won(item.spent_won) } else { String::new() }
 }
 
 fn item_table(items: &[Item]) -> Table {
@@ -101,15 +106,15 @@ fn item_table(items: &[Item]) -> Table {
         let obstacle = if item.on_sale() { unavailable_reason(item.availability()) } else { Some("off sale") };
         let obstacle = obstacle.filter(|_| item.availability() != Availability::SoldOut);
         let free = obstacle.map_or_else(|| item.free.to_string(), |obstacle| format!("{} ({obstacle})", item.free));
-        table.row([
+        table.add_row([
             item.id.clone(),
-            if item.price_won == 0 { String::new() } else { money::price(item.price_won) },
+            if item.price_won == 0 { String::new() } else { money::format_won(item.price_won) },
             free,
             item.held.to_string(),
             item.sold.to_string(),
             item.stock.to_string(),
             item.used.to_string(),
-            spent(item),
+            format_gift_card_spending(item),
             results.requests.to_string(),
             results.repeated.to_string(),
             rejections.join(", "),
@@ -126,19 +131,19 @@ fn describe_terms(item: &Item) -> String {
     let approval = || {
         let within = duration::from_proto(item.approve_within.or(item.pay_within)).unwrap_or_default();
         let rejected = item.results.as_ref().map_or(0, |results| results.rejected);
-        format!("approval by {} within {} ({rejected} rejected)", item.approval_topic, duration::show(within))
+        format!("approval by {} within {} ({rejected} rejected)", item.approval_topic, duration::format(within))
     };
     let parts = [
         (!item.show.is_empty()).then(|| format!("show {}", item.show)),
         item.starts_at.map(|at| format!("starts {}", format_time(Some(at), item.starts_at_local.as_ref()))),
-        duration::from_proto(item.duration).map(|length| format!("lasts {}", duration::show(length))),
+        duration::from_proto(item.duration).map(|length| format!("lasts {}", duration::format(length))),
         (!item.providers.is_empty()).then(|| format!("paid by {}", item.providers.join(" or "))),
         (!item.approval_topic.is_empty()).then(approval),
         (!steps.is_empty()).then(|| format!("refund {}", steps.join(","))),
         cancel_terms.free_days.map(|days| format!("{days} free days")),
-        (cancel_terms.fee_won > 0).then(|| format!("fee {}", money::price(cancel_terms.fee_won))),
+        (cancel_terms.fee_won > 0).then(|| format!("fee {}", money::format_won(cancel_terms.fee_won))),
         cancel_terms.not_cancellable.then(|| "not cancellable".to_owned()),
-        (!item.description.is_empty()).then(|| format!("\"{}\"", truncate(&item.description, 40))),
+        (!item.description.is_empty()).then(|| format!("\"{}\"", truncate_to_width(&item.description, 40))),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
@@ -153,7 +158,7 @@ mod tests {
     fn nothing_looks_on_sale_that_cannot_be_ordered() {
         let sale =
             Sale { state: SaleState::Open.into(), availability: Availability::SoldOut.into(), ..Sale::default() };
-        assert_eq!(state(&sale), "open (sold out)");
+        assert_eq!(describe_state(&sale), "open (sold out)");
         let item = Item { free: 5, on_sale: Some(true), availability: Availability::Closed.into(), ..Item::default() };
         assert!(item_table(&[item]).to_string().contains("5 (closed)"));
     }

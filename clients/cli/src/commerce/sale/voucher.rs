@@ -15,7 +15,7 @@ use super::{note_if_more, settings};
 use crate::common::failure::Failure;
 use crate::common::operation_id::warn_of_reused_id;
 use crate::common::paging::collect_pages;
-use crate::common::table::{Table, sanitize};
+use crate::common::table::{Table, escape_controls};
 use crate::common::{Confirm, Context, json, money, timestamp};
 
 /// Codes are read from standard input, because other users can see a command line.
@@ -163,14 +163,14 @@ async fn use_voucher(context: &mut Context, code: String, options: UseOptions) -
     let response = context.client.send(request).await.map_err(Failure::from);
     // The caller needs the id to retry or undo the use of a gift card.
     let response =
-        response.map_err(|failure| if amount.is_some() { failure.with_subject(&use_label) } else { failure })?;
+        response.map_err(|failure| if amount.is_some() { failure.with_prefix(&use_label) } else { failure })?;
     // `replayed` means that the id was used before, and nothing changed. JSON output has that field, so it needs no
     // warning.
     if response.replayed && !context.out.is_json() {
         warn_of_reused_id(context.out.format, &id, "used");
     }
     if amount.is_some() && !context.out.is_json() {
-        context.out.line(&use_label)?;
+        context.out.write_line(&use_label)?;
     }
     print(context, &response, name_or_id(&response.item_name, &response.item_id), response.voucher.as_ref())
 }
@@ -184,15 +184,16 @@ async fn list_uses(context: &mut Context, code: String, limit: usize) -> Result<
     });
     let (uses, has_more) = listing.await?;
     if context.out.is_json() {
-        return context.out.list("uses", json::values(&uses)?, None);
+        return context.out.write_json_list("uses", json::to_values(&uses)?, None);
     }
     let mut table = Table::new(&["NUMBER", "AT", "SHOP", "KEY", "AMOUNT", "RETURNED"]);
     for voucher_use in uses {
-        let amount = if voucher_use.amount_won == 0 { String::new() } else { money::price(voucher_use.amount_won) };
-        let [at, returned] = [voucher_use.at, voucher_use.returned_at].map(timestamp::show);
-        table.row([voucher_use.number.to_string(), at, voucher_use.shop, voucher_use.key_id, amount, returned]);
+        let amount =
+            if voucher_use.amount_won == 0 { String::new() } else { money::format_won(voucher_use.amount_won) };
+        let [at, returned] = [voucher_use.at, voucher_use.returned_at].map(timestamp::format);
+        table.add_row([voucher_use.number.to_string(), at, voucher_use.shop, voucher_use.key_id, amount, returned]);
     }
-    context.out.table(&table)?;
+    context.out.write_table(&table)?;
     note_if_more(context, has_more);
     Ok(())
 }
@@ -210,18 +211,18 @@ async fn list(context: &mut Context, user: String, limit: usize) -> Result<(), F
         entry.voucher.as_ref().and_then(|voucher| voucher.expires_at).map_or(i64::MAX, |at| at.seconds)
     });
     if context.out.is_json() {
-        return context.out.list("vouchers", json::values(&vouchers)?, None);
+        return context.out.write_json_list("vouchers", json::to_values(&vouchers)?, None);
     }
     let mut table = Table::new(&["CODE", "SALE", "ORDER", "NUMBER", "ITEM", "STARTS", "VALID UNTIL", "FOR"]);
     for entry in vouchers {
         let item = name_or_id(&entry.item_name, &entry.item_id).to_owned();
         let voucher = entry.voucher.unwrap_or_default();
-        let [starts, ends] = [entry.starts_at, voucher.expires_at].map(timestamp::show);
+        let [starts, ends] = [entry.starts_at, voucher.expires_at].map(timestamp::format);
         let code = grouped_code(&voucher.code);
         let number = entry.number.to_string();
-        table.row([code, entry.sale_id, entry.order_id, number, item, starts, ends, seat_or_balance(&voucher)]);
+        table.add_row([code, entry.sale_id, entry.order_id, number, item, starts, ends, seat_or_balance(&voucher)]);
     }
-    context.out.table(&table)?;
+    context.out.write_table(&table)?;
     note_if_more(context, has_more);
     Ok(())
 }
@@ -229,7 +230,7 @@ async fn list(context: &mut Context, user: String, limit: usize) -> Result<(), F
 async fn extend(context: &mut Context, options: ExtendOptions) -> Result<(), Failure> {
     let ExtendOptions { sale, order, until, vouchers, reason, operator, confirm } = options;
     let (valid_until, valid_until_local) = settings::parse_time("--until", Some(&until))?;
-    confirm.ask(&format!("extending the vouchers of {} until {}", sanitize(&order), sanitize(&until)))?;
+    confirm.ask(&format!("extending the vouchers of {} until {}", escape_controls(&order), escape_controls(&until)))?;
     let request = ExtendVoucherRequest {
         sale_id: sale,
         order_id: order,
@@ -246,9 +247,9 @@ async fn extend(context: &mut Context, options: ExtendOptions) -> Result<(), Fai
 
 async fn reissue(context: &mut Context, options: ReissueOptions) -> Result<(), Failure> {
     let ReissueOptions { sale, order, voucher, to, reason, id, confirm } = options;
-    let voucher_label = format!("voucher {} of {}", voucher.unwrap_or(1), sanitize(&order));
+    let voucher_label = format!("voucher {} of {}", voucher.unwrap_or(1), escape_controls(&order));
     confirm.ask(&match &to {
-        Some(user) => format!("passing {voucher_label} to {}", sanitize(user)),
+        Some(user) => format!("passing {voucher_label} to {}", escape_controls(user)),
         None => format!("replacing the code of {voucher_label}"),
     })?;
     let request = ReissueVoucherRequest {
@@ -271,7 +272,7 @@ fn print(
     item: &str,
     voucher: Option<&Voucher>,
 ) -> Result<(), Failure> {
-    context.out.print(response, &describe(item, voucher.unwrap_or(&Voucher::default())))
+    context.out.print_json_or_line(response, &describe(item, voucher.unwrap_or(&Voucher::default())))
 }
 
 fn name_or_id<'a>(name: &'a str, id: &'a str) -> &'a str {
@@ -280,15 +281,15 @@ fn name_or_id<'a>(name: &'a str, id: &'a str) -> &'a str {
 
 fn describe(item: &str, voucher: &Voucher) -> String {
     let validity = match voucher.used_at.filter(|_| voucher.state() == VoucherState::Used) {
-        Some(at) => format!("at {}", timestamp::show(Some(at))),
+        Some(at) => format!("at {}", timestamp::format(Some(at))),
         None if voucher.expires_at.is_none() => "its show waits for a new date".to_owned(),
-        None => format!("valid until {}", timestamp::show(voucher.expires_at)),
+        None => format!("valid until {}", timestamp::format(voucher.expires_at)),
     };
     let parts: Vec<String> = [voucher_state(voucher), seat_or_balance(voucher), validity]
         .into_iter()
         .filter(|part| !part.is_empty())
         .collect();
-    format!("{}: {}", sanitize(item), parts.join(", "))
+    format!("{}: {}", escape_controls(item), parts.join(", "))
 }
 
 /// Reads a code from the first line of the input. Prompts for it on a terminal.

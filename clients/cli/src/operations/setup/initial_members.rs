@@ -17,7 +17,7 @@ use crate::common::output::{print_note, warn};
 /// Updates the folder of the access file, if `setup` wrote it. The cluster must just have changed its members, which
 /// proves that it exists.
 pub fn convert_to_joining(context: &Context) {
-    let Some(dir) = context.access.as_deref().and_then(Path::parent) else { return };
+    let Some(dir) = context.access_file.as_deref().and_then(Path::parent) else { return };
     let format = context.out.format;
     let report = |path: &Path| {
         let path = path.display();
@@ -36,7 +36,7 @@ fn update_folder(dir: &Path, report: impl Fn(&Path)) -> Result<(), Failure> {
     for node in plan.nodes.iter_mut().filter(|node| !node.joins) {
         node.joins = true;
         let path = dir.join(format!("node-{}", node.id)).join(CONFIG_FILE);
-        let text = match input::file::read(&path) {
+        let text = match input::file::read_text(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => continue,
             text => text.map_err(|error| file_error(&path, error))?,
         };
@@ -46,8 +46,8 @@ fn update_folder(dir: &Path, report: impl Fn(&Path)) -> Result<(), Failure> {
             report(&path);
         }
     }
-    let path = dir.join(plan::FILE);
-    fs::write(&path, plan.text()?).map_err(|error| file_error(&path, error))
+    let path = dir.join(plan::PLAN_FILE);
+    fs::write(&path, plan.to_toml()?).map_err(|error| file_error(&path, error))
 }
 
 /// Replaces the list of members in a configuration. Returns `None` if it has none, or an edit has made that unsafe.

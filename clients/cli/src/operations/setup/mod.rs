@@ -13,7 +13,7 @@ use std::time::SystemTime;
 
 use serde_json::json;
 use tls::ApiKey;
-use tls::folder::{Folder, GIFT_KEY, KEYS, OPERATOR};
+use tls::folder::{API_KEYS_FILE, GIFT_KEY_FILE, OPERATOR, SecretsFolder};
 
 use self::node::Node;
 use self::plan::SetupPlan;
@@ -21,7 +21,7 @@ use crate::common::failure::Failure;
 use crate::common::output::Output;
 
 const CONFIG_FILE: &str = "bosingakd.toml";
-const EXAMPLE: &str = "bosingak setup shop --node 1=10.0.0.1 --node 2=10.0.0.2 --node 3=10.0.0.3";
+const EXAMPLE_COMMAND: &str = "bosingak setup shop --node 1=10.0.0.1 --node 2=10.0.0.2 --node 3=10.0.0.3";
 
 #[derive(clap::Args)]
 pub struct SetupOptions {
@@ -54,22 +54,22 @@ pub struct SetupOptions {
 /// Writes the missing files, and with `--renew` new certificates.
 pub fn run(out: &mut Output, options: SetupOptions) -> Result<(), Failure> {
     let plan = SetupPlan::from_options(&options)?;
-    let node_ids = plan.ids();
-    let addresses = plan.addresses();
-    let mut folder = Folder::open(&options.folder, SystemTime::now())?;
+    let node_ids = plan.node_ids();
+    let addresses = plan.client_urls();
+    let mut folder = SecretsFolder::open(&options.folder, SystemTime::now())?;
     check_secrets_exist(&plan, &folder, &node_ids)?;
     for node in &plan.nodes {
         // An interrupted run may have issued a new node's certificate for other hosts.
-        folder.certify(node.id, &node.hosts, options.renew || plan.added.contains(&node.id))?;
+        folder.write_node_certificate(node.id, &node.hosts, options.renew || plan.added.contains(&node.id))?;
     }
-    folder.share_gift_key(&node_ids)?;
-    folder.share_keys(&node_ids, &addresses)?;
-    folder.write(options.folder.join(plan::FILE), &plan.text()?)?;
+    folder.distribute_gift_key(&node_ids)?;
+    folder.distribute_api_keys(&node_ids, &addresses)?;
+    folder.write_if_changed(options.folder.join(plan::PLAN_FILE), &plan.to_toml()?)?;
 
     let mut next_steps = Vec::new();
-    let operator_command = format!("bosingak --access {}", folder.access(OPERATOR).display());
+    let operator_command = format!("bosingak --access {}", folder.access_file_path(OPERATOR).display());
     for node in &plan.nodes {
-        let config = folder.node(node.id).join(CONFIG_FILE);
+        let config = folder.node_dir(node.id).join(CONFIG_FILE);
         if config.exists() {
             continue;
         }
@@ -82,55 +82,59 @@ pub fn run(out: &mut Output, options: SetupOptions) -> Result<(), Failure> {
                 node.peer_address()
             ));
         }
-        folder.write(config, &plan.config(node))?;
+        folder.write_if_changed(config, &plan.node_config_text(node))?;
     }
     if plan.needs_rebalance() {
         next_steps.push(format!("{operator_command} cluster rebalance --apply"));
     }
     if options.renew {
-        folder.renew_access(&addresses)?;
+        folder.renew_access_files(&addresses)?;
         next_steps.push(
             "# copy node.pem and node.key to each node (no restart), and the access files to their callers".into(),
         );
     }
     next_steps.push(format!("{operator_command} cluster status"));
     next_steps.push(format!("# keep {} off the nodes", options.folder.join("ca.key").display()));
-    report(out, &folder, &next_steps)
+    print_summary(out, &folder, &next_steps)
 }
 
 /// Fails if the secrets of an earlier run are gone. New ones would not match those of the running cluster.
-fn check_secrets_exist(plan: &SetupPlan, folder: &Folder, node_ids: &[u64]) -> Result<(), Failure> {
-    let is_lost = |name: &&str| !node_ids.iter().any(|id| folder.node(*id).join(name).exists());
-    if let Some(name) = [KEYS, GIFT_KEY].into_iter().find(is_lost).filter(|_| plan.has_earlier_run) {
+fn check_secrets_exist(plan: &SetupPlan, folder: &SecretsFolder, node_ids: &[u64]) -> Result<(), Failure> {
+    let is_lost = |name: &&str| !node_ids.iter().any(|id| folder.node_dir(*id).join(name).exists());
+    if let Some(name) = [API_KEYS_FILE, GIFT_KEY_FILE].into_iter().find(is_lost).filter(|_| plan.has_earlier_run) {
         let failure = Failure::error(format!("no node's folder has {name}, and a new one would not match the cluster"));
-        return Err(failure.or_hint(format!("copy it from a node to {}", folder.node(node_ids[0]).display())));
+        return Err(
+            failure.with_default_hint(format!("copy it from a node to {}", folder.node_dir(node_ids[0]).display()))
+        );
     }
     Ok(())
 }
 
 /// Adds a key to a folder of `setup`, for `api-key new --in`.
-pub fn add_key(out: &mut Output, dir: &Path, key: &ApiKey) -> Result<(), Failure> {
-    let plan = SetupPlan::read(dir)?.ok_or_else(|| not_set_up("--in", dir))?;
-    let mut folder = Folder::open(dir, SystemTime::now())?;
-    folder.add_key(&plan.ids(), key, &plan.addresses())?;
-    let next_steps =
-        format!("# copy {KEYS} to each node (no restart), and {} to the caller", folder.access(&key.id).display());
-    report(out, &folder, &[next_steps])
+pub fn add_api_key(out: &mut Output, dir: &Path, key: &ApiKey) -> Result<(), Failure> {
+    let plan = SetupPlan::read(dir)?.ok_or_else(|| not_set_up_failure("--in", dir))?;
+    let mut folder = SecretsFolder::open(dir, SystemTime::now())?;
+    folder.add_api_key(&plan.node_ids(), key, &plan.client_urls())?;
+    let next_steps = format!(
+        "# copy {API_KEYS_FILE} to each node (no restart), and {} to the caller",
+        folder.access_file_path(&key.id).display()
+    );
+    print_summary(out, &folder, &[next_steps])
 }
 
-fn not_set_up(argument: &str, dir: &Path) -> Failure {
-    let message = format!("expected a folder of `bosingak setup`, but {} has no {}", dir.display(), plan::FILE);
-    Failure::usage(argument, message, EXAMPLE)
+fn not_set_up_failure(argument: &str, dir: &Path) -> Failure {
+    let message = format!("expected a folder of `bosingak setup`, but {} has no {}", dir.display(), plan::PLAN_FILE);
+    Failure::usage(argument, message, EXAMPLE_COMMAND)
 }
 
-fn report(out: &mut Output, folder: &Folder, next_steps: &[String]) -> Result<(), Failure> {
-    let mut written: Vec<String> = folder.written().iter().map(|path| path.display().to_string()).collect();
+fn print_summary(out: &mut Output, folder: &SecretsFolder, next_steps: &[String]) -> Result<(), Failure> {
+    let mut written: Vec<String> = folder.written_files().iter().map(|path| path.display().to_string()).collect();
     written.sort();
     if out.is_json() {
-        return out.json(&json!({ "written": written }));
+        return out.write_json(&json!({ "written": written }));
     }
     if written.is_empty() {
-        return out.line("all files are there; nothing was changed");
+        return out.write_line("all files are there; nothing was changed");
     }
-    out.line(&format!("written:\n  {}\nnext:\n  {}", written.join("\n  "), next_steps.join("\n  ")))
+    out.write_line(&format!("written:\n  {}\nnext:\n  {}", written.join("\n  "), next_steps.join("\n  ")))
 }

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
-use tls::certificate::{NODE_DOMAIN, is_host};
+use tls::certificate::{NODE_DOMAIN, is_valid_host};
 
 const DEFAULT_PORT: u16 = 7300;
 /// The number of ports of a node: one each for clients, peers and metrics.
@@ -63,7 +63,9 @@ impl Node {
             return Err(format!("expected a port from 1 to {}, got {}", u16::MAX - PORTS_PER_NODE, self.port));
         }
         let is_invalid = |host: &String| {
-            !is_host(host) || host.ends_with(NODE_DOMAIN) || host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified())
+            !is_valid_host(host)
+                || host.ends_with(NODE_DOMAIN)
+                || host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified())
         };
         if self.hosts.is_empty() || self.hosts.iter().any(is_invalid) {
             return Err(format!("expected host names or IP addresses that lead to the node, got {:?}", self.hosts));
@@ -97,7 +99,7 @@ impl Node {
     }
 
     /// Returns whether the two nodes need the same port.
-    pub fn collides(&self, other: &Node) -> bool {
+    pub fn has_port_conflict(&self, other: &Node) -> bool {
         self.shares_host(other) && self.port.abs_diff(other.port) < PORTS_PER_NODE
     }
 

@@ -4,14 +4,14 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use tls::folder::{GIFT_KEY, KEYS, TLS_FILES};
+use tls::folder::{API_KEYS_FILE, GIFT_KEY_FILE, TLS_FILES};
 use toml::Value;
 
-use super::{EXAMPLE, Node, SetupOptions, not_set_up};
+use super::{EXAMPLE_COMMAND, Node, SetupOptions, not_set_up_failure};
 use crate::common::failure::Failure;
 
 /// The name of the plan's file in the folder.
-pub const FILE: &str = "setup.toml";
+pub const PLAN_FILE: &str = "setup.toml";
 /// The default of `--replicas`.
 const DEFAULT_REPLICAS: u32 = 3;
 /// The default of `--partitions`.
@@ -41,13 +41,13 @@ pub struct SetupPlan {
 impl SetupPlan {
     /// Reads the plan of earlier runs, if there is one.
     pub fn read(dir: &Path) -> Result<Option<SetupPlan>, Failure> {
-        let path = dir.join(FILE);
+        let path = dir.join(PLAN_FILE);
         let file_error = |reason: String| Failure::error(format!("{}: {reason}", path.display()));
-        let text = match input::file::read(&path) {
+        let text = match input::file::read_text(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             text => text.map_err(|error| file_error(error.to_string()))?,
         };
-        let plan: SetupPlan = input::file::parse_pasted(&text, |text| toml::from_str(text))
+        let plan: SetupPlan = input::file::parse_tolerating_unicode_spaces(&text, |text| toml::from_str(text))
             .map_err(|error| file_error(error.to_string()))?;
         if plan.nodes.is_empty() {
             return Err(file_error("nodes: expected at least one".into()));
@@ -58,8 +58,8 @@ impl SetupPlan {
 
     /// Returns the plan of earlier runs, extended by the nodes of this run.
     pub fn from_options(options: &SetupOptions) -> Result<SetupPlan, Failure> {
-        let cluster = options.cluster.as_deref().map(cluster_name).transpose()?;
-        let link_base = options.link_base.as_deref().map(link_base).transpose()?;
+        let cluster = options.cluster.as_deref().map(parse_cluster_name).transpose()?;
+        let link_base = options.link_base.as_deref().map(parse_link_base).transpose()?;
         let mut plan = match SetupPlan::read(&options.folder)? {
             Some(plan) => plan,
             None => SetupPlan::for_first_run(options, cluster.clone(), link_base.clone())?,
@@ -68,7 +68,7 @@ impl SetupPlan {
             [("--cluster", cluster, &plan.cluster), ("--link-base", link_base, &plan.link_base)]
         {
             if given.is_some_and(|given| given != *stored) {
-                let hint = format!("change it in {FILE} and in the bosingakd.toml of each node");
+                let hint = format!("change it in {PLAN_FILE} and in the bosingakd.toml of each node");
                 return Err(Failure::usage(argument, format!("expected {stored:?}, as in the first run"), hint));
             }
         }
@@ -77,14 +77,15 @@ impl SetupPlan {
             return Err(Failure::usage("--replicas", "expected the number of the first run", hint));
         }
         if options.partitions.is_some_and(|given| Some(given) != plan.partitions) {
-            let hint = format!("before the first start, change it in {FILE} and in the bosingakd.toml of each node");
+            let hint =
+                format!("before the first start, change it in {PLAN_FILE} and in the bosingakd.toml of each node");
             return Err(Failure::usage("--partitions", "expected the number of the first run", hint));
         }
         for node in &options.nodes {
             if options.nodes.iter().filter(|other| other.id == node.id).count() > 1 {
-                return Err(Failure::usage("--node", format!("expected node {} once", node.id), EXAMPLE));
+                return Err(Failure::usage("--node", format!("expected node {} once", node.id), EXAMPLE_COMMAND));
             }
-            plan.add(node, options.renew)?;
+            plan.add_node(node, options.renew)?;
         }
         for (id, zone) in &options.zones {
             plan.set_zone(*id, zone)?;
@@ -98,13 +99,14 @@ impl SetupPlan {
         link_base: Option<String>,
     ) -> Result<SetupPlan, Failure> {
         if options.renew {
-            return Err(not_set_up("--renew", &options.folder));
+            return Err(not_set_up_failure("--renew", &options.folder));
         }
-        let first = options.nodes.first().ok_or_else(|| Failure::usage("--node", "expected at least one", EXAMPLE))?;
+        let first =
+            options.nodes.first().ok_or_else(|| Failure::usage("--node", "expected at least one", EXAMPLE_COMMAND))?;
         let folder = std::path::absolute(&options.folder)?;
         Ok(SetupPlan {
             cluster: cluster
-                .map_or_else(|| cluster_name(&folder.file_name().unwrap_or_default().to_string_lossy()), Ok)?,
+                .map_or_else(|| parse_cluster_name(&folder.file_name().unwrap_or_default().to_string_lossy()), Ok)?,
             link_base: link_base.unwrap_or_else(|| format!("https://{}/g/", first.client_address())),
             replicas: Some(options.replicas.unwrap_or(DEFAULT_REPLICAS)),
             partitions: Some(options.partitions.unwrap_or(DEFAULT_PARTITIONS)),
@@ -114,10 +116,10 @@ impl SetupPlan {
         })
     }
 
-    fn add(&mut self, node: &Node, renew: bool) -> Result<(), Failure> {
-        if let Some(other) = self.nodes.iter().find(|other| other.collides(node)) {
+    fn add_node(&mut self, node: &Node, renew: bool) -> Result<(), Failure> {
+        if let Some(other) = self.nodes.iter().find(|other| other.has_port_conflict(node)) {
             let message = format!("nodes {} and {} share a host: expected ports at least 3 apart", other.id, node.id);
-            let hint = format!("--node 1=HOST:7300 --node 2=HOST:7310; delete a node that is gone from {FILE}");
+            let hint = format!("--node 1=HOST:7300 --node 2=HOST:7310; delete a node that is gone from {PLAN_FILE}");
             return Err(Failure::usage("--node", message, hint));
         }
         match self.nodes.iter_mut().find(|existing| existing.id == node.id) {
@@ -145,7 +147,7 @@ impl SetupPlan {
     /// Sets the zone of a node that this run adds. The configuration of an earlier node is not written again.
     fn set_zone(&mut self, id: u64, zone: &str) -> Result<(), Failure> {
         let Some(node) = self.nodes.iter_mut().find(|node| node.id == id) else {
-            return Err(Failure::usage("--zone", format!("expected a node of --node, got {id}"), EXAMPLE));
+            return Err(Failure::usage("--zone", format!("expected a node of --node, got {id}"), EXAMPLE_COMMAND));
         };
         if node.zone != zone && !(node.zone.is_empty() && self.added.contains(&id)) {
             let message = format!("expected one zone for node {id}, in the run that adds the node");
@@ -161,23 +163,23 @@ impl SetupPlan {
         self.has_earlier_run && !self.added.is_empty() && has_more_nodes
     }
 
-    pub fn ids(&self) -> Vec<u64> {
+    pub fn node_ids(&self) -> Vec<u64> {
         self.nodes.iter().map(|node| node.id).collect()
     }
 
     /// Returns the addresses for access files.
-    pub fn addresses(&self) -> Vec<String> {
+    pub fn client_urls(&self) -> Vec<String> {
         self.nodes.iter().map(|node| format!("https://{}", node.client_address())).collect()
     }
 
     /// Returns the content of the plan's file.
-    pub fn text(&self) -> Result<String, Failure> {
+    pub fn to_toml(&self) -> Result<String, Failure> {
         let text = toml::to_string(self).map_err(|error| Failure::error(error.to_string()))?;
         Ok(format!("# The arguments of all runs of `bosingak setup`. Nodes do not read this file.\n{text}"))
     }
 
     /// Returns the content of a node's configuration file.
-    pub fn config(&self, node: &Node) -> String {
+    pub fn node_config_text(&self, node: &Node) -> String {
         let initial_members = self.nodes.iter().filter(|member| !member.joins);
         let members: Vec<_> = initial_members
             .map(|member| format!("{}={}/{}", member.id, member.client_address(), member.peer_address()))
@@ -221,17 +223,17 @@ certificate_file = "{certificate}"
 private_key_file = "{private_key}"
 
 [api]
-keys_file = "{KEYS}"
+keys_file = "{API_KEYS_FILE}"
 
 [gift]
-key_file = "{GIFT_KEY}"
+key_file = "{GIFT_KEY_FILE}"
 link_base = {link_base}
 "#
         )
     }
 }
 
-fn cluster_name(given: &str) -> Result<String, Failure> {
+fn parse_cluster_name(given: &str) -> Result<String, Failure> {
     let name = input::text::normalize_line(given);
     match name.len() {
         1..=64 => Ok(name),
@@ -243,7 +245,7 @@ fn cluster_name(given: &str) -> Result<String, Failure> {
     }
 }
 
-fn link_base(given: &str) -> Result<String, Failure> {
+fn parse_link_base(given: &str) -> Result<String, Failure> {
     let base = format!("{}/", input::text::normalize_ascii(given).trim_end_matches('/'));
     if base.starts_with("https://") || base.starts_with("http://") {
         return Ok(base);

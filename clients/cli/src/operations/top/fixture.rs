@@ -5,7 +5,7 @@ use std::time::Duration;
 use proto::admin::v1::{ExecutorStatus, LatenessCounts, NodeStatus, PartitionStatus, ReplicaHealth, StatusResponse};
 use proto::v1::{ForecastCell, ForecastResponse};
 
-use super::round::PollRound;
+use super::snapshot::PollRound;
 
 /// Sunday, 14 February 2027, 00:00:30 in Seoul.
 pub const NOW_S: i64 = 1_802_530_830;
@@ -84,20 +84,20 @@ pub fn lateness(counts: [u64; 4]) -> LatenessCounts {
 }
 
 /// Returns a poll in which all three nodes respond.
-pub fn round() -> PollRound {
+pub fn first_poll() -> PollRound {
     PollRound {
-        at: Duration::from_secs(10),
+        since_start: Duration::from_secs(10),
         now_s: NOW_S,
         responses: (1..=3).map(|node| (format!("http://10.0.0.{node}:7300"), Ok(status(node)))).collect(),
-        hour: Some(forecast(60, [(0, 100), (1, 100_000), (30, 20_000), (59, 500), (60, 7)])),
-        day: Some(forecast(900, [(0, 120_600), (4, 40_000), (36, 90_000), (80, 60_000), (95, 1)])),
+        hour_forecast: Some(forecast(60, [(0, 100), (1, 100_000), (30, 20_000), (59, 500), (60, 7)])),
+        day_forecast: Some(forecast(900, [(0, 120_600), (4, 40_000), (36, 90_000), (80, 60_000), (95, 1)])),
     }
 }
 
 /// Returns the poll two seconds later, after more triggers have fired and completed.
-pub fn next_round() -> PollRound {
-    let mut round = round();
-    round.at = Duration::from_secs(12);
+pub fn second_poll() -> PollRound {
+    let mut round = first_poll();
+    round.since_start = Duration::from_secs(12);
     for (_, answer) in &mut round.responses {
         for partition in answer.iter_mut().flat_map(|status| &mut status.partitions) {
             partition.completed_total += 1_000;

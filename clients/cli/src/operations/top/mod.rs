@@ -8,8 +8,8 @@ mod draw;
 mod fixture;
 mod poll;
 mod report;
-mod round;
 mod screen;
+mod snapshot;
 mod view;
 
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::common::output::{self, Format};
 use crate::common::{Context, duration};
 
 use poll::Poller;
-use round::ClusterSnapshot;
+use snapshot::ClusterSnapshot;
 
 /// The bounds of `--interval`.
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
@@ -39,11 +39,11 @@ pub struct TopOptions {
 pub async fn run(context: Context, options: TopOptions) -> Result<u8, Failure> {
     let interval = options.interval;
     if !(INTERVAL_MIN..=INTERVAL_MAX).contains(&interval) {
-        let message = format!("expected 100ms to 1h, got {}", duration::show(interval));
+        let message = format!("expected 100ms to 1h, got {}", duration::format(interval));
         return Err(Failure::usage("--interval", message, "--interval 2s"));
     }
     let poller = Poller::new(&context.client, &context.addresses, interval);
-    if output::is_live(context.out.format) {
+    if output::shows_live_view(context.out.format) {
         // The screen writes to the terminal itself, so release the lock on standard output.
         drop(context.out);
         return screen::run(poller, interval).await;
@@ -61,22 +61,22 @@ async fn print_snapshots(mut context: Context, mut poller: Poller, options: &Top
         let round = tokio::select! {
             round = async {
                 ticks.tick().await;
-                poller.round().await
+                poller.poll_all_nodes().await
             } => round,
             // Ctrl-C is the normal way to end a stream of snapshots.
-            _ = tokio::signal::ctrl_c() => return Ok(if printed > 0 { 0 } else { INTERRUPTED }),
+            _ = tokio::signal::ctrl_c() => return Ok(if printed > 0 { 0 } else { EXIT_INTERRUPTED }),
         };
         if !round.has_response() {
             return Err(poller.no_response_failure(&round));
         }
-        let snapshot = round.snapshot(Some((previous_at, &previous)));
+        let snapshot = round.to_snapshot(Some((previous_at, &previous)));
         match context.out.format {
-            Format::Table => report::text(&snapshot, &mut context.out)?,
-            Format::Json => context.out.json(&report::json(&snapshot, round.now_s))?,
-            Format::Jsonl => context.out.event(&report::json(&snapshot, round.now_s))?,
+            Format::Table => report::print_text(&snapshot, &mut context.out)?,
+            Format::Json => context.out.write_json(&report::to_json(&snapshot, round.now_s))?,
+            Format::Jsonl => context.out.stream_json_line(&report::to_json(&snapshot, round.now_s))?,
         }
         context.out.flush()?;
-        previous_at = round.at;
+        previous_at = round.since_start;
         previous = snapshot;
         printed += 1;
         if context.out.format != Format::Jsonl || printed == options.count {
@@ -86,13 +86,13 @@ async fn print_snapshots(mut context: Context, mut poller: Poller, options: &Top
 }
 
 /// The exit code that shells use for SIGINT.
-const INTERRUPTED: u8 = 130;
+const EXIT_INTERRUPTED: u8 = 130;
 
 /// Polls the first round, which is the baseline for rates.
 async fn poll_baseline(poller: &mut Poller) -> Result<(Duration, ClusterSnapshot), Failure> {
-    let round = poller.round().await;
+    let round = poller.poll_all_nodes().await;
     if !round.has_response() {
         return Err(poller.no_response_failure(&round));
     }
-    Ok((round.at, round.snapshot(None)))
+    Ok((round.since_start, round.to_snapshot(None)))
 }

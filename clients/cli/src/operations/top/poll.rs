@@ -7,7 +7,7 @@ use client::Client;
 use client::retry::Policy;
 use proto::v1::{ForecastRequest, ForecastResponse};
 
-use super::round::PollRound;
+use super::snapshot::PollRound;
 use crate::common::duration;
 use crate::common::failure::Failure;
 
@@ -51,7 +51,7 @@ impl Poller {
     }
 
     /// Queries all nodes concurrently.
-    pub async fn round(&mut self) -> PollRound {
+    pub async fn poll_all_nodes(&mut self) -> PollRound {
         let at = self.started_at.elapsed();
         let status_calls = self.endpoints.iter().map(|endpoint| {
             let client = self.client.clone();
@@ -69,7 +69,13 @@ impl Poller {
         let (hour, day) = forecast.1.clone();
         self.forecast = Some(forecast);
         self.errors.clear();
-        let mut round = PollRound { at, now_s: jiff::Timestamp::now().as_second(), hour, day, ..PollRound::default() };
+        let mut round = PollRound {
+            since_start: at,
+            now_s: jiff::Timestamp::now().as_second(),
+            hour_forecast: hour,
+            day_forecast: day,
+            ..PollRound::default()
+        };
         for (endpoint, response) in responses {
             let response = match response {
                 Ok(status) if status.not_member => Err(("not a member".to_owned(), Failure::not_member(status.node))),
@@ -81,7 +87,7 @@ impl Poller {
             });
             round.responses.push((endpoint, response));
         }
-        self.endpoints = round.endpoints();
+        self.endpoints = round.next_endpoints();
         round
     }
 
@@ -108,7 +114,7 @@ async fn fetch_forecasts(client: &Client) -> Forecasts {
 /// Describes an error without its endpoint, which the view already shows.
 fn describe_error(error: &client::Error) -> String {
     match error {
-        client::Error::TimedOut { after } => format!("no answer within {}", duration::show(*after)),
+        client::Error::TimedOut { after } => format!("no answer within {}", duration::format(*after)),
         client::Error::Disconnected { message, .. } => message.clone(),
         error => error.to_string(),
     }

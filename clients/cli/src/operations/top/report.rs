@@ -6,31 +6,31 @@ use input::number::grouped;
 use prost_types::Timestamp;
 use serde_json::{Value, json};
 
-use super::round::{ClusterSnapshot, ExecutorSummary, NodeSummary, PartitionSummary, if_known};
+use super::snapshot::{ClusterSnapshot, ExecutorSummary, NodeSummary, PartitionSummary, text_or_question_mark};
 use crate::common::failure::Failure;
 use crate::common::output::Output;
-use crate::common::table::{Table, sanitize};
+use crate::common::table::{Table, escape_controls};
 use crate::common::{duration, timestamp};
 
 /// Returns a snapshot as JSON. Counts are numbers, durations are in milliseconds, and `null` means unknown.
 ///
 /// Counts remain numbers when they are stale or incomplete; `current` is then false. The executors, the work in flight
 /// and the lateness are partial unless `fromLeaders` is true.
-pub fn json(snapshot: &ClusterSnapshot, now_s: i64) -> Value {
+pub fn to_json(snapshot: &ClusterSnapshot, now_s: i64) -> Value {
     json!({
-        "at": timestamp::show(Some(Timestamp { seconds: now_s, nanos: 0 })),
+        "at": timestamp::format(Some(Timestamp { seconds: now_s, nanos: 0 })),
         "cluster": snapshot.cluster,
         "version": snapshot.version,
         "intervalMs": to_millis(snapshot.interval),
-        "current": snapshot.is_current(),
-        "fromLeaders": snapshot.is_from_leaders(),
+        "current": snapshot.has_current_counts(),
+        "fromLeaders": snapshot.all_leaders_responded(),
         "pending": snapshot.sum(|partition| partition.pending),
         "overdue": snapshot.sum(|partition| partition.overdue),
-        "oldestOverdueMs": to_millis(snapshot.oldest()),
+        "oldestOverdueMs": to_millis(snapshot.oldest_overdue_age()),
         "inFlight": snapshot.sum(|partition| partition.in_flight),
-        "deadLettered": snapshot.sum(|partition| partition.dead),
-        "firedPerS": snapshot.rate(|partition| partition.fired_per_s),
-        "completedPerS": snapshot.rate(|partition| partition.completed_per_s),
+        "deadLettered": snapshot.sum(|partition| partition.dead_letters),
+        "firedPerS": snapshot.total_rate(|partition| partition.fired_per_s),
+        "completedPerS": snapshot.total_rate(|partition| partition.completed_per_s),
         "latenessMs": {
             "count": snapshot.lateness.count,
             "p50": to_millis(snapshot.lateness.p50),
@@ -40,10 +40,10 @@ pub fn json(snapshot: &ClusterSnapshot, now_s: i64) -> Value {
         "partitions": snapshot.partitions.iter().map(partition_json).collect::<Vec<_>>(),
         "executors": snapshot.executors.iter().map(executor_json).collect::<Vec<_>>(),
         "forecast": {
-            "hour": { "cellMs": 60_000, "counts": snapshot.hour },
-            "day": { "cellMs": 900_000, "counts": snapshot.day },
+            "hour": { "cellMs": 60_000, "counts": snapshot.hour_forecast },
+            "day": { "cellMs": 900_000, "counts": snapshot.day_forecast },
         },
-        "notes": snapshot.notes(),
+        "notes": snapshot.problem_notes(),
     })
 }
 
@@ -54,7 +54,7 @@ fn node_json(node: &NodeSummary) -> Value {
         "answers": node.poll_error.is_empty(),
         "silent": if node.poll_error.is_empty() { Value::Null } else { node.poll_error.clone().into() },
         "draining": node.draining,
-        "leads": node.leads,
+        "leads": node.led_partition_count,
     })
 }
 
@@ -63,14 +63,14 @@ fn partition_json(partition: &PartitionSummary) -> Value {
         "partition": partition.partition,
         "leader": partition.leader,
         "term": partition.term,
-        "appliedIndex": partition.applied,
+        "appliedIndex": partition.applied_index,
         "lag": partition.lag,
-        "current": partition.is_current,
+        "current": partition.has_current_counts,
         "pending": partition.pending,
         "overdue": partition.overdue,
-        "oldestOverdueMs": to_millis(partition.oldest),
+        "oldestOverdueMs": to_millis(partition.oldest_overdue_age),
         "inFlight": partition.in_flight,
-        "deadLettered": partition.dead,
+        "deadLettered": partition.dead_letters,
         "firedPerS": partition.fired_per_s,
         "completedPerS": partition.completed_per_s,
         "health": partition.health.label(),
@@ -80,7 +80,7 @@ fn partition_json(partition: &PartitionSummary) -> Value {
 fn executor_json(executor: &ExecutorSummary) -> Value {
     json!({
         "executor": executor.executor,
-        "partitions": executor.partitions,
+        "partitions": executor.partition_count,
         "topics": executor.topics,
         "inFlight": executor.in_flight,
         "credit": executor.credit,
@@ -92,61 +92,61 @@ fn to_millis(duration: Option<Duration>) -> Option<u64> {
 }
 
 /// Prints a snapshot as text, for output that is not a terminal.
-pub fn text(snapshot: &ClusterSnapshot, out: &mut Output) -> Result<(), Failure> {
-    let answering = format!("{} of {} nodes answer", snapshot.responding_nodes(), snapshot.nodes.len());
-    out.line(&format!(
+pub fn print_text(snapshot: &ClusterSnapshot, out: &mut Output) -> Result<(), Failure> {
+    let answering = format!("{} of {} nodes answer", snapshot.responding_node_count(), snapshot.nodes.len());
+    out.write_line(&format!(
         "cluster {}, version {}: {answering}",
-        sanitize(&snapshot.cluster),
-        sanitize(&snapshot.version)
+        escape_controls(&snapshot.cluster),
+        escape_controls(&snapshot.version)
     ))?;
-    for note in snapshot.notes() {
-        let line = out.in_red(&format!("! {}", sanitize(&note)));
-        out.line(&line)?;
+    for note in snapshot.problem_notes() {
+        let line = out.in_red(&format!("! {}", escape_controls(&note)));
+        out.write_line(&line)?;
     }
-    let format_duration = |value: Option<Duration>| value.map_or_else(|| "-".to_owned(), duration::show);
+    let format_duration = |value: Option<Duration>| value.map_or_else(|| "-".to_owned(), duration::format);
     let rate = |rate: Option<f64>| rate.map_or_else(|| "-".to_owned(), |rate| format!("{rate:.1}"));
     let mut sums = Table::new(&["PENDING", "OVERDUE", "OLDEST", "DEAD", "FIRED/S", "DONE/S", "LATE P50", "LATE P99"]);
-    let is_current = snapshot.is_current();
-    let is_from_leaders = snapshot.is_from_leaders();
-    sums.row([
-        if_known(is_current, grouped(snapshot.sum(|partition| partition.pending))),
-        if_known(is_current, grouped(snapshot.sum(|partition| partition.overdue))),
-        if_known(is_from_leaders, format_duration(snapshot.oldest())),
-        if_known(is_current, grouped(snapshot.sum(|partition| partition.dead))),
-        if_known(is_current, rate(snapshot.rate(|partition| partition.fired_per_s))),
-        if_known(is_current, rate(snapshot.rate(|partition| partition.completed_per_s))),
-        if_known(is_from_leaders, format_duration(snapshot.lateness.p50)),
-        if_known(is_from_leaders, format_duration(snapshot.lateness.p99)),
+    let has_current_counts = snapshot.has_current_counts();
+    let all_leaders_responded = snapshot.all_leaders_responded();
+    sums.add_row([
+        text_or_question_mark(has_current_counts, grouped(snapshot.sum(|partition| partition.pending))),
+        text_or_question_mark(has_current_counts, grouped(snapshot.sum(|partition| partition.overdue))),
+        text_or_question_mark(all_leaders_responded, format_duration(snapshot.oldest_overdue_age())),
+        text_or_question_mark(has_current_counts, grouped(snapshot.sum(|partition| partition.dead_letters))),
+        text_or_question_mark(has_current_counts, rate(snapshot.total_rate(|partition| partition.fired_per_s))),
+        text_or_question_mark(has_current_counts, rate(snapshot.total_rate(|partition| partition.completed_per_s))),
+        text_or_question_mark(all_leaders_responded, format_duration(snapshot.lateness.p50)),
+        text_or_question_mark(all_leaders_responded, format_duration(snapshot.lateness.p99)),
     ]);
     let mut partitions = Table::new(&["PARTITION", "LEADER", "TERM", "APPLIED", "LAG", "PENDING", "OVERDUE", "HEALTH"]);
     for partition in &snapshot.partitions {
-        partitions.row([
+        partitions.add_row([
             partition.partition.to_string(),
             partition.leader.to_string(),
             partition.term.to_string(),
-            partition.applied.to_string(),
-            if_known(partition.is_from_leader, partition.lag.to_string()),
-            if_known(partition.is_current, grouped(partition.pending)),
-            if_known(partition.is_current, grouped(partition.overdue)),
+            partition.applied_index.to_string(),
+            text_or_question_mark(partition.is_from_leader, partition.lag.to_string()),
+            text_or_question_mark(partition.has_current_counts, grouped(partition.pending)),
+            text_or_question_mark(partition.has_current_counts, grouped(partition.overdue)),
             partition.health.label(),
         ]);
     }
     let mut executors = Table::new(&["EXECUTOR", "PARTITIONS", "IN FLIGHT", "CREDIT", "TOPICS"]);
     for executor in &snapshot.executors {
-        executors.row([
+        executors.add_row([
             executor.executor.clone(),
-            executor.partitions.to_string(),
+            executor.partition_count.to_string(),
             grouped(executor.in_flight),
             grouped(executor.credit),
             executor.topics.iter().cloned().collect::<Vec<_>>().join(","),
         ]);
     }
     for table in [&sums, &partitions, &executors] {
-        out.line("")?;
-        out.table(table)?;
+        out.write_line("")?;
+        out.write_table(table)?;
     }
-    if !is_from_leaders {
-        out.line("the list of executors is partial, because not every leader has responded")?;
+    if !all_leaders_responded {
+        out.write_line("the list of executors is partial, because not every leader has responded")?;
     }
     Ok(())
 }

@@ -9,13 +9,13 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::draw;
 use super::poll::Poller;
-use super::round::PollRound;
+use super::snapshot::PollRound;
 use super::view::{Event, Key, View};
 use crate::common::failure::Failure;
 
 /// The exit codes that shells use for SIGINT and SIGTERM.
-const INTERRUPTED: u8 = 130;
-const TERMINATED: u8 = 143;
+const EXIT_INTERRUPTED: u8 = 130;
+const EXIT_TERMINATED: u8 = 143;
 
 /// The terminal in raw mode, on its alternate screen. A drop restores it, and so does a panic before its message is
 /// printed.
@@ -23,9 +23,9 @@ struct Screen(DefaultTerminal);
 
 impl Screen {
     fn enter() -> Result<Screen, Failure> {
-        ratatui::try_init()
-            .map(Screen)
-            .map_err(|error| Failure::error(format!("cannot draw on this terminal: {error}")).or_hint("-o json"))
+        ratatui::try_init().map(Screen).map_err(|error| {
+            Failure::error(format!("cannot draw on this terminal: {error}")).with_default_hint("-o json")
+        })
     }
 }
 
@@ -50,7 +50,7 @@ pub async fn run(mut poller: Poller, interval: Duration) -> Result<u8, Failure> 
     let (round_sender, mut rounds) = tokio::sync::mpsc::channel::<PollRound>(1);
     let polling_task = tokio::spawn(async move {
         while refresh_requests.recv().await.is_some() {
-            if round_sender.send(poller.round().await).await.is_err() {
+            if round_sender.send(poller.poll_all_nodes().await).await.is_err() {
                 return;
             }
         }
@@ -79,8 +79,8 @@ pub async fn run(mut poller: Poller, interval: Duration) -> Result<u8, Failure> 
 
 async fn exit_signal(interrupted: &mut Signal, terminated: &mut Signal) -> u8 {
     tokio::select! {
-        _ = interrupted.recv() => INTERRUPTED,
-        _ = terminated.recv() => TERMINATED,
+        _ = interrupted.recv() => EXIT_INTERRUPTED,
+        _ = terminated.recv() => EXIT_TERMINATED,
     }
 }
 

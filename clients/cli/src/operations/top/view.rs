@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::round::{ClusterSnapshot, PartitionSummary, PollRound};
+use super::snapshot::{ClusterSnapshot, PartitionSummary, PollRound};
 
 #[derive(Clone, Debug)]
 pub enum Event {
@@ -60,13 +60,13 @@ pub struct View {
     pub poll_error: String,
     /// Whether polling is paused.
     pub paused: bool,
-    pub help: bool,
+    pub shows_help: bool,
     pub sort: SortOrder,
     /// Whether the sort order is reversed.
     pub reversed: bool,
-    pub span: ForecastSpan,
+    pub forecast_span: ForecastSpan,
     /// The number of partition rows that are scrolled out at the top.
-    pub scrolled: usize,
+    pub scroll_offset: usize,
     /// The time of `snapshot`, since the start of the command.
     snapshot_at: Duration,
     has_quit: bool,
@@ -107,11 +107,11 @@ impl View {
             snapshot: None,
             poll_error: String::new(),
             paused: false,
-            help: false,
+            shows_help: false,
             sort: SortOrder::default(),
             reversed: false,
-            span: ForecastSpan::default(),
-            scrolled: 0,
+            forecast_span: ForecastSpan::default(),
+            scroll_offset: 0,
             snapshot_at: Duration::ZERO,
             has_quit: false,
         }
@@ -141,8 +141,8 @@ impl View {
         }
         self.poll_error.clear();
         let before = self.snapshot.as_ref().map(|snapshot| (self.snapshot_at, snapshot));
-        self.snapshot = Some(round.snapshot(before));
-        self.snapshot_at = round.at;
+        self.snapshot = Some(round.to_snapshot(before));
+        self.snapshot_at = round.since_start;
         // Keep the scroll offset within the new list of partitions.
         self.scroll(0);
     }
@@ -151,14 +151,15 @@ impl View {
         match key {
             Key::Interrupt | Key::Char('q') => self.has_quit = true,
             // Escape closes the help first, and then quits.
-            Key::Escape if self.help => self.help = false,
+            Key::Escape if self.shows_help => self.shows_help = false,
             Key::Escape => self.has_quit = true,
-            Key::Char('?' | 'h') => self.help = !self.help,
+            Key::Char('?' | 'h') => self.shows_help = !self.shows_help,
             Key::Char('p' | ' ') => self.paused = !self.paused,
             Key::Char('s') => self.sort = self.sort.next(),
             Key::Char('r') => self.reversed = !self.reversed,
             Key::Char('f') => {
-                self.span = if self.span == ForecastSpan::Hour { ForecastSpan::Day } else { ForecastSpan::Hour }
+                self.forecast_span =
+                    if self.forecast_span == ForecastSpan::Hour { ForecastSpan::Day } else { ForecastSpan::Hour }
             }
             Key::Up | Key::Char('k') => self.scroll(-1),
             Key::Down | Key::Char('j') => self.scroll(1),
@@ -170,11 +171,11 @@ impl View {
 
     fn scroll(&mut self, lines: isize) {
         let last = self.snapshot.as_ref().map_or(0, |snapshot| snapshot.partitions.len().saturating_sub(1));
-        self.scrolled = self.scrolled.saturating_add_signed(lines).min(last);
+        self.scroll_offset = self.scroll_offset.saturating_add_signed(lines).min(last);
     }
 
     /// Returns the partitions in the chosen order.
-    pub fn partitions(&self) -> Vec<&PartitionSummary> {
+    pub fn sorted_partitions(&self) -> Vec<&PartitionSummary> {
         let mut partitions: Vec<&PartitionSummary> =
             self.snapshot.iter().flat_map(|snapshot| &snapshot.partitions).collect();
         let fired = |partition: &PartitionSummary| partition.fired_per_s.unwrap_or(0.0);
@@ -184,7 +185,7 @@ impl View {
             SortOrder::Leader => partitions.sort_by_key(|partition| partition.leader),
             SortOrder::Pending => partitions.sort_by_key(|partition| std::cmp::Reverse(partition.pending)),
             SortOrder::Overdue => {
-                partitions.sort_by_key(|partition| std::cmp::Reverse((partition.oldest, partition.overdue)))
+                partitions.sort_by_key(|partition| std::cmp::Reverse((partition.oldest_overdue_age, partition.overdue)))
             }
             SortOrder::Fired => partitions.sort_by(|partition, other| fired(other).total_cmp(&fired(partition))),
             SortOrder::PartitionHealth => {

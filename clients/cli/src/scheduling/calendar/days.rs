@@ -5,11 +5,11 @@ use std::ops::RangeInclusive;
 
 use jiff::civil::Date;
 use proto::series::v1::CalendarDay;
-use tables::text::truncate;
+use tables::text::truncate_to_width;
 
 /// The server's limits. They are checked here, so that an error can name its row or event.
 const DAYS_MAX: usize = 2_000;
-pub const YEARS: RangeInclusive<i16> = 1900..=2199;
+pub const SUPPORTED_YEARS: RangeInclusive<i16> = 1900..=2199;
 const NAME_CHARS_MAX: usize = 50;
 const NAME_CODE_POINTS_MAX: usize = 200;
 /// The names of a day are joined and cut to [`NAME_CHARS_MAX`]. A name and its separator take at least 3 characters, so
@@ -18,7 +18,7 @@ const NAMES_PER_DAY_MAX: usize = NAME_CHARS_MAX / 3 + 2;
 /// The maximum number of days that the periods and rules of one file may cover, counting overlaps.
 const EXAMINED_DAYS_MAX: usize = 2_000_000;
 /// The maximum number of names in one warning.
-const LISTED_MAX: usize = 30;
+const NAMES_PER_WARNING_MAX: usize = 30;
 
 /// Days with their names. A day that is given twice keeps both names.
 #[derive(Debug, Default)]
@@ -47,14 +47,18 @@ struct WarningItem {
 
 impl DayCollector {
     /// Adds periods, each with its first and its last day.
-    pub fn add(&mut self, periods: impl IntoIterator<Item = (Date, Date)>, name: &str) -> Result<(), String> {
+    pub fn add_periods(&mut self, periods: impl IntoIterator<Item = (Date, Date)>, name: &str) -> Result<(), String> {
         let name: String = input::text::normalize_line(name).chars().take(NAME_CODE_POINTS_MAX + 1).collect();
         for (first, last) in periods {
             if last < first {
                 return Err(format!("expected an end on or after {first}, got {last}"));
             }
-            if let Some(day) = [first, last].into_iter().find(|day| !YEARS.contains(&day.year())) {
-                return Err(format!("expected a day in the years {} to {}, got {day}", YEARS.start(), YEARS.end()));
+            if let Some(day) = [first, last].into_iter().find(|day| !SUPPORTED_YEARS.contains(&day.year())) {
+                return Err(format!(
+                    "expected a day in the years {} to {}, got {day}",
+                    SUPPORTED_YEARS.start(),
+                    SUPPORTED_YEARS.end()
+                ));
             }
             for day in days_between(first, last) {
                 let names = self.names.entry(day).or_default();
@@ -65,13 +69,13 @@ impl DayCollector {
                     return Err(format!("expected at most {DAYS_MAX} days in all"));
                 }
             }
-            self.count_examined(first, last)?;
+            self.charge_day_budget(first, last)?;
         }
         Ok(())
     }
 
     /// Counts days that are examined. Fails if there are so many that reading the file would take long.
-    pub fn count_examined(&mut self, first: Date, last: Date) -> Result<(), String> {
+    pub fn charge_day_budget(&mut self, first: Date, last: Date) -> Result<(), String> {
         self.examined_days += usize::try_from(last.duration_since(first).as_hours() / 24 + 1).unwrap_or(0);
         if self.examined_days > EXAMINED_DAYS_MAX {
             return Err(format!("expected periods and rules that together span at most {EXAMINED_DAYS_MAX} days"));
@@ -80,12 +84,12 @@ impl DayCollector {
     }
 
     /// Adds a row or an event to the list in the warning with this text.
-    pub fn warn(&mut self, text: &'static str, name: &str, day: Date) {
+    pub fn add_to_warning(&mut self, text: &'static str, name: &str, day: Date) {
         let list = self.warning_lists.entry(text).or_default();
-        let name = truncate(&input::text::normalize_line(name), 40);
+        let name = truncate_to_width(&input::text::normalize_line(name), 40);
         match list.named.iter().position(|item| item.name == name) {
             Some(index) => list.named[index].further_days += 1,
-            None if list.named.len() < LISTED_MAX => {
+            None if list.named.len() < NAMES_PER_WARNING_MAX => {
                 list.named.push(WarningItem { name, first_day: day, further_days: 0 })
             }
             None => list.others += 1,
@@ -97,9 +101,9 @@ impl DayCollector {
         let mut days = Vec::new();
         for (date, names) in std::mem::take(&mut self.names) {
             let mut name = names.join(", ");
-            if input::text::count(&name) > NAME_CHARS_MAX || name.chars().count() > NAME_CODE_POINTS_MAX {
+            if input::text::grapheme_count(&name) > NAME_CHARS_MAX || name.chars().count() > NAME_CODE_POINTS_MAX {
                 name = format!("{}…", input::text::truncate(&name, NAME_CHARS_MAX - 1));
-                self.warn("names are cut to 50 characters", &name, date);
+                self.add_to_warning("names are cut to 50 characters", &name, date);
             }
             days.push(CalendarDay { date: date.to_string(), name, built_in: false });
         }
@@ -116,7 +120,7 @@ impl DayCollector {
 
     /// Returns the days with their names as one text, and the warnings.
     #[cfg(test)]
-    pub fn shown(self) -> (String, Vec<String>) {
+    pub fn into_text_and_warnings(self) -> (String, Vec<String>) {
         let (days, warnings) = self.finish();
         let days: Vec<_> = days.iter().map(|day| format!("{} {}", day.date, day.name).trim_end().to_owned()).collect();
         (days.join("; "), warnings)
@@ -139,7 +143,7 @@ mod tests {
         let mut days = DayCollector::default();
         let day = date(2027, 8, 2);
         for letter in 'a'..='z' {
-            days.add([(day, day)], &letter.to_string()).unwrap();
+            days.add_periods([(day, day)], &letter.to_string()).unwrap();
         }
         assert_eq!(days.names[&day].len(), NAMES_PER_DAY_MAX);
         let (days, warnings) = days.finish();
@@ -152,14 +156,14 @@ mod tests {
         let mut days = DayCollector::default();
         let period = (date(2027, 1, 1), date(2027, 1, 10));
         days.examined_days = EXAMINED_DAYS_MAX - 20;
-        days.add([period, period], "").unwrap();
-        assert!(days.add([period], "").unwrap_err().contains("span at most"));
+        days.add_periods([period, period], "").unwrap();
+        assert!(days.add_periods([period], "").unwrap_err().contains("span at most"));
     }
 
     #[test]
     fn a_warning_lists_few_names() {
         let mut days = DayCollector::default();
-        (0..100).for_each(|number| days.warn("odd", &(number / 2).to_string(), date(2027, 1, 1)));
+        (0..100).for_each(|number| days.add_to_warning("odd", &(number / 2).to_string(), date(2027, 1, 1)));
         let warning = days.finish().1.concat();
         assert!(warning.starts_with("odd: 0 (2027-01-01 and 1 more), 1 (") && warning.ends_with(", 40 others"));
     }

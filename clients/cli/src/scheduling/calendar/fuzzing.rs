@@ -21,8 +21,11 @@ fn check(read: Result<DayCollector, String>) -> bool {
     };
     assert!(days.len() <= 2_000 && days.is_sorted_by(|one, next| one.date < next.date));
     for day in &days {
-        assert!(("1900".."2200").contains(&day.date.as_str()) && input::time::day(&day.date).is_some(), "{day:?}");
-        assert!(input::text::count(&day.name) <= 50 && day.name.chars().count() <= 200, "{day:?}");
+        assert!(
+            ("1900".."2200").contains(&day.date.as_str()) && input::time::parse_date(&day.date).is_some(),
+            "{day:?}"
+        );
+        assert!(input::text::grapheme_count(&day.name) <= 50 && day.name.chars().count() <= 200, "{day:?}");
     }
     true
 }

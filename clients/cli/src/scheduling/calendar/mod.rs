@@ -16,7 +16,7 @@ use proto::series::v1::{
 
 use crate::common::failure::Failure;
 use crate::common::output::Output;
-use crate::common::table::{Table, sanitize};
+use crate::common::table::{Table, escape_controls};
 use crate::common::{Confirm, Context, omissions, plural};
 
 #[derive(Subcommand)]
@@ -100,9 +100,11 @@ pub async fn run(context: &mut Context, subcommand: CalendarSubcommand) -> Resul
                 client.send(GetCalendarRequest { id, year: year.unwrap_or(0), ..Default::default() }).await?;
             print_detail(out, &response.calendar.unwrap_or_default())?;
         }
-        CalendarSubcommand::List => {
-            out.print_list("calendars", &client.send(ListCalendarsRequest::default()).await?.calendars, calendar_table)?
-        }
+        CalendarSubcommand::List => out.print_json_or_table(
+            "calendars",
+            &client.send(ListCalendarsRequest::default()).await?.calendars,
+            calendar_table,
+        )?,
         CalendarSubcommand::Delete { id } => {
             let response = client.send(DeleteCalendarRequest { id: id.clone(), ..Default::default() }).await?;
             let text = match (response.deleted, id == "kr-holidays") {
@@ -110,7 +112,7 @@ pub async fn run(context: &mut Context, subcommand: CalendarSubcommand) -> Resul
                 (true, false) => format!("{id} is deleted"),
                 (false, false) => format!("there is no calendar {id}"),
             };
-            out.print(&response, &sanitize(&text))?;
+            out.print_json_or_line(&response, &escape_controls(&text))?;
         }
     }
     Ok(0)
@@ -119,7 +121,7 @@ pub async fn run(context: &mut Context, subcommand: CalendarSubcommand) -> Resul
 /// Describes the added days of `stored` that are not among `days`. It lists only the first few.
 fn omitted_days(stored: &Calendar, days: &[CalendarDay]) -> Vec<String> {
     let is_lost = |old: &&CalendarDay| !old.built_in && days.iter().all(|new| new.date != old.date);
-    let mut lost: Vec<String> = stored.days.iter().filter(is_lost).map(|day| sanitize(&day.date)).collect();
+    let mut lost: Vec<String> = stored.days.iter().filter(is_lost).map(|day| escape_controls(&day.date)).collect();
     if lost.len() > 10 {
         let more = lost.split_off(9).len();
         lost.push(format!("{more} more days"));
@@ -127,12 +129,12 @@ fn omitted_days(stored: &Calendar, days: &[CalendarDay]) -> Vec<String> {
     lost
 }
 
-fn print_change(out: &mut Output, calendar: Option<Calendar>, replayed: bool) -> Result<(), Failure> {
+fn print_change(out: &mut Output, calendar: Option<Calendar>, is_unchanged: bool) -> Result<(), Failure> {
     let calendar = calendar.unwrap_or_default();
-    let replay_note = if replayed { " (unchanged)" } else { "" };
-    out.print(
+    let replay_note = if is_unchanged { " (unchanged)" } else { "" };
+    out.print_json_or_line(
         &calendar,
-        &sanitize(&format!(
+        &escape_controls(&format!(
             "{} has {}, version {}{replay_note}",
             calendar.id,
             describe_size(&calendar),
@@ -143,7 +145,7 @@ fn print_change(out: &mut Output, calendar: Option<Calendar>, replayed: bool) ->
 
 fn print_detail(out: &mut Output, calendar: &Calendar) -> Result<(), Failure> {
     if out.is_json() {
-        return out.message(calendar);
+        return out.write_as_json(calendar);
     }
     let fields = [
         ("ID", calendar.id.clone()),
@@ -151,20 +153,21 @@ fn print_detail(out: &mut Output, calendar: &Calendar) -> Result<(), Failure> {
         ("DAYS", describe_size(calendar)),
         ("REMOVED", calendar.removed.join(" ")),
     ];
-    out.fields(8, &fields.map(|(label, text)| (label, sanitize(&text))))?;
+    out.write_fields(8, &fields.map(|(label, text)| (label, escape_controls(&text))))?;
     let mut table = Table::new(&["DATE", "WEEKDAY", "SOURCE", "NAME"]);
     for day in &calendar.days {
-        let weekday = input::time::day(&day.date).map(|date| date.strftime("%a").to_string()).unwrap_or_default();
+        let weekday =
+            input::time::parse_date(&day.date).map(|date| date.strftime("%a").to_string()).unwrap_or_default();
         let source = if day.built_in { "built in" } else { "added" };
-        table.row([day.date.clone(), weekday, source.to_owned(), day.name.clone()]);
+        table.add_row([day.date.clone(), weekday, source.to_owned(), day.name.clone()]);
     }
-    out.section(&table)
+    out.write_table_section(&table)
 }
 
 fn calendar_table(calendars: &[Calendar]) -> Table {
     let mut table = Table::new(&["ID", "VERSION", "DAYS"]);
     for calendar in calendars {
-        table.row([calendar.id.clone(), calendar.version.to_string(), describe_size(calendar)]);
+        table.add_row([calendar.id.clone(), calendar.version.to_string(), describe_size(calendar)]);
     }
     table
 }

@@ -1,6 +1,6 @@
 //! Parses days and periods as people write them: `2027-08-02~04`, `8/2(월) ~ 8/4(수)`, `12월 30일부터 1월 2일까지`.
 
-use input::date_formats::{self, Order};
+use input::date_formats::{self, DateOrder};
 use input::text::{normalize_ascii, to_nfc};
 use input::{lunar, lunar_formats};
 use jiff::SignedDuration;
@@ -15,7 +15,7 @@ const INTO_NEXT_YEAR_MAX: SignedDuration = SignedDuration::from_hours(92 * 24);
 /// The order and the year for dates that do not show them.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DateNotation {
-    pub order: Option<Order>,
+    pub order: Option<DateOrder>,
     /// The year of dates that have only a month and a day.
     pub year: Option<i16>,
 }
@@ -25,45 +25,45 @@ pub struct DateNotation {
 pub enum Error {
     Unreadable,
     Ambiguous,
-    Weekday,
+    WrongWeekday,
     NoYear,
     /// The lunar calendar has no such date. Holds the reason.
-    Lunar(String),
+    InvalidLunarDate(String),
 }
 
 impl Error {
-    pub fn expected(&self) -> String {
+    pub fn expected_input(&self) -> String {
         match self {
             Error::Unreadable => "a day such as 2027-02-08, or a period such as 2027-08-02~04".to_owned(),
             Error::Ambiguous => "a date with one meaning (choose it with --date-order ymd, dmy or mdy)".to_owned(),
-            Error::Weekday => "the weekday of that date".to_owned(),
+            Error::WrongWeekday => "the weekday of that date".to_owned(),
             Error::NoYear => "a date with its year (or give the year with --year)".to_owned(),
-            Error::Lunar(reason) => format!("a valid lunar date ({reason})"),
+            Error::InvalidLunarDate(reason) => format!("a valid lunar date ({reason})"),
         }
     }
 }
 
 impl DateNotation {
     /// Parses a period or a single day, and returns its first and its last day.
-    pub fn period(self, text: &str) -> Result<(Date, Date), Error> {
-        let Some((first, last)) = split_period(text) else { return self.day(text).map(|day| (day, day)) };
+    pub fn parse_period(self, text: &str) -> Result<(Date, Date), Error> {
+        let Some((first, last)) = split_period(text) else { return self.parse_day(text).map(|day| (day, day)) };
         // If either end is marked as lunar, both are. `Ok(None)` means that the text has no such mark.
         let lunar_prefix = if lunar_formats::to_solar(text) == Ok(None) { "" } else { "lunar " };
-        let day = self.day(&format!("{lunar_prefix}{first}"))?;
+        let day = self.parse_day(&format!("{lunar_prefix}{first}"))?;
         let matches_order = |order| parse_with_year(&first, Some(order)).is_ok_and(|(parsed, _)| parsed == day);
-        let is_day_first = matches_order(Order::DayMonthYear) && !matches_order(Order::YearMonthDay);
-        Ok((day, self.last_day(day, lunar_prefix, &last, is_day_first)?))
+        let is_day_first = matches_order(DateOrder::DayMonthYear) && !matches_order(DateOrder::YearMonthDay);
+        Ok((day, self.parse_period_end(day, lunar_prefix, &last, is_day_first)?))
     }
 
     /// Parses a day. A time of day other than 00:00 would be lost, so it is rejected.
-    pub fn day(self, text: &str) -> Result<Date, Error> {
-        self.day_and_time(text).and_then(require_whole_day)
+    pub fn parse_day(self, text: &str) -> Result<Date, Error> {
+        self.parse_day_and_time(text).and_then(require_whole_day)
     }
 
     /// Parses a day, and returns it with the time since midnight if one is given.
-    pub fn day_and_time(self, text: &str) -> Result<(Date, Option<SignedDuration>), Error> {
+    pub fn parse_day_and_time(self, text: &str) -> Result<(Date, Option<SignedDuration>), Error> {
         match parse_with_year(text, self.order) {
-            Err(Error::Unreadable) if self.order != Some(Order::DayMonthYear) => match self.year {
+            Err(Error::Unreadable) if self.order != Some(DateOrder::DayMonthYear) => match self.year {
                 Some(year) => parse_with_year(&format!("{year}-{text}"), None),
                 // A leap year is tried, so that 2/29 too is reported as a date without a year.
                 None => match parse_with_year(&format!("2028-{text}"), None) {
@@ -76,7 +76,7 @@ impl DateNotation {
     }
 
     /// Parses the end of a period, which may omit the year, or the year and the month.
-    fn last_day(self, first: Date, lunar_prefix: &str, text: &str, is_day_first: bool) -> Result<Date, Error> {
+    fn parse_period_end(self, first: Date, lunar_prefix: &str, text: &str, is_day_first: bool) -> Result<Date, Error> {
         let (year, month) = match lunar::month_of(first).filter(|_| !lunar_prefix.is_empty()) {
             Some(month) => (month.year, format!("{}{}", month.number, if month.is_leap { "L" } else { "" })),
             None => (first.year(), first.month().to_string()),
@@ -122,15 +122,15 @@ fn split_period(given: &str) -> Option<(String, String)> {
 }
 
 /// Parses a solar or lunar date that has its year.
-fn parse_with_year(text: &str, order: Option<Order>) -> Result<(Date, Option<SignedDuration>), Error> {
+fn parse_with_year(text: &str, order: Option<DateOrder>) -> Result<(Date, Option<SignedDuration>), Error> {
     let solar = lunar_formats::to_solar(text).map_err(|error| match error {
         lunar_formats::Error::Unreadable(_) => Error::Unreadable,
-        lunar_formats::Error::Missing(reason) => Error::Lunar(reason),
+        lunar_formats::Error::NoSuchDate(reason) => Error::InvalidLunarDate(reason),
     })?;
-    date_formats::day_and_time(solar.as_deref().unwrap_or(text), order).map_err(|error| match error {
+    date_formats::parse_date_and_time(solar.as_deref().unwrap_or(text), order).map_err(|error| match error {
         date_formats::Error::Unreadable => Error::Unreadable,
         date_formats::Error::Ambiguous => Error::Ambiguous,
-        date_formats::Error::Weekday => Error::Weekday,
+        date_formats::Error::WeekdayMismatch => Error::WrongWeekday,
     })
 }
 
@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     fn period(text: &str, year: Option<i16>) -> Result<String, Error> {
-        DateNotation { order: None, year }.period(text).map(|(first, last)| format!("{first} {last}"))
+        DateNotation { order: None, year }.parse_period(text).map(|(first, last)| format!("{first} {last}"))
     }
 
     #[test]
@@ -172,7 +172,7 @@ mod tests {
         for (text, expected) in [
             ("8/2~8/4", Error::NoYear),
             ("5/3/2027", Error::Ambiguous),
-            ("2027-08-02(월)~04(목)", Error::Weekday),
+            ("2027-08-02(월)~04(목)", Error::WrongWeekday),
             ("2027-08-02~", Error::Unreadable),
             ("2027-02-27~30", Error::Unreadable),
             ("2027-08-02~04~06", Error::Unreadable),

@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
-use input::date_formats::Order;
+use input::date_formats::DateOrder;
 use proto::series::v1::CalendarDay;
-use tables::import::date_order;
+use tables::import::parse_date_order;
 use tables::spreadsheet::FILE_MIB_MAX;
-use tables::text::truncate;
+use tables::text::truncate_to_width;
 
 use super::days::DayCollector;
 use super::notation::DateNotation;
@@ -34,8 +34,8 @@ pub struct DaySource {
     #[arg(long = "ignore-column", value_name = "HEADER", conflicts_with = "days")]
     ignored: Vec<String>,
     /// The order of the parts in dates such as 03/04/2027 and 27.03.04: ymd, dmy or mdy.
-    #[arg(long, value_name = "ORDER", value_parser = date_order)]
-    date_order: Option<Order>,
+    #[arg(long, value_name = "ORDER", value_parser = parse_date_order)]
+    date_order: Option<DateOrder>,
     /// The year of dates that have only a month and a day, such as 8/2.
     #[arg(long, value_parser = clap::value_parser!(i16).range(1_900..=2_199))]
     year: Option<i16>,
@@ -66,7 +66,7 @@ impl DaySource {
         let extension = path.extension().unwrap_or_default();
         let is_ics = ["ics", "ical"].iter().any(|known| extension.eq_ignore_ascii_case(known));
         let bytes = text_file::read_bytes(path, if is_ics { ics::FILE_MIB_MAX } else { FILE_MIB_MAX })?;
-        if !is_ics && !ics::is_calendar(&bytes) {
+        if !is_ics && !ics::looks_like_icalendar(&bytes) {
             return table::read(&bytes, self.sheet.as_deref(), &self.ignored, notation);
         }
         if self.sheet.is_some() || !self.ignored.is_empty() {
@@ -82,11 +82,12 @@ fn from_arguments(arguments: &[String], notation: DateNotation) -> Result<DayCol
         let (text, name) = argument.split_once('=').unwrap_or((argument, ""));
         // `parse_period` makes both ends lunar if one is marked so. Two complete dates around ".." are parsed
         // separately instead, so each is lunar only if it has its own mark.
-        let day = |text| DateNotation { year: None, ..notation }.day(text).ok();
+        let day = |text| DateNotation { year: None, ..notation }.parse_day(text).ok();
         let two_full_dates = text.split_once("..").and_then(|(first, last)| day(first).zip(day(last)));
-        let period = two_full_dates.map_or_else(|| notation.period(text), Ok);
-        let period = period.map_err(|error| format!("expected {}, got {:?}", error.expected(), truncate(text, 40)))?;
-        days.add([period], name)?;
+        let period = two_full_dates.map_or_else(|| notation.parse_period(text), Ok);
+        let period = period
+            .map_err(|error| format!("expected {}, got {:?}", error.expected_input(), truncate_to_width(text, 40)))?;
+        days.add_periods([period], name)?;
     }
     Ok(days)
 }
@@ -97,7 +98,7 @@ mod tests {
 
     fn read(arguments: &[&str]) -> Result<String, String> {
         let arguments: Vec<_> = arguments.iter().map(|text| (*text).to_owned()).collect();
-        Ok(from_arguments(&arguments, DateNotation::default())?.shown().0)
+        Ok(from_arguments(&arguments, DateNotation::default())?.into_text_and_warnings().0)
     }
 
     #[test]

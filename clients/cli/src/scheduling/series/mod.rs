@@ -1,6 +1,6 @@
 //! `bosingak series`: manages recurring work. A series schedules one trigger for each occurrence of its rule.
 
-mod omitted;
+mod omitted_settings;
 mod options;
 mod show;
 
@@ -11,8 +11,8 @@ use proto::series::v1::{
     PauseSeriesRequest, ResumeSeriesRequest, RunNowResult, RunSeriesNowRequest, Series,
 };
 
-use crate::common::failure::{CONFLICT, Failure};
-use crate::common::table::sanitize;
+use crate::common::failure::{EXIT_CONFLICT, Failure};
+use crate::common::table::escape_controls;
 use crate::common::{Context, omissions, paging, plural};
 
 #[derive(Subcommand)]
@@ -99,30 +99,31 @@ pub async fn run(context: &mut Context, subcommand: SeriesSubcommand) -> Result<
     let client = context.client.clone();
     match subcommand {
         SeriesSubcommand::Preview(options) => {
-            let request = options.request();
-            show::preview(&mut context.out, &client.send(request).await?)?;
+            let request = options.into_request();
+            show::print_preview(&mut context.out, &client.send(request).await?)?;
         }
         SeriesSubcommand::Put(options) => {
             let confirm = options.confirm;
-            let mut request = options.request()?;
+            let mut request = options.into_request()?;
             // A put replaces the whole series, so confirm before it drops stored settings that the options leave out.
-            let (omitted, version) = omitted::find(&client, request.series.clone().unwrap_or_default()).await?;
-            let dropped = omissions::confirm_dropping(
+            let (omitted, stored_version) =
+                omitted_settings::find(&client, request.series.clone().unwrap_or_default()).await?;
+            let dropped_settings = omissions::confirm_dropping(
                 confirm,
                 context.out.format,
                 &omitted,
                 "the same with the options of these settings",
             )?;
-            request.expected_version = dropped.expected_version(request.expected_version, version);
+            request.expected_version = dropped_settings.expected_version(request.expected_version, stored_version);
             let response = client.send(request).await?;
-            dropped.warn(context.out.format);
+            dropped_settings.warn(context.out.format);
             let status = response.series.as_ref().and_then(|series| series.status.clone()).unwrap_or_default();
             print_state(context, response.series, response.replayed)?;
             show::print_schedule(&mut context.out, &status)?;
         }
         SeriesSubcommand::Get { id } => {
             let response = client.send(GetSeriesRequest { id, ..Default::default() }).await?;
-            show::detail(&mut context.out, &response.series.unwrap_or_default())?;
+            show::print_details(&mut context.out, &response.series.unwrap_or_default())?;
         }
         SeriesSubcommand::List { limit } => list(context, paging::items_max(limit)).await?,
         SeriesSubcommand::Pause { id } => {
@@ -158,7 +159,7 @@ async fn run_now(context: &mut Context, id: String, request_id: String) -> Resul
     let response = context.client.run_series_now(request).await?;
     let trigger = &response.trigger_id;
     let (text, code) = match response.result() {
-        RunNowResult::Skipped => (format!("{id} does not run: its trigger {trigger} has not ended"), CONFLICT),
+        RunNowResult::Skipped => (format!("{id} does not run: its trigger {trigger} has not ended"), EXIT_CONFLICT),
         RunNowResult::Buffered => (format!("{id} runs when its trigger {trigger} has ended"), 0),
         RunNowResult::Started | RunNowResult::Unspecified => (format!("{id} runs now as trigger {trigger}"), 0),
     };
@@ -178,12 +179,12 @@ async fn delete(context: &mut Context, id: String, abort_pending: bool) -> Resul
 }
 
 fn print(context: &mut Context, message: &impl Name, text: &str) -> Result<(), Failure> {
-    context.out.print(message, &sanitize(text))
+    context.out.print_json_or_line(message, &escape_controls(text))
 }
 
-fn print_state(context: &mut Context, series: Option<Series>, replayed: bool) -> Result<(), Failure> {
+fn print_state(context: &mut Context, series: Option<Series>, is_unchanged: bool) -> Result<(), Failure> {
     let series = series.unwrap_or_default();
-    let replay_note = if replayed { " (unchanged)" } else { "" };
+    let replay_note = if is_unchanged { " (unchanged)" } else { "" };
     print(context, &series, &format!("{}{replay_note}", show::describe_state(&series)))
 }
 
@@ -200,6 +201,6 @@ async fn list(context: &mut Context, limit: usize) -> Result<(), Failure> {
             break;
         }
     }
-    paging::print_first(&mut context.out, "series", &series, limit, show::table)?;
+    paging::print_up_to_limit(&mut context.out, "series", &series, limit, show::table)?;
     show::print_list_warnings(&mut context.out, &series[..series.len().min(limit)])
 }

@@ -10,8 +10,8 @@ use proto::v1::{LocalTimePolicy, Priority, RetryPolicy};
 use crate::common::failure::Failure;
 use crate::common::{Confirm, duration};
 use crate::scheduling::retry::RetryOptions;
-use crate::scheduling::trigger::list::{label, label_map};
-use crate::scheduling::trigger::schedule::{PriorityOption, read_input};
+use crate::scheduling::trigger::list::{label_map, parse_label};
+use crate::scheduling::trigger::schedule::{PriorityOption, read_file_or_stdin};
 
 /// The recurrence rule of a series.
 #[derive(Args)]
@@ -39,14 +39,14 @@ struct RuleOptions {
     #[arg(long, value_name = "TIME")]
     start: Option<String>,
     /// The policy for a local time that a clock change skips or repeats.
-    #[arg(long, value_enum, value_name = "POLICY", default_value_t = ClockChange::Compatible)]
-    clock_change: ClockChange,
+    #[arg(long, value_enum, value_name = "POLICY", default_value_t = ClockChangePolicy::Compatible)]
+    clock_change: ClockChangePolicy,
     /// A calendar whose days are days off, as in kr-holidays. Can be repeated.
     #[arg(long = "calendar", value_name = "ID")]
     calendars: Vec<String>,
     /// The policy for an occurrence on a day off. With --calendar or --weekend, the default is skip.
     #[arg(long, value_enum, value_name = "POLICY", ignore_case = true)]
-    day_off: Option<DayOff>,
+    day_off: Option<DayOffPolicy>,
     /// The weekdays that are days off, as in SAT,SUN, or none. The default is none with skip, and otherwise SAT,SUN.
     #[arg(long, value_name = "DAYS")]
     weekend: Option<String>,
@@ -63,7 +63,7 @@ enum Dialect {
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-enum DayOff {
+enum DayOffPolicy {
     /// The occurrence does not run.
     Skip,
     /// It runs on the next business day.
@@ -73,7 +73,7 @@ enum DayOff {
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-enum ClockChange {
+enum ClockChangePolicy {
     /// A skipped time runs later, a repeated one the first time.
     Compatible,
     /// A skipped time runs earlier, a repeated one the first time.
@@ -85,7 +85,7 @@ enum ClockChange {
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-enum Missed {
+enum MissedPolicy {
     /// Only the latest runs.
     Latest,
     /// None runs.
@@ -95,7 +95,7 @@ enum Missed {
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-enum Overlap {
+enum OverlapPolicy {
     /// The occurrence does not run.
     Skip,
     /// The occurrence waits, and a newer one replaces it.
@@ -132,11 +132,11 @@ pub struct PutOptions {
     #[command(flatten)]
     rule: RuleOptions,
     /// The policy for occurrences that are more than 60 s late, as after an outage.
-    #[arg(long, value_enum, value_name = "POLICY", ignore_case = true, default_value_t = Missed::Latest)]
-    missed: Missed,
+    #[arg(long, value_enum, value_name = "POLICY", ignore_case = true, default_value_t = MissedPolicy::Latest)]
+    missed: MissedPolicy,
     /// The policy for an occurrence that is due before the previous run has ended.
-    #[arg(long, value_enum, value_name = "POLICY", ignore_case = true, default_value_t = Overlap::Skip)]
-    overlap: Overlap,
+    #[arg(long, value_enum, value_name = "POLICY", ignore_case = true, default_value_t = OverlapPolicy::Skip)]
+    overlap: OverlapPolicy,
     /// The payload for the executor, as text.
     #[arg(long, value_name = "TEXT", group = "what")]
     payload: Option<String>,
@@ -144,7 +144,7 @@ pub struct PutOptions {
     #[arg(long, value_name = "FILE", group = "what")]
     payload_file: Option<PathBuf>,
     /// A label for the triggers, as in customer=42. Can be repeated.
-    #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = label)]
+    #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = parse_label)]
     labels: Vec<(String, String)>,
     /// The key that determines which executor gets the triggers.
     #[arg(long)]
@@ -168,10 +168,10 @@ impl RuleOptions {
     fn into_series(self) -> Series {
         let every = self.every.map(|every| series::Rule::Every(duration::to_proto(every)));
         let clock_change = match self.clock_change {
-            ClockChange::Compatible => LocalTimePolicy::Compatible,
-            ClockChange::Earlier => LocalTimePolicy::Earlier,
-            ClockChange::Later => LocalTimePolicy::Later,
-            ClockChange::Reject => LocalTimePolicy::Reject,
+            ClockChangePolicy::Compatible => LocalTimePolicy::Compatible,
+            ClockChangePolicy::Earlier => LocalTimePolicy::Earlier,
+            ClockChangePolicy::Later => LocalTimePolicy::Later,
+            ClockChangePolicy::Reject => LocalTimePolicy::Reject,
         };
         let dialect = match self.dialect {
             None => v1::CronDialect::Unspecified,
@@ -181,9 +181,9 @@ impl RuleOptions {
         };
         let day_off = match self.day_off {
             None => v1::DayOff::Unspecified,
-            Some(DayOff::Skip) => v1::DayOff::Skip,
-            Some(DayOff::Next) => v1::DayOff::Next,
-            Some(DayOff::Previous) => v1::DayOff::Previous,
+            Some(DayOffPolicy::Skip) => v1::DayOff::Skip,
+            Some(DayOffPolicy::Next) => v1::DayOff::Next,
+            Some(DayOffPolicy::Previous) => v1::DayOff::Previous,
         };
         Series {
             cron_dialect: dialect.into(),
@@ -200,7 +200,7 @@ impl RuleOptions {
 }
 
 impl PreviewOptions {
-    pub fn request(self) -> PreviewSeriesRequest {
+    pub fn into_request(self) -> PreviewSeriesRequest {
         PreviewSeriesRequest {
             series: self.id.is_none().then(|| self.rule.into_series()),
             id: self.id.unwrap_or_default(),
@@ -212,9 +212,9 @@ impl PreviewOptions {
 }
 
 impl PutOptions {
-    pub fn request(self) -> Result<PutSeriesRequest, Failure> {
+    pub fn into_request(self) -> Result<PutSeriesRequest, Failure> {
         let payload = match &self.payload_file {
-            Some(file) => read_input(file, "--payload-file")?,
+            Some(file) => read_file_or_stdin(file, "--payload-file")?,
             None => self.payload.unwrap_or_default().into(),
         };
         let trigger = Template {
@@ -228,14 +228,14 @@ impl PutOptions {
         };
         let mut series = Series { id: self.id, trigger: Some(trigger), ..self.rule.into_series() };
         series.set_missed(match self.missed {
-            Missed::Latest => v1::Missed::Latest,
-            Missed::None => v1::Missed::None,
-            Missed::All => v1::Missed::All,
+            MissedPolicy::Latest => v1::Missed::Latest,
+            MissedPolicy::None => v1::Missed::None,
+            MissedPolicy::All => v1::Missed::All,
         });
         series.set_overlap(match self.overlap {
-            Overlap::Skip => v1::Overlap::Skip,
-            Overlap::BufferOne => v1::Overlap::BufferOne,
-            Overlap::Allow => v1::Overlap::Allow,
+            OverlapPolicy::Skip => v1::Overlap::Skip,
+            OverlapPolicy::BufferOne => v1::Overlap::BufferOne,
+            OverlapPolicy::Allow => v1::Overlap::Allow,
         });
         let traceparent = self.traceparent.unwrap_or_default();
         Ok(PutSeriesRequest {

@@ -7,9 +7,9 @@ use proto::series::v1::{
 
 use crate::common::failure::Failure;
 use crate::common::output::{Output, print_note, warn};
-use crate::common::table::{Table, sanitize, truncate};
+use crate::common::table::{Table, escape_controls, truncate_to_width};
 use crate::common::timestamp;
-use crate::scheduling::trigger::{UNREADABLE, format_payload};
+use crate::scheduling::trigger::{UNDECRYPTABLE_PLACEHOLDER, format_payload};
 
 /// Describes the state of a series in one line.
 pub fn describe_state(series: &Series) -> String {
@@ -17,7 +17,7 @@ pub fn describe_state(series: &Series) -> String {
     let state = match (status.state(), &status.next) {
         (SeriesState::Paused, _) => "is paused".to_owned(),
         (SeriesState::Ended, _) => "has ended".to_owned(),
-        (_, Some(next)) => format!("runs next at {}", timestamp::show(next.due)),
+        (_, Some(next)) => format!("runs next at {}", timestamp::format(next.due)),
         (_, None) => "has no further date that runs".to_owned(),
     };
     format!("{} {state}, version {}", series.id, status.version)
@@ -30,10 +30,10 @@ pub fn print_schedule(out: &mut Output, status: &SeriesStatus) -> Result<(), Fai
         return Ok(());
     }
     if !status.description.is_empty() {
-        out.line(&sanitize(&status.description))?;
+        out.write_line(&escape_controls(&status.description))?;
     }
     if !status.upcoming.is_empty() {
-        out.table(&occurrence_table(&status.upcoming))?;
+        out.write_table(&occurrence_table(&status.upcoming))?;
     }
     print_warnings(out, &status.warnings)
 }
@@ -59,31 +59,31 @@ pub fn print_list_warnings(out: &mut Output, series_list: &[Series]) -> Result<(
 
 fn print_warnings(out: &mut Output, warnings: &[String]) -> Result<(), Failure> {
     out.flush()?;
-    warnings.iter().for_each(|warning| warn(out.format, &sanitize(warning)));
+    warnings.iter().for_each(|warning| warn(out.format, &escape_controls(warning)));
     Ok(())
 }
 
-pub fn preview(out: &mut Output, response: &PreviewSeriesResponse) -> Result<(), Failure> {
+pub fn print_preview(out: &mut Output, response: &PreviewSeriesResponse) -> Result<(), Failure> {
     if out.is_json() {
-        return out.message(response);
+        return out.write_as_json(response);
     }
-    print_note(out.format, &sanitize(&response.description));
+    print_note(out.format, &escape_controls(&response.description));
     if response.paused {
         print_note(out.format, "The series is paused: none of these runs until it is resumed.");
     }
-    out.table(&occurrence_table(&response.occurrences))?;
+    out.write_table(&occurrence_table(&response.occurrences))?;
     print_warnings(out, &response.warnings)
 }
 
-pub fn detail(out: &mut Output, series: &Series) -> Result<(), Failure> {
+pub fn print_details(out: &mut Output, series: &Series) -> Result<(), Failure> {
     if out.is_json() {
-        return out.message(series);
+        return out.write_as_json(series);
     }
     let status = series.status.clone().unwrap_or_default();
     let trigger = series.trigger.clone().unwrap_or_default();
-    let date = |date: &Occurrence| {
+    let format_occurrence = |date: &Occurrence| {
         let note = if date.note.is_empty() { String::new() } else { format!(": {}", date.note) };
-        format!("{}, due {}{note}", date.local_time, timestamp::with_relative(date.due))
+        format!("{}, due {}{note}", date.local_time, timestamp::format_with_relative(date.due))
     };
     let dialect = Some(series.cron_dialect()).filter(|dialect| *dialect != CronDialect::Unspecified);
     let labels: Vec<String> = trigger.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
@@ -105,19 +105,22 @@ pub fn detail(out: &mut Output, series: &Series) -> Result<(), Failure> {
         ("OVERLAP", cli_spelling(series.overlap().as_str_name(), "OVERLAP_")),
         ("TOPIC", trigger.topic),
         ("LABELS", labels.join(" ")),
-        ("PAYLOAD", if trigger.unreadable { UNREADABLE.to_owned() } else { format_payload(&trigger.payload) }),
-        ("NEXT", status.next.as_ref().map(date).unwrap_or_default()),
-        ("THEN", status.upcoming.get(1).map(date).unwrap_or_default()),
-        ("THEN", status.upcoming.get(2).map(date).unwrap_or_default()),
-        ("WAITING", status.waiting.as_ref().map(date).unwrap_or_default()),
+        (
+            "PAYLOAD",
+            if trigger.unreadable { UNDECRYPTABLE_PLACEHOLDER.to_owned() } else { format_payload(&trigger.payload) },
+        ),
+        ("NEXT", status.next.as_ref().map(format_occurrence).unwrap_or_default()),
+        ("THEN", status.upcoming.get(1).map(format_occurrence).unwrap_or_default()),
+        ("THEN", status.upcoming.get(2).map(format_occurrence).unwrap_or_default()),
+        ("WAITING", status.waiting.as_ref().map(format_occurrence).unwrap_or_default()),
         ("EXCLUDED", status.excluded.join(" ")),
         ("LAST TRIGGER", status.last_trigger_id),
         ("RAN", status.counts.unwrap_or_default().ran.to_string()),
         ("DID NOT RUN", describe_not_run(status.counts.unwrap_or_default())),
         ("SKIPPED", skipped),
     ];
-    out.fields(13, &rows.map(|(label, text)| (label, sanitize(&text))))?;
-    out.section(&occurrence_table(&status.not_run))?;
+    out.write_fields(13, &rows.map(|(label, text)| (label, escape_controls(&text))))?;
+    out.write_table_section(&occurrence_table(&status.not_run))?;
     print_warnings(out, &status.warnings)
 }
 
@@ -125,13 +128,13 @@ pub fn table(series_list: &[Series]) -> Table {
     let mut table = Table::new(&["ID", "STATE", "RULE", "ZONE", "TOPIC", "NEXT"]);
     for series in series_list {
         let status = series.status.clone().unwrap_or_default();
-        table.row([
+        table.add_row([
             series.id.clone(),
             cli_spelling(status.state().as_str_name(), "SERIES_STATE_"),
-            truncate(&format_rule(series), 40),
+            truncate_to_width(&format_rule(series), 40),
             series.time_zone.clone(),
             series.trigger.as_ref().map(|trigger| trigger.topic.clone()).unwrap_or_default(),
-            timestamp::show(status.next.and_then(|next| next.due)),
+            timestamp::format(status.next.and_then(|next| next.due)),
         ]);
     }
     table
@@ -147,7 +150,7 @@ fn occurrence_table(occurrences: &[Occurrence]) -> Table {
             }
             reason => format!("does not run: {}", cli_spelling(reason.as_str_name(), "NOT_RUN_REASON_")),
         };
-        table.row([timestamp::show(occurrence.due), occurrence.local_time.clone(), note]);
+        table.add_row([timestamp::format(occurrence.due), occurrence.local_time.clone(), note]);
     }
     table
 }
@@ -156,7 +159,7 @@ fn format_rule(series: &Series) -> String {
     match &series.rule {
         Some(Rule::Cron(text) | Rule::Rrule(text)) => text.clone(),
         Some(Rule::Every(every)) => {
-            // `duration::show` keeps only the two largest units, but this must be exact.
+            // `duration::format` keeps only the two largest units, but this must be exact.
             let units = [(86_400, "d"), (3_600, "h"), (60, "m")];
             let (size, unit) = units.into_iter().find(|(size, _)| every.seconds % size == 0).unwrap_or((1, "s"));
             format!("every {}{unit}", every.seconds / size)

@@ -7,7 +7,7 @@ use super::batch::{BatchResults, TriggerIds};
 use crate::common::Context;
 use crate::common::failure::Failure;
 use crate::common::output::print_note;
-use crate::common::table::sanitize;
+use crate::common::table::escape_controls;
 
 const CALLS_IN_FLIGHT_MAX: usize = 64;
 
@@ -23,15 +23,18 @@ pub async fn run(context: &mut Context, options: TriggerIds) -> Result<u8, Failu
         results.record(id, response, |response| describe_outcome(id, &response.receipt.unwrap_or_default()))?;
     }
     if ids.len() != 1 {
-        print_note(context.out.format, &format!("{} stopped, {} refused", results.succeeded, results.failure_count()));
+        print_note(
+            context.out.format,
+            &format!("{} stopped, {} refused", results.success_count, results.failure_count()),
+        );
     }
     results.print(context)
 }
 
 fn describe_outcome(id: &str, receipt: &Receipt) -> String {
     match receipt.outcome() {
-        Outcome::Cancelled => format!("{} is cancelled: it had not fired", sanitize(id)),
-        _ => format!("{} is aborted: {}", sanitize(id), describe_execution(receipt)),
+        Outcome::Cancelled => format!("{} is cancelled: it had not fired", escape_controls(id)),
+        _ => format!("{} is aborted: {}", escape_controls(id), describe_execution(receipt)),
     }
 }
 

@@ -4,9 +4,9 @@ use client::{Error, Reason};
 use proto::v1::CancelRequest;
 use serde_json::{Value, json};
 
-use crate::common::failure::{Failure, NOT_FOUND, PARTIAL};
+use crate::common::failure::{EXIT_NOT_FOUND, EXIT_PARTIAL, Failure};
 use crate::common::output::{Format, print_note};
-use crate::common::table::sanitize;
+use crate::common::table::escape_controls;
 use crate::common::{Context, json, text_file};
 
 /// The maximum number of items in one call.
@@ -30,20 +30,20 @@ impl TriggerIds {
             [dash] if dash == "-" => read_ids_from_stdin()?,
             ids => ids.to_vec(),
         };
-        check_expected(&ids, self.expected)?;
+        check_expected_needs_single_id(&ids, self.expected)?;
         Ok(ids)
     }
 }
 
 /// Rejects `--expected` unless there is exactly one id.
-pub fn check_expected(ids: &[String], expected: u64) -> Result<(), Failure> {
+pub fn check_expected_needs_single_id(ids: &[String], expected: u64) -> Result<(), Failure> {
     match (expected, ids.len()) {
         (0, _) | (_, 1) => Ok(()),
         _ => Err(Failure::usage("--expected", "applies only to a single trigger", "one id")),
     }
 }
 
-fn is_too_old<T>(response: &Result<T, Error>) -> bool {
+fn is_request_id_too_old<T>(response: &Result<T, Error>) -> bool {
     matches!(response, Err(error) if error.reason() == Some(&Reason::RequestTooOld))
 }
 
@@ -57,7 +57,7 @@ pub async fn cancel(context: &mut Context, options: TriggerIds) -> Result<u8, Fa
             ..CancelRequest::default()
         };
         let mut responses = context.client.batch_cancel(chunk.iter().map(cancel_request).collect()).await;
-        if responses.as_ref().is_ok_and(|responses| responses.iter().all(is_too_old)) {
+        if responses.as_ref().is_ok_and(|responses| responses.iter().all(is_request_id_too_old)) {
             // Request ids carry the client's time, and the server rejected all of them because this clock is behind.
             // The client has learned the server's time from that response, so try again with new ids.
             responses = context.client.batch_cancel(chunk.iter().map(cancel_request).collect()).await;
@@ -65,7 +65,7 @@ pub async fn cancel(context: &mut Context, options: TriggerIds) -> Result<u8, Fa
         match responses {
             Ok(responses) => {
                 for (id, response) in chunk.iter().zip(responses) {
-                    results.record(id, response, |_| format!("{} is cancelled", sanitize(id)))?;
+                    results.record(id, response, |_| format!("{} is cancelled", escape_controls(id)))?;
                 }
             }
             Err(error) => chunk.iter().for_each(|id| results.record_failure(id, error.clone())),
@@ -74,7 +74,7 @@ pub async fn cancel(context: &mut Context, options: TriggerIds) -> Result<u8, Fa
     if ids.len() > 1 {
         print_note(
             context.out.format,
-            &format!("{} cancelled, {} refused", results.succeeded, results.failure_count()),
+            &format!("{} cancelled, {} refused", results.success_count, results.failure_count()),
         );
     }
     results.print(context)
@@ -82,7 +82,11 @@ pub async fn cancel(context: &mut Context, options: TriggerIds) -> Result<u8, Fa
 
 fn read_ids_from_stdin() -> Result<Vec<String>, Failure> {
     let bytes = text_file::read_unlimited("-".as_ref())?;
-    Ok(input::file::decode(&bytes)?.lines().map(input::text::normalize_ascii).filter(|id| !id.is_empty()).collect())
+    Ok(input::file::decode_text(&bytes)?
+        .lines()
+        .map(input::text::normalize_ascii)
+        .filter(|id| !id.is_empty())
+        .collect())
 }
 
 /// A response as JSON and as text.
@@ -95,12 +99,12 @@ struct Success {
 pub struct BatchResults {
     rows: Vec<(String, Result<Success, Failure>)>,
     /// The number of successes.
-    pub succeeded: usize,
+    pub success_count: usize,
 }
 
 impl BatchResults {
     pub fn new() -> Self {
-        BatchResults { rows: Vec::new(), succeeded: 0 }
+        BatchResults { rows: Vec::new(), success_count: 0 }
     }
 
     /// Records a success or a failure. `sentence` describes a success.
@@ -111,7 +115,7 @@ impl BatchResults {
         sentence: impl FnOnce(M) -> String,
     ) -> Result<(), Failure> {
         match response {
-            Ok(response) => self.record_success(id, json::value(&response)?, sentence(response)),
+            Ok(response) => self.record_success(id, json::to_value(&response)?, sentence(response)),
             Err(error) => self.record_failure(id, error),
         }
         Ok(())
@@ -119,7 +123,7 @@ impl BatchResults {
 
     /// Records a success, with its response as JSON and as text.
     pub fn record_success(&mut self, id: &str, response: Value, sentence: String) {
-        self.succeeded += 1;
+        self.success_count += 1;
         self.rows.push((id.to_owned(), Ok(Success { json: response, sentence })));
     }
 
@@ -130,31 +134,31 @@ impl BatchResults {
 
     /// Returns the number of failures.
     pub fn failure_count(&self) -> usize {
-        self.rows.len() - self.succeeded
+        self.rows.len() - self.success_count
     }
 
-    /// Prints all results and returns the exit code: that of the first failure if nothing succeeded, and [`PARTIAL`] if
-    /// only some did.
+    /// Prints all results and returns the exit code: that of the first failure if nothing succeeded, and
+    /// [`EXIT_PARTIAL`] if only some did.
     pub fn print(self, context: &mut Context) -> Result<u8, Failure> {
         let Context { out, namespace, .. } = context;
-        let first_failure_code = self.rows.iter().find_map(|(_, result)| result.as_ref().err()).map(Failure::code);
+        let first_failure_code = self.rows.iter().find_map(|(_, result)| result.as_ref().err()).map(Failure::exit_code);
         let code = match first_failure_code {
             None => 0,
-            Some(_) if self.succeeded > 0 => PARTIAL,
+            Some(_) if self.success_count > 0 => EXIT_PARTIAL,
             Some(code) => code,
         };
         if out.format == Format::Table {
             for (id, result) in self.rows {
                 match result {
-                    Ok(Success { sentence, .. }) => out.line(&sentence)?,
+                    Ok(Success { sentence, .. }) => out.write_line(&sentence)?,
                     Err(failure) => {
                         // Flush first, so that stdout and stderr appear in the order of the results.
                         out.flush()?;
-                        let subject = match failure.code() {
-                            NOT_FOUND => format!("trigger {id:?} in namespace {namespace:?}"),
-                            _ => sanitize(&id),
+                        let subject = match failure.exit_code() {
+                            EXIT_NOT_FOUND => format!("trigger {id:?} in namespace {namespace:?}"),
+                            _ => escape_controls(&id),
                         };
-                        failure.with_subject(&subject).print(out.format, &mut std::io::stderr());
+                        failure.with_prefix(&subject).print(out.format, &mut std::io::stderr());
                     }
                 }
             }
@@ -164,7 +168,7 @@ impl BatchResults {
             Ok(Success { json: response, .. }) => json!({ "id": id, "ok": response }),
             Err(failure) => json!({ "id": id, "error": failure.to_json() }),
         });
-        out.list("results", values.collect(), None)?;
+        out.write_json_list("results", values.collect(), None)?;
         Ok(code)
     }
 }

@@ -6,7 +6,7 @@ use proto::v1::DebounceRequest;
 
 use super::schedule::ContentOptions;
 use crate::common::failure::Failure;
-use crate::common::table::sanitize;
+use crate::common::table::escape_controls;
 use crate::common::{Context, duration, timestamp};
 
 #[derive(clap::Args)]
@@ -33,7 +33,7 @@ pub struct DebounceOptions {
 }
 
 pub async fn run(context: &mut Context, options: DebounceOptions) -> Result<u8, Failure> {
-    let content = options.content.request()?;
+    let content = options.content.into_request()?;
     let request = DebounceRequest {
         id: options.id,
         topic: options.topic,
@@ -51,16 +51,17 @@ pub async fn run(context: &mut Context, options: DebounceOptions) -> Result<u8, 
     };
     let response = context.client.debounce(request).await?;
     if context.out.is_json() {
-        context.out.message(&response)?;
+        context.out.write_as_json(&response)?;
     } else {
-        let id = sanitize(&response.trigger_id);
-        let due = timestamp::with_relative(response.due);
+        let id = escape_controls(&response.trigger_id);
+        let due = timestamp::format_with_relative(response.due);
         let replay_note = if response.replayed { " (called before)" } else { "" };
-        context.out.line(&format!("{id} is due {due}, call {}{replay_note}", response.calls))?;
+        context.out.write_line(&format!("{id} is due {due}, call {}{replay_note}", response.calls))?;
         if !response.waits_for.is_empty() {
-            context
-                .out
-                .line(&format!("it waits until the previous round has ended: {}", sanitize(&response.waits_for)))?;
+            context.out.write_line(&format!(
+                "it waits until the previous round has ended: {}",
+                escape_controls(&response.waits_for)
+            ))?;
         }
     }
     Ok(0)

@@ -13,11 +13,11 @@ use proto::v1::{
 use super::links;
 use crate::common::failure::Failure;
 use crate::common::{Context, timestamp};
-use crate::scheduling::backlog::{Finding, executor_command};
+use crate::scheduling::backlog::{Finding, start_executor_command};
 use crate::scheduling::pause;
 
 /// The number of blocked triggers that are followed.
-const CHAIN_MAX: usize = 20;
+const BLOCKER_CHAIN_MAX: usize = 20;
 
 pub async fn run(context: &mut Context, id: String) -> Result<u8, Failure> {
     let client = &context.client;
@@ -28,25 +28,25 @@ pub async fn run(context: &mut Context, id: String) -> Result<u8, Failure> {
             findings.extend(explain_unblocked(client, &trigger).await?);
             break;
         };
-        if findings.len() == CHAIN_MAX {
+        if findings.len() == BLOCKER_CHAIN_MAX {
             let text = format!("{} is blocked too; the chain continues there", trigger.id);
-            findings.push(Finding { text, command: command_line(&trigger, "trigger explain") });
+            findings.push(Finding { text, remedy_command: command_line(&trigger, "trigger explain") });
             break;
         }
         let accepts_children = trigger.child_counts.is_some_and(|counts| !counts.closed);
         let close_command =
             if accepts_children { command_line(&trigger, "trigger close-children") } else { String::new() };
-        findings.push(Finding { text: format!("{} waits for {obstacles}", trigger.id), command: close_command });
+        findings.push(Finding { text: format!("{} waits for {obstacles}", trigger.id), remedy_command: close_command });
         match first_blocker(client, &trigger).await {
             Ok(obstacle) => next = obstacle,
             Err(error) => findings.push(Finding {
                 text: format!("the trigger that it waits for is unknown: {error}"),
-                command: String::new(),
+                remedy_command: String::new(),
             }),
         }
     }
     if context.out.is_json() {
-        context.out.list("findings", findings.iter().map(Finding::to_json).collect(), None)?;
+        context.out.write_json_list("findings", findings.iter().map(Finding::to_json).collect(), None)?;
     } else {
         findings.iter().try_for_each(|finding| finding.print(&mut context.out))?;
     }
@@ -98,7 +98,7 @@ async fn explain_unblocked(client: &Client, trigger: &Trigger) -> Result<Vec<Fin
         .and_then(|stored| stored.limits);
     let is_due = is_due_at(trigger, backlog.as_of.unwrap_or_default());
     let mut findings = vec![describe_state(trigger, is_due)];
-    if is_waiting(trigger) {
+    if is_waiting_for_delivery(trigger) {
         findings.extend(topic_obstacles(
             &backlog.topics.pop().unwrap_or_default(),
             &limits.unwrap_or_default(),
@@ -107,7 +107,7 @@ async fn explain_unblocked(client: &Client, trigger: &Trigger) -> Result<Vec<Fin
     }
     if trigger.blocks_others {
         let text = "other triggers wait until it is requeued or dropped; a drop cancels those that depend on it".into();
-        findings.push(Finding { text, command: command_line(trigger, "dead-letter drop") });
+        findings.push(Finding { text, remedy_command: command_line(trigger, "dead-letter drop") });
     }
     Ok(findings)
 }
@@ -118,10 +118,10 @@ async fn explain_without_backlog(client: &Client, trigger: &Trigger) -> Vec<Find
     let has_fired = trigger.state() == TriggerState::Fired && trigger.retry_at.is_none();
     let mut findings =
         vec![describe_state(trigger, has_fired || is_due_at(trigger, std::time::SystemTime::now().into()))];
-    if is_waiting(trigger) {
+    if is_waiting_for_delivery(trigger) {
         let topic = &trigger.topic;
         let request = ListCampaignsRequest { topic: topic.clone(), page_size: 1, ..Default::default() };
-        let mut add = |text| findings.push(Finding { text, command: String::new() });
+        let mut add = |text| findings.push(Finding { text, remedy_command: String::new() });
         match client.send(request).await.map(|mut response| response.topics.pop().unwrap_or_default()) {
             Ok(status) if status.paused => add(format!("{topic} is paused")),
             Ok(status) if !status.has_executor => add(format!("no executor is connected for {topic}")),
@@ -136,7 +136,7 @@ fn is_due_at(trigger: &Trigger, now: prost_types::Timestamp) -> bool {
     trigger.retry_at.or(trigger.due).is_some_and(|at| (at.seconds, at.nanos) <= (now.seconds, now.nanos))
 }
 
-fn is_waiting(trigger: &Trigger) -> bool {
+fn is_waiting_for_delivery(trigger: &Trigger) -> bool {
     matches!(trigger.state(), TriggerState::Scheduled | TriggerState::Fired) && !trigger.delivered
 }
 
@@ -148,41 +148,48 @@ fn command_line(trigger: &Trigger, subcommand: &str) -> String {
 fn describe_state(trigger: &Trigger, is_due: bool) -> Finding {
     let Trigger { namespace, id, attempt, last_error, .. } = trigger;
     let receipt = trigger.receipt.clone().unwrap_or_default();
-    let due = timestamp::show(trigger.due);
-    let decided = timestamp::show(receipt.decided);
+    let due = timestamp::format(trigger.due);
+    let ended_at = timestamp::format(receipt.decided);
     let text = match trigger.state() {
-        TriggerState::Completed => format!("{id} was completed at {decided} by {}", receipt.executor),
-        TriggerState::Cancelled if !last_error.is_empty() => format!("{id} was cancelled at {decided}: {last_error}"),
-        TriggerState::Cancelled => format!("{id} was cancelled at {decided}"),
+        TriggerState::Completed => format!("{id} was completed at {ended_at} by {}", receipt.executor),
+        TriggerState::Cancelled if !last_error.is_empty() => format!("{id} was cancelled at {ended_at}: {last_error}"),
+        TriggerState::Cancelled => format!("{id} was cancelled at {ended_at}"),
         TriggerState::Aborted => {
-            format!("{id} was aborted at {decided}: {}", super::abort::describe_execution(&receipt))
+            format!("{id} was aborted at {ended_at}: {}", super::abort::describe_execution(&receipt))
         }
         TriggerState::DeadLettered => {
             let command = command_line(trigger, "dead-letter requeue");
-            return Finding { text: format!("{id} was dead-lettered at {decided}: {last_error}"), command };
+            return Finding {
+                text: format!("{id} was dead-lettered at {ended_at}: {last_error}"),
+                remedy_command: command,
+            };
         }
         _ if trigger.delivered => {
-            let progress = trigger.progress.as_ref().map(|progress| format!(", at {}", links::progress(progress)));
+            let progress =
+                trigger.progress.as_ref().map(|progress| format!(", at {}", links::describe_progress(progress)));
             format!("{id} is with an executor, in attempt {}{}", attempt + 1, progress.unwrap_or_default())
         }
         _ if *attempt > 0 || trigger.retry_at.is_some() => {
             // A snooze, with which the handler postpones the work, does not count as an attempt.
             let cause = if *attempt > 0 { format!("attempt {attempt} failed") } else { "it was snoozed".to_owned() };
-            let text = format!("{id} is retried from {}; {cause}: {last_error}", timestamp::show(trigger.retry_at));
+            let text = format!("{id} is retried from {}; {cause}: {last_error}", timestamp::format(trigger.retry_at));
             return Finding {
                 text,
-                command: if is_due { String::new() } else { command_line(trigger, "trigger retry-now") },
+                remedy_command: if is_due { String::new() } else { command_line(trigger, "trigger retry-now") },
             };
         }
         _ if is_due => format!("{id} has been due since {due}"),
         _ if waits_for_previous_debounce(trigger) => {
             let name = trigger.labels.get("debounce").map_or("", String::as_str);
             let command = format!("bosingak -n {namespace} trigger list -l debounce={name}");
-            return Finding { text: format!("{id} waits for the previous round of its debounce id to end"), command };
+            return Finding {
+                text: format!("{id} waits for the previous round of its debounce id to end"),
+                remedy_command: command,
+            };
         }
         _ => format!("{id} is not due until {due}"),
     };
-    Finding { text, command: String::new() }
+    Finding { text, remedy_command: String::new() }
 }
 
 /// Returns whether a debounced trigger waits for the previous one of its debounce id. Such a trigger is parked with a
@@ -195,23 +202,26 @@ fn waits_for_previous_debounce(trigger: &Trigger) -> bool {
 /// Returns the reasons why a trigger of this topic is not dispatched, now or when it becomes due.
 fn topic_obstacles(backlog: &TopicBacklog, limits: &TopicLimits, is_due: bool) -> Vec<Finding> {
     let TopicBacklog { namespace, topic, waiting, outstanding, .. } = backlog;
-    let update = |option: &str| format!("bosingak -n {namespace} topic update {topic} {option} N");
+    let topic_update_command = |option: &str| format!("bosingak -n {namespace} topic update {topic} {option} N");
     let mut findings = Vec::new();
     if let Some(pause) = &backlog.pause {
         findings
             .push((format!("{topic} is {}", pause::describe(pause)), pause::resume_command(pause, namespace, topic)));
     }
     if backlog.executors == 0 && !topic.starts_with("bosingak.") {
-        findings.push((format!("no executor is connected for {topic}"), executor_command(namespace, topic)));
+        findings.push((format!("no executor is connected for {topic}"), start_executor_command(namespace, topic)));
     }
     if is_due && findings.is_empty() {
         if limits.rate_per_second() > 0 {
-            findings.push((format!("{topic} is limited to {} a second", limits.rate_per_second()), update("--rate")));
+            findings.push((
+                format!("{topic} is limited to {} a second", limits.rate_per_second()),
+                topic_update_command("--rate"),
+            ));
         }
         if limits.max_concurrency() > 0 {
             findings.push((
                 format!("{topic} is limited to {} at a time", limits.max_concurrency()),
-                update("--max-concurrency"),
+                topic_update_command("--max-concurrency"),
             ));
         }
         findings.push((
@@ -219,5 +229,5 @@ fn topic_obstacles(backlog: &TopicBacklog, limits: &TopicLimits, is_due: bool) -
             "bosingak executor list".to_owned(),
         ));
     }
-    findings.into_iter().map(|(text, command)| Finding { text, command }).collect()
+    findings.into_iter().map(|(text, command)| Finding { text, remedy_command: command }).collect()
 }

@@ -6,7 +6,7 @@ use proto::v1::{
 };
 
 use super::state_name;
-use crate::common::table::sanitize;
+use crate::common::table::escape_controls;
 
 /// The options of `trigger schedule` that link a trigger to others.
 #[derive(clap::Args)]
@@ -41,7 +41,7 @@ pub struct Links {
 
 impl Links {
     /// Returns the request with these links.
-    pub fn added_to(self, request: ScheduleRequest) -> ScheduleRequest {
+    pub fn add_to_request(self, request: ScheduleRequest) -> ScheduleRequest {
         let limit = self.limit.unwrap_or_default();
         let strict = self.strict;
         ScheduleRequest {
@@ -56,31 +56,31 @@ impl Links {
 }
 
 /// Returns the rows of `trigger get` for links and progress. Those that do not apply are empty.
-pub fn detail(trigger: &Trigger) -> [(&'static str, String); 7] {
+pub fn detail_rows(trigger: &Trigger) -> [(&'static str, String); 7] {
     let text_if = |is_set: bool, text: &'static str| if is_set { text } else { "" };
-    let dependency =
+    let describe_dependency =
         |id: &String| match trigger.dependencies.iter().find(|entry| entry.id == *id).map(Dependency::state) {
             None | Some(TriggerState::Unspecified) => id.clone(),
             Some(state) => format!("{id} ({})", state_name(state)),
         };
-    let dependencies: Vec<String> = trigger.depends_on.iter().map(dependency).collect();
+    let dependencies: Vec<String> = trigger.depends_on.iter().map(describe_dependency).collect();
     let waits_for_dead_letters = trigger.children.is_some_and(|children| children.wait_for_dead_letters);
     let children = trigger.child_counts.map(|child_counts| {
         describe_children(child_counts) + text_if(waits_for_dead_letters, "; waits for dead letters")
     });
-    let key = |concurrency: &Concurrency| {
+    let describe_concurrency = |concurrency: &Concurrency| {
         format!("{}, limit {}{}", concurrency.key, concurrency.limit.max(1), text_if(concurrency.strict, ", strict"))
     };
     [
         ("DEPENDS ON", dependencies.join(", ") + text_if(trigger.ignore_failed_dependencies, "; failures are ignored")),
         ("PARENT", trigger.parent.clone()),
         ("CHILDREN", children.unwrap_or_default()),
-        ("CONCURRENCY", trigger.concurrency.as_ref().map(key).unwrap_or_default()),
+        ("CONCURRENCY", trigger.concurrency.as_ref().map(describe_concurrency).unwrap_or_default()),
         ("WAITS FOR", describe_blockers(trigger).unwrap_or_default()),
         ("BLOCKS", text_if(trigger.blocks_others, "other triggers, until it is requeued or dropped").to_owned()),
-        ("PROGRESS", trigger.progress.as_ref().map(progress).unwrap_or_default()),
+        ("PROGRESS", trigger.progress.as_ref().map(describe_progress).unwrap_or_default()),
     ]
-    .map(|(label, text)| (label, sanitize(&text)))
+    .map(|(label, text)| (label, escape_controls(&text)))
 }
 
 /// Lists the things that a blocked trigger waits for, or returns `None` if it is not blocked.
@@ -109,7 +109,7 @@ pub fn describe_children(ChildCounts { closed, total, pending, completed, failed
 }
 
 /// Describes progress in one line.
-pub fn progress(Progress { done, total, message }: &Progress) -> String {
+pub fn describe_progress(Progress { done, total, message }: &Progress) -> String {
     let amount = if *total == 0 { done.to_string() } else { format!("{done} of {total}") };
     if message.is_empty() { amount } else { format!("{amount}: {message}") }
 }

@@ -6,10 +6,10 @@ use proto::v1::{ListOrder, ListRequest, Trigger, TriggerFilter, TriggerState};
 
 use crate::common::failure::Failure;
 use crate::common::output::{Format, print_note};
-use crate::common::table::{Table, truncate};
+use crate::common::table::{Table, truncate_to_width};
 use crate::common::{Context, json, timestamp, when};
-use crate::scheduling::trigger::conditions::DeadLetterConditions;
-use crate::scheduling::trigger::{format_payload_of, state};
+use crate::scheduling::trigger::dead_letter_conditions::DeadLetterConditions;
+use crate::scheduling::trigger::{format_payload_of, format_state};
 
 /// The maximum number of triggers in one call.
 const PAGE_SIZE_MAX: u32 = 1_000;
@@ -24,7 +24,7 @@ pub struct FilterOptions {
     #[arg(long = "state", value_enum, ignore_case = true)]
     pub states: Vec<StateOption>,
     /// Only triggers with this label, as in customer=42. Can be repeated.
-    #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = label)]
+    #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = parse_label)]
     pub labels: Vec<(String, String)>,
     /// Only triggers due at or after this date or time. The default time zone is Asia/Seoul.
     #[arg(long, value_name = "TIME")]
@@ -108,7 +108,7 @@ impl From<StateOption> for TriggerState {
 }
 
 /// Parses `KEY=VALUE`.
-pub fn label(text: &str) -> Result<(String, String), String> {
+pub fn parse_label(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
         _ => Err(format!("{text:?} is not KEY=VALUE")),
@@ -167,7 +167,7 @@ pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Fail
         // Stream the lines of a long list, without waiting for its end.
         if context.out.format == Format::Jsonl && !options.quiet {
             for trigger in triggers.drain(..) {
-                context.out.event(&json::value(&trigger)?)?;
+                context.out.stream_json_line(&json::to_value(&trigger)?)?;
             }
         }
         if is_at_limit || request.page_token.is_empty() {
@@ -177,12 +177,12 @@ pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Fail
     let next_page_token = Some(request.page_token.as_str()).filter(|token| !token.is_empty());
     if options.quiet {
         for trigger in &triggers {
-            context.out.line(&trigger.id)?;
+            context.out.write_line(&trigger.id)?;
         }
     } else if context.out.format == Format::Json {
-        context.out.list("triggers", json::values(&triggers)?, next_page_token)?;
+        context.out.write_json_list("triggers", json::to_values(&triggers)?, next_page_token)?;
     } else if context.out.format == Format::Table {
-        context.out.table(&table(&triggers))?;
+        context.out.write_table(&table(&triggers))?;
     }
     if let Some(token) = next_page_token {
         let text = format!("there are more: --limit 0 for all, or --page-token {token}");
@@ -194,14 +194,14 @@ pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Fail
 fn table(triggers: &[Trigger]) -> Table {
     let mut table = Table::new(&["ID", "TOPIC", "STATE", "DUE", "IN", "FAILED", "PAYLOAD"]);
     for trigger in triggers {
-        table.row([
+        table.add_row([
             trigger.id.clone(),
             trigger.topic.clone(),
-            state(trigger),
-            timestamp::show(trigger.due),
-            timestamp::relative(trigger.due),
+            format_state(trigger),
+            timestamp::format(trigger.due),
+            timestamp::format_relative(trigger.due),
             trigger.attempt.to_string(),
-            truncate(&format_payload_of(trigger), 40),
+            truncate_to_width(&format_payload_of(trigger), 40),
         ]);
     }
     table

@@ -2,7 +2,7 @@
 
 mod abort;
 mod batch;
-pub mod conditions;
+pub mod dead_letter_conditions;
 mod debounce;
 mod explain;
 mod links;
@@ -19,11 +19,11 @@ use proto::v1::{
 };
 
 use crate::common::failure::Failure;
-use crate::common::table::sanitize;
+use crate::common::table::escape_controls;
 use crate::common::when::WhenOptions;
 use crate::common::{Context, duration, timestamp};
 
-pub use batch::{BatchResults, check_expected};
+pub use batch::{BatchResults, check_expected_needs_single_id};
 
 #[derive(Subcommand)]
 pub enum TriggerSubcommand {
@@ -110,7 +110,7 @@ pub async fn run(context: &mut Context, subcommand: TriggerSubcommand) -> Result
             let request = CloseChildrenRequest { id: id.clone(), expected_generation: expected, ..Default::default() };
             let response = context.client.close_children(request).await?;
             let text = response.child_counts.map_or_else(|| "it has ended".to_owned(), links::describe_children);
-            context.out.print(&response, &format!("{}: {text}", sanitize(&id)))?;
+            context.out.print_json_or_line(&response, &format!("{}: {text}", escape_controls(&id)))?;
             Ok(0)
         }
         TriggerSubcommand::Explain { id } => explain::run(context, id).await,
@@ -120,20 +120,25 @@ pub async fn run(context: &mut Context, subcommand: TriggerSubcommand) -> Result
         TriggerSubcommand::RetryNow { id, expected } => {
             let request = RetryNowRequest { id: id.clone(), expected_generation: expected, ..Default::default() };
             let response = context.client.retry_now(request).await?;
-            context.out.print(&response, &format!("the next attempt of {} is due now", sanitize(&id)))?;
+            context
+                .out
+                .print_json_or_line(&response, &format!("the next attempt of {} is due now", escape_controls(&id)))?;
             Ok(0)
         }
         TriggerSubcommand::Reschedule { id, when, expected } => {
             let request = RescheduleRequest {
                 id: id.clone(),
-                when: Some(when.required()?),
+                when: Some(when.required_due_time()?),
                 expected_generation: expected,
                 ..RescheduleRequest::default()
             };
             let response = context.client.reschedule(request).await?;
-            let due = timestamp::with_relative(response.due);
+            let due = timestamp::format_with_relative(response.due);
             let generation = response.generation;
-            context.out.print(&response, &format!("{} is due {due}, generation {generation}", sanitize(&id)))?;
+            context.out.print_json_or_line(
+                &response,
+                &format!("{} is due {due}, generation {generation}", escape_controls(&id)),
+            )?;
             Ok(0)
         }
         TriggerSubcommand::Watch(options) => watch::run(context, options).await,
@@ -149,7 +154,7 @@ pub async fn run(context: &mut Context, subcommand: TriggerSubcommand) -> Result
                 }
                 None => format!("{id} fires now, generation {}", response.generation),
             };
-            context.out.print(&response, &sanitize(&text))?;
+            context.out.print_json_or_line(&response, &escape_controls(&text))?;
             Ok(0)
         }
     }
@@ -157,11 +162,11 @@ pub async fn run(context: &mut Context, subcommand: TriggerSubcommand) -> Result
 
 async fn get(context: &mut Context, id: String) -> Result<u8, Failure> {
     let trigger = context.client.get(GetRequest { id, ..GetRequest::default() }).await?;
-    context.out.print_fields(&trigger, &detail(&trigger))?;
+    context.out.print_json_or_fields(&trigger, &detail_rows(&trigger))?;
     Ok(0)
 }
 
-pub fn state(trigger: &Trigger) -> String {
+pub fn format_state(trigger: &Trigger) -> String {
     state_name(trigger.state()).to_owned()
 }
 
@@ -173,21 +178,22 @@ pub fn state_name(state: TriggerState) -> &'static str {
 /// Formats a payload on one line: its text if it is UTF-8, and its size otherwise.
 pub fn format_payload(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
-        Ok(text) => sanitize(text),
+        Ok(text) => escape_controls(text),
         Err(_) => format!("{} bytes", bytes.len()),
     }
 }
 
 /// The placeholder for a payload that the server could not decrypt.
-pub const UNREADABLE: &str = "(sealed, and the key is missing)";
+pub const UNDECRYPTABLE_PLACEHOLDER: &str = "(sealed, and the key is missing)";
 
 /// Formats the payload of a trigger on one line, or returns [`UNDECRYPTABLE_PLACEHOLDER`].
 fn format_payload_of(trigger: &Trigger) -> String {
-    if trigger.unreadable { UNREADABLE.to_owned() } else { format_payload(&trigger.payload) }
+    if trigger.unreadable { UNDECRYPTABLE_PLACEHOLDER.to_owned() } else { format_payload(&trigger.payload) }
 }
 
-fn detail(trigger: &Trigger) -> Vec<(&'static str, String)> {
-    let labels: Vec<String> = trigger.labels.iter().map(|(key, value)| sanitize(&format!("{key}={value}"))).collect();
+fn detail_rows(trigger: &Trigger) -> Vec<(&'static str, String)> {
+    let labels: Vec<String> =
+        trigger.labels.iter().map(|(key, value)| escape_controls(&format!("{key}={value}"))).collect();
     let local = trigger
         .local_time
         .as_ref()
@@ -201,38 +207,41 @@ fn detail(trigger: &Trigger) -> Vec<(&'static str, String)> {
         trigger.late.and_then(|lateness_limit| duration::from_proto(lateness_limit.skip_when_later_than));
     let failed_attempts = if trigger.attempt == 0 { String::new() } else { trigger.attempt.to_string() };
     let mut rows = vec![
-        ("ID", sanitize(&trigger.id)),
-        ("NAMESPACE", sanitize(&trigger.namespace)),
-        ("TOPIC", sanitize(&trigger.topic)),
-        ("STATE", if trigger.delivered { format!("{} (delivered)", state(trigger)) } else { state(trigger) }),
-        ("DUE", timestamp::with_relative(trigger.due)),
-        ("REQUESTED", timestamp::show(trigger.requested_due)),
-        ("LOCAL TIME", sanitize(&local.unwrap_or_default())),
+        ("ID", escape_controls(&trigger.id)),
+        ("NAMESPACE", escape_controls(&trigger.namespace)),
+        ("TOPIC", escape_controls(&trigger.topic)),
+        (
+            "STATE",
+            if trigger.delivered { format!("{} (delivered)", format_state(trigger)) } else { format_state(trigger) },
+        ),
+        ("DUE", timestamp::format_with_relative(trigger.due)),
+        ("REQUESTED", timestamp::format(trigger.requested_due)),
+        ("LOCAL TIME", escape_controls(&local.unwrap_or_default())),
         ("GENERATION", trigger.generation.to_string()),
         ("PRIORITY", priority.to_owned()),
-        ("SHARD KEY", sanitize(&trigger.shard_key)),
+        ("SHARD KEY", escape_controls(&trigger.shard_key)),
         ("LABELS", labels.join(" ")),
-        ("SKIP LATE", lateness_limit.map(duration::show).unwrap_or_default()),
+        ("SKIP LATE", lateness_limit.map(duration::format).unwrap_or_default()),
         ("FAILED", failed_attempts),
-        ("LAST ERROR", sanitize(&trigger.last_error)),
-        ("RETRY AT", timestamp::with_relative(trigger.retry_at)),
-        ("CREATED", timestamp::show(trigger.created)),
-        ("TRACEPARENT", sanitize(&trigger.traceparent)),
+        ("LAST ERROR", escape_controls(&trigger.last_error)),
+        ("RETRY AT", timestamp::format_with_relative(trigger.retry_at)),
+        ("CREATED", timestamp::format(trigger.created)),
+        ("TRACEPARENT", escape_controls(&trigger.traceparent)),
     ];
-    rows.extend(links::detail(trigger));
+    rows.extend(links::detail_rows(trigger));
     // A completed trigger has an output and no payload.
     rows.push(match trigger.state() {
-        TriggerState::Completed if trigger.unreadable => ("OUTPUT", UNREADABLE.to_owned()),
+        TriggerState::Completed if trigger.unreadable => ("OUTPUT", UNDECRYPTABLE_PLACEHOLDER.to_owned()),
         TriggerState::Completed => ("OUTPUT", format_payload(&trigger.output)),
         _ => ("PAYLOAD", format_payload_of(trigger)),
     });
     if let Some(receipt) = &trigger.receipt {
         let outcome = receipt.outcome().as_str_name().trim_start_matches("OUTCOME_").to_owned();
-        rows.push(("FIRED", timestamp::with_relative(receipt.fired)));
+        rows.push(("FIRED", timestamp::format_with_relative(receipt.fired)));
         rows.push(("OUTCOME", outcome));
         rows.push(("EXECUTION", abort::describe_execution(receipt).to_owned()));
-        rows.push(("DECIDED", timestamp::show(receipt.decided)));
-        rows.push(("EXECUTOR", sanitize(&receipt.executor)));
+        rows.push(("DECIDED", timestamp::format(receipt.decided)));
+        rows.push(("EXECUTOR", escape_controls(&receipt.executor)));
         rows.push(("RECEIPT", format!("partition {}, log index {}", receipt.partition, receipt.log_index)));
     }
     rows

@@ -11,17 +11,17 @@ use prost::Name;
 use proto::v1::{
     IfExists, LatePolicy, Outcome, Priority, Receipt, ScheduleRequest, ScheduleResponse, TriggerState, When, when,
 };
-use protojson::{Document, Error as JsonError, Json, Member};
+use protojson::{Document, Error as JsonError, Member, RawJson};
 
 use crate::common::failure::Failure;
 use crate::common::output::{Format, print_note, warn};
-use crate::common::table::sanitize;
+use crate::common::table::escape_controls;
 use crate::common::when::WhenOptions;
 use crate::common::{Context, duration, json, text_file, timestamp, when as time_arguments};
 use crate::scheduling::retry::RetryOptions;
 use crate::scheduling::trigger::batch::BatchResults;
 use crate::scheduling::trigger::links::Links;
-use crate::scheduling::trigger::list::{label, label_map};
+use crate::scheduling::trigger::list::{label_map, parse_label};
 use crate::scheduling::trigger::state_name;
 
 /// The maximum number of items in one call.
@@ -67,7 +67,7 @@ pub(super) struct ContentOptions {
     #[arg(long, value_name = "FILE", group = "what")]
     payload_file: Option<PathBuf>,
     /// A label, as in customer=42. Can be repeated.
-    #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = label)]
+    #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = parse_label)]
     labels: Vec<(String, String)>,
     /// The key that determines which executor gets the trigger (default: the id).
     #[arg(long)]
@@ -110,8 +110,8 @@ pub enum PriorityOption {
 }
 
 impl From<PriorityOption> for Priority {
-    fn from(class: PriorityOption) -> Priority {
-        match class {
+    fn from(priority: PriorityOption) -> Priority {
+        match priority {
             PriorityOption::High => Priority::High,
             PriorityOption::Normal => Priority::Normal,
             PriorityOption::Low => Priority::Low,
@@ -130,20 +130,20 @@ pub async fn run(context: &mut Context, options: ScheduleOptions) -> Result<u8, 
     if let Some(file) = &options.batch {
         return schedule_batch(context, file, if_exists).await;
     }
-    let content = options.links.added_to(options.content.request()?);
+    let content = options.links.add_to_request(options.content.into_request()?);
     // A restart needs the caller's own id, so a missing id stays empty and the request is rejected. `id_for` adds the
     // `{tag}` that linked triggers must share.
     let generate_id = || if if_exists == IfExists::Restart { String::new() } else { id_for(&content, new_id()) };
     let request = ScheduleRequest {
         topic: options.topic.unwrap_or_default(),
         id: options.id.unwrap_or_else(generate_id),
-        when: if content.has_links() { options.when.when()? } else { Some(options.when.required()?) },
+        when: if content.has_links() { options.when.due_time()? } else { Some(options.when.required_due_time()?) },
         if_exists: if_exists.into(),
         request_id: options.request_id.unwrap_or_default(),
         ..content
     };
     let response = context.client.schedule_request(request).await?;
-    context.out.print(&response, &describe_scheduled(&response, if_exists))?;
+    context.out.print_json_or_line(&response, &describe_scheduled(&response, if_exists))?;
     context.out.flush()?;
     warn_if_ended(context.out.format, &response, if_exists);
     Ok(0)
@@ -151,10 +151,10 @@ pub async fn run(context: &mut Context, options: ScheduleOptions) -> Result<u8, 
 
 impl ContentOptions {
     /// Returns a request in which only these fields are set.
-    pub fn request(self) -> Result<ScheduleRequest, Failure> {
+    pub fn into_request(self) -> Result<ScheduleRequest, Failure> {
         let payload = match (self.payload, &self.payload_file) {
             (Some(text), _) => Bytes::from(text),
-            (None, Some(file)) => read_input(file, "--payload-file")?,
+            (None, Some(file)) => read_file_or_stdin(file, "--payload-file")?,
             (None, None) => Bytes::new(),
         };
         let priority = self.priority.map_or(Priority::Unspecified, Priority::from);
@@ -176,7 +176,7 @@ impl ContentOptions {
 /// Describes a response in one line.
 pub(super) fn describe_scheduled(response: &ScheduleResponse, if_exists: IfExists) -> String {
     let outcome = response.receipt.as_ref().map_or(Outcome::Scheduled, Receipt::outcome);
-    let id = sanitize(&response.id);
+    let id = escape_controls(&response.id);
     let generation = response.generation;
     let note = match (response.existed, if_exists) {
         (true, IfExists::Keep) if outcome != Outcome::Scheduled => {
@@ -195,7 +195,7 @@ pub(super) fn describe_scheduled(response: &ScheduleResponse, if_exists: IfExist
         TriggerState::Fired if !response.replayed => {}
         state => return format!("{id} is {}, generation {generation}{note}", state_name(state)),
     }
-    format!("{id} is due {}, generation {generation}{note}", timestamp::with_relative(response.due))
+    format!("{id} is due {}, generation {generation}{note}", timestamp::format_with_relative(response.due))
 }
 
 fn has_ended(response: &ScheduleResponse) -> bool {
@@ -207,7 +207,7 @@ pub(super) fn warn_if_ended(format: Format, response: &ScheduleResponse, if_exis
     if !has_ended(response) {
         return;
     }
-    let id = sanitize(&response.id);
+    let id = escape_controls(&response.id);
     let state = state_name(response.state());
     let hint = if if_exists == IfExists::Restart { "another --request-id" } else { "--if-exists restart" };
     warn(format, &format!("nothing was scheduled: {id} is {state}\n  try: {hint} to start a new trigger"));
@@ -215,8 +215,8 @@ pub(super) fn warn_if_ended(format: Format, response: &ScheduleResponse, if_exis
 
 /// Reads the requests of `--batch`. `if_exists` applies to the lines that have no rule of their own.
 fn read_batch(file: &Path, if_exists: IfExists) -> Result<Vec<ScheduleRequest>, Failure> {
-    let text = read_input(file, "--batch")?;
-    let text = input::file::decode(&text)
+    let text = read_file_or_stdin(file, "--batch")?;
+    let text = input::file::decode_text(&text)
         .map_err(|error| Failure::usage("--batch", error.to_string(), "one request in JSON on each line"))?;
     let mut items = Vec::new();
     // Parse all lines before sending any, so that a typo in the last line schedules nothing.
@@ -238,12 +238,13 @@ async fn schedule_batch(context: &mut Context, file: &Path, if_exists: IfExists)
     let mut already_ended = 0;
     // Triggers with the same concurrency key must keep their order. So after a temporary failure, later chunks leave
     // out the items of that key, and a second run sends them in order.
-    let mut failed_keys: HashMap<_, Error> = HashMap::new();
-    let key = |item: &ScheduleRequest| {
+    let mut failed_concurrency_keys: HashMap<_, Error> = HashMap::new();
+    let concurrency_key_of = |item: &ScheduleRequest| {
         item.concurrency.as_ref().map(|concurrency| (item.namespace.clone(), concurrency.key.clone()))
     };
     for chunk in items.chunks(BATCH_ITEMS_MAX) {
-        let held_back: Vec<Option<Error>> = chunk.iter().map(|item| failed_keys.get(&key(item)?).cloned()).collect();
+        let held_back: Vec<Option<Error>> =
+            chunk.iter().map(|item| failed_concurrency_keys.get(&concurrency_key_of(item)?).cloned()).collect();
         let sent = chunk.iter().zip(&held_back).filter(|(_, error)| error.is_none()).map(|(item, _)| item.clone());
         let responses = context.client.batch_schedule(sent.collect()).await;
         // Every item has an id, given or generated. Report it, so that the caller can retry safely.
@@ -255,14 +256,15 @@ async fn schedule_batch(context: &mut Context, file: &Path, if_exists: IfExists)
                     warn_if_ended(context.out.format, &response, item.if_exists());
                     results.record_success(
                         &response.id,
-                        json::value(&response)?,
+                        json::to_value(&response)?,
                         describe_scheduled(&response, item.if_exists()),
                     );
                 }
                 Err(error) => {
                     let is_temporary = error.is_retryable()
                         || error.reason().is_some_and(|reason| reason.as_str() == "QUOTA_EXCEEDED");
-                    failed_keys.extend(key(item).filter(|_| is_temporary).map(|key| (key, error.clone())));
+                    failed_concurrency_keys
+                        .extend(concurrency_key_of(item).filter(|_| is_temporary).map(|key| (key, error.clone())));
                     results.record_failure(&item.id, error);
                 }
             }
@@ -271,17 +273,17 @@ async fn schedule_batch(context: &mut Context, file: &Path, if_exists: IfExists)
     let note = if already_ended > 0 { format!(", {already_ended} had ended before") } else { String::new() };
     print_note(
         context.out.format,
-        &format!("{} scheduled, {} refused{note}", results.succeeded - already_ended, results.failure_count()),
+        &format!("{} scheduled, {} refused{note}", results.success_count - already_ended, results.failure_count()),
     );
     results.print(context)
 }
 
 /// Reads a request that may have `at` or `in` instead of `when`. They are parsed as on the command line.
 pub(super) fn read_with_due_time<M: Name + Default>(
-    object: Json<'_>,
+    object: RawJson<'_>,
     when_field: fn(&mut M) -> &mut Option<When>,
 ) -> Result<M, Failure> {
-    let when = match (text_of(object, "at")?, text_of(object, "in")?) {
+    let when = match (text_member(object, "at")?, text_member(object, "in")?) {
         (Some(_), Some(_)) => return Err(Failure::error("at and in exclude each other")),
         (Some(at), None) => Some(time_arguments::parse_at(&at)?),
         (None, Some(after)) => {
@@ -290,10 +292,11 @@ pub(super) fn read_with_due_time<M: Name + Default>(
         (None, None) => None,
     };
     // Some programs write an empty `payload` beside `payloadText`.
-    let has_text = text_of(object, "payloadText")?.is_some();
-    let is_left_out = |(name, value): &Member<'_>| has_text && name == "payload" && value.text() == Ok(Some("".into()));
-    let members = object.without(&["at", "in"]).map_err(json_failure)?.filter(|member| !is_left_out(member));
-    let mut request = protojson::read(members).map_err(json_failure)?;
+    let has_text = text_member(object, "payloadText")?.is_some();
+    let is_left_out =
+        |(name, value): &Member<'_>| has_text && name == "payload" && value.decode_string() == Ok(Some("".into()));
+    let members = object.members_except(&["at", "in"]).map_err(json_failure)?.filter(|member| !is_left_out(member));
+    let mut request = protojson::from_members(members).map_err(json_failure)?;
     if let Some(when) = when {
         let before = when_field(&mut request).get_or_insert_default().when.replace(when.clone());
         if before.is_some_and(|before| before != when) {
@@ -303,9 +306,13 @@ pub(super) fn read_with_due_time<M: Name + Default>(
     Ok(request)
 }
 
-fn text_of<'a>(object: Json<'a>, key: &str) -> Result<Option<Cow<'a, str>>, Failure> {
+fn text_member<'a>(object: RawJson<'a>, key: &str) -> Result<Option<Cow<'a, str>>, Failure> {
     let Some(value) = object.get(key).map_err(json_failure)? else { return Ok(None) };
-    value.text().map_err(json_failure)?.ok_or_else(|| Failure::error(format!("{key}: {value} is not text"))).map(Some)
+    value
+        .decode_string()
+        .map_err(json_failure)?
+        .ok_or_else(|| Failure::error(format!("{key}: {value} is not text")))
+        .map(Some)
 }
 
 fn json_failure(error: JsonError) -> Failure {
@@ -329,7 +336,7 @@ fn parse_line(line: &str) -> Result<ScheduleRequest, Failure> {
 }
 
 /// Reads a file, or standard input for `-`.
-pub fn read_input(file: &Path, flag: &str) -> Result<Bytes, Failure> {
+pub fn read_file_or_stdin(file: &Path, flag: &str) -> Result<Bytes, Failure> {
     let usage_error = |error: std::io::Error| {
         Failure::usage(flag, format!("{}: {error}", file.display()), "a file that can be read, or -")
     };
@@ -356,7 +363,7 @@ mod tests {
     #[test]
     fn a_label_has_one_value() {
         let labels =
-            |texts: [&str; 2]| label_map(&texts.map(|text| label(text).expect(text))).map(|map| map.len()).ok();
+            |texts: [&str; 2]| label_map(&texts.map(|text| parse_label(text).expect(text))).map(|map| map.len()).ok();
         assert_eq!([["a=1", "b=2"], ["a=1", "a=1"], ["a=1", "a=2"]].map(labels), [Some(2), Some(1), None]);
     }
 

@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use proto::v1::operation::Operation as OperationKind;
 use proto::v1::operation_result::Result as OperationResult;
 use proto::v1::{IfExists, Operation, RescheduleRequest, ScheduleRequest, TransactRequest};
-use protojson::{Error as JsonError, Json};
+use protojson::{Error as JsonError, RawJson};
 
 use super::schedule::{describe_scheduled, read_with_due_time, warn_if_ended};
 use crate::common::failure::Failure;
 use crate::common::output::print_note;
-use crate::common::table::sanitize;
+use crate::common::table::escape_controls;
 use crate::common::{Context, text_file, timestamp};
 
 const EXAMPLE: &str =
@@ -38,12 +38,12 @@ pub async fn run(context: &mut Context, options: TransactOptions) -> Result<u8, 
     let operations = request.operations.clone();
     let response = context.client.send(request).await?;
     if context.out.is_json() {
-        context.out.message(&response)?;
+        context.out.write_as_json(&response)?;
         return Ok(0);
     }
     for (operation, result) in operations.iter().zip(response.results) {
         if let Some(result) = result.result {
-            context.out.line(&describe(operation, &result))?;
+            context.out.write_line(&describe(operation, &result))?;
             if let (Some(OperationKind::Schedule(request)), OperationResult::Schedule(response)) =
                 (&operation.operation, &result)
             {
@@ -60,7 +60,7 @@ pub async fn run(context: &mut Context, options: TransactOptions) -> Result<u8, 
 }
 
 fn describe(operation: &Operation, response: &OperationResult) -> String {
-    let id = sanitize(operation.id());
+    let id = escape_controls(operation.id());
     match response {
         OperationResult::Schedule(response) => match &operation.operation {
             Some(OperationKind::Schedule(request)) => describe_scheduled(response, request.if_exists()),
@@ -68,7 +68,7 @@ fn describe(operation: &Operation, response: &OperationResult) -> String {
         },
         OperationResult::Cancel(_) => format!("{id} is cancelled"),
         OperationResult::Reschedule(response) => {
-            format!("{id} is due {}, generation {}", timestamp::with_relative(response.due), response.generation)
+            format!("{id} is due {}, generation {}", timestamp::format_with_relative(response.due), response.generation)
         }
         OperationResult::RunNow(response) => format!("{id} is due now, generation {}", response.generation),
     }
@@ -84,25 +84,25 @@ fn parse_request(text: &str) -> Result<TransactRequest, String> {
 }
 
 /// Returns the request without its operations, and the JSON of each operation.
-fn split_operations(text: &str) -> Result<(TransactRequest, Vec<Json<'_>>), JsonError> {
-    let values = protojson::values(text)?;
+fn split_operations(text: &str) -> Result<(TransactRequest, Vec<RawJson<'_>>), JsonError> {
+    let values = protojson::split_values(text)?;
     match values[..] {
         [list] if list.is_list() => Ok((TransactRequest::default(), list.items()?.collect())),
         [body] if body.is_object() && body.get("operations")?.is_some() => {
             let list = body.get("operations")?.filter(|list| list.is_list());
-            let list = list.ok_or_else(|| JsonError::field("operations", "expected a list"))?;
-            Ok((protojson::read(body.without(&["operations"])?)?, list.items()?.collect()))
+            let list = list.ok_or_else(|| JsonError::for_field("operations", "expected a list"))?;
+            Ok((protojson::from_members(body.members_except(&["operations"])?)?, list.items()?.collect()))
         }
         _ => Ok((TransactRequest::default(), values)),
     }
 }
 
-fn parse_operation(value: Json<'_>) -> Result<Operation, String> {
+fn parse_operation(value: RawJson<'_>) -> Result<Operation, String> {
     let json_message = |error: JsonError| error.to_string();
     let failure_message = |failure: Failure| failure.message().to_owned();
     // `schedule` and `reschedule` are parsed separately, because they may have `at` or `in`, which the protocol lacks.
-    let untimed_members = value.without(&["schedule", "reschedule"]).map_err(json_message)?;
-    let untimed: Operation = protojson::read(untimed_members).map_err(json_message)?;
+    let untimed_members = value.members_except(&["schedule", "reschedule"]).map_err(json_message)?;
+    let untimed: Operation = protojson::from_members(untimed_members).map_err(json_message)?;
     let mut kinds = Vec::from_iter(untimed.operation);
     if let Some(object) = value.get("schedule").map_err(json_message)? {
         kinds.push(OperationKind::Schedule(

@@ -6,9 +6,9 @@ use std::time::Duration;
 use client::Error;
 use proto::v1::{TriggerState, WaitRequest};
 
-use super::state;
-use crate::common::failure::{CONFLICT, Failure, UNAVAILABLE};
-use crate::common::table::sanitize;
+use super::format_state;
+use crate::common::failure::{EXIT_CONFLICT, EXIT_UNAVAILABLE, Failure};
+use crate::common::table::escape_controls;
 use crate::common::{Context, duration};
 
 #[derive(clap::Args)]
@@ -21,26 +21,27 @@ pub struct WaitOptions {
 }
 
 pub async fn run(context: &mut Context, WaitOptions { id, longest: wait_max }: WaitOptions) -> Result<u8, Failure> {
-    let shown_id = sanitize(&id);
+    let shown_id = escape_controls(&id);
     let trigger = match context.client.wait(WaitRequest { id, ..Default::default() }, wait_max).await {
         Err(Error::TimedOut { after }) if after == wait_max => {
-            let failure = Failure::error(format!("{shown_id} has not ended within {}", duration::show(wait_max)));
-            return Err(failure.with_code(UNAVAILABLE).or_hint("a longer --for, or `bosingak trigger explain ID`"));
+            let failure = Failure::error(format!("{shown_id} has not ended within {}", duration::format(wait_max)));
+            return Err(failure
+                .with_exit_code(EXIT_UNAVAILABLE)
+                .with_default_hint("a longer --for, or `bosingak trigger explain ID`"));
         }
         other => other?,
     };
     if context.out.is_json() {
-        context.out.message(&trigger)?;
+        context.out.write_as_json(&trigger)?;
     } else if std::io::stdout().is_terminal() {
-        terminal_lines(&trigger.output).iter().try_for_each(|line| context.out.line(line))?;
+        terminal_lines(&trigger.output).iter().try_for_each(|line| context.out.write_line(line))?;
     } else {
-        context.out.bytes(&trigger.output)?;
+        context.out.write_bytes(&trigger.output)?;
     }
     if trigger.state() != TriggerState::Completed {
         let cause = if trigger.last_error.is_empty() { String::new() } else { format!(": {}", trigger.last_error) };
-        return Err(
-            Failure::error(format!("{shown_id} is {}{}", state(&trigger), sanitize(&cause))).with_code(CONFLICT)
-        );
+        return Err(Failure::error(format!("{shown_id} is {}{}", format_state(&trigger), escape_controls(&cause)))
+            .with_exit_code(EXIT_CONFLICT));
     }
     if trigger.unreadable {
         return Err(Failure::error(format!(
@@ -52,7 +53,7 @@ pub async fn run(context: &mut Context, WaitOptions { id, longest: wait_max }: W
 
 /// Returns the lines of an output with escaped control characters, or a description if it is not text.
 fn terminal_lines(output: &[u8]) -> Vec<String> {
-    let line = |line: &str| line.split('\t').map(sanitize).collect::<Vec<_>>().join("\t");
+    let line = |line: &str| line.split('\t').map(escape_controls).collect::<Vec<_>>().join("\t");
     match std::str::from_utf8(output) {
         Ok(text) => text.lines().map(line).collect(),
         Err(_) => vec![format!("({} bytes that are not text: redirect the output to a file)", output.len())],

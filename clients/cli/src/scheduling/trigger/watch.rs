@@ -4,10 +4,10 @@ use proto::v1::{WatchEventKind, WatchRequest, WatchResponse};
 
 use crate::common::failure::Failure;
 use crate::common::output::{Format, print_note};
-use crate::common::table::{sanitize, truncate};
+use crate::common::table::{escape_controls, truncate_to_width};
 use crate::common::{Context, json, timestamp};
 use crate::scheduling::trigger::list::FilterOptions;
-use crate::scheduling::trigger::{format_payload_of, state};
+use crate::scheduling::trigger::{format_payload_of, format_state};
 
 #[derive(clap::Args)]
 pub struct WatchOptions {
@@ -40,7 +40,7 @@ pub async fn run(context: &mut Context, options: WatchOptions) -> Result<u8, Fai
             // Ctrl-C is the normal way to end a watch.
             _ = tokio::signal::ctrl_c() => break,
         };
-        show(context, &event)?;
+        print_event(context, &event)?;
         event_count += 1;
         let synced = options.until_synced && event.kind() == WatchEventKind::Synced;
         if synced || (options.count > 0 && event_count >= options.count) {
@@ -53,23 +53,23 @@ pub async fn run(context: &mut Context, options: WatchOptions) -> Result<u8, Fai
     Ok(0)
 }
 
-fn show(context: &mut Context, event: &WatchResponse) -> Result<(), Failure> {
+fn print_event(context: &mut Context, event: &WatchResponse) -> Result<(), Failure> {
     if context.out.format != Format::Table {
         // A stream cannot be one JSON document, so both JSON formats print one line per event.
-        return context.out.event(&json::value(event)?);
+        return context.out.stream_json_line(&json::to_value(event)?);
     }
     let kind = event.kind().as_str_name().trim_start_matches("WATCH_EVENT_KIND_").to_lowercase();
     let line = match &event.trigger {
         None => kind,
         Some(trigger) => format!(
             "{kind:<8} {:<13} {} {} due {} {}",
-            state(trigger),
-            sanitize(&trigger.topic),
-            sanitize(&trigger.id),
-            timestamp::show(trigger.due),
-            truncate(&format_payload_of(trigger), 40),
+            format_state(trigger),
+            escape_controls(&trigger.topic),
+            escape_controls(&trigger.id),
+            timestamp::format(trigger.due),
+            truncate_to_width(&format_payload_of(trigger), 40),
         ),
     };
-    context.out.line(line.trim_end())?;
+    context.out.write_line(line.trim_end())?;
     context.out.flush()
 }

@@ -29,7 +29,7 @@ const REPORT_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 const REPORT_TRIES_MAX: u32 = 720;
 
 /// Tracks the e-mail turn that a handler may have. Dropping it starts a task that reports the turn's result.
-pub(super) struct MailTurn {
+pub(super) struct MailResultReporter {
     /// `None` if no report is needed: the executor sends no e-mail, or its provider deduplicates messages.
     client: Option<Client>,
     report: ReportMailRequest,
@@ -38,14 +38,14 @@ pub(super) struct MailTurn {
 
 enum MailProgress {
     /// The request for a turn has no response yet.
-    Requested,
+    TurnRequested,
     /// The handler may have an e-mail turn, and has not called the relay.
-    Unused,
+    TurnUnused,
     /// The call to the relay has begun, and may have ended.
     Sending { call: Shared<BoxFuture<'static, SendOutcome>>, is_handed_over: Arc<AtomicBool> },
 }
 
-impl MailTurn {
+impl MailResultReporter {
     pub(super) fn new(client: &Client, messengers: &Messengers, request: &BeginSendRequest) -> Self {
         let relay = messengers.for_sending(Channel::Email).filter(|relay| !relay.still_deduplicates(SystemTime::now()));
         let report = ReportMailRequest {
@@ -53,23 +53,23 @@ impl MailTurn {
             gift_id: request.gift_id.clone(),
             ..ReportMailRequest::default()
         };
-        MailTurn { client: relay.map(|_| client.clone()), report, progress: None }
+        MailResultReporter { client: relay.map(|_| client.clone()), report, progress: None }
     }
 
     /// Records a request for a turn, unless an earlier turn has called the relay.
     pub(super) fn record_request(&mut self, nonce: u64) {
         if !matches!(self.progress, Some(MailProgress::Sending { .. })) {
             self.report.nonce = nonce;
-            self.progress = Some(MailProgress::Requested);
+            self.progress = Some(MailProgress::TurnRequested);
         }
     }
 
     /// Records the response. Even if it shows that sending has ended (`over`) or had begun before (`resumed`), the
     /// cluster may have granted this request a turn in a response that was lost. So these cases are reported too.
     pub(super) fn record_response(&mut self, turn: &BeginSendResponse) {
-        if matches!(self.progress, Some(MailProgress::Requested)) {
+        if matches!(self.progress, Some(MailProgress::TurnRequested)) {
             self.progress =
-                (turn.over || !turn.busy && turn.channel() == Channel::Email).then_some(MailProgress::Unused);
+                (turn.over || !turn.busy && turn.channel() == Channel::Email).then_some(MailProgress::TurnUnused);
         }
     }
 
@@ -84,15 +84,15 @@ impl MailTurn {
         let handover_flag = is_handed_over.clone();
         let on_handover = move || {
             handover_flag.store(true, Ordering::Relaxed);
-            interrupt_guard.begin_call();
+            interrupt_guard.mark_call_in_flight();
         };
-        let call = async move { relay.send_now(&message, &on_handover).await }.boxed().shared();
+        let call = async move { relay.send_without_rate_limit(&message, &on_handover).await }.boxed().shared();
         self.progress = Some(MailProgress::Sending { call: call.clone(), is_handed_over });
         call.await
     }
 }
 
-impl Drop for MailTurn {
+impl Drop for MailResultReporter {
     fn drop(&mut self) {
         if let Some((client, progress)) = self.client.take().zip(self.progress.take())
             && let Ok(runtime) = Handle::try_current()
@@ -105,8 +105,8 @@ impl Drop for MailTurn {
 async fn report_result(client: Client, mut report: ReportMailRequest, progress: MailProgress) {
     // The report means "not sent", unless the relay accepts the e-mail.
     match progress {
-        MailProgress::Requested => sleep(REQUEST_LIFETIME).await,
-        MailProgress::Unused => {}
+        MailProgress::TurnRequested => sleep(REQUEST_LIFETIME).await,
+        MailProgress::TurnUnused => {}
         MailProgress::Sending { call, is_handed_over }
             if call.peek().is_none() && !is_handed_over.load(Ordering::Relaxed) =>
         {

@@ -96,21 +96,21 @@ use crate::providers::address::Address;
 use crate::providers::message::{Language, Link, Message};
 
 use super::capacity::{ProviderCall, ProviderCapacity};
-use super::lost::CurrentRestore;
+use super::lost_sends::SharedLostSendFinder;
 use super::turns::{self, TurnClient};
 use crate::business::interruption::InterruptGuard;
 use crate::business::messengers::{Messenger, Messengers};
 use crate::business::recipient;
 use crate::business::report::{self, ATTEMPTS_WITHOUT_PROVIDER, Report, truncate_error};
 use crate::business::texts::{self, Subject, Templates, TextValues};
-use mail::MailTurn;
+use mail::MailResultReporter;
 use turn::{ChannelResult, Turn, rejection, sent_report, unknown_report};
 
 /// The maximum number of requests for turns in one delivery: two per channel, the renewals of expired ones, one that
 /// finds its provider busy, and one that reports the end.
 const TURNS_MAX: usize = 16;
 /// The number of expired turns that one delivery renews. After that, the gift waits for the next round.
-const EXPIRIES_MAX: u32 = 3;
+const EXPIRED_TURNS_MAX: u32 = 3;
 /// The size of the largest pool.
 const HANDLERS_MAX: usize = 65_536;
 /// The channels of gifts.
@@ -123,9 +123,9 @@ const CHANNELS: [Channel; 3] = [Channel::Kakao, Channel::Sms, Channel::Email];
 /// confirms that it has none. If the provider can do neither, the gift goes to manual review.
 #[derive(Clone)]
 pub struct SendGift {
-    turns: TurnClient,
+    turn_client: TurnClient,
     capacity: Arc<ProviderCapacity>,
-    current_restore: CurrentRestore,
+    lost_send_finder: SharedLostSendFinder,
     messengers: Messengers,
     templates: Templates,
     listing_delay: Duration,
@@ -136,7 +136,7 @@ struct GrantedTurn<'a> {
     delivery: &'a Delivery,
     interrupt_guard: &'a InterruptGuard,
     work: &'a SendWork,
-    granted: BeginSendResponse,
+    response: BeginSendResponse,
     call: ProviderCall<'a>,
     /// The time by which the provider call must start.
     deadline: Instant,
@@ -150,9 +150,9 @@ impl SendGift {
     pub fn new(client: Client, messengers: Messengers, templates: Templates, listing_delay: Duration) -> Self {
         let capacity = Arc::new(ProviderCapacity::new(&messengers, None));
         SendGift {
-            turns: TurnClient::new(client),
+            turn_client: TurnClient::new(client),
             capacity,
-            current_restore: CurrentRestore::default(),
+            lost_send_finder: SharedLostSendFinder::default(),
             messengers,
             templates,
             listing_delay,
@@ -171,30 +171,34 @@ impl SendGift {
 
     async fn send(self, delivery: Delivery) -> Result<Outcome, Outcome> {
         let interrupt_guard = InterruptGuard::new();
-        interrupt_guard.run(&delivery, self.take_turns(&delivery, &interrupt_guard)).await
+        interrupt_guard.run_until_interrupted(&delivery, self.try_channels(&delivery, &interrupt_guard)).await
     }
 
     /// Requests turns and tries their channels, until the gift is sent, has ended or must wait.
-    async fn take_turns(&self, delivery: &Delivery, interrupt_guard: &InterruptGuard) -> Result<Outcome, Outcome> {
+    async fn try_channels(&self, delivery: &Delivery, interrupt_guard: &InterruptGuard) -> Result<Outcome, Outcome> {
         let work: SendWork = report::decode_payload(delivery)?;
         let mut request = self.first_request(delivery, &work);
-        let mut mail = MailTurn::new(&self.turns.client, &self.messengers, &request);
-        let mut slots = self.capacity.reserve().await;
+        let mut mail_reporter = MailResultReporter::new(&self.turn_client.client, &self.messengers, &request);
+        let mut permits = self.capacity.acquire_for_first_provider().await;
         let mut has_turn = false;
         let mut expired_turns = 0;
-        let mut restore = None;
+        let mut finder = None;
         let mut renewing_channel: Option<Channel> = None;
         for _ in 0..TURNS_MAX {
-            request.busy = if has_turn { Vec::new() } else { slots.take_free().into_iter().map(i32::from).collect() };
-            request.nonce = turns::nonce();
-            mail.record_request(request.nonce);
-            interrupt_guard.begin_call();
-            let response = self.turns.begin_send(request.clone()).await;
+            request.busy = if has_turn {
+                Vec::new()
+            } else {
+                permits.acquire_free_and_list_busy().into_iter().map(i32::from).collect()
+            };
+            request.nonce = turns::generate_nonce();
+            mail_reporter.record_request(request.nonce);
+            interrupt_guard.mark_call_in_flight();
+            let response = self.turn_client.begin_send(request.clone()).await;
             let (mut granted, requested_at) =
-                response.map_err(|error| report::cluster_call_failed(delivery, &error))?;
-            mail.record_response(&granted);
+                response.map_err(|error| report::outcome_of_cluster_error(delivery, &error))?;
+            mail_reporter.record_response(&granted);
             let channel = granted.channel();
-            let turn = granted.turn;
+            let turn_number = granted.turn;
             // The gift was sent, will never be sent, or is handled by a newer round.
             if granted.over {
                 return Ok(Outcome::Success);
@@ -204,7 +208,7 @@ impl SendGift {
                 let account_rejection = request.rejected.iter().rev().find(|rejection| rejection.account);
                 let error = account_rejection.map(|rejection| rejection.error.clone());
                 let error = format!("a provider account must be fixed: {}", error.unwrap_or_default());
-                return Ok(outage_report(&work, turn, self.account_retry_after(&request.rejected), error));
+                return Ok(outage_report(&work, turn_number, self.account_retry_after(&request.rejected), error));
             }
             if granted.busy && self.messengers.for_sending(channel).is_none() {
                 return Ok(Outcome::retry(format!(
@@ -213,15 +217,15 @@ impl SendGift {
             }
             // If the handler stops with a fresh turn, it must report that it sent nothing, or the gift is in doubt. It
             // cannot report that for a resumed turn, because an earlier turn may have sent the message.
-            let is_unused =
+            let is_fresh_turn =
                 !granted.busy && !granted.lost.as_ref().map_or(granted.resumed, |lost_sends| lost_sends.resumed);
             interrupt_guard.allow_stop(
-                is_unused.then(|| outage_report(&work, turn, Duration::ZERO, INTERRUPTED_REASON.to_owned())),
+                is_fresh_turn.then(|| outage_report(&work, turn_number, Duration::ZERO, INTERRUPTED_REASON.to_owned())),
             );
-            if let Err(after) = slots.keep_only(channel).await {
+            if let Err(after) = permits.acquire_only_for(channel).await {
                 let error = format!("the provider of {channel:?} is overloaded or does not respond");
-                return Ok(match is_unused {
-                    true => outage_report(&work, turn, after, error),
+                return Ok(match is_fresh_turn {
+                    true => outage_report(&work, turn_number, after, error),
                     false => report::snooze_for_provider(delivery, Some(after), &error),
                 });
             }
@@ -230,26 +234,26 @@ impl SendGift {
                 continue;
             }
             let is_renewal = renewing_channel.take() == Some(channel);
-            if is_renewal && turn != request.turn.saturating_add(1) {
+            if is_renewal && turn_number != request.turn.saturating_add(1) {
                 tracing::info!(
                     gift = work.gift,
                     turn = request.turn,
-                    newest = turn,
+                    newest = turn_number,
                     "not sent: another turn was granted"
                 );
                 return Ok(Outcome::retry("another executor may be sending this gift"));
             }
             has_turn = true;
-            request.turn = turn;
-            let call = slots.start_call(channel);
+            request.turn = turn_number;
+            let call = permits.start_call(channel);
             // The cluster was restored, and may have forgotten that it sent this gift.
             if let Some(lost_sends) = granted.lost.take() {
                 // Do not search while the turn is on a channel without a provider. A failed search would end the
                 // handler before it rejects that channel, and leave it recorded that sending has begun there.
                 let provider = self.messengers.for_sending(channel);
-                if provider.is_some() && restore.is_none() {
-                    let restore = restore.insert(self.current_restore.get_or_begin(&lost_sends, self.listing_delay));
-                    let found = restore.find(&self.messengers, &granted, &lost_sends).await;
+                if provider.is_some() && finder.is_none() {
+                    let finder = finder.insert(self.lost_send_finder.get_or_create(&lost_sends, self.listing_delay));
+                    let found = finder.find(&self.messengers, &granted, &lost_sends).await;
                     if let Some((channel, id)) =
                         found.map_err(|error| report::snooze_for_provider(delivery, None, &error))?
                     {
@@ -260,22 +264,28 @@ impl SendGift {
                 granted.resumed =
                     lost_sends.resumed || !self.messengers.for_lookup(channel).is_some_and(Messenger::supports_lookup);
             }
-            let deadline = requested_at + turns::validity(self.listing_delay);
-            let grant = GrantedTurn { delivery, interrupt_guard, work: &work, granted, call, deadline, is_renewal };
-            match self.try_channel(&grant, &mut mail).await {
+            let deadline = requested_at + turns::turn_lifetime(self.listing_delay);
+            let grant =
+                GrantedTurn { delivery, interrupt_guard, work: &work, response: granted, call, deadline, is_renewal };
+            match self.try_channel(&grant, &mut mail_reporter).await {
                 ChannelResult::Finished(outcome) => return Ok(outcome),
                 ChannelResult::Rejected(rejection) => {
                     request.rejected.retain(|earlier| earlier.channel != rejection.channel);
                     request.rejected.push(rejection);
                 }
                 ChannelResult::NeedsNewTurn => renewing_channel = Some(channel),
-                ChannelResult::TurnExpired if expired_turns == EXPIRIES_MAX => {
+                ChannelResult::TurnExpired if expired_turns == EXPIRED_TURNS_MAX => {
                     let error = "its turns expired before the provider could be called".to_owned();
-                    tracing::warn!(gift = work.gift, turn, error, "not sent; will retry in the next round");
-                    return Ok(outage_report(&work, turn, Duration::ZERO, error));
+                    tracing::warn!(
+                        gift = work.gift,
+                        turn = turn_number,
+                        error,
+                        "not sent; will retry in the next round"
+                    );
+                    return Ok(outage_report(&work, turn_number, Duration::ZERO, error));
                 }
                 ChannelResult::TurnExpired => {
-                    tracing::debug!(gift = work.gift, turn, "the turn expired unused; renewing it");
+                    tracing::debug!(gift = work.gift, turn = turn_number, "the turn expired unused; renewing it");
                     expired_turns += 1;
                     renewing_channel = Some(channel);
                 }
@@ -307,10 +317,10 @@ impl SendGift {
     }
 
     /// Uses one turn: rules out an earlier message if the turn is resumed, and then calls the channel's provider.
-    async fn try_channel(&self, grant: &GrantedTurn<'_>, mail: &mut MailTurn) -> ChannelResult {
+    async fn try_channel(&self, grant: &GrantedTurn<'_>, mail_reporter: &mut MailResultReporter) -> ChannelResult {
         let work = grant.work;
-        let granted = &grant.granted;
-        let channel = grant.granted.channel();
+        let granted = &grant.response;
+        let channel = grant.response.channel();
         if channel == Channel::Unspecified {
             // The gift has no channel, so its sender passes the gift's secret URL to the recipient.
             return ChannelResult::Finished(sent_report(work, channel, String::new()));
@@ -318,10 +328,10 @@ impl SendGift {
         let to = granted.recipient.as_ref().and_then(|recipient| recipient::address(recipient, channel));
         let Some(provider) = self.messengers.for_sending(channel) else { return self.skip_channel(grant, to).await };
         let Some(to) = to else { return ChannelResult::Rejected(rejection(channel, "NO_ADDRESS")) };
-        let turn = self.turn(grant, provider, &to);
-        let must_search = granted.resumed && !grant.is_renewal && !provider.still_deduplicates(turn.begun);
-        if must_search && let Err(step) = turn.verify_not_sent().await {
-            return step;
+        let turn = self.build_turn(grant, provider, &to);
+        let must_search = granted.resumed && !grant.is_renewal && !provider.still_deduplicates(turn.first_turn_at);
+        if must_search && let Err(channel_result) = turn.verify_not_sent().await {
+            return channel_result;
         }
         let Some(message) = self.build_message(work, granted, &to, grant.delivery.seller_name()) else {
             return ChannelResult::Rejected(rejection(channel, "NO_TEMPLATE"));
@@ -331,13 +341,15 @@ impl SendGift {
         }
         if channel == Channel::Email {
             return turn
-                .handle_send_outcome(mail.send(provider.clone(), message, grant.interrupt_guard.clone()).await)
+                .handle_send_outcome(mail_reporter.send(provider.clone(), message, grant.interrupt_guard.clone()).await)
                 .await;
         }
         // At feature level 1, turns have the number 0. They cannot be renewed, so they have no deadline.
         if granted.turn == 0 {
             return turn
-                .handle_send_outcome(provider.send_now(&message, &|| grant.interrupt_guard.begin_call()).await)
+                .handle_send_outcome(
+                    provider.send_without_rate_limit(&message, &|| grant.interrupt_guard.mark_call_in_flight()).await,
+                )
                 .await;
         }
         if must_search {
@@ -348,11 +360,11 @@ impl SendGift {
             );
             return ChannelResult::NeedsNewTurn;
         }
-        grant.interrupt_guard.begin_call();
+        grant.interrupt_guard.mark_call_in_flight();
         match provider.send_before(&message, grant.deadline).await {
             Some(outcome) => turn.handle_send_outcome(outcome).await,
             // A new round has another key, and the provider may have accepted this one in an earlier turn.
-            None if granted.resumed && provider.still_deduplicates(turn.begun) => {
+            None if granted.resumed && provider.still_deduplicates(turn.first_turn_at) => {
                 ChannelResult::Finished(Outcome::retry("the turn expired"))
             }
             None => ChannelResult::TurnExpired,
@@ -361,23 +373,23 @@ impl SendGift {
 
     /// Rejects a channel without a provider, unless an executor with other settings may have sent the gift there.
     async fn skip_channel(&self, grant: &GrantedTurn<'_>, to: Option<Address>) -> ChannelResult {
-        let channel = grant.granted.channel();
+        let channel = grant.response.channel();
         let not_configured = ChannelResult::Rejected(rejection(channel, "NOT_CONFIGURED"));
-        let Some(to) = to.filter(|_| grant.granted.resumed) else { return not_configured };
+        let Some(to) = to.filter(|_| grant.response.resumed) else { return not_configured };
         if let Some(provider) = self.messengers.for_lookup(channel) {
-            return self.turn(grant, provider, &to).verify_not_sent().await.err().unwrap_or(not_configured);
+            return self.build_turn(grant, provider, &to).verify_not_sent().await.err().unwrap_or(not_configured);
         }
         let error = format!("sending began on {channel:?}, for which this executor has no provider");
         ChannelResult::Finished(match grant.delivery.attempt() < ATTEMPTS_WITHOUT_PROVIDER {
             true => Outcome::retry(error),
-            false => unknown_report(grant.work, grant.granted.turn, error),
+            false => unknown_report(grant.work, grant.response.turn, error),
         })
     }
 
-    fn turn<'a>(&self, grant: &'a GrantedTurn<'_>, provider: &'a Messenger, to: &'a Address) -> Turn<'a> {
-        let GrantedTurn { delivery, work, granted, call, .. } = grant;
+    fn build_turn<'a>(&self, grant: &'a GrantedTurn<'_>, provider: &'a Messenger, to: &'a Address) -> Turn<'a> {
+        let GrantedTurn { delivery, work, response: granted, call, .. } = grant;
         let begun = time_or_epoch(granted.begun);
-        Turn { delivery, work, granted, call, provider, to, begun, listing_delay: self.listing_delay }
+        Turn { delivery, work, granted, call, provider, to, first_turn_at: begun, listing_delay: self.listing_delay }
     }
 
     /// Builds the gift message. Returns `None` if the channel is KakaoTalk and has no template for it.
@@ -389,9 +401,9 @@ impl SendGift {
         seller: &str,
     ) -> Option<Message> {
         let language = granted.recipient.as_ref().map_or(Language::Korean, recipient::language);
-        let values = TextValues::from_turn(&work.gift, granted, language);
-        let text =
-            texts::render(Subject::Gift, &values, language, granted.channel()).with_seller(seller, granted.channel());
+        let values = TextValues::from_send_permission(&work.gift, granted, language);
+        let text = texts::render(Subject::Gift, &values, language, granted.channel())
+            .with_seller_name(seller, granted.channel());
         let template = match granted.channel() {
             Channel::Kakao => Some(self.templates.fill(Subject::Gift, language, &values)?),
             _ => None,
@@ -401,7 +413,7 @@ impl SendGift {
             title: text.title,
             body: text.body,
             // The link is the recipient's secret URL, which opens the gift.
-            link: Some(Link { label: text.label.to_owned(), url: granted.link.clone() }),
+            link: Some(Link { label: text.link_label.to_owned(), url: granted.link.clone() }),
             template,
             idempotency_key: granted.idempotency_key.clone(),
             language,

@@ -25,7 +25,7 @@ pub(super) struct Turn<'a> {
     pub(super) provider: &'a Messenger,
     pub(super) to: &'a Address,
     /// The time of the first turn that may have sent this message.
-    pub(super) begun: SystemTime,
+    pub(super) first_turn_at: SystemTime,
     /// The longest time from the start of a call until the provider *lists* its message, so that a search finds it.
     pub(super) listing_delay: Duration,
 }
@@ -49,13 +49,17 @@ impl Turn<'_> {
     /// from now.
     pub(super) async fn verify_not_sent(&self) -> Result<(), ChannelResult> {
         let key = &self.granted.idempotency_key;
-        let pause = turns::listing_delay_after_grant(self.listing_delay);
-        self.require_not_found(self.provider.query_with_listing_delay(key, self.to, self.begun, pause).await)
+        let listing_delay = turns::listing_delay_after_grant(self.listing_delay);
+        self.require_not_found(
+            self.provider.find_message_with_listing_delay(key, self.to, self.first_turn_at, listing_delay).await,
+        )
     }
 
     /// Succeeds if the provider does not list the message now.
     async fn search_once(&self) -> Result<(), ChannelResult> {
-        self.require_not_found(self.provider.query(&self.granted.idempotency_key, self.to, self.begun).await)
+        self.require_not_found(
+            self.provider.find_message(&self.granted.idempotency_key, self.to, self.first_turn_at).await,
+        )
     }
 
     fn require_not_found(&self, search_result: FindOutcome) -> Result<(), ChannelResult> {
@@ -64,7 +68,9 @@ impl Turn<'_> {
             FindOutcome::Found { delivered: Some(false), .. } => Err(self.reject_channel("NOT_DELIVERED")),
             FindOutcome::Found { provider_id, .. } => Err(self.finish_as_sent(provider_id)),
             // The provider is down. The gift waits for it.
-            FindOutcome::CannotTell { reason } if self.provider.supports_lookup() => Err(self.snooze_in_doubt(&reason)),
+            FindOutcome::CannotTell { reason } if self.provider.supports_lookup() => {
+                Err(self.snooze_with_unknown_outcome(&reason))
+            }
             FindOutcome::CannotTell { reason } => {
                 let error = format!("{}: {reason}", self.provider.name());
                 Err(ChannelResult::Finished(unknown_report(self.work, self.granted.turn, error)))
@@ -76,7 +82,7 @@ impl Turn<'_> {
         self.call.record_outcome(&outcome);
         let is_throttled = outcome.is_throttled();
         // This call repeats one with an unknown outcome, which is allowed only if the provider deduplicates the key.
-        let is_repeated_call = self.granted.resumed && self.provider.still_deduplicates(self.begun);
+        let is_repeated_call = self.granted.resumed && self.provider.still_deduplicates(self.first_turn_at);
         match outcome {
             SendOutcome::Accepted { provider_id } => self.finish_as_sent(provider_id),
             SendOutcome::Rejected { code, .. } => self.handle_rejection(&code, is_repeated_call).await,
@@ -88,13 +94,13 @@ impl Turn<'_> {
             SendOutcome::Later { after, error } => {
                 ChannelResult::Finished(self.next_round_report(after, is_throttled, error))
             }
-            SendOutcome::Unknown { error } if self.provider.still_deduplicates(self.begun) => {
+            SendOutcome::Unknown { error } if self.provider.still_deduplicates(self.first_turn_at) => {
                 ChannelResult::Finished(Outcome::retry(error))
             }
             SendOutcome::Unknown { error } => match self.search_once().await {
-                Err(step) => step,
+                Err(channel_result) => channel_result,
                 // The message may not be listed yet. The next turn is resumed, and searches before it sends.
-                Ok(()) => self.snooze_in_doubt(&error),
+                Ok(()) => self.snooze_with_unknown_outcome(&error),
             },
         }
     }
@@ -102,13 +108,13 @@ impl Turn<'_> {
     /// Handles the rejection of this call. An earlier call may still have been accepted, because an account without
     /// balance is rejected before its keys are checked. So a repeated call needs a search first.
     async fn handle_rejection(&self, code: &str, is_repeated_call: bool) -> ChannelResult {
-        if is_repeated_call && let Err(step) = self.verify_not_sent().await {
-            return step;
+        if is_repeated_call && let Err(channel_result) = self.verify_not_sent().await {
+            return channel_result;
         }
         self.reject_channel(code)
     }
 
-    fn snooze_in_doubt(&self, error: &str) -> ChannelResult {
+    fn snooze_with_unknown_outcome(&self, error: &str) -> ChannelResult {
         // The executor logs a snooze only at the level DEBUG.
         tracing::info!(gift = self.work.gift, provider = self.provider.name(), error, "in doubt; will search again");
         ChannelResult::Finished(report::snooze_for_provider(self.delivery, None, error))
@@ -117,13 +123,13 @@ impl Turn<'_> {
     fn reject_channel(&self, code: &str) -> ChannelResult {
         let gift = &self.work.gift;
         let provider = self.provider.name();
-        let account = self.provider.is_about_account(code);
-        if account {
+        let is_account_error = self.provider.is_account_error(code);
+        if is_account_error {
             tracing::warn!(gift, provider, code, "the provider rejects the account: check its key, balance and sender");
         } else {
             tracing::info!(gift, provider, code, "rejected; trying the next channel");
         }
-        ChannelResult::Rejected(Rejection { account, ..rejection(self.granted.channel(), code) })
+        ChannelResult::Rejected(Rejection { account: is_account_error, ..rejection(self.granted.channel(), code) })
     }
 
     fn finish_as_sent(&self, provider_id: String) -> ChannelResult {
@@ -135,7 +141,7 @@ impl Turn<'_> {
         let SendWork { gift, round, .. } = self.work.clone();
         // A round that fails because of an `outage` does not count as a retry. A provider that gives a delay, as for
         // greylisting, is treated alike: it is expected to accept the message after that delay.
-        let outage = is_throttled || after.is_some() || self.provider.is_outage();
+        let outage = is_throttled || after.is_some() || self.provider.temporary_failure_means_outage();
         let after_ms = after.map_or(0, |after| u64::try_from(after.as_millis()).unwrap_or(u64::MAX));
         tracing::info!(
             gift,

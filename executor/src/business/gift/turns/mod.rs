@@ -3,7 +3,7 @@
 //! A provider *lists* a message when a search can find it. The *listing delay* is the longest time from the start of a
 //! call until then.
 
-mod window;
+mod adaptive_limit;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,29 +16,29 @@ use ring::rand::{self, SystemRandom};
 use tokio::time::Instant;
 
 use crate::providers::batching::{Batcher, QueuedItem};
-use window::Window;
+use adaptive_limit::AdaptiveLimit;
 
 type TurnResult = Result<BeginSendResponse, Error>;
 
 /// The limit of separate calls for one request, each with the client's own retries. A request that is given up may have
 /// been granted, and the cluster then cannot know whether the gift was sent.
-const CALLS_MAX: u32 = 3;
+const UNBATCHED_CALLS_MAX: u32 = 3;
 
 /// Returns how long after the request for a turn its provider call may still start.
-pub(super) fn validity(listing_delay: Duration) -> Duration {
+pub(super) fn turn_lifetime(listing_delay: Duration) -> Duration {
     (listing_delay / 2).clamp(Duration::from_secs(1), Duration::from_secs(5))
 }
 
 /// Returns how long after the grant of a turn the provider lists its message at the latest.
 pub(super) fn listing_delay_after_grant(listing_delay: Duration) -> Duration {
-    validity(listing_delay).saturating_add(listing_delay)
+    turn_lifetime(listing_delay).saturating_add(listing_delay)
 }
 
 /// Returns a random number by which the cluster recognizes a repeated request, and returns the same turn again.
 ///
 /// If the system has no random numbers, it is 0. A repeated request then gets a new turn, which warns that the message
 /// may have been sent. That is also safe.
-pub(super) fn nonce() -> u64 {
+pub(super) fn generate_nonce() -> u64 {
     rand::generate(&SystemRandom::new()).map_or(0, |random| u64::from_le_bytes(random.expose()))
 }
 
@@ -53,7 +53,7 @@ pub(super) struct TurnClient {
 #[derive(Default)]
 struct NodeQueue {
     batcher: Batcher<BeginSendRequest, TurnResult>,
-    window: Window,
+    concurrency_limit: AdaptiveLimit,
 }
 
 impl TurnClient {
@@ -69,7 +69,7 @@ impl TurnClient {
             let mut queues = self.queues.lock();
             queues.entry(endpoint).or_default().clone()
         };
-        queue.window.run(self.request_with_retries(&queue, request)).await
+        queue.concurrency_limit.run(self.request_with_retries(&queue, request)).await
     }
 
     async fn request_with_retries(
@@ -80,18 +80,18 @@ impl TurnClient {
         let client = self.client.clone();
         let mut requested_at = Instant::now();
         let mut result = queue.batcher.submit(request.clone(), move |batch| send_batch(client.clone(), batch)).await;
-        let mut single_calls = 0;
+        let mut unbatched_calls = 0;
         loop {
             match result {
                 // Wait first, so that an overloaded node does not get all items of the batch again at once.
-                Some(Err(error)) if error.is_retryable() && single_calls < CALLS_MAX => {
+                Some(Err(error)) if error.is_retryable() && unbatched_calls < UNBATCHED_CALLS_MAX => {
                     tokio::time::sleep(error.retry_after().unwrap_or_default()).await;
                 }
                 Some(result) => return Ok((result?, requested_at)),
                 // The batch failed, or was not sent because it had only this request.
                 None => {}
             }
-            single_calls += 1;
+            unbatched_calls += 1;
             requested_at = Instant::now();
             result = Some(self.client.begin_send(request.clone()).await);
         }

@@ -23,38 +23,39 @@ use crate::wire::AdminReply;
 use crate::wire::admin_reply::Result as Kind;
 use crate::wire::admin_request::Action;
 
-const TRY_EVERY: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs until the node stops.
 pub(crate) async fn run(node: Arc<NodeInner>) {
-    while node.stop.run_until_cancelled(tokio::time::sleep(TRY_EVERY)).await.is_some() {
-        if node.cluster_id.get() != 0 || node.groups[0].replica().is_err() {
+    while node.stop.run_until_cancelled(tokio::time::sleep(RETRY_INTERVAL)).await.is_some() {
+        if node.cluster_id.get() != 0 || node.groups[0].running_replica().is_err() {
             continue;
         }
         let found = match require_leader(&node.groups[0]) {
-            Ok((_, raft_metrics)) => find_or_choose(&node, &raft_metrics).await,
-            Err(_) => ask_leader(&node).await,
+            Ok((_, raft_metrics)) => find_or_choose_id(&node, &raft_metrics).await,
+            Err(_) => fetch_id_from_leader(&node).await,
         };
         // `false`: this node did not get the id as an initial member, during a bootstrap.
-        if let Some(Err(error)) = found.map(|id| node.cluster_id.set(id, false)) {
+        if let Some(Err(error)) = found.map(|id| node.cluster_id.store_durably(id, false)) {
             tracing::warn!(%error, "cannot store the id of the cluster");
         }
-        node.cluster_id.is_choosing.store(false, Ordering::SeqCst);
+        node.cluster_id.is_choosing_id.store(false, Ordering::SeqCst);
     }
 }
 
-async fn ask_leader(node: &Arc<NodeInner>) -> Option<u64> {
-    let reply = describe(node, &node.groups[0].leader()?.into()).await?;
+async fn fetch_id_from_leader(node: &Arc<NodeInner>) -> Option<u64> {
+    let reply = request_partition_zero_view(node, &node.groups[0].leader()?.into()).await?;
     reply.cluster_id.filter(|id| *id != 0 && reply.has_result(Kind::Ok))
 }
 
-async fn find_or_choose(node: &Arc<NodeInner>, raft_metrics: &RaftMetrics<TypeConfig>) -> Option<u64> {
+async fn find_or_choose_id(node: &Arc<NodeInner>, raft_metrics: &RaftMetrics<TypeConfig>) -> Option<u64> {
     // A removal that is not committed may be undone.
     let all = raft_metrics.committed_membership_config.nodes().chain(raft_metrics.membership_config.nodes());
     let others: BTreeMap<u64, &Member> =
         all.map(|(_, member)| (member.node, member)).filter(|(id, _)| *id != node.id()).collect();
-    let replies = futures::future::join_all(others.values().map(|member| describe(node, member))).await;
+    let replies =
+        futures::future::join_all(others.values().map(|member| request_partition_zero_view(node, member))).await;
     // A member without partition 0 may be an initial member that is about to choose the id.
     let ids = replies.into_iter().map(|reply| reply.filter(|reply| reply.group.is_some())?.cluster_id);
     let ids: Vec<Option<u64>> = ids.collect();
@@ -64,12 +65,12 @@ async fn find_or_choose(node: &Arc<NodeInner>, raft_metrics: &RaftMetrics<TypeCo
     if ids.contains(&None) {
         return None;
     }
-    node.cluster_id.is_choosing.store(true, Ordering::SeqCst);
+    node.cluster_id.is_choosing_id.store(true, Ordering::SeqCst);
     node.stop.run_until_cancelled(membership::confirm_leadership(&node.groups[0])).await?.ok()?;
-    let (_, now) = require_leader(&node.groups[0]).ok()?;
-    (now.current_term == raft_metrics.current_term).then(super::random)
+    let (_, latest_metrics) = require_leader(&node.groups[0]).ok()?;
+    (latest_metrics.current_term == raft_metrics.current_term).then(super::random)
 }
 
-async fn describe(node: &Arc<NodeInner>, member: &Member) -> Option<AdminReply> {
+async fn request_partition_zero_view(node: &Arc<NodeInner>, member: &Member) -> Option<AdminReply> {
     node.stop.run_until_cancelled(node.send_admin(member, 0, Action::Describe(true), REPLY_TIMEOUT)).await?.ok()
 }

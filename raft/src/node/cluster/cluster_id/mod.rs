@@ -1,7 +1,7 @@
 //! The random id that distinguishes a cluster from another one of the same name, such as one that an initial member
 //! bootstrapped again after it lost its disk.
 //!
-//! The initial members agree on the id before they create a replica (`bootstrap`), and a new member receives it with
+//! The initial members agree on the id before they create a replica (`founding`), and a new member receives it with
 //! its first replica. A restored cluster, or one that an older release bootstrapped, gets it later ([`agreement`]).
 //! [`callers`] checks it on every connection.
 
@@ -16,16 +16,16 @@ use crate::status::Health;
 
 impl NodeInner {
     /// Returns whether this node has no replica and is not bootstrapping. Its stored id, if any, is then void.
-    pub(crate) fn is_unattached(&self) -> bool {
-        !self.cluster_id.is_founding.load(Ordering::SeqCst)
-            && self.groups.iter().all(|group| group.health() == Health::Vacant)
+    pub(crate) fn belongs_to_no_cluster(&self) -> bool {
+        !self.cluster_id.is_bootstrapping.load(Ordering::SeqCst)
+            && self.groups.iter().all(|group| group.health() == Health::NoReplica)
     }
 
     /// Returns the id for a reply to another node: 0 if this node has none, or `None` while it is choosing one.
     pub(crate) fn reported_cluster_id(&self) -> Option<u64> {
         // The flag is cleared after the id is stored, so it must be read first.
-        let is_choosing = self.cluster_id.is_choosing.load(Ordering::SeqCst);
-        (!is_choosing).then(|| if self.is_unattached() { 0 } else { self.cluster_id.get() })
+        let is_choosing = self.cluster_id.is_choosing_id.load(Ordering::SeqCst);
+        (!is_choosing).then(|| if self.belongs_to_no_cluster() { 0 } else { self.cluster_id.get() })
     }
 }
 

@@ -8,13 +8,13 @@ use axum::extract::{FromRequest, Request, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::response::Response;
 use node::wire::status::Reason;
-use pages::{ConfirmView, Failure, Field, FieldError, Notice, Problem as Wrong, TransferView};
+use pages::{ConfirmView, Failure, FieldError, FieldProblem as Wrong, Notice, TransferField, TransferView};
 use proto::gift::v1;
 use rpc::http::Problem;
 use serde::Deserialize;
 
 use super::{PageRequest, PageState, PostFailure, language, view};
-use crate::gift::{Contact, contact};
+use crate::gift::{Contact, parse_contact};
 
 /// The fields of a submitted form. Their names are defined in [`pages::paths`].
 #[derive(Debug, Default, Deserialize)]
@@ -51,7 +51,7 @@ struct TransferInput {
 
 impl TransferInput {
     /// Normalizes the input. Returns `None` if a field of the transfer form is missing.
-    fn of(form: SubmittedForm) -> Option<TransferInput> {
+    fn from_form(form: SubmittedForm) -> Option<TransferInput> {
         Some(TransferInput {
             nonce: form.nonce?,
             name: input::text::normalize_line(&form.name?),
@@ -65,20 +65,22 @@ impl TransferInput {
         let address = self.contact.as_str();
         let mut errors = Vec::new();
         let mut reject = |field, problem| errors.push(FieldError { field, problem });
-        match input::text::count(name) {
-            0 => reject(Field::Name, Wrong::Missing),
-            count if count > pages::NEW_NAME_MAX => reject(Field::Name, Wrong::TooLong { max: pages::NEW_NAME_MAX }),
+        match input::text::grapheme_count(name) {
+            0 => reject(TransferField::Name, Wrong::Missing),
+            count if count > pages::TRANSFER_NAME_CHARS_MAX => {
+                reject(TransferField::Name, Wrong::TooLong { max: pages::TRANSFER_NAME_CHARS_MAX })
+            }
             _ => {}
         }
         let mut party = v1::Party { name: name.to_owned(), ..v1::Party::default() };
-        match contact(address) {
-            _ if address.is_empty() => reject(Field::Contact, Wrong::Missing),
+        match parse_contact(address) {
+            _ if address.is_empty() => reject(TransferField::Contact, Wrong::Missing),
             // The limit for e-mail addresses is in bytes. An address of that length is ASCII, so bytes equal
             // characters.
-            _ if address.len() > pages::CONTACT_MAX => {
-                reject(Field::Contact, Wrong::TooLong { max: pages::CONTACT_MAX })
+            _ if address.len() > pages::CONTACT_CHARS_MAX => {
+                reject(TransferField::Contact, Wrong::TooLong { max: pages::CONTACT_CHARS_MAX })
             }
-            None => reject(Field::Contact, Wrong::NotAContact),
+            None => reject(TransferField::Contact, Wrong::NotAContact),
             Some(Contact::Phone(phone)) => party.phone = phone,
             Some(Contact::Email(email)) => party.email = email,
         }
@@ -87,13 +89,16 @@ impl TransferInput {
 
     /// Converts the service's error into field errors. The result is empty if the error is not about a field.
     fn field_errors(problem: &Problem) -> Vec<FieldError> {
-        if problem.reason() != Reason::InvalidField.text() {
+        if problem.reason() != Reason::InvalidField.api_name() {
             return Vec::new();
         }
         let error = |field: &str| match field {
-            "to" => FieldError { field: Field::Contact, problem: Wrong::CurrentHolder },
-            "to.name" => FieldError { field: Field::Name, problem: Wrong::TooLong { max: pages::NEW_NAME_MAX } },
-            _ => FieldError { field: Field::Contact, problem: Wrong::NotAContact },
+            "to" => FieldError { field: TransferField::Contact, problem: Wrong::CurrentHolder },
+            "to.name" => FieldError {
+                field: TransferField::Name,
+                problem: Wrong::TooLong { max: pages::TRANSFER_NAME_CHARS_MAX },
+            },
+            _ => FieldError { field: TransferField::Contact, problem: Wrong::NotAContact },
         };
         problem.errors().iter().map(|violation| error(&violation.field)).collect()
     }
@@ -118,9 +123,9 @@ fn render_form(
     notice: Option<Notice>,
 ) -> Response {
     let text = |field: fn(&TransferInput) -> &String| entered.map(field).cloned().unwrap_or_default();
-    visit.respond(pages::transfer(&TransferView {
-        token: visit.link.clone(),
-        base: visit.base.clone(),
+    visit.respond(pages::render_transfer_form(&TransferView {
+        token: visit.link_segment.clone(),
+        base_url: visit.base_path.clone(),
         seller: visit.seller.clone(),
         language: visit.language,
         product: view::product(opened.gift.as_ref()),
@@ -133,8 +138,8 @@ fn render_form(
 }
 
 /// Shows the empty form.
-pub(super) async fn show_form(State(pages): State<PageState>, visit: PageRequest) -> Response {
-    match pages.open(&visit).await {
+pub(super) async fn show_transfer_form(State(pages): State<PageState>, visit: PageRequest) -> Response {
+    match pages.open_gift(&visit).await {
         Ok(opened) if can_transfer(&opened) => render_form(&visit, &opened, None, Vec::new(), None),
         Ok(_) => visit.redirect_to_gift(),
         Err(problem) => visit.problem_response(&problem),
@@ -142,10 +147,14 @@ pub(super) async fn show_form(State(pages): State<PageState>, visit: PageRequest
 }
 
 /// Validates the input and shows it for review. Changes nothing.
-pub(super) async fn review(State(pages): State<PageState>, visit: PageRequest, submitted: SubmittedForm) -> Response {
+pub(super) async fn review_transfer(
+    State(pages): State<PageState>,
+    visit: PageRequest,
+    submitted: SubmittedForm,
+) -> Response {
     let wants_edit = submitted.edit.is_some();
-    let Some(entered) = TransferInput::of(submitted) else { return visit.fail(Failure::BadRequest) };
-    let opened = match pages.open(&visit).await {
+    let Some(entered) = TransferInput::from_form(submitted) else { return visit.failure_page(Failure::BadRequest) };
+    let opened = match pages.open_gift(&visit).await {
         Ok(opened) if can_transfer(&opened) => opened,
         Ok(_) => return visit.redirect_to_gift(),
         Err(problem) => return visit.problem_response(&problem),
@@ -154,14 +163,14 @@ pub(super) async fn review(State(pages): State<PageState>, visit: PageRequest, s
         return render_form(&visit, &opened, Some(&entered), Vec::new(), None);
     }
     if entered.nonce != opened.nonce {
-        return render_form(&visit, &opened, Some(&entered), Vec::new(), Some(Notice::Stale));
+        return render_form(&visit, &opened, Some(&entered), Vec::new(), Some(Notice::StaleForm));
     }
     if let Err(errors) = entered.validate() {
         return render_form(&visit, &opened, Some(&entered), errors, None);
     }
-    visit.respond(pages::confirm_transfer(&ConfirmView {
-        token: visit.link.clone(),
-        base: visit.base.clone(),
+    visit.respond(pages::render_transfer_confirmation(&ConfirmView {
+        token: visit.link_segment.clone(),
+        base_url: visit.base_path.clone(),
         seller: visit.seller.clone(),
         language: visit.language,
         product: view::product(opened.gift.as_ref()),
@@ -172,9 +181,13 @@ pub(super) async fn review(State(pages): State<PageState>, visit: PageRequest, s
 }
 
 /// Transfers the gift.
-pub(super) async fn confirm(State(pages): State<PageState>, visit: PageRequest, submitted: SubmittedForm) -> Response {
-    let Some(entered) = TransferInput::of(submitted) else { return visit.fail(Failure::BadRequest) };
-    let opened = match pages.open(&visit).await {
+pub(super) async fn confirm_transfer(
+    State(pages): State<PageState>,
+    visit: PageRequest,
+    submitted: SubmittedForm,
+) -> Response {
+    let Some(entered) = TransferInput::from_form(submitted) else { return visit.failure_page(Failure::BadRequest) };
+    let opened = match pages.open_gift(&visit).await {
         Ok(opened) if can_transfer(&opened) => opened,
         // The form was submitted twice or too late. The gift's page shows the current state.
         Ok(_) => return visit.redirect_to_gift(),
@@ -199,8 +212,8 @@ pub(super) async fn confirm(State(pages): State<PageState>, visit: PageRequest, 
     if !errors.is_empty() {
         return render_form(&visit, &opened, Some(&entered), errors, None);
     }
-    match PostFailure::of(&problem) {
-        PostFailure::Stale => render_form(&visit, &opened, Some(&entered), Vec::new(), Some(Notice::Stale)),
+    match PostFailure::from_problem(&problem) {
+        PostFailure::StaleNonce => render_form(&visit, &opened, Some(&entered), Vec::new(), Some(Notice::StaleForm)),
         PostFailure::Retryable => render_form(&visit, &opened, Some(&entered), Vec::new(), Some(Notice::Unavailable)),
         PostFailure::StateChanged => visit.redirect_to_gift(),
         PostFailure::NoGift => visit.problem_response(&problem),
@@ -211,8 +224,8 @@ pub(super) async fn confirm(State(pages): State<PageState>, visit: PageRequest, 
 mod tests {
     use super::*;
 
-    fn validate(name: &str, contact: &str) -> Result<v1::Party, Vec<(Field, Wrong)>> {
-        let entered = TransferInput::of(SubmittedForm {
+    fn validate(name: &str, contact: &str) -> Result<v1::Party, Vec<(TransferField, Wrong)>> {
+        let entered = TransferInput::from_form(SubmittedForm {
             nonce: Some(String::new()),
             name: Some(name.into()),
             contact: Some(contact.into()),
@@ -233,8 +246,8 @@ mod tests {
 
     #[test]
     fn errors_are_reported_by_field() {
-        let name = Field::Name;
-        let contact = Field::Contact;
+        let name = TransferField::Name;
+        let contact = TransferField::Contact;
         let long = format!("{}@example.com", "h".repeat(250));
         for (entered, expected) in [
             (("", ""), vec![(name, Wrong::Missing), (contact, Wrong::Missing)]),

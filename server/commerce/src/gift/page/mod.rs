@@ -30,7 +30,7 @@ use proto::gift::v1;
 use rpc::address;
 use rpc::calls::LeaderHandler;
 use rpc::http::Problem;
-use rpc::rate_limit::address::AddressLimit;
+use rpc::rate_limit::address::AddressRateLimit;
 use tonic::transport::server::TcpConnectInfo;
 
 use super::{GiftHandler, split_namespace};
@@ -46,25 +46,25 @@ const RETRY_AFTER_S: u32 = 5;
 #[derive(Clone)]
 struct PageState {
     gifts: GiftHandler,
-    limit: Option<Arc<AddressLimit>>,
+    rate_limit: Option<Arc<AddressRateLimit>>,
     started: Instant,
     has_warned_of_proxy: Arc<AtomicBool>,
 }
 
 /// Returns the routes of the pages, without a fallback.
 pub(crate) fn router(gifts: GiftHandler) -> Router {
-    let limit = gifts.node.config().gift_page_rate.map(|rate: NonZeroU32| Arc::new(AddressLimit::new(rate)));
-    let pages = PageState { gifts, limit, started: Instant::now(), has_warned_of_proxy: Arc::default() };
+    let rate_limit = gifts.node.config().gift_page_rate.map(|rate: NonZeroU32| Arc::new(AddressRateLimit::new(rate)));
+    let pages = PageState { gifts, rate_limit, started: Instant::now(), has_warned_of_proxy: Arc::default() };
     Router::new()
-        .route(paths::GIFT, get(show))
-        .route(&with_trailing_slash(paths::GIFT), get(show))
+        .route(paths::GIFT, get(show_gift))
+        .route(&with_trailing_slash(paths::GIFT), get(show_gift))
         // These paths result when a base URL that ends in a slash is joined with a path that starts with one.
-        .route("//g/{token}", get(show))
-        .route("/g//{token}", get(show))
+        .route("//g/{token}", get(show_gift))
+        .route("/g//{token}", get(show_gift))
         .route(paths::ACCEPT, post(accept))
-        .route(paths::TRANSFER, get(forms::show_form).post(forms::review))
-        .route(&with_trailing_slash(paths::TRANSFER), get(forms::show_form))
-        .route(paths::CONFIRM, post(forms::confirm))
+        .route(paths::TRANSFER, get(forms::show_transfer_form).post(forms::review_transfer))
+        .route(&with_trailing_slash(paths::TRANSFER), get(forms::show_transfer_form))
+        .route(paths::CONFIRM, post(forms::confirm_transfer))
         .method_not_allowed_fallback(method_not_allowed)
         .layer(DefaultBodyLimit::max(FORM_BYTES_MAX))
         .layer(axum::middleware::from_fn_with_state(pages.clone(), limit_rate))
@@ -80,11 +80,11 @@ fn with_trailing_slash(path: &str) -> String {
 async fn limit_rate(State(pages): State<PageState>, request: Request, next: Next) -> Response {
     let connection = request.extensions().get::<TcpConnectInfo>().and_then(TcpConnectInfo::remote_addr);
     // A TCP connection always has a remote address.
-    if let (Some(limit), Some(connection)) = (&pages.limit, connection) {
+    if let (Some(limit), Some(connection)) = (&pages.rate_limit, connection) {
         let headers = request.headers();
         let trusted = &pages.gifts.node.config().trusted_proxies;
         let client = address::client_address(connection.ip(), headers, trusted);
-        if let Err(wait) = limit.take(client, pages.started.elapsed()) {
+        if let Err(wait) = limit.try_acquire(client, pages.started.elapsed()) {
             let is_untrusted_proxy = address::is_forwarded_by_untrusted_peer(connection.ip(), headers, trusted);
             if is_untrusted_proxy && !pages.has_warned_of_proxy.swap(true, Ordering::Relaxed) {
                 tracing::warn!(
@@ -107,53 +107,53 @@ async fn limit_rate(State(pages): State<PageState>, request: Request, next: Next
 /// A request for one of a link's pages.
 struct PageRequest {
     /// The link's last path segment. It contains only characters that are safe to put in a page.
-    link: String,
+    link_segment: String,
     /// The prefix of the links in the response.
-    base: String,
+    base_path: String,
     seller: String,
     language: Language,
 }
 
 impl PageRequest {
     fn namespace(&self) -> String {
-        split_namespace(&self.link).0.to_owned()
+        split_namespace(&self.link_segment).0.to_owned()
     }
 
     fn token(&self) -> String {
-        split_namespace(&self.link).1.to_owned()
+        split_namespace(&self.link_segment).1.to_owned()
     }
 
-    fn fail(&self, why: Failure) -> Response {
+    fn failure_page(&self, why: Failure) -> Response {
         failure_response(&self.seller, self.language, why)
     }
 
     /// Redirects to the gift's page.
     fn redirect_to_gift(&self) -> Response {
-        self.respond(pages::see_other(&self.base, &self.link, self.language))
+        self.respond(pages::redirect_to_gift(&self.base_path, &self.link_segment, self.language))
     }
 
     /// Responds with a rendered page. A rendering error is a bug in the server: the data was validated less strictly
     /// when it was stored than the page requires.
     fn respond(&self, page: Result<Page, pages::Error>) -> Response {
         match page {
-            Ok(page) => respond(page),
+            Ok(page) => page_to_response(page),
             Err(error) => {
                 tracing::error!(%error, "rendering a gift page failed");
-                self.fail(Failure::Unavailable { retry_after_s: 60 })
+                self.failure_page(Failure::Unavailable { retry_after_s: 60 })
             }
         }
     }
 
     /// Responds with the error page for a failed call.
     fn problem_response(&self, problem: &Problem) -> Response {
-        let has_reason = |reason: Reason| problem.reason() == reason.text();
+        let has_reason = |reason: Reason| problem.reason() == reason.api_name();
         if has_reason(Reason::NotFound) || has_reason(Reason::InvalidField) || has_reason(Reason::NotConfigured) {
-            return self.fail(Failure::NotFound);
+            return self.failure_page(Failure::NotFound);
         }
         if problem.retry_after_s().is_none() {
             tracing::error!(reason = problem.reason(), detail = problem.detail(), "the call for a gift page failed");
         }
-        self.fail(Failure::Unavailable { retry_after_s: problem.retry_after_s().unwrap_or(RETRY_AFTER_S) })
+        self.failure_page(Failure::Unavailable { retry_after_s: problem.retry_after_s().unwrap_or(RETRY_AFTER_S) })
     }
 }
 
@@ -167,10 +167,10 @@ impl FromRequestParts<PageState> for PageRequest {
             let is_url_safe = link.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_'));
             is_url_safe && (1..=LINK_CHARS_MAX).contains(&link.len())
         };
-        match link.ok().map(|axum::extract::Path(link)| input::link::token(&link)).filter(is_valid) {
+        match link.ok().map(|axum::extract::Path(link)| input::link::token_from_url(&link)).filter(is_valid) {
             Some(link) => Ok(PageRequest {
-                link,
-                base: paths::base_from(parts.uri.path()),
+                link_segment: link,
+                base_path: paths::relative_base_url(parts.uri.path()),
                 seller: state.seller().to_owned(),
                 language,
             }),
@@ -183,12 +183,12 @@ impl FromRequestParts<PageState> for PageRequest {
 fn language(uri: &Uri, headers: &HeaderMap) -> Language {
     let query = uri.query().unwrap_or_default();
     let parameter = serde_html_form::from_str::<Vec<(String, String)>>(query).unwrap_or_default();
-    let parameter = parameter.into_iter().find(|(name, _)| name == paths::LANG).map(|(_, value)| value);
+    let parameter = parameter.into_iter().find(|(name, _)| name == paths::LANG_PARAMETER).map(|(_, value)| value);
     let header = headers.get(ACCEPT_LANGUAGE).and_then(|value| value.to_str().ok());
-    pages::negotiate(parameter.as_deref(), header)
+    pages::negotiate_language(parameter.as_deref(), header)
 }
 
-pub(crate) fn respond(page: Page) -> Response {
+pub(crate) fn page_to_response(page: Page) -> Response {
     let mut response = Response::builder().status(page.status);
     for (name, value) in page.headers {
         response = response.header(name, value);
@@ -198,14 +198,15 @@ pub(crate) fn respond(page: Page) -> Response {
 }
 
 fn failure_response(seller: &str, language: Language, why: Failure) -> Response {
-    respond(pages::failure(seller, language, why))
+    page_to_response(pages::render_failure(seller, language, why))
 }
 
 /// Responds to an unsupported method with an error page, status 405 and `Allow`. This happens, for example, when a user
 /// reopens the URL of a POST.
 async fn method_not_allowed(State(state): State<PageState>, uri: Uri, headers: HeaderMap) -> Response {
-    let page = Page { status: 405, ..pages::failure(state.seller(), language(&uri, &headers), Failure::BadRequest) };
-    respond(page)
+    let page =
+        Page { status: 405, ..pages::render_failure(state.seller(), language(&uri, &headers), Failure::BadRequest) };
+    page_to_response(page)
 }
 
 impl PageState {
@@ -220,10 +221,10 @@ impl PageState {
     {
         let call = Call::with_timeout(self.gifts.node.config().call_timeout);
         let ask = async |message, call| self.gifts.call_leader(message, call).await;
-        rpc::calls::answer_call(R::CALL.name, message, call, ask).await.map_err(Problem::from)
+        rpc::calls::answer_within_deadline(R::CALL.name, message, call, ask).await.map_err(Problem::from)
     }
 
-    async fn open(&self, visit: &PageRequest) -> Result<v1::OpenGiftResponse, Problem> {
+    async fn open_gift(&self, visit: &PageRequest) -> Result<v1::OpenGiftResponse, Problem> {
         self.call(v1::OpenGiftRequest { namespace: visit.namespace(), token: visit.token() }).await
     }
 }
@@ -232,7 +233,7 @@ impl PageState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PostFailure {
     /// The nonce is an earlier recipient's, or invalid. Show the page again.
-    Stale,
+    StaleNonce,
     /// The gift's state has changed, or the outcome is unknown. Redirect to the gift's page.
     StateChanged,
     /// Nothing was changed, and a retry may succeed.
@@ -242,11 +243,11 @@ enum PostFailure {
 }
 
 impl PostFailure {
-    fn of(problem: &Problem) -> PostFailure {
-        let has_reason = |reason: Reason| problem.reason() == reason.text();
+    fn from_problem(problem: &Problem) -> PostFailure {
+        let has_reason = |reason: Reason| problem.reason() == reason.api_name();
         if has_reason(Reason::StaleLink) {
             return if problem.metadata_value("what") == Some("nonce") {
-                PostFailure::Stale
+                PostFailure::StaleNonce
             } else {
                 PostFailure::StateChanged
             };
@@ -260,24 +261,24 @@ impl PostFailure {
 }
 
 /// Shows the gift, in any state.
-async fn show(State(pages): State<PageState>, visit: PageRequest) -> Response {
+async fn show_gift(State(pages): State<PageState>, visit: PageRequest) -> Response {
     show_with_notice(&pages, &visit, None).await
 }
 
 async fn show_with_notice(pages: &PageState, visit: &PageRequest, notice: Option<pages::Notice>) -> Response {
-    match pages.open(visit).await {
-        Ok(opened) => visit.respond(pages::gift(&view::gift(visit, opened, notice))),
+    match pages.open_gift(visit).await {
+        Ok(opened) => visit.respond(pages::render_gift(&view::gift(visit, opened, notice))),
         Err(problem) => visit.problem_response(&problem),
     }
 }
 
 /// Accepts the gift for its recipient.
 async fn accept(State(pages): State<PageState>, visit: PageRequest, form: forms::SubmittedForm) -> Response {
-    let Some(nonce) = form.nonce else { return visit.fail(Failure::BadRequest) };
+    let Some(nonce) = form.nonce else { return visit.failure_page(Failure::BadRequest) };
     let message = v1::AcceptGiftRequest { namespace: visit.namespace(), token: visit.token(), nonce };
     let Err(problem) = pages.call(message).await else { return visit.redirect_to_gift() };
-    match PostFailure::of(&problem) {
-        PostFailure::Stale => show_with_notice(&pages, &visit, Some(pages::Notice::Stale)).await,
+    match PostFailure::from_problem(&problem) {
+        PostFailure::StaleNonce => show_with_notice(&pages, &visit, Some(pages::Notice::StaleForm)).await,
         PostFailure::Retryable => show_with_notice(&pages, &visit, Some(pages::Notice::Unavailable)).await,
         PostFailure::StateChanged => visit.redirect_to_gift(),
         PostFailure::NoGift => visit.problem_response(&problem),

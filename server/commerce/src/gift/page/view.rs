@@ -21,8 +21,8 @@ pub(super) fn gift(visit: &PageRequest, opened: v1::OpenGiftResponse, notice: Op
     let gift = opened.gift.unwrap_or_default();
     let zone = gift.recipient.as_ref().map(|recipient| recipient.time_zone.clone());
     GiftView {
-        token: visit.link.clone(),
-        base: visit.base.clone(),
+        token: visit.link_segment.clone(),
+        base_url: visit.base_path.clone(),
         seller: visit.seller.clone(),
         language: visit.language,
         zone: zone.filter(|zone| !zone.is_empty()).unwrap_or_else(|| DEFAULT_ZONE.to_owned()),
@@ -64,7 +64,7 @@ fn page_state(opened: &v1::OpenGiftResponse) -> GiftState {
     if opened.passed_on {
         return GiftState::Transferred;
     }
-    let Some(gift) = &opened.gift else { return GiftState::NotYet };
+    let Some(gift) = &opened.gift else { return GiftState::NotSentYet };
     let expires_at = gift.expires_at.as_ref().map_or(0, millis);
     match gift.state() {
         // The recipient may have the link before the executor reports it as sent. Only that report makes the gift
@@ -73,11 +73,12 @@ fn page_state(opened: &v1::OpenGiftResponse) -> GiftState {
         | ProtoState::PendingPayment
         | ProtoState::Reserved
         | ProtoState::Sending
-        | ProtoState::SendUnknown => GiftState::NotYet,
+        | ProtoState::SendUnknown => GiftState::NotSentYet,
         ProtoState::Sent => GiftState::Arrived { expires_at },
         ProtoState::Accepted => {
             let form = gift.product.as_ref().map(|product| product.code_form()).unwrap_or_default();
-            let code = CodeView { text: gifticon::grouped(&opened.code), digits_only: form == CodeForm::Digits };
+            let code =
+                CodeView { text: gifticon::format_in_groups(&opened.code), digits_only: form == CodeForm::Digits };
             GiftState::Accepted { code, expires_at, can_transfer: !gift.transferred }
         }
         ProtoState::Used => GiftState::Used { at: opened.used_at.as_ref().map_or(0, millis) },
@@ -107,8 +108,8 @@ mod tests {
 
     fn shown(opened: v1::OpenGiftResponse) -> GiftView {
         let visit = PageRequest {
-            link: "AAAAAAAAAAAAAAAAAAAAAAAA".into(),
-            base: "./".into(),
+            link_segment: "AAAAAAAAAAAAAAAAAAAAAAAA".into(),
+            base_path: "./".into(),
             seller: String::new(),
             language: Language::English,
         };
@@ -123,7 +124,7 @@ mod tests {
         for state in all {
             let view = shown(opened(state));
             assert_eq!(view.now, 10_007);
-            let page = pages::gift(&view).unwrap_or_else(|error| panic!("{state:?}: {error}"));
+            let page = pages::render_gift(&view).unwrap_or_else(|error| panic!("{state:?}: {error}"));
             assert!([200, 410].contains(&page.status));
             seen += 1;
         }
@@ -144,7 +145,7 @@ mod tests {
             (Expired, "will be refunded"),
             (Refunded, "was refunded"),
         ] {
-            let body = pages::gift(&shown(opened(state))).expect("a page").body;
+            let body = pages::render_gift(&shown(opened(state))).expect("a page").body;
             assert!(body.contains(text), "{state:?}");
             assert_eq!(body.contains("was refunded") || body.contains("went back"), state == Refunded, "{state:?}");
         }

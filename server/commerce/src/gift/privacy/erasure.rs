@@ -2,7 +2,7 @@
 //! partitions one after the other. A step is one request to a partition's leader, which searches and erases one page of
 //! its gifts.
 
-use domain::gift::{Privacy, PrivacyCommand, PrivacyKind};
+use domain::gift::{Privacy, PrivacyAction, PrivacyCommand};
 use node::call::Call;
 use node::error::Error;
 use node::validate::Violations;
@@ -20,9 +20,10 @@ impl AnyNodeHandler<v1::EraseGiftDataRequest> for GiftHandler {
         message: v1::EraseGiftDataRequest,
         call: Call,
     ) -> Result<v1::EraseGiftDataResponse, Error> {
-        person::parse_subject(&message, &self.directory)?;
-        let partitions = self.node.partitions().len();
-        let mut page = Violations::check(|v| PageStart::read(v, "page_token", &message.page_token, partitions))?;
+        person::parse_person_to_erase(&message, &self.kakao_directory)?;
+        let partition_count = self.node.partitions().len();
+        let mut page =
+            Violations::collect(|v| PageStart::parse_token(v, "page_token", &message.page_token, partition_count))?;
         let mut total = v1::EraseGiftDataResponse::default();
         let time_reserve = call.time_left() / 2;
         loop {
@@ -39,7 +40,7 @@ impl AnyNodeHandler<v1::EraseGiftDataRequest> for GiftHandler {
                 Some(after) => PageStart { partition: page.partition, after },
                 None => PageStart { partition: page.partition + 1, after: String::new() },
             };
-            if page.partition as usize == partitions {
+            if page.partition as usize == partition_count {
                 return Ok(total);
             }
             if call.time_left() < time_reserve {
@@ -57,25 +58,27 @@ impl AnyNodeHandler<v1::EraseGiftDataStepRequest> for GiftHandler {
         call: Call,
     ) -> Result<v1::EraseGiftDataStepResponse, Error> {
         let partition = self.node.partition(message.partition)?;
-        if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+        if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);
         }
-        let person = person::parse_subject(&message.request.unwrap_or_default(), &self.directory)?;
-        let (gifts, next) = partition.read(|rows| person.gifts(rows, namespace, &message.after)).await?;
+        let person = person::parse_person_to_erase(&message.request.unwrap_or_default(), &self.kakao_directory)?;
+        let (gifts, next) =
+            partition.read_linearizable(|rows| person.find_gifts(rows, namespace, &message.after)).await?;
         // A gift that is still in use is erased when it ends. Until then it counts as pending.
         let erased = gifts.iter().filter(|gift| gift.has_ended()).count() as u32;
         let pending = gifts.len() as u32 - erased;
         for as_recipient in [true, false] {
-            let erase =
-                partition.replica()?.read_local(|rows| person.erasure(rows, namespace, &gifts, as_recipient))?;
+            let erase = partition
+                .require_local_replica()?
+                .read_local(|rows| person.erase_command(rows, namespace, &gifts, as_recipient))?;
             // The partition's last command is proposed even without gifts, so that the nodes scrub its old files.
             let is_last = !as_recipient && next.is_none();
             if erase.gifts.is_empty() && !is_last {
                 continue;
             }
-            let command = PrivacyCommand { kind: Some(PrivacyKind::Erase(erase)) };
+            let command = PrivacyCommand { kind: Some(PrivacyAction::Erase(erase)) };
             // `false` means that a gift has changed since it was read, so the same page is requested again.
-            if !partition.commit_as::<Privacy>(namespace, command).await?.answer {
+            if !partition.commit_business_command::<Privacy>(namespace, command).await?.answer {
                 return Ok(v1::EraseGiftDataStepResponse { next: Some(message.after), ..Default::default() });
             }
         }

@@ -1,6 +1,6 @@
 //! Parses the person whose data is to be erased or searched for.
 
-use domain::gift::Person;
+use domain::gift::PersonToErase;
 use input::text::normalize_ascii;
 use node::error::Error;
 use proto::gift::v1;
@@ -8,7 +8,10 @@ use proto::gift::v1;
 use crate::gift::KakaoDirectory;
 
 /// Returns the person that a request names. No error quotes the input, so that an address cannot reach a log.
-pub(crate) fn parse_subject(request: &v1::EraseGiftDataRequest, directory: &KakaoDirectory) -> Result<Person, Error> {
+pub(crate) fn parse_person_to_erase(
+    request: &v1::EraseGiftDataRequest,
+    directory: &KakaoDirectory,
+) -> Result<PersonToErase, Error> {
     match (
         request.sender_id.as_str(),
         normalize_ascii(&request.recipient_address).as_str(),
@@ -18,31 +21,31 @@ pub(crate) fn parse_subject(request: &v1::EraseGiftDataRequest, directory: &Kaka
             Err(Error::invalid("sender_id", "expected one of sender_id, recipient_address and recipient_kakao"))
         }
         (sender, "", "") => {
-            domain::check_user("sender_id", sender).map_err(node::error::invalid)?;
-            Ok(Person::Id(sender.to_owned()))
+            domain::check_user_id("sender_id", sender).map_err(node::error::invalid_field_from_refusal)?;
+            Ok(PersonToErase::Id(sender.to_owned()))
         }
         ("", address, "") => parse_address(address)
             .ok_or_else(|| Error::invalid("recipient_address", "expected one phone number or one e-mail address")),
-        ("", "", id) => Ok(Person::Kakao(id.to_owned(), directory.resolve(id).ok())),
+        ("", "", id) => Ok(PersonToErase::Kakao(id.to_owned(), directory.resolve(id).ok())),
         _ => Err(Error::invalid("sender_id", "expected only one of sender_id, recipient_address and recipient_kakao")),
     }
 }
 
 /// Parses an address. It accepts more than a reservation does, because stored addresses may predate the current rules.
-pub(crate) fn parse_address(text: &str) -> Option<Person> {
+pub(crate) fn parse_address(text: &str) -> Option<PersonToErase> {
     let in_brackets = text.strip_suffix('>').and_then(|rest| rest.split_once('<'));
     let address = in_brackets.map_or(text, |(_, address)| address).trim().to_ascii_lowercase();
     if let Some((local, host)) = address.trim_start_matches("mailto:").split_once('@') {
         let is_single_address = text.matches('@').count() == 1 && !address.contains([' ', ',', ';', '<', '>']);
         return (is_single_address && !local.is_empty() && host.contains('.'))
-            .then(|| Person::Email(format!("{local}@{host}")));
+            .then(|| PersonToErase::Email(format!("{local}@{host}")));
     }
-    phone_to_search(&address).map(Person::Phone)
+    parse_search_phone(&address).map(PersonToErase::Phone)
 }
 
 /// Parses a phone number that is searched for, and returns it in E.164.
-pub(crate) fn phone_to_search(text: &str) -> Option<String> {
-    input::contact::phone_in_cell(text).filter(|phone| domain::gift::is_phone(phone))
+pub(crate) fn parse_search_phone(text: &str) -> Option<String> {
+    input::contact::normalize_phone_in_cell(text).filter(|phone| domain::gift::is_phone(phone))
 }
 
 #[cfg(test)]
@@ -51,8 +54,8 @@ mod tests {
 
     use super::*;
 
-    fn by_address(text: &str) -> Result<Person, Error> {
-        parse_subject(
+    fn by_address(text: &str) -> Result<PersonToErase, Error> {
+        parse_person_to_erase(
             &v1::EraseGiftDataRequest { recipient_address: text.into(), ..Default::default() },
             &KakaoDirectory::default(),
         )
@@ -100,7 +103,7 @@ mod tests {
         let recipient = Party { kakao: "kakao-uid-1".into(), ..Party::default() };
         for (id, expected) in [("ryan", true), ("kakao-uid-1", true), ("apeach", false)] {
             let request = v1::EraseGiftDataRequest { recipient_kakao: id.into(), ..Default::default() };
-            let person = parse_subject(&request, &directory).expect(id);
+            let person = parse_person_to_erase(&request, &directory).expect(id);
             assert_eq!((person.matches(&recipient), person.matches(&Party::default())), (expected, false));
         }
     }

@@ -5,29 +5,29 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
-use domain::gift::{self, DELETE_GIFTS_MAX, Delete, OldGift, Privacy, PrivacyCommand, PrivacyKind};
+use domain::gift::{self, DELETE_GIFTS_MAX, DeleteGifts, GiftToDelete, Privacy, PrivacyAction, PrivacyCommand};
 use domain::ledger::Day;
 use node::call::Call;
 use node::error::Error;
 use node::partition::{Partition, Replica};
-use node::time::clock::sleep_until_beat;
+use node::time::clock::sleep_until_aligned_tick;
 use proto::gift::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::time::Timestamp;
 
 use crate::gift::GiftHandler;
 
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const RETRY_AFTER: Duration = Duration::from_secs(60);
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause after each read and each command, which leaves the partition to other work.
-const STEP_PAUSE: Duration = Duration::from_millis(20);
+const THROTTLE_PAUSE: Duration = Duration::from_millis(20);
 const ROWS_PER_READ: usize = 1_000;
 /// Gifts are deleted once this many are found. Batches are large, because one with a transferred gift costs a scan of
 /// the whole index of links (the recipients' secret URLs).
 const BATCH_GIFTS: usize = 50_000;
 /// The hours of the Korean day in which passes run. Most gifts are sent, and all expire, at midnight.
-const WORKING_HOURS: Range<u64> = 2..23;
+const DELETION_HOURS: Range<u64> = 2..23;
 
 impl LeaderHandler<v1::GetGiftRetentionRequest> for GiftHandler {
     async fn handle_on_leader(
@@ -35,7 +35,8 @@ impl LeaderHandler<v1::GetGiftRetentionRequest> for GiftHandler {
         leader: LeaderContext<'_>,
         _: v1::GetGiftRetentionRequest,
     ) -> Result<v1::GetGiftRetentionResponse, Error> {
-        let keep_days = leader.partition.find(|rows| gift::retention(rows, leader.namespace)).await?;
+        let keep_days =
+            leader.replica.point_read_linearizable(|rows| gift::retention_days(rows, leader.namespace)).await?;
         Ok(v1::GetGiftRetentionResponse { keep_days })
     }
 }
@@ -46,9 +47,9 @@ impl LeaderHandler<v1::SetGiftRetentionRequest> for GiftHandler {
         leader: LeaderContext<'_>,
         message: v1::SetGiftRetentionRequest,
     ) -> Result<v1::SetGiftRetentionResponse, Error> {
-        let command = PrivacyCommand { kind: Some(PrivacyKind::SetRetention(message.keep_days)) };
+        let command = PrivacyCommand { kind: Some(PrivacyAction::SetRetention(message.keep_days)) };
         // An operator must be able to stop deletions while a disk is full.
-        leader.partition.commit_despite_disk::<Privacy>(leader.namespace, command).await?;
+        leader.replica.commit_even_if_disk_low::<Privacy>(leader.namespace, command).await?;
         Ok(v1::SetGiftRetentionResponse { keep_days: message.keep_days })
     }
 }
@@ -57,22 +58,23 @@ impl LeaderHandler<v1::SetGiftRetentionRequest> for GiftHandler {
 /// stores no progress, so a new leader starts from the beginning.
 pub(crate) async fn run(handler: GiftHandler, partition: Partition) {
     // By namespace: the day of its last complete pass, and the retention in days that it used.
-    let mut passed: BTreeMap<String, (Day, u32)> = BTreeMap::new();
+    let mut last_passes: BTreeMap<String, (Day, u32)> = BTreeMap::new();
     loop {
-        sleep_until_beat(LOOK_EVERY).await;
-        let Some(partition) = partition.led_replica().filter(may_work) else { continue };
-        let settings = handler.node.settings_replica().and_then(|first| first.read_local(gift::retentions));
+        sleep_until_aligned_tick(CHECK_INTERVAL).await;
+        let Some(partition) = partition.replica_if_leader().filter(may_delete_now) else { continue };
+        let settings =
+            handler.node.settings_replica().and_then(|replica| replica.read_local(gift::retention_days_by_namespace));
         let mut has_failed = false;
         for (namespace, keep_days) in settings.unwrap_or_default() {
-            let todays_pass = (Day::of(partition.current_time()), keep_days);
-            if passed.get(&namespace) == Some(&todays_pass) {
+            let todays_pass = (Day::containing(partition.current_time()), keep_days);
+            if last_passes.get(&namespace) == Some(&todays_pass) {
                 continue;
             }
             match (DeletionPass { handler: &handler, partition: &partition, namespace: &namespace, keep_days })
                 .run()
                 .await
             {
-                Ok(()) => drop(passed.insert(namespace, todays_pass)),
+                Ok(()) => drop(last_passes.insert(namespace, todays_pass)),
                 Err(PassAborted::Interrupted) => {}
                 Err(PassAborted::Failed(error)) => {
                     let partition = partition.number();
@@ -87,12 +89,12 @@ pub(crate) async fn run(handler: GiftHandler, partition: Partition) {
     }
 }
 
-fn may_work(partition: &Replica) -> bool {
-    partition.proposer().is_leading() && is_working_hour(partition.current_time())
+fn may_delete_now(partition: &Replica) -> bool {
+    partition.proposer().is_leading() && is_deletion_hour(partition.current_time())
 }
 
-fn is_working_hour(now: Timestamp) -> bool {
-    WORKING_HOURS.contains(&(now.since(Day::of(now).start()).as_millis() / 3_600_000))
+fn is_deletion_hour(now: Timestamp) -> bool {
+    DELETION_HOURS.contains(&(now.since(Day::containing(now).start()).as_millis() / 3_600_000))
 }
 
 /// The reason why a pass ended early.
@@ -135,7 +137,7 @@ impl DeletionPass<'_> {
                 ids.push(gift.id);
             }
             if !ids.is_empty() && (next.is_none() || ids.len() >= BATCH_GIFTS) {
-                let links = self.first_links(&std::mem::take(&mut transferred)).await?;
+                let links = self.find_pre_transfer_links(&std::mem::take(&mut transferred)).await?;
                 self.delete(std::mem::take(&mut ids), links).await?;
             }
             let Some(next) = next else { return Ok(()) };
@@ -145,15 +147,18 @@ impl DeletionPass<'_> {
 
     /// Returns the hash of the link that each gift had before its transfer, by gift id. The gift no longer stores that
     /// hash, so this scans the index of all links.
-    async fn first_links(&self, transferred: &BTreeSet<String>) -> Result<BTreeMap<String, Bytes>, PassAborted> {
+    async fn find_pre_transfer_links(
+        &self,
+        transferred: &BTreeSet<String>,
+    ) -> Result<BTreeMap<String, Bytes>, PassAborted> {
         let mut links = BTreeMap::new();
         let mut next = Some(Bytes::new());
         while let Some(after) = next.filter(|_| links.len() < transferred.len()) {
             self.pause().await?;
-            let (page, last) = self
-                .partition
-                .read_local(|rows| gift::first_links(rows, self.namespace, transferred, &after, ROWS_PER_READ))?;
-            links.extend(page.into_iter().map(|old| (old.id, old.first_link)));
+            let (page, last) = self.partition.read_local(|rows| {
+                gift::scan_pre_transfer_links(rows, self.namespace, transferred, &after, ROWS_PER_READ)
+            })?;
+            links.extend(page.into_iter().map(|old| (old.id, old.pre_transfer_link_hash)));
             next = last;
         }
         Ok(links)
@@ -162,14 +167,17 @@ impl DeletionPass<'_> {
     async fn delete(&self, ids: Vec<String>, mut links: BTreeMap<String, Bytes>) -> Result<(), PassAborted> {
         let DeletionPass { partition, namespace, keep_days, .. } = *self;
         for chunk in ids.chunks(DELETE_GIFTS_MAX) {
-            let old = |id: &String| OldGift { id: id.clone(), first_link: links.remove(id).unwrap_or_default() };
-            let delete = Delete { keep_days, gifts: chunk.iter().map(old).collect() };
-            let command = PrivacyCommand { kind: Some(PrivacyKind::Delete(delete)) };
+            let old = |id: &String| GiftToDelete {
+                id: id.clone(),
+                pre_transfer_link_hash: links.remove(id).unwrap_or_default(),
+            };
+            let delete = DeleteGifts { keep_days, gifts: chunk.iter().map(old).collect() };
+            let command = PrivacyCommand { kind: Some(PrivacyAction::Delete(delete)) };
             // A command deletes a limited number of rows, and responds with `true` when the chunk is done.
             loop {
                 self.pause().await?;
                 self.confirm_retention().await?;
-                if partition.commit_as::<Privacy>(namespace, command.clone()).await?.answer {
+                if partition.commit_business_command::<Privacy>(namespace, command.clone()).await?.answer {
                     break;
                 }
             }
@@ -189,8 +197,8 @@ impl DeletionPass<'_> {
     }
 
     async fn pause(&self) -> Result<(), PassAborted> {
-        tokio::time::sleep(STEP_PAUSE).await;
-        if may_work(self.partition) { Ok(()) } else { Err(PassAborted::Interrupted) }
+        tokio::time::sleep(THROTTLE_PAUSE).await;
+        if may_delete_now(self.partition) { Ok(()) } else { Err(PassAborted::Interrupted) }
     }
 }
 
@@ -202,7 +210,7 @@ mod tests {
     fn no_pass_runs_around_midnight_in_korea() {
         // 2027-02-14T00:00:00+09:00.
         let at = |minutes: u64| Timestamp::from_millis(1_802_530_800_000 + minutes * 60_000);
-        let working = [0, 119, 120, 23 * 60 - 1, 23 * 60].map(|minutes| is_working_hour(at(minutes)));
+        let working = [0, 119, 120, 23 * 60 - 1, 23 * 60].map(|minutes| is_deletion_hour(at(minutes)));
         assert_eq!(working, [false, false, true, true, false]);
     }
 }

@@ -3,7 +3,7 @@
 //! `turns`.
 
 use domain::Kind;
-use domain::gift::{self, Gift, GiftSecrets, SendAttempt, Turn};
+use domain::gift::{self, Gift, GiftSecrets, SendAttempt, SendTurn};
 use node::error::{Error, not_found};
 use node::partition::Replica;
 use proto::gift::v1;
@@ -15,14 +15,14 @@ use scheduler::upgrade::LEVEL_0_5;
 use super::turn_request;
 use crate::collisions;
 use crate::gift::derivation;
-use crate::gift::manage::{check_id, find_gift};
-use crate::gift::{GiftHandler, calendar, convert, link, people, restored};
+use crate::gift::manage::{find_gift, require_valid_gift_id};
+use crate::gift::{GiftHandler, after_restore, convert, expiry, link, people};
 use crate::times::proto_time;
 
 /// Returns the time at which a gift counts as sent, given that an executor holds its send trigger. A new leader's
 /// watermark may still be before the send time. At midnight that is the previous day, and the gift would expire a day
 /// early.
-fn sent_at(gift: &Gift, watermark: Timestamp) -> Timestamp {
+fn effective_send_time(gift: &Gift, watermark: Timestamp) -> Timestamp {
     watermark.max(Timestamp::from_millis(gift.send_at))
 }
 
@@ -36,22 +36,22 @@ impl GiftHandler {
         message: v1::BeginSendRequest,
         local_gift: Option<Gift>,
     ) -> Result<v1::BeginSendResponse, Error> {
-        let vault = self.node.gift_vault()?;
-        check_id(&message.gift_id)?;
-        turn_request::check_lengths(&message)?;
+        let vault = self.node.commerce_vault()?;
+        require_valid_gift_id(&message.gift_id)?;
+        turn_request::check_list_lengths(&message)?;
         // A stale read is enough. A gift's product never changes, its recipient cannot change in the last hour before
         // sending, and apply checks the command against the current state.
         let read = |rows: &dyn Read| gift::get(rows, namespace, &message.gift_id);
         let stored = match local_gift {
             Some(gift) => Some(gift),
-            None => match partition.find_local(read)? {
+            None => match partition.point_read_local(read)? {
                 Some(gift) => Some(gift),
-                None => partition.find(read).await?,
+                None => partition.point_read_linearizable(read).await?,
             },
         };
         let gift = stored.ok_or_else(|| not_found(partition.number(), "gift"))?;
-        let without_provider = turn_request::channels_to_skip(&message, &gift);
-        if let Some(channel) = turn_request::busy_channel(&message, &gift, &without_provider) {
+        let skipped_channels = turn_request::channels_to_skip(&message, &gift);
+        if let Some(channel) = turn_request::busy_channel(&message, &gift, &skipped_channels) {
             let channel = convert::channel_to_proto(channel).into();
             return Ok(v1::BeginSendResponse { busy: true, channel, ..Default::default() });
         }
@@ -68,21 +68,21 @@ impl GiftHandler {
             .collect();
         let attempt = |attempt_number| {
             let command = Kind::BeginSend(gift::BeginSend {
-                gift: gift.id.clone(),
+                gift_id: gift.id.clone(),
                 round: message.round,
                 rejected: rejected.clone(),
                 secrets: Some(derivation::first_secrets(
                     vault,
                     namespace,
                     &gift,
-                    partition.write_level(),
+                    partition.feature_level_for_writes(),
                     attempt_number,
                 )),
                 expires_at: expiry.expires_at,
                 remind_at: expiry.remind_at.clone(),
                 turn: message.turn,
                 nonce: message.nonce,
-                without_provider: without_provider.iter().copied().map(i32::from).collect(),
+                without_provider: skipped_channels.iter().copied().map(i32::from).collect(),
             });
             partition.commit(namespace, command)
         };
@@ -107,21 +107,26 @@ impl GiftHandler {
     }
 
     /// Computes the expiry and the reminders of a gift whose turn begins now.
-    pub(crate) fn expiry_times(&self, partition: &Replica, gift: &Gift) -> Result<calendar::ExpiryTimes, Error> {
-        let sent = sent_at(gift, partition.feed().watermark());
-        calendar::expiry_times(self.node.zones(), &gift.recipient().zone, gift.product(), sent)
+    pub(crate) fn expiry_times(&self, partition: &Replica, gift: &Gift) -> Result<expiry::ExpiryTimes, Error> {
+        let sent = effective_send_time(gift, partition.published_state().watermark());
+        expiry::expiry_times(self.node.time_zones(), &gift.recipient().time_zone, gift.product(), sent)
     }
 
-    pub(crate) fn link_url(&self, namespace: &str, id: &str, secrets: Option<&GiftSecrets>) -> Result<String, Error> {
-        let vault = self.node.gift_vault()?;
+    pub(crate) fn link_url(
+        &self,
+        namespace: &str,
+        gift_id: &str,
+        secrets: Option<&GiftSecrets>,
+    ) -> Result<String, Error> {
+        let vault = self.node.commerce_vault()?;
         let secret = secrets.and_then(|secrets| secrets.link.as_ref());
-        let token = link::decrypt(vault, "link", namespace, id, secret)?;
+        let token = link::decrypt_secret(vault, "link", namespace, gift_id, secret)?;
         Ok(format!("{}{}", self.node.config().gift_link_base, link::path_segment(namespace, &token)))
     }
 }
 
 /// Builds the response for a turn that has begun.
-pub(crate) fn turn_response(namespace: &str, gift: Gift, turn: &Turn, link: String) -> v1::BeginSendResponse {
+pub(crate) fn turn_response(namespace: &str, gift: Gift, turn: &SendTurn, link: String) -> v1::BeginSendResponse {
     v1::BeginSendResponse {
         over: false,
         later: false,
@@ -129,8 +134,8 @@ pub(crate) fn turn_response(namespace: &str, gift: Gift, turn: &Turn, link: Stri
         turn: turn.number,
         channel: convert::channel_to_proto(turn.channel()).into(),
         resumed: turn.resumed || gift.restored_at != 0,
-        lost: restored::lost_sends(namespace, &gift, turn.resumed),
-        begun: Some(restored::earliest_send_time(&gift, turn.begun_at)),
+        lost: after_restore::possible_lost_sends(namespace, &gift, turn.resumed),
+        begun: Some(after_restore::earliest_send_time(&gift, turn.begun_at)),
         idempotency_key: idempotency_key(namespace, &gift, turn.channel().name()),
         link,
         sender_name: gift.sender.unwrap_or_default().name,
@@ -147,21 +152,21 @@ impl LeaderHandler<v1::ReportMailRequest> for GiftHandler {
         leader: LeaderContext<'_>,
         message: v1::ReportMailRequest,
     ) -> Result<v1::ReportMailResponse, Error> {
-        check_id(&message.gift_id)?;
+        require_valid_gift_id(&message.gift_id)?;
         if message.nonce == 0 {
             return Err(Error::invalid("nonce", "expected the nonce of a turn, got 0"));
         }
         // An error would make executors repeat the report of every e-mail until the upgrade is finished.
-        if leader.partition.write_level() >= LEVEL_0_5 {
-            let stored = if message.sent { gift::SendCheckResult::Sent } else { gift::SendCheckResult::NotSent };
+        if leader.replica.feature_level_for_writes() >= LEVEL_0_5 {
+            let result = if message.sent { gift::SendCheckResult::Sent } else { gift::SendCheckResult::NotSent };
             let report = gift::ResolveSend {
                 gift: message.gift_id,
-                found: stored.into(),
+                check_result: result.into(),
                 provider_id: message.provider_id,
                 nonce: message.nonce,
                 ..Default::default()
             };
-            leader.partition.commit(leader.namespace, Kind::ResolveSend(report)).await?;
+            leader.replica.commit(leader.namespace, Kind::ResolveSend(report)).await?;
         }
         Ok(v1::ReportMailResponse {})
     }
@@ -173,13 +178,17 @@ impl LeaderHandler<v1::GetLinkRequest> for GiftHandler {
         leader: LeaderContext<'_>,
         message: v1::GetLinkRequest,
     ) -> Result<v1::GetLinkResponse, Error> {
-        self.node.gift_vault()?;
+        self.node.commerce_vault()?;
         // The empty sender id matches every gift.
         let gift = find_gift(leader, &message.gift_id, "").await?;
-        let attempt = gift.sending.clone().and_then(|sending| sending.begun.or(sending.sent)).unwrap_or_default();
+        let attempt = gift
+            .send_progress
+            .clone()
+            .and_then(|sending| sending.attempt_in_flight.or(sending.accepted_attempt))
+            .unwrap_or_default();
         // `holder` numbers the gift's successive recipients, and 0 means the current one.
-        let is_current_holder = message.holder == 0 || message.holder == gift.holder;
-        let link = if gift.state().is_held() && is_current_holder && !gift.has_lost_link() {
+        let is_current_holder = message.holder == 0 || message.holder == gift.holder_number;
+        let link = if gift.state().is_held_by_recipient() && is_current_holder && !gift.is_link_lost_in_restore() {
             self.link_url(leader.namespace, &gift.id, gift.secrets.as_ref())?
         } else {
             String::new()
@@ -187,7 +196,7 @@ impl LeaderHandler<v1::GetLinkRequest> for GiftHandler {
         Ok(v1::GetLinkResponse {
             link,
             channel: convert::channel_to_proto(attempt.channel()).into(),
-            begun: (attempt.at != 0).then(|| restored::earliest_send_time(&gift, attempt.at)),
+            begun: (attempt.at != 0).then(|| after_restore::earliest_send_time(&gift, attempt.at)),
             idempotency_key: idempotency_key(leader.namespace, &gift, attempt.channel().name()),
             recipient: Some(people::party_to_proto(gift.recipient.unwrap_or_default())),
         })
@@ -197,8 +206,8 @@ impl LeaderHandler<v1::GetLinkRequest> for GiftHandler {
 /// Returns the idempotency key, which all attempts for one gift, channel and retry round share. A new round starts only
 /// if the previous message was certainly not accepted.
 fn idempotency_key(namespace: &str, gift: &Gift, channel: &str) -> String {
-    let round = gift.sending.as_ref().map_or(0, |sending| sending.round);
-    format!("{}{round}", derivation::key_prefix(namespace, gift, channel))
+    let round = gift.send_progress.as_ref().map_or(0, |sending| sending.round);
+    format!("{}{round}", derivation::idempotency_key_prefix(namespace, gift, channel))
 }
 
 #[cfg(test)]
@@ -210,7 +219,7 @@ mod tests {
     fn a_gift_of_midnight_is_sent_on_the_day_that_begins() {
         let midnight = 1_802_530_800_000;
         let gift = Gift { send_at: midnight, ..Gift::default() };
-        let sent = |watermark| sent_at(&gift, Timestamp::from_millis(watermark)).as_millis();
+        let sent = |watermark| effective_send_time(&gift, Timestamp::from_millis(watermark)).as_millis();
         assert_eq!([midnight - 5, midnight, midnight + 5].map(sent), [midnight, midnight, midnight + 5]);
     }
 }

@@ -5,18 +5,18 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use domain::gift::prepared::{self, GIFTS_MAX, Preparation, Prepare};
-use domain::triggers::GIFT_SEND;
+use domain::triggers::GIFT_SEND_TOPIC;
 use node::Node;
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::security::vault::Vault;
-use node::time::clock::sleep_until_beat;
+use node::time::clock::sleep_until_aligned_tick;
 use scheduler::lane::{Class, LaneId, Position};
 use scheduler::time::Timestamp;
 
 use crate::gift::derivation::first_secrets;
 
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The pause after each batch, as a multiple of the time that it took. So a busy partition prepares more slowly.
 const PAUSE_FACTOR: u32 = 2;
 
@@ -28,35 +28,35 @@ type ReadPositions = BTreeMap<(LaneId, Timestamp), Position>;
 pub(crate) async fn run(node: Node, partition: Partition) {
     // 0 turns preparation off. A virtual clock needs that: its advance returns when all due triggers are done, and
     // would not wait for the task that settles prepared gifts.
-    let least = if node.clock().is_virtual() { 0 } else { node.config().gift_prepare_from };
+    let burst_gifts_min = if node.clock().is_virtual() { 0 } else { node.config().gift_prepare_threshold };
     let mut progress = ReadPositions::new();
     loop {
-        sleep_until_beat(LOOK_EVERY).await;
-        let replica = partition.led_replica().filter(|_| least > 0);
-        let (Some(replica), Ok(vault)) = (replica, node.gift_vault()) else { continue };
+        sleep_until_aligned_tick(CHECK_INTERVAL).await;
+        let replica = partition.replica_if_leader().filter(|_| burst_gifts_min > 0);
+        let (Some(replica), Ok(vault)) = (replica, node.commerce_vault()) else { continue };
         let now = replica.current_time();
         progress.retain(|(_, minute), _| *minute > now);
-        if let Err(error) = pass(&replica, vault, least, &mut progress).await {
+        if let Err(error) = prepare_upcoming_bursts(&replica, vault, burst_gifts_min, &mut progress).await {
             tracing::debug!(partition = replica.number(), %error, "preparing gifts failed, and will be retried");
         }
     }
 }
 
-async fn pass(
+async fn prepare_upcoming_bursts(
     replica: &Replica,
     vault: &Vault,
     burst_gifts_min: u64,
     progress: &mut ReadPositions,
 ) -> Result<(), Error> {
-    let mut busy = Vec::new();
-    for topic in replica.feed().topics().iter().filter(|topic| topic.name == GIFT_SEND) {
+    let mut bursts = Vec::new();
+    for topic in replica.published_state().topics().iter().filter(|topic| topic.name == GIFT_SEND_TOPIC) {
         let lane = topic.lane(Class::High);
         let now = replica.current_time();
-        let minutes = replica.find_local(|rows| prepared::busy_minutes(rows, lane, now, burst_gifts_min))?;
-        busy.extend(minutes.into_iter().map(|minute| (minute, lane, topic.namespace.clone())));
+        let minutes = replica.point_read_local(|rows| prepared::busy_minutes(rows, lane, now, burst_gifts_min))?;
+        bursts.extend(minutes.into_iter().map(|minute| (minute, lane, topic.namespace.clone())));
     }
-    busy.sort();
-    for (minute, lane, namespace) in busy {
+    bursts.sort();
+    for (minute, lane, namespace) in bursts {
         let from = progress.entry((lane, minute)).or_insert(Position { due: minute, ..Position::MIN });
         let gifts = prepare_minute(replica, vault, &namespace, (lane, minute), from).await?;
         if gifts > 0 {
@@ -84,15 +84,18 @@ async fn prepare_minute(
     while replica.current_time() < minute && replica.proposer().is_leading() {
         let started = Instant::now();
         let now = replica.current_time();
-        let page = replica.read_local(|rows| prepared::due_gifts(rows, namespace, (lane, *from), now, GIFTS_MAX))?;
+        let page =
+            replica.read_local(|rows| prepared::gifts_to_prepare(rows, namespace, (lane, *from), now, GIFTS_MAX))?;
         let (gifts, Some(last)) = page else { break };
         // 1 is the first attempt to derive secrets that no other gift has.
-        let secrets_of = |gift| Some(first_secrets(vault, namespace, gift, replica.write_level(), 1));
-        let to_prepare = |gift| Prepare { secrets: secrets_of(gift), gift: gift.id.clone() };
+        let secrets_of = |gift| Some(first_secrets(vault, namespace, gift, replica.feature_level_for_writes(), 1));
+        let to_prepare = |gift| Prepare { secrets: secrets_of(gift), gift_id: gift.id.clone() };
         let prepare: Vec<Prepare> = gifts.iter().map(to_prepare).collect();
         if !prepare.is_empty() {
             count += prepare.len();
-            replica.commit_as::<Preparation>(namespace, prepared::Command { prepare, ..Default::default() }).await?;
+            replica
+                .commit_business_command::<Preparation>(namespace, prepared::Command { prepare, ..Default::default() })
+                .await?;
         }
         *from = last.next();
         tokio::time::sleep(started.elapsed() * PAUSE_FACTOR).await;

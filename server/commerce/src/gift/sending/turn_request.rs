@@ -10,7 +10,7 @@ use proto::gift::v1::BeginSendRequest;
 /// The maximum number of channels in each list of a request.
 const CHANNELS_MAX: usize = 8;
 
-pub(crate) fn check_lengths(request: &BeginSendRequest) -> Result<(), Error> {
+pub(crate) fn check_list_lengths(request: &BeginSendRequest) -> Result<(), Error> {
     let lengths = [
         ("rejected", request.rejected.len()),
         ("without_provider", request.without_provider.len()),
@@ -38,18 +38,19 @@ fn unconfigured_channels(request: &BeginSendRequest) -> Vec<Channel> {
 
 /// Returns the gift's next channel if the executor cannot send on it now: it has no capacity there, or it has no
 /// provider and leaves the gift to other executors. A stale `gift` can only postpone the turn.
-pub(crate) fn busy_channel(request: &BeginSendRequest, gift: &Gift, without_provider: &[Channel]) -> Option<Channel> {
-    let round = gift.sending.as_ref().map_or(1, |sending| sending.round);
+pub(crate) fn busy_channel(request: &BeginSendRequest, gift: &Gift, skipped_channels: &[Channel]) -> Option<Channel> {
+    let round = gift.send_progress.as_ref().map_or(1, |sending| sending.round);
     let gets_turn = matches!(gift.state(), State::Reserved | State::Sending) && round == request.round;
     // A provider's rejections must reach the log, because they end the previous turn.
     if !request.rejected.is_empty() || !gets_turn {
         return None;
     }
     if request.leave_to_others
-        && let NextChannel { channel: None, passed_over } = gift.next_channel(&unconfigured_channels(request))
+        && let NextChannel { channel: None, skipped_channels: passed_over } =
+            gift.next_channel(&unconfigured_channels(request))
     {
         return passed_over.first().copied();
     }
-    let channel = gift.next_channel(without_provider).channel?;
+    let channel = gift.next_channel(skipped_channels).channel?;
     request.busy.iter().any(|busy| channel_from_proto(*busy) == channel).then_some(channel)
 }

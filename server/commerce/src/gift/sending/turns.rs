@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use domain::gift::prepared::{self, Begin, Preparation};
+use domain::gift::prepared::{self, BeginFirstTurn, Preparation};
 use domain::gift::{self, Gift, GiftSecrets, SendProgress};
 use futures::future::join_all;
 use node::call::Call;
@@ -19,7 +19,7 @@ use super::turn_request;
 use crate::gift::GiftHandler;
 
 /// The maximum number of send attempts that one batch may start.
-const TURNS_MAX: usize = prepared::GIFTS_MAX;
+const BATCH_ITEMS_MAX: usize = prepared::GIFTS_MAX;
 
 /// The items of a batch that belong to one namespace in a partition that this node leads, with their indexes.
 struct LocalItems {
@@ -39,7 +39,7 @@ impl LeaderHandler<BeginSendRequest> for GiftHandler {
         leader: LeaderContext<'_>,
         message: BeginSendRequest,
     ) -> Result<BeginSendResponse, Error> {
-        let partition = leader.partition.clone();
+        let partition = leader.replica.clone();
         let namespace = leader.namespace.to_owned();
         let mut group = LocalItems { partition, namespace, items: vec![(0, message)] };
         let mut gifts = read_gifts(&group);
@@ -47,7 +47,7 @@ impl LeaderHandler<BeginSendRequest> for GiftHandler {
             return response;
         }
         let local_gift = gifts.remove(0).map(|(gift, _)| *gift);
-        self.begin_turn(leader.partition, leader.namespace, group.items.remove(0).1, local_gift).await
+        self.begin_turn(leader.replica, leader.namespace, group.items.remove(0).1, local_gift).await
     }
 }
 
@@ -60,8 +60,11 @@ impl AnyNodeHandler<v1::BatchBeginSendRequest> for GiftHandler {
         message: v1::BatchBeginSendRequest,
         call: Call,
     ) -> Result<v1::BatchBeginSendResponse, Error> {
-        if message.items.len() > TURNS_MAX {
-            return Err(Error::invalid("items", format!("expected at most {TURNS_MAX}, got {}", message.items.len())));
+        if message.items.len() > BATCH_ITEMS_MAX {
+            return Err(Error::invalid(
+                "items",
+                format!("expected at most {BATCH_ITEMS_MAX}, got {}", message.items.len()),
+            ));
         }
         let mut results = vec![v1::BatchBeginSendResult::default(); message.items.len()];
         let (groups, remote_items) = self.group_by_partition(message.items);
@@ -69,7 +72,8 @@ impl AnyNodeHandler<v1::BatchBeginSendRequest> for GiftHandler {
         let remote = join_all(remote_items.into_iter().map(|item| self.begin_or_forward(item, None, call)));
         let (local, remote) = tokio::join!(local, remote);
         for (index, turn) in local.into_iter().flatten().chain(remote) {
-            results[index].result = Some(turn.map_or_else(|error| Item::Error(status::rpc_status(error)), Item::Ok));
+            results[index].result =
+                Some(turn.map_or_else(|error| Item::Error(status::to_status_message(error)), Item::Ok));
         }
         Ok(v1::BatchBeginSendResponse { results })
     }
@@ -81,8 +85,8 @@ impl GiftHandler {
         let mut groups = BTreeMap::new();
         let mut remote_items = Vec::new();
         for (index, item) in items.into_iter().enumerate() {
-            let location = self.locate(&item.namespace, &item.gift_id).ok();
-            match location.and_then(|(namespace, partition)| Some((namespace, partition.led_replica()?))) {
+            let location = self.validate_and_find_partition(&item.namespace, &item.gift_id).ok();
+            match location.and_then(|(namespace, partition)| Some((namespace, partition.replica_if_leader()?))) {
                 Some((namespace, partition)) => {
                     let group = groups.entry((partition.number(), namespace.clone()));
                     group.or_insert(LocalItems { partition, namespace, items: Vec::new() }).items.push((index, item));
@@ -101,10 +105,10 @@ impl GiftHandler {
         call: Call,
     ) -> (usize, Result<BeginSendResponse, Error>) {
         let turn = async {
-            let (namespace, partition) = self.locate(&item.namespace, &item.gift_id)?;
-            match self.node.forward_to_leader(partition, &item, call).await? {
+            let (namespace, partition) = self.validate_and_find_partition(&item.namespace, &item.gift_id)?;
+            match self.node.forward_unless_leader(partition, &item, call).await? {
                 Some(response) => Ok(response),
-                None => self.begin_turn(&partition.replica()?, &namespace, item, local_gift).await,
+                None => self.begin_turn(&partition.require_local_replica()?, &namespace, item, local_gift).await,
             }
         };
         (index, turn.await)
@@ -132,44 +136,44 @@ impl GiftHandler {
         let mut requested = Vec::new();
         for (index, (stored, (_, item))) in gifts.iter().zip(&group.items).enumerate() {
             let Some((gift, Some(secrets))) = stored else { continue };
-            let without_provider = turn_request::channels_to_skip(item, gift);
-            let next = gift.next_channel(&without_provider);
+            let skipped_channels = turn_request::channels_to_skip(item, gift);
+            let next = gift.next_channel(&skipped_channels);
             // `begin_turn` handles all other cases. It also replaces a link that was prepared with another gift key.
             if let Some(channel) = next.channel
-                && turn_request::check_lengths(item).is_ok()
-                && turn_request::busy_channel(item, gift, &without_provider).is_none()
+                && turn_request::check_list_lengths(item).is_ok()
+                && turn_request::busy_channel(item, gift, &skipped_channels).is_none()
                 && let Ok(link) = self.link_url(&group.namespace, &gift.id, Some(secrets))
                 && let Ok(expiry) = self.expiry_times(&group.partition, gift)
             {
                 requested.push((index, expiry.expires_at, link));
-                begin.push(Begin {
-                    gift: gift.id.clone(),
-                    version: gift.version,
+                begin.push(BeginFirstTurn {
+                    gift_id: gift.id.clone(),
+                    expected_version: gift.version,
                     nonce: item.nonce,
                     expires_at: expiry.expires_at,
                     remind_at: expiry.remind_at,
                     // 0 means the recipient's first channel.
-                    channel: if next.passed_over.is_empty() { 0 } else { channel.into() },
-                    passed_over: next.passed_over.into_iter().map(i32::from).collect(),
+                    channel: if next.skipped_channels.is_empty() { 0 } else { channel.into() },
+                    skipped_channels: next.skipped_channels.into_iter().map(i32::from).collect(),
                 });
             }
         }
         if begin.is_empty() {
             return results;
         }
-        self.settlement_pacer.record_turn();
+        self.settlement_pacer.record_send_attempt();
         let command = prepared::Command { begin, ..Default::default() };
         // If the outcome is unknown, `begin_turn` resumes any turn that has begun.
-        let outcome = group.partition.commit_as::<Preparation>(&group.namespace, command).await;
+        let outcome = group.partition.commit_business_command::<Preparation>(&group.namespace, command).await;
         for grant in outcome.map(|outcome| outcome.answer.granted).unwrap_or_default() {
-            let Some((index, expires_at, link)) = requested.get_mut(grant.place as usize) else { continue };
+            let Some((index, expires_at, link)) = requested.get_mut(grant.request_index as usize) else { continue };
             // If the gift was prepared again since it was read, `begin_turn` resumes the turn with the new link.
             let has_same_link =
                 |(_, secrets): &mut GiftWithSecrets| secrets.as_ref().is_some_and(|secrets| secrets.link == grant.link);
             let Some((mut gift, _)) = gifts[*index].take_if(has_same_link) else { continue };
             gift.expires_at = *expires_at;
-            gift.sending = Some(SendProgress { round: 1, ..SendProgress::default() });
-            let response = turn_response(&group.namespace, *gift, &grant.turn(), std::mem::take(link));
+            gift.send_progress = Some(SendProgress { round: 1, ..SendProgress::default() });
+            let response = turn_response(&group.namespace, *gift, &grant.to_send_turn(), std::mem::take(link));
             results[*index] = Some((group.items[*index].0, Ok(response)));
         }
         results
@@ -179,10 +183,10 @@ impl GiftHandler {
 /// Reads the gift of each item from the local replica. An element is `None` if that fails; `begin_turn` then reports
 /// the reason.
 fn read_gifts(group: &LocalItems) -> Vec<Option<GiftWithSecrets>> {
-    let gifts = group.partition.find_local(|rows| {
+    let gifts = group.partition.point_read_local(|rows| {
         let read_one = |(_, item): &(usize, BeginSendRequest)| {
             let is_first = item.round == 1 && item.turn == 0 && item.rejected.is_empty();
-            let stored = gift::get_with_preparation(rows, &group.namespace, &item.gift_id)?;
+            let stored = gift::get_with_prepared_secrets(rows, &group.namespace, &item.gift_id)?;
             Ok(stored.map(|(gift, secrets)| (Box::new(gift), secrets.filter(|_| is_first))))
         };
         group.items.iter().map(read_one).collect()

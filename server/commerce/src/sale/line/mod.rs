@@ -4,17 +4,17 @@
 //! A user *joins* the line and waits. At position 0 the user is offered entry, and *enters* to become active. A *line
 //! token* identifies the place in later calls.
 
-pub(crate) mod readers;
+pub(crate) mod read_access;
 pub(crate) mod token;
 pub(crate) mod waiting_room;
 
 use std::num::NonZeroU32;
 use std::time::{Duration, Instant};
 
-use domain::sale::{self, Kind, LineStatus, Move, MoveInLine, PlaceState, State};
+use domain::sale::{self, Kind, LineAction, LineStatus, MoveInLine, PlaceState, State};
 use node::call::Call;
 use node::cluster::queries::Query;
-use node::error::{Error, invalid, not_found};
+use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::partition::{Partition, Replica};
 use proto::sale::v1;
 use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
@@ -32,13 +32,13 @@ use crate::times::optional_proto_time;
 const POLLS_PER_SECOND: NonZeroU32 = NonZeroU32::new(2).expect("not 0");
 const POLL_BURST: Duration = Duration::from_secs(3);
 /// The size of the rate limiter's table, which takes 2 MiB.
-const POLL_CELLS: usize = 1 << 18;
+const RATE_LIMIT_TABLE_SIZE: usize = 1 << 18;
 
 /// The kind of a call. Each kind has its own quota, so that a user who polls too often can still enter.
 #[derive(Hash)]
 pub(super) enum LineCall {
-    Position,
-    Move,
+    GetPosition,
+    EnterOrLeave,
 }
 
 /// A rate limit per place. A limit per IP address would not work, because many phones share one address.
@@ -49,18 +49,22 @@ pub(super) struct PlaceRateLimit {
 
 impl Default for PlaceRateLimit {
     fn default() -> PlaceRateLimit {
-        PlaceRateLimit { limit: RateLimit::new(POLLS_PER_SECOND, POLL_BURST, POLL_CELLS), started: Instant::now() }
+        PlaceRateLimit {
+            limit: RateLimit::new(POLLS_PER_SECOND, POLL_BURST, RATE_LIMIT_TABLE_SIZE),
+            started: Instant::now(),
+        }
     }
 }
 
 impl PlaceRateLimit {
     /// Counts a call against its token's quota. Calls without a token, which have generation 0, are not limited here.
-    pub fn take(&self, kind: LineCall, sale: &str, place_ref: &PlaceRef) -> Result<(), Error> {
+    pub fn count_call(&self, kind: LineCall, sale_id: &str, place_ref: &PlaceRef) -> Result<(), Error> {
         if place_ref.created_generation == 0 {
             return Ok(());
         }
-        let taken =
-            self.limit.take((kind, sale, &place_ref.user, place_ref.created_generation), self.started.elapsed());
+        let taken = self
+            .limit
+            .try_acquire((kind, sale_id, &place_ref.user, place_ref.created_generation), self.started.elapsed());
         taken.map_err(|retry_after| Error::Overloaded { what: "this token's quota of calls", retry_after })
     }
 }
@@ -71,16 +75,16 @@ impl SaleHandler {
     pub(super) fn identify_place(
         &self,
         namespace: &str,
-        sale: &str,
+        sale_id: &str,
         token: &str,
         user: &str,
     ) -> Result<PlaceRef, Error> {
-        sale::check_id("sale_id", sale).map_err(invalid)?;
+        sale::check_id("sale_id", sale_id).map_err(invalid_field_from_refusal)?;
         if token.is_empty() {
-            domain::check_user("user_id", user).map_err(invalid)?;
+            domain::check_user_id("user_id", user).map_err(invalid_field_from_refusal)?;
             return Ok(PlaceRef { user: user.to_owned(), created_generation: 0 });
         }
-        let place_ref = PlaceRef::from_token(token, self.node.gift_vault()?, namespace, sale);
+        let place_ref = PlaceRef::from_token(token, self.node.commerce_vault()?, namespace, sale_id);
         let place_ref = place_ref.ok_or(Error::Unauthenticated { why: "the line token is not valid for this sale" })?;
         if !user.is_empty() && user != place_ref.user {
             return Err(Error::invalid("user_id", "expected no value, or the user of the token"));
@@ -90,14 +94,14 @@ impl SaleHandler {
 
     /// Joins, enters or leaves the line. Returns the user's new status, and `true` if the request changed nothing.
     async fn move_in_line(&self, leader: LeaderContext<'_>, command: MoveInLine) -> Result<(LineStatus, bool), Error> {
-        let partition = leader.partition.number();
+        let partition = leader.replica.number();
         let stored = leader
-            .partition
-            .find(|rows| sale::line_status(rows, leader.namespace, &command.sale, &command.user))
+            .replica
+            .point_read_linearizable(|rows| sale::line_status(rows, leader.namespace, &command.sale, &command.user))
             .await?;
         let stored = stored.ok_or_else(|| not_found(partition, "sale"))?;
         if !stored
-            .is_changed_by(&command, leader.partition.current_time())
+            .is_changed_by(&command, leader.replica.current_time())
             .map_err(|refusal| Error::Domain { partition, refusal })?
         {
             return Ok((stored, true));
@@ -110,18 +114,18 @@ impl SaleHandler {
     async fn enter_or_leave(
         &self,
         leader: LeaderContext<'_>,
-        action: Move,
+        action: LineAction,
         sale: String,
         token: &str,
         user: &str,
     ) -> Result<v1::Place, Error> {
         let place_ref = self.identify_place(leader.namespace, &sale, token, user)?;
-        self.memory.place_limit.take(LineCall::Move, &sale, &place_ref)?;
+        self.memory.place_rate_limit.count_call(LineCall::EnterOrLeave, &sale, &place_ref)?;
         let PlaceRef { user, created_generation } = place_ref;
         let (status, _) = self
             .move_in_line(leader, MoveInLine { sale, user, what: action.into(), created_generation, priority: false })
             .await?;
-        self.place_to_proto(leader.namespace, &status, 0, leader.partition.current_time(), leader.call).await
+        self.place_to_proto(leader.namespace, &status, 0, leader.replica.current_time(), leader.call).await
     }
 
     /// Reads a place from any replica. Forwards the request to the leader if the replica lacks the place, or if the
@@ -140,10 +144,12 @@ impl SaleHandler {
         };
         let (now, from_replica) = match partition.complete_replica() {
             _ if place_ref.created_generation == 0 => (Timestamp::MIN, None),
-            Some(replica) => (replica.log_time(), replica.find_local(read).ok().flatten()),
+            Some(replica) => (replica.time_for_expiry_checks(), replica.point_read_local(read).ok().flatten()),
             // Query the rows instead of forwarding the request, which would count against the token's quota at the
             // leader too.
-            None => Box::pin(self.find_place(partition, namespace, &request.sale_id, &place_ref.user, call)).await?,
+            None => {
+                Box::pin(self.query_line_status(partition, namespace, &request.sale_id, &place_ref.user, call)).await?
+            }
         };
         // `seen` is the last position that the caller got, so 0 means that it was already offered entry. If this
         // replica disagrees, either it lags, or the user missed the offer and waits again. Only the leader knows which.
@@ -152,12 +158,12 @@ impl SaleHandler {
         };
         let (now, mut stored) = match from_replica.filter(has_place).filter(agrees) {
             Some(stored) => (now, stored),
-            None => match self.node.forward_to_leader(partition, request, call).await? {
+            None => match self.node.forward_unless_leader(partition, request, call).await? {
                 Some(answer) => return Ok(answer.place.unwrap_or_default()),
                 None => {
-                    let replica = partition.replica()?;
-                    let now = replica.log_time();
-                    let stored = replica.find(read).await?;
+                    let replica = partition.require_local_replica()?;
+                    let now = replica.time_for_expiry_checks();
+                    let stored = replica.point_read_linearizable(read).await?;
                     (now, stored.filter(has_place).ok_or_else(|| not_found(partition.number(), "place"))?)
                 }
             },
@@ -176,15 +182,16 @@ impl SaleHandler {
     }
 
     /// Returns the log time and a user's status from a replica, which may be on another node.
-    pub(super) async fn find_place(
+    pub(super) async fn query_line_status(
         &self,
         partition: &Partition,
         namespace: &str,
-        sale: &str,
+        sale_id: &str,
         user: &str,
         call: Call,
     ) -> Result<(Timestamp, Option<LineStatus>), Error> {
-        let query = PlaceQuery { namespace: namespace.to_owned(), sale: sale.to_owned(), user: user.to_owned() };
+        let query =
+            PlaceQuery { namespace: namespace.to_owned(), sale_id: sale_id.to_owned(), user_id: user.to_owned() };
         let PlaceSnapshot { now_ms, sale, line, place } = self.node.query_partition(partition, &query, call).await?;
         Ok((
             Timestamp::from_millis(now_ms),
@@ -202,7 +209,7 @@ impl SaleHandler {
         call: Call,
     ) -> Result<v1::Place, Error> {
         let partition = self.node.partition_of(namespace, &status.sale.id);
-        let rejoined = status.rejoined(now);
+        let rejoined = status.after_due_rejoin(now);
         let status = rejoined.as_ref().unwrap_or(status);
         let place = status.place.as_ref().ok_or_else(|| not_found(partition.number(), "place"))?;
         let sale_closed = status.sale.state(now) == State::Closed;
@@ -215,7 +222,7 @@ impl SaleHandler {
         // further ahead.
         let position =
             saturating_u32(status.line.position(place)).min(if seen_position == 0 { u32::MAX } else { seen_position });
-        let wait_ms = status.wait_ms(position.into(), partition.estimated_time().max(now));
+        let wait_ms = status.estimated_wait_ms(position.into(), partition.estimated_time().max(now));
         let state = same_variant!(place.state_at(now), PlaceState => v1::PlaceState, [
             Unspecified, Waiting, Active, Completed, Expired,
         ]);
@@ -232,7 +239,7 @@ impl SaleHandler {
             ends_at: optional_proto_time(place.ends_at).filter(|_| state == v1::PlaceState::Active),
             free: stock.free,
             held: stock.held,
-            earliest_return: stock.earliest_return_ms.map(crate::times::proto_time),
+            earliest_return: stock.earliest_hold_end_ms.map(crate::times::proto_time),
             availability: stock.availability,
             sale_closed,
             rejoins: place.rejoins,
@@ -249,19 +256,22 @@ impl LeaderHandler<v1::JoinLineRequest> for SaleHandler {
         leader: LeaderContext<'_>,
         message: v1::JoinLineRequest,
     ) -> Result<v1::JoinLineResponse, Error> {
-        let vault = self.node.gift_vault()?;
+        let vault = self.node.commerce_vault()?;
         let v1::JoinLineRequest { sale_id: sale, user_id: user, priority, .. } = message;
         // The user has no token yet.
         let mut place_ref = self.identify_place(leader.namespace, &sale, "", &user)?;
         let (status, replayed) = self
-            .move_in_line(leader, MoveInLine { sale, user, what: Move::Join.into(), created_generation: 0, priority })
+            .move_in_line(
+                leader,
+                MoveInLine { sale, user, what: LineAction::Join.into(), created_generation: 0, priority },
+            )
             .await?;
         let place =
-            self.place_to_proto(leader.namespace, &status, 0, leader.partition.current_time(), leader.call).await?;
+            self.place_to_proto(leader.namespace, &status, 0, leader.replica.current_time(), leader.call).await?;
         place_ref.created_generation = status.place.map_or(0, |place| place.created_generation);
         Ok(v1::JoinLineResponse {
             place: Some(place),
-            token: place_ref.token(vault, leader.namespace, &status.sale.id),
+            token: place_ref.to_token(vault, leader.namespace, &status.sale.id),
             replayed,
         })
     }
@@ -273,7 +283,8 @@ impl LeaderHandler<v1::EnterLineRequest> for SaleHandler {
         leader: LeaderContext<'_>,
         message: v1::EnterLineRequest,
     ) -> Result<v1::EnterLineResponse, Error> {
-        let place = self.enter_or_leave(leader, Move::Enter, message.sale_id, &message.token, &message.user_id).await?;
+        let place =
+            self.enter_or_leave(leader, LineAction::Enter, message.sale_id, &message.token, &message.user_id).await?;
         Ok(v1::EnterLineResponse { place: Some(place) })
     }
 }
@@ -284,7 +295,8 @@ impl LeaderHandler<v1::LeaveLineRequest> for SaleHandler {
         leader: LeaderContext<'_>,
         message: v1::LeaveLineRequest,
     ) -> Result<v1::LeaveLineResponse, Error> {
-        let place = self.enter_or_leave(leader, Move::Leave, message.sale_id, &message.token, &message.user_id).await?;
+        let place =
+            self.enter_or_leave(leader, LineAction::Leave, message.sale_id, &message.token, &message.user_id).await?;
         Ok(v1::LeaveLineResponse { place: Some(place) })
     }
 }
@@ -297,7 +309,7 @@ impl AnyNodeHandler<v1::GetPlaceRequest> for SaleHandler {
         call: Call,
     ) -> Result<v1::GetPlaceResponse, Error> {
         let place_ref = self.identify_place(namespace, &message.sale_id, &message.token, &message.user_id)?;
-        self.memory.place_limit.take(LineCall::Position, &message.sale_id, &place_ref)?;
+        self.memory.place_rate_limit.count_call(LineCall::GetPosition, &message.sale_id, &place_ref)?;
         Ok(v1::GetPlaceResponse { place: Some(self.read_place(namespace, &place_ref, &message, call).await?) })
     }
 }
@@ -308,9 +320,9 @@ pub(super) struct PlaceQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
-    sale: String,
+    sale_id: String,
     #[prost(string, tag = "3")]
-    user: String,
+    user_id: String,
 }
 
 impl Query for PlaceQuery {
@@ -318,13 +330,17 @@ impl Query for PlaceQuery {
     type Response = PlaceSnapshot;
 
     async fn run(&self, replica: &Replica) -> Result<PlaceSnapshot, Error> {
-        let now_ms = replica.log_time().as_millis();
-        Ok(match replica.find_local(|rows| sale::line_status(rows, &self.namespace, &self.sale, &self.user))? {
-            Some(LineStatus { sale, line, place }) => {
-                PlaceSnapshot { now_ms, sale: Some(sale), line: Some(line), place }
-            }
-            None => PlaceSnapshot { now_ms, ..PlaceSnapshot::default() },
-        })
+        let now_ms = replica.time_for_expiry_checks().as_millis();
+        Ok(
+            match replica
+                .point_read_local(|rows| sale::line_status(rows, &self.namespace, &self.sale_id, &self.user_id))?
+            {
+                Some(LineStatus { sale, line, place }) => {
+                    PlaceSnapshot { now_ms, sale: Some(sale), line: Some(line), place }
+                }
+                None => PlaceSnapshot { now_ms, ..PlaceSnapshot::default() },
+            },
+        )
     }
 }
 
@@ -337,7 +353,7 @@ pub(super) struct PlaceSnapshot {
     #[prost(message, optional, tag = "2")]
     sale: Option<sale::Sale>,
     #[prost(message, optional, tag = "3")]
-    line: Option<sale::Line>,
+    line: Option<sale::LineCounters>,
     #[prost(message, optional, tag = "4")]
     place: Option<sale::Place>,
 }

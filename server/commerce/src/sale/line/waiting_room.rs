@@ -13,10 +13,10 @@ use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use axum::routing::get;
 use node::config::WaitingRoomConfig;
-use pages::paths::LANG;
-use pages::waiting_room::{Destination, PATH, RETURN, WaitingRoom};
+use pages::paths::LANG_PARAMETER;
+use pages::waiting_room::{PATH, RETURN_PARAMETER, ReturnDestination, WaitingRoom};
 
-use crate::gift::page::respond;
+use crate::gift::page::page_to_response;
 
 struct RoomState {
     config: WaitingRoomConfig,
@@ -31,12 +31,14 @@ pub(crate) fn router(config: &WaitingRoomConfig, seller: &str) -> Router {
 async fn show(State(room): State<Arc<RoomState>>, uri: Uri, headers: HeaderMap) -> Response {
     let query: Vec<(String, String)> = serde_html_form::from_str(uri.query().unwrap_or_default()).unwrap_or_default();
     let parameter = |wanted: &str| query.iter().find(|(name, _)| name == wanted).map(|(_, value)| value.as_str());
-    let language =
-        pages::negotiate(parameter(LANG), headers.get(ACCEPT_LANGUAGE).and_then(|value| value.to_str().ok()));
-    let destination = match parameter(RETURN) {
-        Some(url) if room.config.allows(url) => Destination::Url(url),
-        Some(_) => Destination::Rejected,
-        None => room.config.return_urls.first().map_or(Destination::Unset, |url| Destination::Url(url)),
+    let language = pages::negotiate_language(
+        parameter(LANG_PARAMETER),
+        headers.get(ACCEPT_LANGUAGE).and_then(|value| value.to_str().ok()),
+    );
+    let destination = match parameter(RETURN_PARAMETER) {
+        Some(url) if room.config.allows_return_url(url) => ReturnDestination::Url(url),
+        Some(_) => ReturnDestination::Rejected,
+        None => room.config.return_urls.first().map_or(ReturnDestination::Unset, |url| ReturnDestination::Url(url)),
     };
-    respond(room.renderer.page(language, destination))
+    page_to_response(room.renderer.render(language, destination))
 }

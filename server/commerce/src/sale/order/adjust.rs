@@ -1,7 +1,7 @@
 //! An operator's changes to an order: refunding a chosen amount, and extending vouchers.
 
 use domain::sale::{self, ExtendVoucher, Kind, RefundOrder};
-use node::error::{Error, invalid};
+use node::error::{Error, invalid_field_from_refusal};
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
@@ -19,8 +19,8 @@ impl LeaderHandler<v1::RefundOrderRequest> for SaleHandler {
         v.require(!message.request_id.is_empty(), "request_id", || {
             "expected a request id, so that a retry does not refund twice".into()
         });
-        let request = v.request_id("request_id", &message.request_id);
-        let command = v.finish(RefundOrder { sale, order, won, voucher, request })?;
+        let request_id = v.parse_request_id("request_id", &message.request_id);
+        let command = v.finish(RefundOrder { sale, order, won, voucher, request_id })?;
         Ok(v1::RefundOrderResponse { order: Some(self.change_order(leader, Kind::RefundOrder(command)).await?) })
     }
 }
@@ -35,18 +35,18 @@ impl LeaderHandler<v1::ExtendVoucherRequest> for SaleHandler {
         let mut v = check_common_fields((&sale, &order), &message.reason, &message.operator)?;
         v.require(vouchers.len() <= 10, "vouchers", || "expected at most 10".into());
         let until = (message.valid_until, message.valid_until_local);
-        let (until, _) = settings::resolve_time(&mut v, "valid_until", until, self.node.zones());
-        let command = v.finish(ExtendVoucher { sale, order, vouchers, until })?;
+        let (until, _) = settings::resolve_time(&mut v, "valid_until", until, self.node.time_zones());
+        let command = v.finish(ExtendVoucher { sale, order, vouchers, valid_until: until })?;
         Ok(v1::ExtendVoucherResponse { order: Some(self.change_order(leader, Kind::ExtendVoucher(command)).await?) })
     }
 }
 
 /// Checks the fields that both calls have. Only the audit log stores the reason and the operator.
 fn check_common_fields((sale, order): (&str, &str), reason: &str, operator: &str) -> Result<Violations, Error> {
-    sale::check_id("sale_id", sale).map_err(invalid)?;
+    sale::check_id("sale_id", sale).map_err(invalid_field_from_refusal)?;
     let mut v = Violations::new();
-    v.id("order_id", order);
-    v.name("reason", reason, 1..=200);
-    v.name("operator", operator, 0..=64);
+    v.check_trigger_id("order_id", order);
+    v.check_name("reason", reason, 1..=200);
+    v.check_name("operator", operator, 0..=64);
     Ok(v)
 }

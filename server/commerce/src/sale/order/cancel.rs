@@ -2,13 +2,13 @@
 
 use domain::payment::{self, RefundObstacle};
 use domain::sale::{self, CancelOrder, Kind};
-use node::error::{Error, invalid};
+use node::error::{Error, invalid_field_from_refusal};
 use node::validate::Violations;
 use proto::payment::v1::RefundObstacle as Obstacle;
 use proto::sale::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
-use crate::payment::with_deadline;
+use crate::payment::with_refund_deadline;
 use crate::sale::{SaleHandler, convert, find_order};
 
 impl LeaderHandler<v1::CancelOrderRequest> for SaleHandler {
@@ -37,13 +37,14 @@ impl LeaderHandler<v1::QuoteCancelRequest> for SaleHandler {
         let cancellation =
             v1::CancelOrderRequest { sale_id, order_id, units, seats, vouchers, in_full, ..Default::default() };
         let command = cancel_command(Violations::new(), cancellation)?;
-        let partition = leader.partition.number();
+        let partition = leader.replica.number();
         let order = find_order(leader, &command.sale, &command.order).await?;
-        let now = leader.partition.current_time();
-        let quote = sale::quote(&order, &command, now, leader.partition.write_level())
+        let now = leader.replica.current_time();
+        let quote = sale::quote_cancellation(&order, &command, now, leader.replica.feature_level_for_writes())
             .map_err(|refusal| Error::Domain { partition, refusal })?;
-        let payment = leader.partition.find_local(|rows| payment::get(rows, leader.namespace, &order.subject()))?;
-        let payment = payment.map(with_deadline);
+        let payment =
+            leader.replica.point_read_local(|rows| payment::get(rows, leader.namespace, &order.qualified_id()))?;
+        let payment = payment.map(with_refund_deadline);
         let obstacle = match payment.and_then(|payment| payment.refund_obstacle(quote.refund_won(), now)) {
             None => Obstacle::Unspecified,
             Some(RefundObstacle::WholeOnly) => Obstacle::WholeOnly,
@@ -54,22 +55,22 @@ impl LeaderHandler<v1::QuoteCancelRequest> for SaleHandler {
             refund_won: quote.refund_won(),
             fee_won: quote.fee_won,
             // The API numbers vouchers from 1.
-            vouchers: quote.units.iter().map(|(unit, _)| convert::saturating_u32(*unit as u64 + 1)).collect(),
+            vouchers: quote.unit_refunds.iter().map(|(unit, _)| convert::saturating_u32(*unit as u64 + 1)).collect(),
         })
     }
 }
 
 fn cancel_command(mut v: Violations, message: v1::CancelOrderRequest) -> Result<CancelOrder, Error> {
     let v1::CancelOrderRequest { sale_id: sale, order_id: order, units, seats, vouchers, in_full, .. } = message;
-    sale::check_id("sale_id", &sale).map_err(invalid)?;
-    let request = v.request_id("request_id", &message.request_id);
+    sale::check_id("sale_id", &sale).map_err(invalid_field_from_refusal)?;
+    let request_id = v.parse_request_id("request_id", &message.request_id);
     v.require(seats.len() <= 10 && seats.iter().all(|seat| seat.len() <= 256), "seats", || {
         "expected at most 10, such as A-3-12".into()
     });
     v.require(vouchers.len() <= 10, "vouchers", || "expected at most 10".into());
-    v.id("order_id", &order);
+    v.check_trigger_id("order_id", &order);
     v.finish(())?;
     let seats = seats.into_iter().map(convert::normalize_seat).collect();
-    let expected_won = message.expected_refund_won;
-    Ok(CancelOrder { sale, order, units, seats, vouchers, in_full, request, expected_won })
+    let expected_refund_won = message.expected_refund_won;
+    Ok(CancelOrder { sale, order, units, seats, vouchers, in_full, request_id, expected_refund_won })
 }

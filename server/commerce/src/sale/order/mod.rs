@@ -5,11 +5,11 @@ mod adjust;
 mod cancel;
 mod pay;
 
-use domain::sale::{self, Evaluation, Kind, Order, PlaceOrder};
+use domain::sale::{self, Kind, Order, OrderEvaluation, PlaceOrder};
 use domain::{CommandOutcome, Reason};
 use node::admission::TriggerIntake;
 use node::call::Call;
-use node::error::{Error, invalid, not_found};
+use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::security::vault::Vault;
 use node::validate::Violations;
 use proto::sale::v1;
@@ -26,7 +26,7 @@ impl LeaderHandler<v1::PlaceOrderRequest> for SaleHandler {
         leader: LeaderContext<'_>,
         message: v1::PlaceOrderRequest,
     ) -> Result<v1::PlaceOrderResponse, Error> {
-        let vault = self.node.gift_vault()?;
+        let vault = self.node.commerce_vault()?;
         let mut v = Violations::new();
         let order = PlaceOrder {
             sale: message.sale_id,
@@ -40,16 +40,16 @@ impl LeaderHandler<v1::PlaceOrderRequest> for SaleHandler {
             },
             seats: message.seats.into_iter().map(convert::normalize_seat).collect(),
             // The operator's name, if the order is issued manually and free of charge.
-            given_by: v.name("given_by", &message.given_by, 0..=64),
+            given_by: v.check_name("given_by", &message.given_by, 0..=64),
             codes: Vec::new(),
         };
         v.finish(())?;
-        sale::check_order(&order).map_err(invalid)?;
-        let outcome = self.take_units(leader, &order, vault).await;
+        sale::check_order(&order).map_err(invalid_field_from_refusal)?;
+        let outcome = self.place_order(leader, &order, vault).await;
         let result_to_count = match &outcome {
             Ok(outcome) if outcome.replayed => Some("repeated"),
             Err(Error::Domain { refusal, .. }) => match refusal.reason() {
-                Reason::Named => Some(refusal.name.as_str()),
+                Reason::Named => Some(refusal.reason_name.as_str()),
                 Reason::AlreadyExists => Some("ALREADY_EXISTS"),
                 _ => None,
             },
@@ -57,15 +57,17 @@ impl LeaderHandler<v1::PlaceOrderRequest> for SaleHandler {
             _ => None,
         };
         if let Some(result) = result_to_count {
-            self.memory.tallies.count(leader, &order, result);
+            self.memory.request_tallies.record_response(leader, &order, result);
         }
         let outcome = match outcome {
             Ok(outcome) => outcome,
-            Err(error) => return Err(self.memory.stock.add_return_time(leader, &order.sale, &order.item, error).await),
+            Err(error) => {
+                return Err(self.memory.stock.add_earliest_hold_end(leader, &order.sale, &order.item, error).await);
+            }
         };
         let order = outcome.answer.clone();
         Ok(v1::PlaceOrderResponse {
-            receipt: Some(convert::receipt(leader.partition.number(), &outcome)),
+            receipt: Some(convert::commit_receipt(leader.replica.number(), &outcome)),
             replayed: outcome.replayed,
             order: Some(order_with_codes(leader, order, vault)?),
         })
@@ -74,29 +76,31 @@ impl LeaderHandler<v1::PlaceOrderRequest> for SaleHandler {
 
 impl SaleHandler {
     /// Places an order. A retry or a rejection is answered from the rows, without a command.
-    async fn take_units(
+    async fn place_order(
         &self,
         leader: LeaderContext<'_>,
         order: &PlaceOrder,
         vault: &Vault,
     ) -> Result<CommandOutcome<Order>, Error> {
-        let evaluate = |rows: &dyn Read| sale::evaluate(rows, leader.namespace, leader.partition.current_time(), order);
+        let evaluate =
+            |rows: &dyn Read| sale::evaluate_order(rows, leader.namespace, leader.replica.current_time(), order);
         // Rejecting without a log entry needs a linearizable read: this node must still lead, and must see every
         // acknowledged change.
-        match leader.partition.find(evaluate).await? {
-            Evaluation::Repeated(order) => {
+        match leader.replica.point_read_linearizable(evaluate).await? {
+            OrderEvaluation::Duplicate(order) => {
                 let log_index = order.log_index;
                 let time = order.placed;
                 return Ok(CommandOutcome { answer: *order, replayed: true, log_index, time });
             }
-            Evaluation::Refused(refusal) => {
-                return Err(Error::Domain { partition: leader.partition.number(), refusal: *refusal });
+            OrderEvaluation::Rejected(refusal) => {
+                return Err(Error::Domain { partition: leader.replica.number(), refusal: *refusal });
             }
-            Evaluation::Fits(_) => {}
+            OrderEvaluation::Placeable(_) => {}
         }
-        let intake = TriggerIntake::for_namespace(&self.node, leader.partition, leader.namespace).await?;
+        let intake = TriggerIntake::for_namespace(&self.node, leader.replica, leader.namespace).await?;
         // A new order counts as one trigger against the namespace's quota.
-        let _admission = intake.admit(|rows| Ok(matches!(evaluate(rows)?, Evaluation::Fits(_)).into())).await?;
+        let _admission =
+            intake.reserve_quota(|rows| Ok(matches!(evaluate(rows)?, OrderEvaluation::Placeable(_)).into())).await?;
         let command = |codes| Kind::PlaceOrder(PlaceOrder { codes, ..order.clone() });
         self.commit_with_codes(leader, vault, (&order.sale, &order.id), order.units, command).await
     }
@@ -108,8 +112,8 @@ impl LeaderHandler<v1::GetOrderRequest> for SaleHandler {
         leader: LeaderContext<'_>,
         message: v1::GetOrderRequest,
     ) -> Result<v1::GetOrderResponse, Error> {
-        let vault = self.node.gift_vault()?;
-        sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
+        let vault = self.node.commerce_vault()?;
+        sale::check_id("sale_id", &message.sale_id).map_err(invalid_field_from_refusal)?;
         let stored = find_order(leader, &message.sale_id, &message.order_id).await?;
         let order = order_with_codes(leader, stored, vault)?;
         Ok(v1::GetOrderResponse { order: Some(order) })
@@ -127,7 +131,7 @@ impl AnyNodeHandler<v1::ListOrdersRequest> for SaleHandler {
         let v1::ListOrdersRequest { sale_id, user_id, order_id, .. } = &message;
         if !order_id.is_empty() {
             let mut v = Violations::new();
-            v.id("order_id", order_id);
+            v.check_trigger_id("order_id", order_id);
             v.require(sale_id.is_empty() && user_id.is_empty() && !message.attention, "order_id", || {
                 "expected no value when sale_id, user_id or attention is set".into()
             });
@@ -137,7 +141,7 @@ impl AnyNodeHandler<v1::ListOrdersRequest> for SaleHandler {
             return Ok(v1::ListOrdersResponse { orders, next_page_token });
         }
         if message.attention && sale_id.is_empty() && user_id.is_empty() {
-            let list = OrdersInReview { namespace: namespace.to_owned() };
+            let list = OrdersNeedingReview { namespace: namespace.to_owned() };
             let (orders, next_page_token) =
                 pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
             return Ok(v1::ListOrdersResponse { orders, next_page_token });
@@ -151,12 +155,12 @@ impl AnyNodeHandler<v1::ListOrdersRequest> for SaleHandler {
         // Exports and refunds rely on the complete list of a sale's orders, so only its leader may serve it.
         let sale_partition = (!sale_id.is_empty()).then(|| self.node.partition_of(namespace, sale_id));
         if let Some(partition) = sale_partition
-            && let Some(answer) = self.node.forward_to_leader(partition, &message, call).await?
+            && let Some(answer) = self.node.forward_unless_leader(partition, &message, call).await?
         {
             return Ok(answer);
         }
         let only_partition = sale_partition.map(|partition| partition.number());
-        let list = OrderList { namespace: namespace.to_owned(), sale: sale_id.clone(), user: user_id.clone() };
+        let list = OrderList { namespace: namespace.to_owned(), sale_id: sale_id.clone(), user_id: user_id.clone() };
         let (orders, next_page_token) =
             pagination::list(&self.node, list, only_partition, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListOrdersResponse { orders, next_page_token })
@@ -169,9 +173,9 @@ pub(super) struct OrderList {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
-    sale: String,
+    sale_id: String,
     #[prost(string, tag = "3")]
-    user: String,
+    user_id: String,
 }
 
 impl PagedList for OrderList {
@@ -179,16 +183,17 @@ impl PagedList for OrderList {
     type Item = v1::Order;
 
     fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Order>, StoreError> {
-        let orders = match self.user.as_str() {
-            "" => sale::orders(source.rows, &self.namespace, &self.sale, after, limit)?,
+        let orders = match self.user_id.as_str() {
+            "" => sale::orders(source.rows, &self.namespace, &self.sale_id, after, limit)?,
             user => sale::orders_of_user(source.rows, &self.namespace, user, after.parse().unwrap_or_default(), limit)?,
         };
-        let cursor_of =
-            |order: &Order| if self.user.is_empty() { order.id.clone() } else { order.created_generation.to_string() };
+        let cursor_of = |order: &Order| {
+            if self.user_id.is_empty() { order.id.clone() } else { order.created_generation.to_string() }
+        };
         let convert_if_wanted = |order: Order| {
             // A user's index also has other users' orders, whose vouchers were transferred to this one.
-            let is_own = self.user.is_empty() || order.user == self.user;
-            let is_wanted = is_own && (self.sale.is_empty() || order.sale == self.sale);
+            let is_own = self.user_id.is_empty() || order.user == self.user_id;
+            let is_wanted = is_own && (self.sale_id.is_empty() || order.sale == self.sale_id);
             is_wanted.then(|| convert::order_without_codes(order, source))
         };
         Ok(orders.into_iter().map(|order| (cursor_of(&order), convert_if_wanted(order))).collect())
@@ -219,18 +224,18 @@ impl PagedList for OrdersById {
 
 /// The orders that need manual review.
 #[derive(Clone, prost::Message)]
-pub(super) struct OrdersInReview {
+pub(super) struct OrdersNeedingReview {
     #[prost(string, tag = "1")]
     namespace: String,
 }
 
-impl PagedList for OrdersInReview {
+impl PagedList for OrdersNeedingReview {
     const NAME: &'static str = "orders.attention";
     type Item = v1::Order;
 
     fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Order>, StoreError> {
         let orders = sale::orders_in_review(source.rows, &self.namespace, after, limit)?.into_iter();
-        Ok(orders.map(|order| (order.subject(), Some(convert::order_without_codes(order, source)))).collect())
+        Ok(orders.map(|order| (order.qualified_id(), Some(convert::order_without_codes(order, source)))).collect())
     }
 }
 
@@ -241,7 +246,7 @@ impl SaleHandler {
         let partition = self.node.partition_of(&token.namespace, sale_id);
         // An order's user never changes, so a stale read is enough.
         let read = |rows: &dyn Read| sale::order(rows, &token.namespace, sale_id, order_id);
-        let buyer = match partition.complete_replica().map(|replica| replica.find_local(read)) {
+        let buyer = match partition.complete_replica().map(|replica| replica.point_read_local(read)) {
             Some(Ok(Some(order))) => order.user,
             _ => {
                 let request = v1::GetOrderRequest {
@@ -254,6 +259,6 @@ impl SaleHandler {
                 answer.order.unwrap_or_default().user_id
             }
         };
-        if buyer == token.user { Ok(()) } else { Err(not_found(partition.number(), "order")) }
+        if buyer == token.user_id { Ok(()) } else { Err(not_found(partition.number(), "order")) }
     }
 }

@@ -1,14 +1,14 @@
 //! Pays an order, and waits for the result.
 
-use domain::payment::{self, Payment, WALLET};
+use domain::payment::{self, Payment, WALLET_PROVIDER};
 use domain::sale::{self, Kind, Order, OrderState, PayOrder};
 use domain::subject;
-use node::error::{Error, invalid, not_found};
+use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
-use crate::payment::{PROVIDER, await_payment};
+use crate::payment::{TOSS_PROVIDER, await_payment};
 use crate::sale::{SaleHandler, convert, find_order, order_with_codes};
 
 impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
@@ -17,39 +17,43 @@ impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
         leader: LeaderContext<'_>,
         message: v1::PayOrderRequest,
     ) -> Result<v1::PayOrderResponse, Error> {
-        let vault = self.node.gift_vault()?;
-        sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
+        let vault = self.node.commerce_vault()?;
+        sale::check_id("sale_id", &message.sale_id).map_err(invalid_field_from_refusal)?;
         let mut v = Violations::new();
-        let provider = if message.provider.is_empty() { PROVIDER } else { &message.provider }.to_owned();
+        let provider = if message.provider.is_empty() { TOSS_PROVIDER } else { &message.provider }.to_owned();
         let has_key = !message.payment_key.is_empty();
         match provider.as_str() {
-            PROVIDER => {
+            TOSS_PROVIDER => {
                 v.require(has_key, "payment_key", || "expected the payment key that the provider returned".into())
             }
-            WALLET => crate::wallet::require_wallets(&self.node)?,
-            _ => v.push("provider", format!("expected {PROVIDER} or {WALLET}")),
+            WALLET_PROVIDER => crate::wallet::require_wallets_enabled(&self.node)?,
+            _ => v.push("provider", format!("expected {TOSS_PROVIDER} or {WALLET_PROVIDER}")),
         }
         v.finish(())?;
         let v1::PayOrderRequest { sale_id: sale, order_id: id, payment_key, amount_won, .. } = message;
         let order = find_order(leader, &sale, &id).await?;
-        let subject = subject::of_order(&sale, &id);
+        let payment_id = subject::of_order(&sale, &id);
         // Only a payment from a wallet may lack a key. Its key is the wallet's user.
         let payment_key = if has_key { payment_key } else { order.user.clone() };
-        let payment = payment::PaymentAuthorization { provider, payment_key, order_id: subject.clone(), amount_won };
+        let payment = payment::PaymentAuthorization { provider, payment_key, order_id: payment_id.clone(), amount_won };
         // Subscribe before proposing, so that no change is missed.
-        let changes = leader.partition.feed().record_watchers().watch(leader.namespace, &sale::watch_id(&subject));
+        let changes = leader
+            .replica
+            .published_state()
+            .record_watchers()
+            .watch(leader.namespace, &sale::order_watch_id(&payment_id));
         let pay = |codes| {
             Kind::PayOrder(PayOrder { sale: sale.clone(), order: id.clone(), payment: Some(payment.clone()), codes })
         };
         let outcome = self.commit_with_codes(leader, vault, (&sale, &id), order.units, pay).await?;
-        let receipt = convert::receipt(leader.partition.number(), &outcome);
+        let receipt = convert::commit_receipt(leader.replica.number(), &outcome);
         let is_unpaid = |order: &Order| order.state() == OrderState::Pending;
         let (order, payment) =
-            await_payment(leader.partition, leader.call, changes, || read_order_and_payment(leader, &order), is_unpaid)
+            await_payment(leader.replica, leader.call, changes, || read_order_and_payment(leader, &order), is_unpaid)
                 .await?;
         // The payment was removed again, because its request never reached the provider.
-        if payment.is_none() && order.state_at(leader.partition.current_time()) == OrderState::Pending {
-            return Err(Error::PaymentNotReached { partition: leader.partition.number() });
+        if payment.is_none() && order.state_at(leader.replica.current_time()) == OrderState::Pending {
+            return Err(Error::PaymentNotReached { partition: leader.replica.number() });
         }
         Ok(v1::PayOrderResponse {
             order: Some(order_with_codes(leader, order, vault)?),
@@ -61,9 +65,9 @@ impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
 }
 
 fn read_order_and_payment(leader: LeaderContext<'_>, order: &Order) -> Result<(Order, Option<Payment>), Error> {
-    let (order, payment) = leader.partition.find_local(|rows| {
+    let (order, payment) = leader.replica.point_read_local(|rows| {
         let current = sale::order(rows, leader.namespace, &order.sale, &order.id)?;
-        Ok((current, payment::get(rows, leader.namespace, &order.subject())?))
+        Ok((current, payment::get(rows, leader.namespace, &order.qualified_id())?))
     })?;
-    Ok((order.ok_or_else(|| not_found(leader.partition.number(), "order"))?, payment))
+    Ok((order.ok_or_else(|| not_found(leader.replica.number(), "order"))?, payment))
 }

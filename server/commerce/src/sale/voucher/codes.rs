@@ -18,14 +18,14 @@ impl SaleHandler {
         &self,
         leader: LeaderContext<'_>,
         vault: &Vault,
-        order: (&str, &str),
+        sale_and_order_id: (&str, &str),
         units: u32,
-        command: impl Fn(Vec<Secret>) -> Kind,
+        build_command: impl Fn(Vec<Secret>) -> Kind,
     ) -> Result<CommandOutcome<Order>, Error> {
         let attempt = |_| {
             self.commit_sale(
                 leader,
-                command((0..units).map(|_| generate_code(vault, leader.namespace, order)).collect()),
+                build_command((0..units).map(|_| generate_code(vault, leader.namespace, sale_and_order_id)).collect()),
             )
         };
         let CommandOutcome { answer, replayed, log_index, time } = collisions::retry(attempt).await?;
@@ -35,12 +35,12 @@ impl SaleHandler {
 
 /// Generates a code. It contains the sale's hash slot, so that a lookup goes to a single partition.
 fn generate_code(vault: &Vault, namespace: &str, (sale, order): (&str, &str)) -> Secret {
-    let code = rpc::codes::generate(CodeForm::Base32, routing::slot(namespace, sale));
-    let sealed = vault.seal(&convert::code_context(namespace, sale, order), &code);
-    Secret { hash: hash(vault, namespace, &code), sealed }
+    let code = rpc::codes::generate(CodeForm::Base32, routing::hash_slot(namespace, sale));
+    let sealed = vault.encrypt_text(&convert::code_encryption_context(namespace, sale, order), &code);
+    Secret { hash: hash_code(vault, namespace, &code), ciphertext: sealed }
 }
 
 /// Returns the keyed hash by which a code is looked up.
-pub(crate) fn hash(vault: &Vault, namespace: &str, code: &str) -> bytes::Bytes {
-    vault.hash(&["voucher", namespace], code)
+pub(crate) fn hash_code(vault: &Vault, namespace: &str, code: &str) -> bytes::Bytes {
+    vault.keyed_hash(&["voucher", namespace], code)
 }

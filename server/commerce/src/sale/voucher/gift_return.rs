@@ -2,45 +2,48 @@
 //! a purchase with the same call, whether the code was that of a voucher or of a gift.
 
 use domain::Reason;
-use domain::gift::{Return, Returns, State};
+use domain::gift::{GiftReturns, State, UndoRedemption};
 use domain::product::CodeForm;
 use domain::sale::ReturnVoucher;
 use node::error::{Error, not_found};
 use proto::sale::v1::{self, VoucherState};
 use rpc::calls::LeaderContext;
 
-use super::no_such_use;
+use super::unknown_use_error;
 use crate::gift::code_hash;
 use crate::sale::{SaleHandler, convert};
 use crate::times::optional_proto_time;
 
 impl SaleHandler {
     /// Applies a return for which no voucher was found to the gift that has this code.
-    pub(super) async fn return_gift(
+    pub(super) async fn undo_gift_redemption(
         &self,
         leader: LeaderContext<'_>,
         code: &str,
-        ReturnVoucher { request, shop_key, .. }: ReturnVoucher,
+        ReturnVoucher { use_request_id: request, shop_key, .. }: ReturnVoucher,
     ) -> Result<v1::ReturnVoucherResponse, Error> {
-        let code = rpc::codes::parse_field(code)?;
+        let code = rpc::codes::parse_code_field(code)?;
         // A terminal is locked after too many wrong codes, but this call has no such limit. So it must not show a shop
         // whether a guessed numeric code exists.
         let is_guessable = code.form == CodeForm::Digits && shop_key.is_some();
-        let unknown_code = Err(not_found(leader.partition.number(), "voucher"));
-        let has_id = !request.is_empty();
-        let command =
-            Return { code: code_hash(self.node.gift_vault()?, leader.namespace, &code.text), request, shop_key };
-        let outcome = match leader.partition.commit_as::<Returns>(leader.namespace, command).await {
+        let unknown_code = Err(not_found(leader.replica.number(), "voucher"));
+        let has_use_id = !request.is_empty();
+        let command = UndoRedemption {
+            code_hash: code_hash(self.node.commerce_vault()?, leader.namespace, &code.text),
+            redemption_request_id: request,
+            shop_key,
+        };
+        let outcome = match leader.replica.commit_business_command::<GiftReturns>(leader.namespace, command).await {
             Err(Error::UpgradeUnfinished { .. }) => return unknown_code,
             Err(Error::Domain { refusal, .. }) if is_guessable || refusal.reason() == Reason::NotFound => {
                 return unknown_code;
             }
             result => result?,
         };
-        let receipt = Some(convert::receipt(leader.partition.number(), &outcome));
+        let receipt = Some(convert::commit_receipt(leader.replica.number(), &outcome));
         let gift = outcome.answer;
         if gift.is_use_unknown {
-            return if is_guessable { unknown_code } else { Err(no_such_use(leader, has_id)) };
+            return if is_guessable { unknown_code } else { Err(unknown_use_error(leader, has_use_id)) };
         }
         let state = match gift.state() {
             State::Used => VoucherState::Used,

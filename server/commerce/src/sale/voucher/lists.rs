@@ -4,7 +4,7 @@ use bytes::Bytes;
 use domain::sale::{self, Order, Sale, VoucherState, VoucherUse};
 use domain::{keys, stored};
 use node::call::Call;
-use node::error::{Error, invalid, not_found};
+use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
@@ -22,17 +22,21 @@ impl LeaderHandler<v1::ListVoucherUsesRequest> for SaleHandler {
         message: v1::ListVoucherUsesRequest,
     ) -> Result<v1::ListVoucherUsesResponse, Error> {
         let mut v = Violations::new();
-        let size = v.page_size("page_size", message.page_size);
+        let size = v.check_page_size("page_size", message.page_size);
         // Uses are numbered from 1 and listed newest first. 0 starts at the newest.
         let before = if message.page_token.is_empty() { Some(0) } else { message.page_token.parse::<u32>().ok() };
         v.require(before.is_some(), "page_token", || "expected the next_page_token of the previous page".into());
         let before = v.finish(before.unwrap_or_default())?;
-        let code = self.voucher_hash(leader.namespace, &message.code)?;
+        let code_hash = self.voucher_hash(leader.namespace, &message.code)?;
         let read = |rows: &dyn Read| {
-            let stored = sale::voucher(rows, leader.namespace, &code)?;
-            stored.map(|stored| sale::uses(rows, leader.namespace, &stored, before, size)).transpose()
+            let stored = sale::voucher_by_code_hash(rows, leader.namespace, &code_hash)?;
+            stored.map(|stored| sale::list_voucher_uses(rows, leader.namespace, &stored, before, size)).transpose()
         };
-        let uses = leader.partition.find(read).await?.ok_or_else(|| not_found(leader.partition.number(), "voucher"))?;
+        let uses = leader
+            .replica
+            .point_read_linearizable(read)
+            .await?
+            .ok_or_else(|| not_found(leader.replica.number(), "voucher"))?;
         let oldest = uses.last().map(|(number, _)| *number).filter(|number| *number > 1);
         Ok(v1::ListVoucherUsesResponse {
             next_page_token: oldest.map(|number| number.to_string()).unwrap_or_default(),
@@ -42,7 +46,7 @@ impl LeaderHandler<v1::ListVoucherUsesRequest> for SaleHandler {
 }
 
 fn use_to_proto((number, voucher_use): (u32, VoucherUse)) -> v1::VoucherUse {
-    let VoucherUse { at, shop, returned, amount_won, key_id, .. } = voucher_use;
+    let VoucherUse { at, shop, returned_at: returned, amount_won, key_id, .. } = voucher_use;
     v1::VoucherUse {
         number,
         at: optional_proto_time(at),
@@ -60,14 +64,14 @@ impl AnyNodeHandler<v1::ListVouchersRequest> for SaleHandler {
         message: v1::ListVouchersRequest,
         call: Call,
     ) -> Result<v1::ListVouchersResponse, Error> {
-        let vault = self.node.gift_vault()?;
-        domain::check_user("user_id", &message.user_id).map_err(invalid)?;
+        let vault = self.node.commerce_vault()?;
+        domain::check_user_id("user_id", &message.user_id).map_err(invalid_field_from_refusal)?;
         let list = UsableVouchers { namespace: namespace.to_owned(), user: message.user_id };
         let (orders, next_page_token) =
             pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         let mut vouchers = Vec::new();
         for (mut entry, ciphertext) in
-            orders.into_iter().flat_map(|order| order.vouchers.into_iter().zip(order.sealed_codes))
+            orders.into_iter().flat_map(|order| order.vouchers.into_iter().zip(order.encrypted_codes))
         {
             let code = convert::decrypt_code(vault, namespace, &entry.sale_id, &entry.order_id, &ciphertext);
             entry.voucher.get_or_insert_default().code = code;
@@ -114,7 +118,7 @@ pub(crate) struct OrderVouchers {
     #[prost(message, repeated, tag = "1")]
     vouchers: Vec<v1::UserVoucher>,
     #[prost(bytes = "bytes", repeated, tag = "2")]
-    sealed_codes: Vec<Bytes>,
+    encrypted_codes: Vec<Bytes>,
 }
 
 /// Returns the vouchers of an order that the user holds and can use now, if it has any.
@@ -125,12 +129,12 @@ fn usable_in_order(
 ) -> Result<Option<OrderVouchers>, StoreError> {
     let rows = source.rows;
     let now = source.now;
-    let level = source.replica.level_here();
+    let feature_level = source.replica.local_feature_level();
     let is_usable = |index: &usize| {
         let voucher = &order.vouchers[*index];
-        order.has_vouchers()
-            && order.holder(voucher) == user
-            && order.voucher_state(voucher, now, level) == VoucherState::Issued
+        order.may_show_vouchers()
+            && order.voucher_holder(voucher) == user
+            && order.voucher_state(voucher, now, feature_level) == VoucherState::Issued
     };
     let indexes: Vec<usize> = (0..order.vouchers.len()).filter(is_usable).collect();
     if indexes.is_empty() {
@@ -138,10 +142,10 @@ fn usable_in_order(
     }
     let sale: Sale = stored::read(rows, "sale", &keys::sale(namespace, &order.sale))?.unwrap_or_default();
     let item = sale::item(rows, namespace, &order.sale, &order.item)?.unwrap_or_default();
-    let mut listed = OrderVouchers::default();
+    let mut usable = OrderVouchers::default();
     for index in indexes {
-        let voucher = convert::voucher_to_proto(order, index, now, level, namespace, None);
-        listed.vouchers.push(v1::UserVoucher {
+        let voucher = convert::voucher_to_proto(order, index, now, feature_level, namespace, None);
+        usable.vouchers.push(v1::UserVoucher {
             voucher: Some(voucher.map_err(|error| StoreError(error.to_string()))?),
             sale_id: order.sale.clone(),
             sale_title: sale.title.clone(),
@@ -151,9 +155,9 @@ fn usable_in_order(
             number: convert::saturating_u32(index as u64 + 1),
             starts_at: optional_proto_time(item.starts_at),
         });
-        listed
-            .sealed_codes
-            .push(order.vouchers[index].code.as_ref().map(|code| code.sealed.clone()).unwrap_or_default());
+        usable
+            .encrypted_codes
+            .push(order.vouchers[index].code.as_ref().map(|code| code.ciphertext.clone()).unwrap_or_default());
     }
-    Ok(Some(listed))
+    Ok(Some(usable))
 }

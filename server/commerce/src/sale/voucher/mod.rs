@@ -15,14 +15,14 @@ use node::validate::Violations;
 use proto::sale::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
-use self::codes::hash;
+use self::codes::hash_code;
 use super::{SaleHandler, convert};
 
 impl SaleHandler {
     /// Parses a code as a user typed it, and returns its keyed hash.
     pub(crate) fn voucher_hash(&self, namespace: &str, code: &str) -> Result<Bytes, Error> {
-        let code = rpc::codes::parse_field(code)?;
-        Ok(hash(self.node.gift_vault()?, namespace, &code.text))
+        let code = rpc::codes::parse_code_field(code)?;
+        Ok(hash_code(self.node.commerce_vault()?, namespace, &code.text))
     }
 
     /// Converts a voucher, together with its sale, item and order. `code_hash` comes from the caller's code.
@@ -34,15 +34,16 @@ impl SaleHandler {
     ) -> Result<v1::GetVoucherResponse, Error> {
         let order = answer.order.unwrap_or_default();
         let item = answer.item.unwrap_or_default();
-        let index = answer.voucher as usize;
+        let index = answer.voucher_index as usize;
         // A caller with a replaced code must not learn the new one.
-        let current = order.vouchers.get(index).and_then(|voucher| voucher.code.as_ref());
-        let vault = Some(self.node.gift_vault()?).filter(|_| current.is_some_and(|current| current.hash == code_hash));
+        let current_code = order.vouchers.get(index).and_then(|voucher| voucher.code.as_ref());
+        let vault =
+            Some(self.node.commerce_vault()?).filter(|_| current_code.is_some_and(|current| current.hash == code_hash));
         let voucher = convert::voucher_to_proto(
             &order,
             index,
-            leader.partition.current_time(),
-            leader.partition.level_here(),
+            leader.replica.current_time(),
+            leader.replica.local_feature_level(),
             leader.namespace,
             vault,
         )?;
@@ -65,20 +66,20 @@ impl SaleHandler {
     ) -> Result<(v1::GetVoucherResponse, v1::Receipt, bool), Error> {
         let outcome = self.commit_sale(leader, kind).await?;
         if outcome.answer.is_use_unknown {
-            return Err(no_such_use(leader, true));
+            return Err(unknown_use_error(leader, true));
         }
-        let receipt = convert::receipt(leader.partition.number(), &outcome);
+        let receipt = convert::commit_receipt(leader.replica.number(), &outcome);
         Ok((self.voucher_response(leader, outcome.answer, code_hash)?, receipt, outcome.replayed))
     }
 }
 
 /// Returns the error for an attempt to undo a use that is not recorded. `is_remembered` means that the caller gave the
 /// use's id, which is now stored so that the use is rejected if it arrives late.
-fn no_such_use(leader: LeaderContext<'_>, is_remembered: bool) -> Error {
-    let outlook = if is_remembered { "; if it arrives later, it will be rejected" } else { "" };
+fn unknown_use_error(leader: LeaderContext<'_>, is_remembered: bool) -> Error {
+    let late_use_hint = if is_remembered { "; if it arrives later, it will be rejected" } else { "" };
     let details = [Detail::text("state", "ISSUED"), Detail::text("remembered", is_remembered)];
-    let refusal = Refusal::named("WRONG_STATE", format!("the voucher has no such use{outlook}"), details);
-    Error::Domain { partition: leader.partition.number(), refusal }
+    let refusal = Refusal::with_reason("WRONG_STATE", format!("the voucher has no such use{late_use_hint}"), details);
+    Error::Domain { partition: leader.replica.number(), refusal }
 }
 
 impl LeaderHandler<v1::GetVoucherRequest> for SaleHandler {
@@ -88,12 +89,15 @@ impl LeaderHandler<v1::GetVoucherRequest> for SaleHandler {
         message: v1::GetVoucherRequest,
     ) -> Result<v1::GetVoucherResponse, Error> {
         let code_hash = self.voucher_hash(leader.namespace, &message.code)?;
-        let stored = leader.partition.find(|rows| sale::voucher(rows, leader.namespace, &code_hash)).await?;
-        let stored = stored.ok_or_else(|| not_found(leader.partition.number(), "voucher"))?;
-        let mut response = self.voucher_response(leader, stored.answer(), &code_hash)?;
+        let stored = leader
+            .replica
+            .point_read_linearizable(|rows| sale::voucher_by_code_hash(rows, leader.namespace, &code_hash))
+            .await?;
+        let stored = stored.ok_or_else(|| not_found(leader.replica.number(), "voucher"))?;
+        let mut response = self.voucher_response(leader, stored.into_answer(), &code_hash)?;
         // Shops must not see the order id. Only `Ok(None)` proves that the caller is not a shop: `Err` means that this
         // node does not know the API key.
-        if !matches!(self.node.api_keys().shop_key(leader.call.key_id()), Ok(None)) {
+        if !matches!(self.node.api_keys().key_if_shop_role(leader.call.api_key_id()), Ok(None)) {
             response.order_id.clear();
         }
         Ok(response)
@@ -107,12 +111,12 @@ impl LeaderHandler<v1::UseVoucherRequest> for SaleHandler {
         message: v1::UseVoucherRequest,
     ) -> Result<v1::UseVoucherResponse, Error> {
         let mut v = Violations::new();
-        let request = v.request_id("request_id", &message.request_id);
+        let request_id = v.parse_request_id("request_id", &message.request_id);
         v.require(message.amount_won == 0 || !message.request_id.is_empty(), "request_id", || {
             "expected a request id when an amount is set, so that a retry does not spend it twice".into()
         });
-        let shop_key = self.node.api_keys().shop_key(leader.call.key_id())?;
-        let shop = v.name("shop", &shop_of_call(shop_key.as_ref(), &message.shop)?, 0..=SHOP_CHARS_MAX);
+        let shop_key = self.node.api_keys().key_if_shop_role(leader.call.api_key_id())?;
+        let shop = v.check_name("shop", &shop_of_call(shop_key.as_ref(), &message.shop)?, 0..=SHOP_CHARS_MAX);
         let v1::UseVoucherRequest { sale_id: sale, item_id: item, show, amount_won, .. } = message;
         for (field, expected) in [("sale_id", &sale), ("item_id", &item), ("show", &show)] {
             v.require(expected.len() <= 32, field, || "expected at most 32 characters".into());
@@ -122,17 +126,17 @@ impl LeaderHandler<v1::UseVoucherRequest> for SaleHandler {
         });
         v.finish(())?;
         let code_hash = self.voucher_hash(leader.namespace, &message.code)?;
-        let key_id = leader.call.key_id().to_owned();
+        let key_id = leader.call.api_key_id().to_owned();
         let command = Kind::UseVoucher(UseVoucher {
-            code: code_hash.clone(),
-            request,
+            code_hash: code_hash.clone(),
+            request_id,
             shop,
             amount_won,
             key_id,
             shop_key,
-            sale,
-            item,
-            show,
+            expected_sale_id: sale,
+            expected_item_id: item,
+            expected_show: show,
         });
         let (response, receipt, replayed) = self.change_voucher(leader, command, &code_hash).await?;
         let v1::GetVoucherResponse { voucher, sale_id, item_id, item_name, .. } = response;
@@ -147,20 +151,20 @@ impl LeaderHandler<v1::ReturnVoucherRequest> for SaleHandler {
         message: v1::ReturnVoucherRequest,
     ) -> Result<v1::ReturnVoucherResponse, Error> {
         let mut v = Violations::new();
-        let shop_key = self.node.api_keys().shop_key(leader.call.key_id())?;
-        let number = message.use_number;
-        v.require(number == 0 || message.use_id.is_empty(), "use_number", || {
+        let shop_key = self.node.api_keys().key_if_shop_role(leader.call.api_key_id())?;
+        let use_number = message.use_number;
+        v.require(use_number == 0 || message.use_id.is_empty(), "use_number", || {
             "expected no value when use_id is set".into()
         });
-        let request = v.request_id("use_id", &message.use_id);
+        let use_request_id = v.parse_request_id("use_id", &message.use_id);
         v.finish(())?;
         let code_hash = self.voucher_hash(leader.namespace, &message.code)?;
-        let command = ReturnVoucher { code: code_hash.clone(), request, shop_key, number };
+        let command = ReturnVoucher { code_hash: code_hash.clone(), use_request_id, shop_key, use_number };
         let (response, receipt, replayed) =
             match self.change_voucher(leader, Kind::ReturnVoucher(command.clone()), &code_hash).await {
                 // The uses of a gift have no numbers.
-                Err(Error::Domain { refusal, .. }) if refusal.reason() == Reason::NotFound && number == 0 => {
-                    return self.return_gift(leader, &message.code, command).await;
+                Err(Error::Domain { refusal, .. }) if refusal.reason() == Reason::NotFound && use_number == 0 => {
+                    return self.undo_gift_redemption(leader, &message.code, command).await;
                 }
                 result => result?,
             };

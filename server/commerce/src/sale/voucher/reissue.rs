@@ -2,11 +2,11 @@
 
 use domain::sale::{self, Kind, ReissueVoucher};
 use node::cluster::queries::Query;
-use node::error::{Error, invalid};
+use node::error::{Error, invalid_field_from_refusal};
 use node::partition::Replica;
 use node::validate::Violations;
 use proto::sale::v1;
-use rpc::auth::session_token::slot_of_id;
+use rpc::auth::session_token::hash_slot_of_user_id;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
 use crate::sale::{SaleHandler, find_order, order_with_codes};
@@ -17,21 +17,21 @@ impl LeaderHandler<v1::ReissueVoucherRequest> for SaleHandler {
         leader: LeaderContext<'_>,
         message: v1::ReissueVoucherRequest,
     ) -> Result<v1::ReissueVoucherResponse, Error> {
-        let vault = self.node.gift_vault()?;
+        let vault = self.node.commerce_vault()?;
         let v1::ReissueVoucherRequest { sale_id: sale, order_id: order, voucher, user_id: user, .. } = message;
-        sale::check_id("sale_id", &sale).map_err(invalid)?;
+        sale::check_id("sale_id", &sale).map_err(invalid_field_from_refusal)?;
         if !user.is_empty() {
-            domain::check_user("user_id", &user).map_err(invalid)?;
+            domain::check_user_id("user_id", &user).map_err(invalid_field_from_refusal)?;
         }
         let mut v = Violations::new();
-        v.id("order_id", &order);
-        v.name("reason", &message.reason, 1..=200);
+        v.check_trigger_id("order_id", &order);
+        v.check_name("reason", &message.reason, 1..=200);
         v.require(!message.request_id.is_empty(), "request_id", || {
             "expected a request id, so that a retry does not replace the code again".into()
         });
-        let request = v.request_id("request_id", &message.request_id);
-        let command = v.finish(ReissueVoucher { sale, order, voucher, user, code: None, request })?;
-        self.check_holder(leader, &command).await?;
+        let request_id = v.parse_request_id("request_id", &message.request_id);
+        let command = v.finish(ReissueVoucher { sale, order, voucher, user, code: None, request_id })?;
+        self.check_new_holder_exists(leader, &command).await?;
         let reissue = |mut codes: Vec<_>| Kind::ReissueVoucher(ReissueVoucher { code: codes.pop(), ..command.clone() });
         let order = self.commit_with_codes(leader, vault, (&command.sale, &command.order), 1, reissue).await?.answer;
         let order = order_with_codes(leader, order, vault)?;
@@ -43,17 +43,17 @@ impl SaleHandler {
     /// Rejects a transfer to a user who does not exist, and so could never read the code. Only ids that `UserService`
     /// issued can be looked up. Any other id is accepted, unless the buyer's id shows that the namespace uses
     /// `UserService`.
-    async fn check_holder(&self, leader: LeaderContext<'_>, command: &ReissueVoucher) -> Result<(), Error> {
+    async fn check_new_holder_exists(&self, leader: LeaderContext<'_>, command: &ReissueVoucher) -> Result<(), Error> {
         let buyer = find_order(leader, &command.sale, &command.order).await?.user;
         if command.user.is_empty() || command.user == buyer {
             return Ok(());
         }
-        let is_known = match slot_of_id(&command.user) {
+        let is_known = match hash_slot_of_user_id(&command.user) {
             Some(slot) => {
                 let query = UserExistsQuery { namespace: leader.namespace.to_owned(), id: command.user.clone() };
-                self.node.query_partition(self.node.partition_of_slot(slot), &query, leader.call).await?
+                self.node.query_partition(self.node.partition_of_hash_slot(slot), &query, leader.call).await?
             }
-            None => slot_of_id(&buyer).is_none(),
+            None => hash_slot_of_user_id(&buyer).is_none(),
         };
         let expected = "expected the id of an existing user, which begins with u_, and not a login";
         if is_known { Ok(()) } else { Err(Error::invalid("user_id", expected)) }
@@ -74,6 +74,6 @@ impl Query for UserExistsQuery {
     type Response = bool;
 
     async fn run(&self, replica: &Replica) -> Result<bool, Error> {
-        Ok(replica.find_local(|rows| domain::users::get(rows, &self.namespace, &self.id))?.is_some())
+        Ok(replica.point_read_local(|rows| domain::users::get(rows, &self.namespace, &self.id))?.is_some())
     }
 }

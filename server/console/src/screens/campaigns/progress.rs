@@ -44,8 +44,9 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         )
     };
     let next = cx.next_page_link(&response.next_page_token, &["name", "topic"]);
-    let change = change_link(cx, name, cx.param("topic")).filter(|_| !name.is_empty() && response.campaigns.is_empty());
-    let blocks = warning(cx, &response.campaigns, &response.topics).into_iter();
+    let change =
+        cancel_or_shift_link(cx, name, cx.param("topic")).filter(|_| !name.is_empty() && response.campaigns.is_empty());
+    let blocks = undeliverable_warning(cx, &response.campaigns, &response.topics).into_iter();
     let note = Block::Text(format!("{order} {}", retention_note(cx)));
     let blocks = blocks.chain([table(cx, &response.campaigns), Block::links([next, change]), note]);
     Ok(cx.live_page(list_page(cx, vec![Section::new("", blocks.collect()).refresh_id("campaigns")])))
@@ -70,7 +71,7 @@ pub fn undeliverable_reason(cx: &Cx, topic: &str, topics: &[CampaignTopic]) -> O
 
 fn list_page(cx: &Cx, results: Vec<Section>) -> Page {
     let fields = [cx.field("name", cx.t("캠페인 이름", "Campaign name")), cx.field("topic", cx.t("토픽", "Topic"))];
-    let form = cx.filter_form("campaigns", &[], cx.t("찾기", "Find")).fields(fields).in_row();
+    let form = cx.filter_form("campaigns", &[], cx.t("찾기", "Find")).fields(fields).side_by_side();
     let sections = [Section::new("", vec![Block::Form(form)]).refresh_id("filter")].into_iter().chain(results);
     Page::new(cx.t("캠페인", "Campaigns"), sections.collect()).actions([cx.link(
         cx.t("새 캠페인 가져오기", "Import a campaign"),
@@ -110,7 +111,7 @@ fn campaign_row(cx: &Cx, campaign: &Campaign) -> [Cell; 9] {
     let count = |count, tone, link: Option<Link>| {
         link.map_or_else(|| cx.count_cell(count, tone), |link| Cell::NumberLink(Link { tone, ..link }))
     };
-    let (percent, done, total) = share_sent(campaign);
+    let (percent, done, total) = sent_progress(campaign);
     let page = cx.link(name, "campaigns", &[("name", name), ("topic", topic)]).filter(|_| is_normalized(name));
     [
         page.map_or_else(|| Cell::Id(name.clone()), Cell::Link),
@@ -127,7 +128,7 @@ fn campaign_row(cx: &Cx, campaign: &Campaign) -> [Cell; 9] {
 
 fn campaign_page(cx: &Cx, campaign: &Campaign, topics: &[CampaignTopic]) -> Page {
     let Campaign { name, topic, .. } = campaign;
-    let (percent, done, total) = share_sent(campaign);
+    let (percent, done, total) = sent_progress(campaign);
     let sent = grouped(done);
     let all = grouped(total);
     let text = tr!(cx, "{all}건 중 {sent}건 발송 완료 ({percent}%)", "{sent} of {all} sent ({percent}%)");
@@ -149,8 +150,8 @@ fn campaign_page(cx: &Cx, campaign: &Campaign, topics: &[CampaignTopic]) -> Page
         (cx.t("토픽", "Topic"), cx.topic_cell(topic)),
         (cx.t("등록 시각", "Created"), Cell::NoWrap(cx.format_long_time(campaign.created))),
     ]);
-    let change = change_link(cx, name, topic).filter(|_| campaign.waiting > 0);
-    let blocks = warning(cx, std::slice::from_ref(campaign), topics).into_iter();
+    let change = cancel_or_shift_link(cx, name, topic).filter(|_| campaign.waiting > 0);
+    let blocks = undeliverable_warning(cx, std::slice::from_ref(campaign), topics).into_iter();
     let blocks = blocks.chain((total > 0).then_some(Block::Progress { text, done, total }));
     let blocks = blocks.chain([figures, facts, Block::links([change])]).collect();
     let section = Section::new(cx.t("진행 상황", "Progress"), blocks).note(retention_note(cx)).refresh_id("campaign");
@@ -162,7 +163,7 @@ fn campaign_page(cx: &Cx, campaign: &Campaign, topics: &[CampaignTopic]) -> Page
 }
 
 /// Returns a notice about the topics in which these campaigns wait and nothing is delivered.
-fn warning(cx: &Cx, campaigns: &[Campaign], topics: &[CampaignTopic]) -> Option<Block> {
+fn undeliverable_warning(cx: &Cx, campaigns: &[Campaign], topics: &[CampaignTopic]) -> Option<Block> {
     let waiting: BTreeSet<&str> =
         campaigns.iter().filter(|campaign| campaign.waiting > 0).map(|campaign| campaign.topic.as_str()).collect();
     let line = |topic| {
@@ -175,7 +176,7 @@ fn warning(cx: &Cx, campaigns: &[Campaign], topics: &[CampaignTopic]) -> Option<
 }
 
 /// Returns the percentage that was sent (rounded down), the number sent, and the total without cancelled triggers.
-fn share_sent(campaign: &Campaign) -> (u64, u64, u64) {
+fn sent_progress(campaign: &Campaign) -> (u64, u64, u64) {
     let total = campaign.completed + campaign.failed + campaign.waiting;
     (campaign.completed * 100 / total.max(1), campaign.completed, total)
 }
@@ -199,22 +200,22 @@ fn retention_note(cx: &Cx) -> &'static str {
 }
 
 fn waiting_link(cx: &Cx, campaign: &Campaign) -> Option<Link> {
-    list_link(cx, campaign, campaign.waiting, "").filter(|_| campaign.waiting > 0)
+    trigger_list_link(cx, campaign, campaign.waiting, "").filter(|_| campaign.waiting > 0)
 }
 
 /// Returns the link to the campaign's dead letters. Dropped ones cannot be listed, because an ended trigger loses its
 /// labels.
 fn failed_link(cx: &Cx, campaign: &Campaign) -> Option<Link> {
-    list_link(cx, campaign, campaign.failed, "DEAD_LETTERED").filter(|_| campaign.dead_lettered > 0)
+    trigger_list_link(cx, campaign, campaign.failed, "DEAD_LETTERED").filter(|_| campaign.dead_lettered > 0)
 }
 
-fn list_link(cx: &Cx, campaign: &Campaign, count: u64, state: &str) -> Option<Link> {
+fn trigger_list_link(cx: &Cx, campaign: &Campaign, count: u64, state: &str) -> Option<Link> {
     let label = format!("campaign={}", campaign.name);
     cx.link(grouped(count), "triggers", &[("topic", &campaign.topic), ("label", &label), ("state", state)])
         .filter(|_| is_normalized(&campaign.name))
 }
 
-fn change_link(cx: &Cx, name: &str, topic: &str) -> Option<Link> {
+fn cancel_or_shift_link(cx: &Cx, name: &str, topic: &str) -> Option<Link> {
     let params = [("topic", topic), ("label", &format!("campaign={name}"))];
     cx.link(cx.t("이 캠페인 취소 또는 옮기기", "Cancel or shift this campaign"), "bulk", &params)
 }

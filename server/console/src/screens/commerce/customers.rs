@@ -7,7 +7,7 @@ use proto::gift::v1::Gift;
 use proto::sale::v1::Order;
 
 use super::gift::masked_party;
-use super::search::{SearchResults, find};
+use super::search::{SearchResults, find_gifts_and_orders};
 use crate::context::Cx;
 use crate::view::{Block, Cell, Field, Form, Notice, Page, Reply, ScreenResult, Section, Tone};
 
@@ -15,13 +15,13 @@ pub fn show(cx: &Cx) -> Reply {
     page(cx, cx.param("search"), Vec::new())
 }
 
-fn page(cx: &Cx, text: &str, results: Vec<Section>) -> Reply {
+fn page(cx: &Cx, search_text: &str, results: Vec<Section>) -> Reply {
     let hint = cx.t(
         "전화번호, 이메일, 선물 코드나 링크, 이용권 코드, 영수증의 주문번호, 선물·주문·사용자 ID",
         "A phone number, e-mail address, code, gift link, order number from a receipt, or the id of a gift, order or user",
     );
     let field = cx.field("search", cx.t("고객 찾기", "Find a customer")).required().hint(hint).example("010-1234-5678");
-    let field = Field { value: text.to_owned(), ..field };
+    let field = Field { value: search_text.to_owned(), ..field };
     let form = Form { is_in_place: true, ..cx.post_form("customers", &[], cx.t("검색", "Search")).fields([field]) };
     let search = Section { is_narrow: true, ..Section::new("", vec![form.into()]) };
     Page::new(cx.t("고객", "Customers"), [search].into_iter().chain(results).collect()).into()
@@ -29,7 +29,8 @@ fn page(cx: &Cx, text: &str, results: Vec<Section>) -> Reply {
 
 pub async fn search(cx: &Cx) -> ScreenResult {
     let text = input::text::normalize_ascii(&cx.required_text("search")?);
-    let mut results = cx.with_audit_entry("SearchCustomers", "", find(cx, &text, cx.param("page"))).await?;
+    let mut results =
+        cx.with_audit_entry("SearchCustomers", "", find_gifts_and_orders(cx, &text, cx.param("page"))).await?;
     results.gifts.sort_by_key(|gift| (Reverse(gift.send_at.map(|at| at.seconds)), gift.id.clone()));
     results.gifts.dedup_by(|a, b| a.id == b.id);
     results
@@ -41,9 +42,9 @@ pub async fn search(cx: &Cx) -> ScreenResult {
         "No order was found. Orders have no phone number or e-mail address: search by user id or order id.",
     );
     let mut sections = Vec::new();
-    let remarks = remarks(cx, &results);
-    if !remarks.is_empty() {
-        sections.push(Section::new("", remarks).without_frame());
+    let caveats = search_caveats(cx, &results);
+    if !caveats.is_empty() {
+        sections.push(Section::new("", caveats).without_frame());
     }
     sections.push(Section::new(cx.t("선물", "Gifts"), vec![gift_table(cx, &results.gifts)]));
     // Only the search for gifts has further pages.
@@ -51,14 +52,14 @@ pub async fn search(cx: &Cx) -> ScreenResult {
         sections.push(Section::new(cx.t("주문", "Orders"), vec![order_table(cx, &results.orders, no_orders)]));
     }
     sections[0].is_result = true;
-    Ok(page(cx, if results.is_secret { "" } else { cx.param("search") }, sections))
+    Ok(page(cx, if results.is_search_text_secret { "" } else { cx.param("search") }, sections))
 }
 
 /// Returns what the person must know before relying on the results.
-fn remarks(cx: &Cx, results: &SearchResults) -> Vec<Block> {
+fn search_caveats(cx: &Cx, results: &SearchResults) -> Vec<Block> {
     let notice = |title, text: &str| Block::from(Notice::new(Tone::Warning, title, [text.to_owned()]));
     let mut blocks = Vec::new();
-    if results.is_similar {
+    if results.has_similar_id_matches {
         blocks.push(notice(
             cx.t("비슷한 ID로 찾았습니다", "Found under a similar id"),
             cx.t(
@@ -82,8 +83,8 @@ fn remarks(cx: &Cx, results: &SearchResults) -> Vec<Block> {
             ),
         ));
     }
-    if !results.next_token.is_empty() {
-        let hidden = [("search", cx.param("search")), ("page", &results.next_token)];
+    if !results.next_page_token.is_empty() {
+        let hidden = [("search", cx.param("search")), ("page", &results.next_page_token)];
         blocks.push(cx.post_form("customers", &hidden, cx.t("이어서 검색", "Search further")).into());
     }
     blocks
@@ -120,7 +121,7 @@ fn gift_row(cx: &Cx, gift: &Gift) -> [Cell; 6] {
     ]
 }
 
-fn order_table(cx: &Cx, orders: &[Order], empty: &'static str) -> Block {
+fn order_table(cx: &Cx, orders: &[Order], empty_text: &'static str) -> Block {
     let headers = [
         "ID",
         cx.t("상태", "State"),
@@ -129,7 +130,7 @@ fn order_table(cx: &Cx, orders: &[Order], empty: &'static str) -> Block {
         cx.t("수량", "Units"),
         cx.t("금액", "Price"),
     ];
-    Block::table(cx.t("주문", "Orders"), headers, orders.iter().map(|order| order_row(cx, order)), empty)
+    Block::table(cx.t("주문", "Orders"), headers, orders.iter().map(|order| order_row(cx, order)), empty_text)
 }
 
 fn order_row(cx: &Cx, order: &Order) -> [Cell; 6] {

@@ -10,11 +10,11 @@ use proto::notification::v1::ListNotificationsRequest;
 use proto::payment::v1::GetPaymentRequest;
 use rpc::auth::personal_data;
 
-use super::stale::changed_meanwhile;
+use super::stale_form::stale_form_error;
 use super::timeline;
-use crate::calls::{error_reason, if_found};
+use crate::calls::{error_reason, none_if_not_found};
 use crate::context::Cx;
-use crate::failure::no_such;
+use crate::failure::no_such_error;
 use crate::format::join_details;
 use crate::view::{Block, Cell, Form, Link, Page, ScreenResult, Section, Tone};
 
@@ -38,17 +38,17 @@ fn get_request(cx: &Cx) -> GetGiftRequest {
     GetGiftRequest { gift_id: cx.param("id").into(), ..Default::default() }
 }
 
-fn price(cx: &Cx, gift: &Gift) -> String {
+fn format_price(cx: &Cx, gift: &Gift) -> String {
     cx.format_won(gift.product.as_ref().map_or(0, |product| product.price_won))
 }
 
-fn facts(cx: &Cx, gift: &Gift, is_revealed: bool) -> Block {
+fn details_block(cx: &Cx, gift: &Gift, is_revealed: bool) -> Block {
     let describe_party = if is_revealed { revealed_party } else { masked_party };
     let product = gift.product.clone().unwrap_or_default();
     Block::facts([
         (cx.t("상태", "State"), cx.state_badge(gift.state())),
         (cx.t("문제", "Problem"), Cell::Text(cx.translate_event(&gift.trouble))),
-        (cx.t("상품", "Product"), Cell::Text(join_details([product.brand, product.name, price(cx, gift)]))),
+        (cx.t("상품", "Product"), Cell::Text(join_details([product.brand, product.name, format_price(cx, gift)]))),
         (cx.t("보낸 사람", "Sender"), Cell::Text(describe_party(&gift.sender))),
         (cx.t("받는 사람", "Recipient"), Cell::Text(describe_party(&gift.recipient))),
         (cx.t("메시지", "Message"), Cell::text(if is_revealed { &gift.message } else { "" })),
@@ -61,8 +61,8 @@ fn facts(cx: &Cx, gift: &Gift, is_revealed: bool) -> Block {
 
 /// Returns the actions that a gift's state and the person's API key allow: the value of `action`, and the button's
 /// text.
-fn actions(cx: &Cx, gift: &Gift) -> Vec<(&'static str, String)> {
-    let price = price(cx, gift);
+fn allowed_actions(cx: &Cx, gift: &Gift) -> Vec<(&'static str, String)> {
+    let price = format_price(cx, gift);
     let mut actions = match gift.state() {
         GiftState::PendingPayment | GiftState::Reserved => {
             vec![("cancel", tr!(cx, "취소하고 {price} 환불", "Cancel and refund {price}"))]
@@ -90,7 +90,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     Ok(cx.live_page(page(cx, cx.call(get_request(cx)).await?.gift.unwrap_or_default(), false).await?))
 }
 
-pub async fn reveal(cx: &Cx) -> ScreenResult {
+pub async fn reveal_personal_data(cx: &Cx) -> ScreenResult {
     let read = async {
         cx.caller()?.check_right(Right::FullData, "reveal personal data")?;
         cx.call_unaudited(get_request(cx)).await
@@ -106,8 +106,8 @@ async fn page(cx: &Cx, gift: Gift, is_revealed: bool) -> Result<Page, Error> {
         cx.call_unaudited(GetPaymentRequest { id: id.into(), ..Default::default() }),
     );
     let messages = messages?.notifications;
-    let payment = if_found(payment)?.and_then(|response| response.payment);
-    let mut blocks = vec![facts(cx, &gift, is_revealed)];
+    let payment = none_if_not_found(payment)?.and_then(|response| response.payment);
+    let mut blocks = vec![details_block(cx, &gift, is_revealed)];
     if let (Some(payment), Some(Block::Facts(facts))) = (&payment, blocks.first_mut()) {
         facts.insert(1, (cx.t("결제", "Payment").to_owned(), cx.state_badge(payment)));
     }
@@ -127,12 +127,13 @@ async fn page(cx: &Cx, gift: Gift, is_revealed: bool) -> Result<Page, Error> {
         cx.link(cx.t("처리", "Settle"), "settle", &[("id", id)]).filter(|_| !gift.trouble.is_empty() && !gift.ended);
     let page =
         Page::new(tr!(cx, "선물 {id}", "Gift {id}"), vec![details, timeline::section(cx, events, payment.as_ref())]);
-    Ok(page.actions(actions(cx, &gift).into_iter().map(link).chain([settle])))
+    Ok(page.actions(allowed_actions(cx, &gift).into_iter().map(link).chain([settle])))
 }
 
 pub async fn change_form(cx: &Cx) -> ScreenResult {
     let gift = cx.call(get_request(cx)).await?.gift.unwrap_or_default();
-    let Some((action, button)) = actions(cx, &gift).into_iter().find(|(action, _)| *action == cx.param("action"))
+    let Some((action, button)) =
+        allowed_actions(cx, &gift).into_iter().find(|(action, _)| *action == cx.param("action"))
     else {
         // The gift has changed since the link was shown.
         return Ok(page(cx, gift, false).await?.into());
@@ -176,7 +177,7 @@ pub async fn change_form(cx: &Cx) -> ScreenResult {
     };
     Ok(cx.form_page(
         button,
-        vec![facts(cx, &gift, false), Block::Text(text.into())],
+        vec![details_block(cx, &gift, false), Block::Text(text.into())],
         form,
         cx.url("gift", &[("id", &gift.id)]),
     ))
@@ -188,7 +189,8 @@ pub fn required_phone(cx: &Cx) -> Result<String, Error> {
         "010-1234-5678처럼 입력하세요. 해외 번호는 +와 국가 번호로 시작합니다.",
         "Enter a number such as 010-1234-5678. A foreign number begins with + and its country code.",
     );
-    let phone = input::contact::phone(&cx.required_text("phone")?).filter(|phone| (9..=16).contains(&phone.len()));
+    let phone =
+        input::contact::normalize_phone(&cx.required_text("phone")?).filter(|phone| (9..=16).contains(&phone.len()));
     phone.ok_or_else(|| Error::invalid("phone", expected))
 }
 
@@ -216,7 +218,7 @@ pub async fn change(cx: &Cx) -> ScreenResult {
             // only sent twice.
             let gift = cx.call_unaudited(get_request(cx)).await?.gift.unwrap_or_default();
             if gift.version != expected_version && gift.recipient.is_none_or(|recipient| recipient.phone != phone) {
-                return Err(changed_meanwhile(cx));
+                return Err(stale_form_error(cx));
             }
             cx.call(ResendGiftRequest { gift_id, phone, reason, ..Default::default() }).await?;
             cx.t("번호를 바로잡았습니다.", "The number is corrected.")
@@ -229,7 +231,7 @@ pub async fn change(cx: &Cx) -> ScreenResult {
             .call(CancelGiftRequest { gift_id, expected_version, reason: cx.required_reason()?, ..Default::default() })
             .await
             .map(|_| refunded)?,
-        _ => return Err(no_such("action")),
+        _ => return Err(no_such_error("action")),
     };
     Ok(cx.redirect_with_notice(notice, "gift", &cx.params_named(&["id"])))
 }

@@ -8,9 +8,9 @@ use proto::sale::v1::{
     VoucherState,
 };
 
-use super::stale::{changed_meanwhile, fingerprint};
+use super::stale_form::{fingerprint, stale_form_error};
 use super::timeline;
-use crate::calls::if_found;
+use crate::calls::none_if_not_found;
 use crate::context::Cx;
 use crate::view::{Block, Cell, Input, Link, Notice, Page, ScreenResult, Section, Tone};
 
@@ -34,7 +34,7 @@ async fn page(cx: &Cx) -> Result<Page, Error> {
     let id = format!("{}={}", order.sale_id, order.id);
     let payment = match order.price_won {
         0 => None,
-        _ => if_found(cx.call_unaudited(GetPaymentRequest { id: id.clone(), ..Default::default() }).await)?
+        _ => none_if_not_found(cx.call_unaudited(GetPaymentRequest { id: id.clone(), ..Default::default() }).await)?
             .and_then(|response| response.payment),
     };
     let facts = Block::facts([
@@ -92,7 +92,7 @@ fn voucher_section(cx: &Cx, order: &Order) -> Section {
                 at => cx.time_cell(at),
             },
             Cell::Text(used),
-            Cell::Id(holder(order, voucher).to_owned()),
+            Cell::Id(holder_user_id(order, voucher).to_owned()),
         ]
     };
     let headers = [
@@ -113,12 +113,12 @@ fn voucher_section(cx: &Cx, order: &Order) -> Section {
     Section::new(title, vec![table])
 }
 
-fn holder<'a>(order: &'a Order, voucher: &'a Voucher) -> &'a str {
+fn holder_user_id<'a>(order: &'a Order, voucher: &'a Voucher) -> &'a str {
     if voucher.holder_id.is_empty() { &order.user_id } else { &voucher.holder_id }
 }
 
 fn holders_fingerprint(order: &Order) -> String {
-    fingerprint(&order.vouchers.iter().map(|voucher| holder(order, voucher)).collect::<Vec<_>>().join(" "))
+    fingerprint(&order.vouchers.iter().map(|voucher| holder_user_id(order, voucher)).collect::<Vec<_>>().join(" "))
 }
 
 fn can_be_reissued(voucher: &Voucher) -> bool {
@@ -128,7 +128,7 @@ fn can_be_reissued(voucher: &Voucher) -> bool {
 pub async fn reissue_form(cx: &Cx) -> ScreenResult {
     let order = get_order(cx).await?;
     let choice = |(number, voucher): (u32, &Voucher)| {
-        (number.to_string(), format!("{number}. {} {}", voucher.seat, holder(&order, voucher)))
+        (number.to_string(), format!("{number}. {} {}", voucher.seat, holder_user_id(&order, voucher)))
     };
     let choices: Vec<_> =
         (1..).zip(&order.vouchers).filter(|(_, candidate)| can_be_reissued(candidate)).map(choice).collect();
@@ -174,9 +174,9 @@ pub async fn reissue(cx: &Cx) -> ScreenResult {
         let order = cx.call_unaudited(get_request(cx)).await?.order.unwrap_or_default();
         let is_resubmission = (1..)
             .zip(&order.vouchers)
-            .any(|(number, candidate)| number == voucher && holder(&order, candidate) == user_id);
+            .any(|(number, candidate)| number == voucher && holder_user_id(&order, candidate) == user_id);
         if !is_resubmission && cx.param("was") != holders_fingerprint(&order) {
-            return Err(changed_meanwhile(cx));
+            return Err(stale_form_error(cx));
         }
     }
     let request = ReissueVoucherRequest {
@@ -193,7 +193,7 @@ pub async fn reissue(cx: &Cx) -> ScreenResult {
 }
 
 /// Returns the chosen vouchers, counted from 1.
-fn chosen_vouchers(cx: &Cx) -> Vec<u32> {
+fn chosen_voucher_numbers(cx: &Cx) -> Vec<u32> {
     cx.param_values("unit").iter().filter_map(|number| number.parse().ok()).collect()
 }
 
@@ -226,7 +226,7 @@ pub async fn cancel_form(cx: &Cx) -> ScreenResult {
         sections.push(Section {
             is_narrow: true,
             is_result: true,
-            ..cx.section_or_error(cx.t("환불", "Refund"), quote_blocks(cx, &order).await)
+            ..cx.section_or_error(cx.t("환불", "Refund"), refund_preview_blocks(cx, &order).await)
         });
     }
     let id = &order.id;
@@ -234,14 +234,14 @@ pub async fn cancel_form(cx: &Cx) -> ScreenResult {
     Ok(Page::new(tr!(cx, "주문 {id} 취소", "Cancel order {id}"), sections).actions([back]).into())
 }
 
-async fn quote_blocks(cx: &Cx, order: &Order) -> Result<Vec<Block>, Error> {
+async fn refund_preview_blocks(cx: &Cx, order: &Order) -> Result<Vec<Block>, Error> {
     let sale_id = order.sale_id.clone();
     let order_id = order.id.clone();
     let quote = cx
         .call_unaudited(QuoteCancelRequest {
             sale_id,
             order_id,
-            vouchers: chosen_vouchers(cx),
+            vouchers: chosen_voucher_numbers(cx),
             in_full: cx.has_param("in_full"),
             ..Default::default()
         })
@@ -294,7 +294,7 @@ pub async fn cancel(cx: &Cx) -> ScreenResult {
     let request = CancelOrderRequest {
         sale_id: cx.required_text("sale")?,
         order_id: cx.required_text("id")?,
-        vouchers: chosen_vouchers(cx),
+        vouchers: chosen_voucher_numbers(cx),
         in_full: cx.has_param("in_full"),
         expected_refund_won: Some(refund),
         reason: cx.required_reason()?,

@@ -10,29 +10,29 @@ use input::number::grouped;
 use node::error::Error;
 use proto::sale::v1::{PutSaleRequest, Sale, SaleState};
 
-use super::sale_forms::{check_closing, check_period, get_sale};
+use super::sale_forms::{check_closes_before_voucher_expiry, check_opens_before_closing, get_sale};
 use super::sale_settings::{SaleSetting, item_name};
-use super::stale::fingerprint;
+use super::stale_form::fingerprint;
 use crate::calls::error_reason;
 use crate::context::Cx;
-use crate::failure::no_such;
+use crate::failure::no_such_error;
 use crate::format::from_proto_time;
 use crate::view::{Block, Cell, Field, Form, ScreenResult};
 
 /// The parameter with the state that the sale had when the form was shown.
-const WAS_STATE: &str = "was-state";
+const SHOWN_STATE_PARAM: &str = "was-state";
 /// The maximum number of attempts to apply the edits, if other callers keep changing the sale.
 const ATTEMPTS_MAX: u32 = 3;
 
 /// Returns the index of the item that the parameter `item` names, if it is given.
 fn item_index(cx: &Cx, sale: &Sale) -> Result<Option<usize>, Error> {
-    let find = || sale.items.iter().position(|item| item.id == cx.param("item")).ok_or_else(|| no_such("item"));
+    let find = || sale.items.iter().position(|item| item.id == cx.param("item")).ok_or_else(|| no_such_error("item"));
     cx.has_param("item").then(find).transpose()
 }
 
 /// Returns the fingerprint that came with a field, if the person has edited it.
 fn fingerprint_if_edited<'a>(cx: &'a Cx, sale: &Sale, setting: SaleSetting) -> Option<&'a str> {
-    let name = setting.name(sale);
+    let name = setting.field_name(sale);
     let typed = *cx.param_values(&name).first()?;
     let shown_fingerprint = cx.param(&format!("was-{name}"));
     (!shown_fingerprint.is_empty() && fingerprint(typed) != shown_fingerprint).then_some(shown_fingerprint)
@@ -42,7 +42,7 @@ fn fingerprint_if_edited<'a>(cx: &'a Cx, sale: &Sale, setting: SaleSetting) -> O
 /// that can open or close the sale, a change of the sale's state is a conflict too.
 fn conflict_message(cx: &Cx, sale: &Sale, setting: SaleSetting) -> Option<String> {
     let shown_fingerprint = fingerprint_if_edited(cx, sale, setting)?;
-    if setting.affects_state() && cx.param(WAS_STATE) != sale.state().as_str_name() {
+    if setting.can_open_or_close_sale() && cx.param(SHOWN_STATE_PARAM) != sale.state().as_str_name() {
         let state = cx.state_name(sale.state());
         let current = setting.display_value(cx, sale);
         return Some(tr!(
@@ -65,10 +65,10 @@ fn conflict_message(cx: &Cx, sale: &Sale, setting: SaleSetting) -> Option<String
 /// show the sale as it is now.
 pub fn form(cx: &Cx, sale: &Sale, item: Option<usize>) -> Form {
     let item_id = item.map_or("", |index| &sale.items[index].id);
-    let hidden = [("id", &*sale.id), ("item", item_id), (WAS_STATE, sale.state().as_str_name())];
+    let hidden = [("id", &*sale.id), ("item", item_id), (SHOWN_STATE_PARAM, sale.state().as_str_name())];
     let mut form = cx.post_form("sale-edit", &hidden, cx.t("다음", "Continue"));
-    let mut folded_fields = Vec::new();
-    for setting in SaleSetting::all(sale, item) {
+    let mut collapsed_fields = Vec::new();
+    for setting in SaleSetting::all_in_form(sale, item) {
         let field = setting.field(cx, sale);
         let current = setting.input_value(cx, sale);
         let (shown_fingerprint, field) =
@@ -81,12 +81,13 @@ pub fn form(cx: &Cx, sale: &Sale, item: Option<usize>) -> Form {
         form.hidden.push((format!("was-{}", field.name), shown_fingerprint));
         match setting {
             SaleSetting::Stock(_) | SaleSetting::OpensAt | SaleSetting::ClosesAt => form.fields.push(field),
-            _ if cx.screen == "sale" => folded_fields.push(field),
+            _ if cx.screen == "sale" => collapsed_fields.push(field),
             _ => form.fields.push(field),
         }
     }
     Form {
-        more: (!folded_fields.is_empty()).then(|| (cx.t("그 밖의 설정", "More settings"), folded_fields)), ..form
+        more: (!collapsed_fields.is_empty()).then(|| (cx.t("그 밖의 설정", "More settings"), collapsed_fields)),
+        ..form
     }
 }
 
@@ -107,7 +108,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
 pub async fn submit(cx: &Cx) -> ScreenResult {
     let mut attempt = 1;
     loop {
-        match apply(cx).await {
+        match confirm_or_apply_edits(cx).await {
             Err(error)
                 if attempt < ATTEMPTS_MAX && matches!(error_reason(&error), "VERSION_MISMATCH" | "WRONG_STATE") => {}
             answer => return answer,
@@ -116,7 +117,7 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
     }
 }
 
-async fn apply(cx: &Cx) -> ScreenResult {
+async fn confirm_or_apply_edits(cx: &Cx) -> ScreenResult {
     let before = get_sale(cx).await?;
     let (after, changed) = merge_edits(cx, &before)?;
     let id = before.id.as_str();
@@ -139,10 +140,10 @@ async fn apply(cx: &Cx) -> ScreenResult {
 fn merge_edits(cx: &Cx, before: &Sale) -> Result<(Sale, Vec<SaleSetting>), Error> {
     let mut after = before.clone();
     let mut changed = Vec::new();
-    for setting in SaleSetting::all(before, item_index(cx, before)?) {
+    for setting in SaleSetting::all_in_form(before, item_index(cx, before)?) {
         let Some(shown_fingerprint) = fingerprint_if_edited(cx, before, setting) else { continue };
         let mut next = after.clone();
-        setting.read_into(cx, &mut next)?;
+        setting.apply_input_to(cx, &mut next)?;
         let value = setting.input_value(cx, &next);
         // The old value was only spelled differently, or the sale has the new one already, as when a form is sent
         // twice.
@@ -150,7 +151,7 @@ fn merge_edits(cx: &Cx, before: &Sale) -> Result<(Sale, Vec<SaleSetting>), Error
             continue;
         }
         if let Some(message) = conflict_message(cx, before, setting) {
-            return Err(Error::invalid(setting.name(before), message));
+            return Err(Error::invalid(setting.field_name(before), message));
         }
         after = next;
         changed.push(setting);
@@ -166,18 +167,19 @@ fn check_changes(cx: &Cx, sale: &Sale, changed: &[SaleSetting]) -> Result<(), Er
             let taken = grouped((item.sold + item.held).into());
             let text =
                 tr!(cx, "이미 {taken}개가 판매되었거나 결제 대기 중입니다.", "{taken} are already sold or held.");
-            return Err(Error::invalid(setting.name(sale), text));
+            return Err(Error::invalid(setting.field_name(sale), text));
         }
     }
-    check_period(cx, sale.opens_at, sale.closes_at)?;
-    check_closing(cx, sale, sale.closes_at)
+    check_opens_before_closing(cx, sale.opens_at, sale.closes_at)?;
+    check_closes_before_voucher_expiry(cx, sale, sale.closes_at)
 }
 
 /// Lists the changes, and the change of state that they cause.
 fn change_list(cx: &Cx, before: &Sale, after: &Sale, changed: &[SaleSetting]) -> Block {
     let row = |setting: &SaleSetting| {
-        let new =
-            setting.time(after).map_or_else(|| setting.display_value(cx, after), |at| cx.format_long_time(Some(at)));
+        let new = setting
+            .time_value(after)
+            .map_or_else(|| setting.display_value(cx, after), |at| cx.format_long_time(Some(at)));
         (setting.label(cx, before), Cell::Text(format!("{} → {new}", setting.display_value(cx, before))))
     };
     let has_passed = |at| from_proto_time(at).is_some_and(|at| at <= cx.now());
@@ -188,9 +190,10 @@ fn change_list(cx: &Cx, before: &Sale, after: &Sale, changed: &[SaleSetting]) ->
         true => SaleState::Open,
         false => SaleState::Scheduled,
     };
-    let effect = (state != before.state() && changed.iter().any(|setting| setting.affects_state())).then(|| {
-        let text = format!("{} → {}", cx.state_name(before.state()), cx.state_name(state));
-        (cx.t("상태", "State").to_owned(), Cell::Text(text))
-    });
+    let effect =
+        (state != before.state() && changed.iter().any(|setting| setting.can_open_or_close_sale())).then(|| {
+            let text = format!("{} → {}", cx.state_name(before.state()), cx.state_name(state));
+            (cx.t("상태", "State").to_owned(), Cell::Text(text))
+        });
     Block::facts(changed.iter().map(row).chain(effect))
 }

@@ -3,9 +3,11 @@
 use node::error::Error;
 use proto::sale::v1::{CloseSaleRequest, GetSaleRequest, Item, OpenSaleRequest, PutSaleRequest, Sale, SaleState};
 
-use super::sale_settings::{STOCK_RANGE, SaleSetting, TITLE_CHARS_MAX, check_length, item_name, number_in};
-use super::stale::{changed_meanwhile, fingerprint};
-use crate::calls::if_found;
+use super::sale_settings::{
+    STOCK_RANGE, SaleSetting, TITLE_CHARS_MAX, check_length, item_name, required_number_in_range,
+};
+use super::stale_form::{fingerprint, stale_form_error};
+use crate::calls::none_if_not_found;
 use crate::context::Cx;
 use crate::format::{OptionalTime, from_proto_time};
 use crate::view::{Block, Cell, Reply, ScreenResult};
@@ -22,14 +24,14 @@ pub async fn get_sale(cx: &Cx) -> Result<Sale, Error> {
         .unwrap_or_default())
 }
 
-pub fn check_period(cx: &Cx, opens_at: OptionalTime, closes_at: OptionalTime) -> Result<(), Error> {
+pub fn check_opens_before_closing(cx: &Cx, opens_at: OptionalTime, closes_at: OptionalTime) -> Result<(), Error> {
     match from_proto_time(opens_at) < from_proto_time(closes_at) {
         true => Ok(()),
         false => Err(cx.invalid_field("closes_at", "시작 시각보다 늦어야 합니다.", "Enter a time after the start.")),
     }
 }
 
-fn check_future(cx: &Cx, closes_at: OptionalTime) -> Result<(), Error> {
+fn check_closes_in_future(cx: &Cx, closes_at: OptionalTime) -> Result<(), Error> {
     match from_proto_time(closes_at).is_some_and(|at| at <= cx.now()) {
         true => Err(cx.invalid_field("closes_at", "이미 지난 시각입니다.", "This time has passed.")),
         false => Ok(()),
@@ -37,7 +39,7 @@ fn check_future(cx: &Cx, closes_at: OptionalTime) -> Result<(), Error> {
 }
 
 /// Rejects a closing time after which a sale would still issue vouchers that have expired.
-pub fn check_closing(cx: &Cx, sale: &Sale, closes_at: OptionalTime) -> Result<(), Error> {
+pub fn check_closes_before_voucher_expiry(cx: &Cx, sale: &Sale, closes_at: OptionalTime) -> Result<(), Error> {
     let has_expired =
         |item: &&Item| item.valid_until.is_some() && from_proto_time(item.valid_until) < from_proto_time(closes_at);
     let Some(item) = sale.items.iter().find(has_expired) else { return Ok(()) };
@@ -51,7 +53,7 @@ pub fn check_closing(cx: &Cx, sale: &Sale, closes_at: OptionalTime) -> Result<()
     Err(Error::invalid("closes_at", text))
 }
 
-pub fn create_form(cx: &Cx) -> Reply {
+pub fn coupon_campaign_form(cx: &Cx) -> Reply {
     let blank = Sale::default();
     let fields = [
         cx.field("id", "ID").required().example("spring-coupon").hint(cx.t(
@@ -70,20 +72,20 @@ pub fn create_form(cx: &Cx) -> Reply {
     cx.form_page(cx.t("새 쿠폰 캠페인", "New coupon campaign"), Vec::new(), form, cx.url("sales", &[]))
 }
 
-pub async fn create(cx: &Cx) -> ScreenResult {
+pub async fn create_coupon_campaign(cx: &Cx) -> ScreenResult {
     let id = cx.required_text("id")?;
     let title = check_length(cx, "title", cx.required_text("title")?, TITLE_CHARS_MAX)?;
-    let stock = number_in(cx, "stock", STOCK_RANGE)?;
-    let user_limit = number_in(cx, "user_limit", 1..=100)?;
-    let valid_days = number_in(cx, "valid_days", 1..=3_650)?;
+    let stock = required_number_in_range(cx, "stock", STOCK_RANGE)?;
+    let user_limit = required_number_in_range(cx, "user_limit", 1..=100)?;
+    let valid_days = required_number_in_range(cx, "valid_days", 1..=3_650)?;
     let opens_at = cx.required_time("opens_at")?;
     let closes_at = cx.required_time("closes_at")?;
-    check_period(cx, opens_at, closes_at)?;
-    check_future(cx, closes_at)?;
+    check_opens_before_closing(cx, opens_at, closes_at)?;
+    check_closes_in_future(cx, closes_at)?;
     let item =
         Item { id: COUPON_ITEM_ID.into(), name: title.clone(), stock, user_limit, valid_days, ..Default::default() };
     let mut sale = Sale { id: id.clone(), title, opens_at, closes_at, items: vec![item], ..Default::default() };
-    SaleSetting::CloseWhenSoldOut.read_into(cx, &mut sale)?;
+    SaleSetting::CloseWhenSoldOut.apply_input_to(cx, &mut sale)?;
     let coupons = format!("{}{}", cx.t("쿠폰 ", ""), cx.format_count(u64::from(stock), "장", "coupon"));
     if !cx.has_param("confirmed") {
         let is_valid_id =
@@ -94,7 +96,7 @@ pub async fn create(cx: &Cx) -> ScreenResult {
                 "영문, 숫자, -, _로 24자까지 입력하세요.",
                 "Enter up to 24 letters, digits, - and _.",
             ));
-        } else if if_found(get_sale(cx).await)?.is_some() {
+        } else if none_if_not_found(get_sale(cx).await)?.is_some() {
             return Err(cx.invalid_field("id", "이미 이 ID의 판매가 있습니다.", "A sale with this id exists already."));
         }
         let closing = SaleSetting::CloseWhenSoldOut.label(cx, &sale);
@@ -125,7 +127,7 @@ fn state_fingerprint(sale: &Sale) -> String {
     fingerprint(&format!("{opens} {closes} {}", sale.state() == SaleState::Closed))
 }
 
-pub async fn state_form(cx: &Cx) -> ScreenResult {
+pub async fn open_or_close_form(cx: &Cx) -> ScreenResult {
     let sale = get_sale(cx).await?;
     let id = &sale.id;
     let shown_state = state_fingerprint(&sale);
@@ -168,7 +170,7 @@ pub async fn state_form(cx: &Cx) -> ScreenResult {
     Ok(cx.form_page(title, vec![state], form, back))
 }
 
-pub async fn change_state(cx: &Cx) -> ScreenResult {
+pub async fn open_or_close(cx: &Cx) -> ScreenResult {
     let sale = get_sale(cx).await?;
     let closes_at = cx.optional_time("closes_at")?;
     let id = sale.id.as_str();
@@ -177,23 +179,23 @@ pub async fn change_state(cx: &Cx) -> ScreenResult {
         true => (SaleState::Open, cx.t("판매를 시작했습니다.", "The sale is open.")),
         false => (SaleState::Closed, cx.t("판매를 종료했습니다.", "The sale is closed.")),
     };
-    let done = cx.redirect_with_notice(notice, "sale", &[("id", id)]);
+    let success_reply = cx.redirect_with_notice(notice, "sale", &[("id", id)]);
     if cx.param("was") != state_fingerprint(&sale) {
         // The sale has changed since the form was shown: the form was sent twice, or a colleague was faster.
         let is_done = sale.state() == target_state && (closes_at.is_none() || closes_at == sale.closes_at);
-        return if is_done { Ok(done) } else { Err(changed_meanwhile(cx)) };
+        return if is_done { Ok(success_reply) } else { Err(stale_form_error(cx)) };
     }
     if !is_opening {
         cx.call(CloseSaleRequest { sale_id: id.into(), ..Default::default() }).await?;
-        return Ok(done);
+        return Ok(success_reply);
     }
-    check_future(cx, closes_at.or(sale.closes_at))?;
-    check_closing(cx, &sale, closes_at)?;
+    check_closes_in_future(cx, closes_at.or(sale.closes_at))?;
+    check_closes_before_voucher_expiry(cx, &sale, closes_at)?;
     if closes_at.is_some() && !cx.has_param("confirmed") {
         let facts = Block::facts([(cx.t("종료", "Closes"), Cell::Text(cx.format_long_time(closes_at)))]);
         let title = cx.t("종료 시각 확인", "Check the closing time");
         return Ok(cx.confirmation_page(title, facts, tr!(cx, "{id} 지금 시작", "Open {id} now")));
     }
     cx.call(OpenSaleRequest { sale_id: id.into(), closes_at, ..Default::default() }).await?;
-    Ok(done)
+    Ok(success_reply)
 }

@@ -14,7 +14,7 @@ pub const TITLE_CHARS_MAX: usize = 100;
 pub const STOCK_RANGE: RangeInclusive<u32> = 0..=10_000_000;
 const DESCRIPTION_CHARS_MAX: usize = 1_000;
 const REJOIN_RANGE: RangeInclusive<u32> = 0..=10;
-const MINUTES_RANGE: RangeInclusive<u32> = 0..=30 * 24 * 60;
+const RUNNING_MINUTES_RANGE: RangeInclusive<u32> = 0..=30 * 24 * 60;
 
 /// A setting of a sale, or of the item with this index.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -25,41 +25,42 @@ pub enum SaleSetting {
     Title,
     CloseWhenSoldOut,
     /// How often a user whose time has run out may rejoin the waiting line.
-    Rejoins,
+    RejoinMax,
     /// Only users who were admitted from the waiting line may see the seats.
     RestrictReads,
     Description(usize),
-    Duration(usize),
+    RunningTime(usize),
 }
 
 impl SaleSetting {
     /// Returns the settings in the form of a sale, or in that of one of its items.
-    pub fn all(sale: &Sale, item: Option<usize>) -> Vec<SaleSetting> {
+    pub fn all_in_form(sale: &Sale, item: Option<usize>) -> Vec<SaleSetting> {
         if let Some(item) = item {
-            return vec![SaleSetting::Description(item), SaleSetting::Duration(item)];
+            return vec![SaleSetting::Description(item), SaleSetting::RunningTime(item)];
         }
         // Seats determine the stock of their item.
         let stocks = (0..sale.items.len()).filter(|index| sale.items[*index].seats.is_empty()).map(SaleSetting::Stock);
-        let of_line = sale.line.iter().flat_map(|_| [SaleSetting::Rejoins, SaleSetting::RestrictReads]);
-        let of_sale = [SaleSetting::OpensAt, SaleSetting::ClosesAt, SaleSetting::Title, SaleSetting::CloseWhenSoldOut];
-        stocks.chain(of_sale).chain(of_line).collect()
+        let waiting_line_settings = sale.line.iter().flat_map(|_| [SaleSetting::RejoinMax, SaleSetting::RestrictReads]);
+        let general_settings =
+            [SaleSetting::OpensAt, SaleSetting::ClosesAt, SaleSetting::Title, SaleSetting::CloseWhenSoldOut];
+        stocks.chain(general_settings).chain(waiting_line_settings).collect()
     }
 
-    pub fn affects_state(self) -> bool {
+    pub fn can_open_or_close_sale(self) -> bool {
         matches!(self, SaleSetting::OpensAt | SaleSetting::ClosesAt | SaleSetting::CloseWhenSoldOut)
     }
 
-    pub fn name(self, sale: &Sale) -> String {
+    pub fn field_name(self, sale: &Sale) -> String {
         String::from(match self {
             SaleSetting::Stock(index) => return format!("stock-{}", sale.items[index].id.replace('.', ":")),
             SaleSetting::OpensAt => "opens_at",
             SaleSetting::ClosesAt => "closes_at",
             SaleSetting::Title => "title",
             SaleSetting::CloseWhenSoldOut => "close_when_sold_out",
-            SaleSetting::Rejoins => "rejoin_max",
+            SaleSetting::RejoinMax => "rejoin_max",
             SaleSetting::RestrictReads => "restrict_reads",
             SaleSetting::Description(_) => "description",
-            SaleSetting::Duration(_) => "duration",
+            SaleSetting::RunningTime(_) => "duration",
         })
     }
 
@@ -72,10 +73,10 @@ impl SaleSetting {
             SaleSetting::ClosesAt => cx.t("종료", "Closes"),
             SaleSetting::Title => cx.t("제목", "Title"),
             SaleSetting::CloseWhenSoldOut => cx.t("매진되면 자동 종료", "Close when sold out"),
-            SaleSetting::Rejoins => cx.t("시간 초과 시 재대기 횟수", "Rejoins after a timeout"),
+            SaleSetting::RejoinMax => cx.t("시간 초과 시 재대기 횟수", "Rejoins after a timeout"),
             SaleSetting::RestrictReads => cx.t("입장한 고객에게만 좌석 공개", "Show seats only after admission"),
             SaleSetting::Description(_) => cx.t("설명", "Description"),
-            SaleSetting::Duration(_) => cx.t("공연 시간 (분)", "Running time (minutes)"),
+            SaleSetting::RunningTime(_) => cx.t("공연 시간 (분)", "Running time (minutes)"),
         })
     }
 
@@ -84,14 +85,14 @@ impl SaleSetting {
         let flag = |is_set: bool| String::from(if is_set { "yes" } else { "no" });
         match self {
             SaleSetting::Stock(index) => grouped(sale.items[index].stock.into()),
-            SaleSetting::OpensAt => cx.time_for_input(sale.opens_at),
-            SaleSetting::ClosesAt => cx.time_for_input(sale.closes_at),
+            SaleSetting::OpensAt => cx.format_time_for_input(sale.opens_at),
+            SaleSetting::ClosesAt => cx.format_time_for_input(sale.closes_at),
             SaleSetting::Title => sale.title.clone(),
             SaleSetting::CloseWhenSoldOut => flag(sale.close_when_sold_out),
-            SaleSetting::Rejoins => sale.line.as_ref().map_or(0, |line| line.rejoin_max).to_string(),
+            SaleSetting::RejoinMax => sale.line.as_ref().map_or(0, |line| line.rejoin_max).to_string(),
             SaleSetting::RestrictReads => flag(sale.line.as_ref().is_some_and(|line| line.restrict_reads)),
             SaleSetting::Description(index) => sale.items[index].description.clone(),
-            SaleSetting::Duration(index) => match duration_ms(sale.items[index].duration) / 60_000 {
+            SaleSetting::RunningTime(index) => match duration_ms(sale.items[index].duration) / 60_000 {
                 0 => String::new(),
                 minutes => grouped(minutes),
             },
@@ -112,7 +113,7 @@ impl SaleSetting {
     }
 
     /// Returns the time that this setting holds, if it is one.
-    pub fn time(self, sale: &Sale) -> OptionalTime {
+    pub fn time_value(self, sale: &Sale) -> OptionalTime {
         match self {
             SaleSetting::OpensAt => sale.opens_at,
             SaleSetting::ClosesAt => sale.closes_at,
@@ -122,13 +123,13 @@ impl SaleSetting {
 
     /// Returns the form field. The caller must fill in the sale's current value.
     pub fn field(self, cx: &Cx, sale: &Sale) -> Field {
-        let name = self.name(sale);
+        let name = self.field_name(sale);
         let label = self.label(cx, sale);
         let field = cx.field(&name, &label);
         match self {
             SaleSetting::OpensAt | SaleSetting::ClosesAt => cx.time_field(&name, &label, None).required(),
-            SaleSetting::Stock(_) | SaleSetting::Rejoins => field.required(),
-            SaleSetting::Title | SaleSetting::Duration(_) => field,
+            SaleSetting::Stock(_) | SaleSetting::RejoinMax => field.required(),
+            SaleSetting::Title | SaleSetting::RunningTime(_) => field,
             SaleSetting::Description(_) => field.input(Input::Lines),
             // A browser always sends a drop-down list, unlike a checkbox. So a missing parameter never means "no".
             SaleSetting::CloseWhenSoldOut | SaleSetting::RestrictReads => {
@@ -138,27 +139,30 @@ impl SaleSetting {
     }
 
     /// Checks the field's input, and writes it into the sale.
-    pub fn read_into(self, cx: &Cx, sale: &mut Sale) -> Result<(), Error> {
-        let name = &self.name(sale);
+    pub fn apply_input_to(self, cx: &Cx, sale: &mut Sale) -> Result<(), Error> {
+        let name = &self.field_name(sale);
         match self {
-            SaleSetting::Stock(index) => sale.items[index].stock = number_in(cx, name, STOCK_RANGE)?,
+            SaleSetting::Stock(index) => sale.items[index].stock = required_number_in_range(cx, name, STOCK_RANGE)?,
             SaleSetting::OpensAt => (sale.opens_at, sale.opens_at_local) = (cx.required_time(name)?, None),
             SaleSetting::ClosesAt => (sale.closes_at, sale.closes_at_local) = (cx.required_time(name)?, None),
             SaleSetting::Title => {
                 sale.title = check_length(cx, name, input::text::normalize_line(cx.param(name)), TITLE_CHARS_MAX)?
             }
             SaleSetting::CloseWhenSoldOut => sale.close_when_sold_out = cx.param(name) == "yes",
-            SaleSetting::Rejoins => sale.line.get_or_insert_default().rejoin_max = number_in(cx, name, REJOIN_RANGE)?,
+            SaleSetting::RejoinMax => {
+                sale.line.get_or_insert_default().rejoin_max = required_number_in_range(cx, name, REJOIN_RANGE)?
+            }
             SaleSetting::RestrictReads => sale.line.get_or_insert_default().restrict_reads = cx.param(name) == "yes",
             SaleSetting::Description(index) => {
                 let text = check_length(cx, name, input::text::normalize_lines(cx.param(name)), DESCRIPTION_CHARS_MAX)?;
-                price_classes(sale, index).for_each(|item| item.description.clone_from(&text));
+                items_of_same_show(sale, index).for_each(|item| item.description.clone_from(&text));
             }
-            SaleSetting::Duration(index) => {
-                let minutes = if cx.has_param(name) { number_in(cx, name, MINUTES_RANGE)? } else { 0 };
+            SaleSetting::RunningTime(index) => {
+                let minutes =
+                    if cx.has_param(name) { required_number_in_range(cx, name, RUNNING_MINUTES_RANGE)? } else { 0 };
                 let duration =
                     (minutes > 0).then(|| prost_types::Duration { seconds: i64::from(minutes) * 60, nanos: 0 });
-                price_classes(sale, index).for_each(|item| item.duration = duration);
+                items_of_same_show(sale, index).for_each(|item| item.duration = duration);
             }
         }
         Ok(())
@@ -171,13 +175,13 @@ pub fn item_name(item: &Item) -> &str {
 
 /// Returns an item and the other items of the same show (performance). They are its price classes, and must agree on
 /// the description and the running time.
-fn price_classes(sale: &mut Sale, index: usize) -> impl Iterator<Item = &mut Item> {
+fn items_of_same_show(sale: &mut Sale, index: usize) -> impl Iterator<Item = &mut Item> {
     let id = sale.items[index].id.clone();
     let show = sale.items[index].show.clone();
     sale.items.iter_mut().filter(move |item| item.id == id || !show.is_empty() && item.show == show)
 }
 
-pub fn number_in(cx: &Cx, name: &str, range: RangeInclusive<u32>) -> Result<u32, Error> {
+pub fn required_number_in_range(cx: &Cx, name: &str, range: RangeInclusive<u32>) -> Result<u32, Error> {
     let min = grouped((*range.start()).into());
     let max = grouped((*range.end()).into());
     let expected = tr!(cx, "{min}부터 {max}까지의 정수를 입력하세요.", "Enter a whole number from {min} to {max}.");
@@ -185,7 +189,7 @@ pub fn number_in(cx: &Cx, name: &str, range: RangeInclusive<u32>) -> Result<u32,
 }
 
 pub fn check_length(cx: &Cx, name: &str, text: String, chars_max: usize) -> Result<String, Error> {
-    if input::text::count(&text) <= chars_max {
+    if input::text::grapheme_count(&text) <= chars_max {
         return Ok(text);
     }
     let max = grouped(chars_max as u64);

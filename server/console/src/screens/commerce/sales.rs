@@ -44,14 +44,14 @@ fn sale_row(cx: &Cx, sale: &Sale) -> [Cell; 5] {
     [
         id,
         Cell::text(&sale.title),
-        unavailability(sale).map_or_else(|| cx.state_badge(sale.state()), |obstacle| cx.state_badge(obstacle)),
+        unavailability_reason(sale).map_or_else(|| cx.state_badge(sale.state()), |obstacle| cx.state_badge(obstacle)),
         cx.time_cell(sale.opens_at),
         cx.time_cell(sale.closes_at),
     ]
 }
 
 /// Returns the reason why nothing of an open sale can be ordered.
-fn unavailability(sale: &Sale) -> Option<Availability> {
+fn unavailability_reason(sale: &Sale) -> Option<Availability> {
     Some(sale.availability())
         .filter(|availability| sale.state() == SaleState::Open && *availability > Availability::OnSale)
 }
@@ -61,18 +61,18 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let id_param = [("id", sale.id.as_str())];
     let results = || sale.items.iter().filter_map(|item| item.results.as_ref());
     // The URL of the next refresh carries this count and its time, from which that refresh computes the rate.
-    let orders = results().map(|result| result.requests).sum::<u64>();
+    let order_requests = results().map(|result| result.requests).sum::<u64>();
     let now_ms = cx.now().as_millisecond();
-    let earlier = cx.param("orders").parse::<u64>().ok().zip(cx.param("at").parse::<u32>().ok());
-    let rate = earlier.and_then(|(before, at)| {
-        (orders.checked_sub(before)? * 1_000).checked_div((now_ms as u32).wrapping_sub(at).into())
+    let previous_sample = cx.param("orders").parse::<u64>().ok().zip(cx.param("at").parse::<u32>().ok());
+    let rate = previous_sample.and_then(|(before, at)| {
+        (order_requests.checked_sub(before)? * 1_000).checked_div((now_ms as u32).wrapping_sub(at).into())
     });
     let refresh_url =
-        cx.url("sale", &[id_param[0], ("orders", &orders.to_string()), ("at", &(now_ms as u32).to_string())]);
+        cx.url("sale", &[id_param[0], ("orders", &order_requests.to_string()), ("at", &(now_ms as u32).to_string())]);
 
     let export = cx.link(cx.t("주문 내려받기 (CSV)", "Download orders (CSV)"), "orders.csv", &id_param);
     let mut sections = vec![
-        Section::new("", vec![sale_figures(cx, &sale, orders, rate, export.clone())])
+        Section::new("", vec![sale_figures(cx, &sale, order_requests, rate, export.clone())])
             .without_frame()
             .refresh_id("figures"),
     ];
@@ -99,7 +99,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         Section::new(cx.t("현재 설정", "Current settings"), vec![setting_facts(cx, &sale)]).refresh_id("settings"),
     );
     if cx.may_open("sale-edit") {
-        let form = sale_edit::form(cx, &sale, None).in_row();
+        let form = sale_edit::form(cx, &sale, None).side_by_side();
         sections.push(Section::new(cx.t("수량과 기간 변경", "Change stock and times"), vec![form.into()]));
     }
     let state_link = |text, to| cx.link(text, "sale-state", &[id_param[0], ("to", to)]);
@@ -125,13 +125,14 @@ fn sale_figures(cx: &Cx, sale: &Sale, orders: u64, rate: Option<u64>, export: Op
     let used = sum(|item| item.used);
     let total = grouped(orders);
     let countdown = match sale.state() {
-        SaleState::Scheduled => format!("{}: {}", cx.t("시작", "Opens"), cx.relative_time(sale.opens_at)),
-        SaleState::Open => format!("{}: {}", cx.t("종료", "Closes"), cx.relative_time(sale.closes_at)),
+        SaleState::Scheduled => format!("{}: {}", cx.t("시작", "Opens"), cx.format_relative_time(sale.opens_at)),
+        SaleState::Open => format!("{}: {}", cx.t("종료", "Closes"), cx.format_relative_time(sale.closes_at)),
         // It may have closed before its planned time.
         _ if sale.close_when_sold_out => String::new(),
-        _ => cx.relative_time(sale.closes_at),
+        _ => cx.format_relative_time(sale.closes_at),
     };
-    let state = unavailability(sale).map_or_else(|| cx.state_name(sale.state()), |obstacle| cx.state_name(obstacle));
+    let state =
+        unavailability_reason(sale).map_or_else(|| cx.state_name(sale.state()), |obstacle| cx.state_name(obstacle));
     let mut figures = vec![Figure::new(cx.t("상태", "State"), state).remark(countdown)];
     // Items with a `show` are price classes of one performance. They share their seats, so their free units cannot be
     // added up.
@@ -156,14 +157,14 @@ fn sale_figures(cx: &Cx, sale: &Sale, orders: u64, rate: Option<u64>, export: Op
     if sale.unknown_payments > 0 {
         let figure = Figure::new(cx.t("결제 여부 불명", "Payment unknown"), grouped(sale.unknown_payments.into()));
         let queries = cx.link("", "triggers", &[("topic", "payment.query")]);
-        figures.push(figure.remark(cx.relative_time(sale.unknown_since)).link(queries));
+        figures.push(figure.remark(cx.format_relative_time(sale.unknown_since)).link(queries));
     }
     Block::figures(figures)
 }
 
 fn setting_facts(cx: &Cx, sale: &Sale) -> Block {
     let is_listed = |setting: &SaleSetting| !matches!(setting, SaleSetting::Stock(_) | SaleSetting::Title);
-    let listed = SaleSetting::all(sale, None).into_iter().filter(is_listed);
+    let listed = SaleSetting::all_in_form(sale, None).into_iter().filter(is_listed);
     let mut facts: Vec<_> =
         listed.map(|setting| (setting.label(cx, sale), Cell::Text(setting.display_value(cx, sale)))).collect();
     if !sale.rejection_topic.is_empty() {
@@ -230,18 +231,21 @@ fn rejection_table(cx: &Cx, sale: &Sale) -> Block {
     )
 }
 
-pub async fn export(cx: &Cx) -> ScreenResult {
+pub async fn export_orders(cx: &Cx) -> ScreenResult {
     // A mistyped id must be an error, not an empty file.
     let sale_id = get_sale(cx).await?.id;
-    let failed = |error: std::io::Error| Error::Internal(error.to_string());
-    let mut content =
-        [csv_file::START, &csv_file::lines([orders::HEADER.map(str::to_owned)]).map_err(failed)?].concat();
+    let internal_error = |error: std::io::Error| Error::Internal(error.to_string());
+    let mut content = [
+        csv_file::BYTE_ORDER_MARK,
+        &csv_file::encode_rows([orders::HEADER.map(str::to_owned)]).map_err(internal_error)?,
+    ]
+    .concat();
     let mut request = ListOrdersRequest { sale_id: sale_id.clone(), page_size: 1_000, ..Default::default() };
     let mut page = cx.call(request.clone()).await?;
     loop {
-        content.extend(csv_file::lines(page.orders.iter().map(orders::cells)).map_err(failed)?);
+        content.extend(csv_file::encode_rows(page.orders.iter().map(orders::to_csv_row)).map_err(internal_error)?);
         if page.next_page_token.is_empty() {
-            return Ok(Reply::Csv { name: format!("{sale_id}-orders.csv"), content: content.into() });
+            return Ok(Reply::Csv { file_name: format!("{sale_id}-orders.csv"), content: content.into() });
         } else if content.len() > EXPORT_BYTES_MAX {
             let mib_max = EXPORT_BYTES_MAX >> 20;
             let why = tr!(

@@ -18,7 +18,7 @@ const RESULTS_MAX: usize = 200;
 /// The time after which a search starts no further page of a list.
 const SEARCH_TIME_MAX: Duration = Duration::from_millis(600);
 /// The length of the token at the end of a link.
-const TOKEN_CHARS: usize = 24;
+const GIFT_LINK_TOKEN_CHARS: usize = 24;
 
 #[derive(Default)]
 pub struct SearchResults {
@@ -27,11 +27,11 @@ pub struct SearchResults {
     /// A list had further pages, or the time ran out.
     pub is_partial: bool,
     /// The page token with which the search for a phone number or an e-mail address continues.
-    pub next_token: String,
+    pub next_page_token: String,
     /// Some results were found under another spelling of the id.
-    pub is_similar: bool,
+    pub has_similar_id_matches: bool,
     /// The text is a code or a link, which the result page must not show.
-    pub is_secret: bool,
+    pub is_search_text_secret: bool,
     /// The text has the shape of a code, but its check character is wrong.
     pub is_mistyped_code: bool,
 }
@@ -41,7 +41,7 @@ impl SearchResults {
         self.gifts.is_empty() && self.orders.is_empty()
     }
 
-    fn add(&mut self, other: SearchResults) {
+    fn merge(&mut self, other: SearchResults) {
         self.gifts.extend(other.gifts);
         self.orders.extend(other.orders);
         self.is_partial |= other.is_partial;
@@ -49,26 +49,26 @@ impl SearchResults {
 }
 
 /// Searches for a text. With a `page` token, it only continues the search for an address.
-pub async fn find(cx: &Cx, text: &str, page: &str) -> Result<SearchResults, Error> {
+pub async fn find_gifts_and_orders(cx: &Cx, text: &str, page: &str) -> Result<SearchResults, Error> {
     let mut search = Search::new(cx, Instant::now() + SEARCH_TIME_MAX);
     if page.is_empty() {
-        search.by_secret(text).await?;
+        search.search_by_code_or_link(text).await?;
         if !search.results.is_empty() {
-            return Ok(SearchResults { is_secret: true, ..search.results });
+            return Ok(SearchResults { is_search_text_secret: true, ..search.results });
         }
-        search.by_id(text).await?;
+        search.search_by_id(text).await?;
     }
     // Another spelling may be another customer's id, so it is only the second choice.
     if page.is_empty() && search.results.is_empty() {
         let deadline = search.deadline;
-        let similar = spellings(text).into_iter().map(|id| async move {
+        let similar = alternative_spellings(text).into_iter().map(|id| async move {
             let mut other = Search::new(cx, deadline);
-            other.by_id(&id).await.map(|()| other.results)
+            other.search_by_id(&id).await.map(|()| other.results)
         });
-        try_join_all(similar).await?.into_iter().for_each(|results| search.results.add(results));
-        search.results.is_similar = !search.results.is_empty();
+        try_join_all(similar).await?.into_iter().for_each(|results| search.results.merge(results));
+        search.results.has_similar_id_matches = !search.results.is_empty();
     }
-    search.by_address(text, page).await?;
+    search.search_by_phone_or_email(text, page).await?;
     Ok(search.results)
 }
 
@@ -84,13 +84,13 @@ impl<'a> Search<'a> {
     }
 
     /// Tries the text as the code of a gift or a voucher, and as a link.
-    async fn by_secret(&mut self, text: &str) -> Result<(), Error> {
+    async fn search_by_code_or_link(&mut self, text: &str) -> Result<(), Error> {
         let links = link_tokens(text);
         let code = text.trim_start_matches(|c: char| !c.is_ascii_alphanumeric()).replace(['.', ','], "");
         let parsed = rpc::codes::parse(&code);
         let is_code = parsed.is_ok();
-        self.results.is_mistyped_code = parsed == Err(CodeError::Check);
-        self.results.is_secret = is_code || text.contains('/') && !links.is_empty();
+        self.results.is_mistyped_code = parsed == Err(CodeError::WrongCheckCharacter);
+        self.results.is_search_text_secret = is_code || text.contains('/') && !links.is_empty();
         let mut requests =
             Vec::from_iter(links.into_iter().map(|link| FindGiftsRequest { link, ..Default::default() }));
         if is_code {
@@ -105,8 +105,8 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    async fn by_address(&mut self, text: &str, page: &str) -> Result<(), Error> {
-        let request = match input::contact::phone_in_cell(text).filter(|phone| phone.len() > 8) {
+    async fn search_by_phone_or_email(&mut self, text: &str, page: &str) -> Result<(), Error> {
+        let request = match input::contact::normalize_phone_in_cell(text).filter(|phone| phone.len() > 8) {
             Some(phone) => FindGiftsRequest { phone, ..Default::default() },
             None if text.contains('@') => {
                 let email = text.replace(' ', "").trim_matches(['.', ',', '"', '\'']).to_owned();
@@ -115,15 +115,15 @@ impl<'a> Search<'a> {
             None => return Ok(()),
         };
         let request = |page_token, page_size| FindGiftsRequest { page_token, page_size, ..request.clone() };
-        let (gifts, next_token) = self.list(page, request, |page| (page.gifts, page.next_page_token)).await?;
+        let (gifts, next_token) = self.read_pages(page, request, |page| (page.gifts, page.next_page_token)).await?;
         self.results.gifts.extend(gifts);
-        self.results.next_token = next_token;
+        self.results.next_page_token = next_token;
         Ok(())
     }
 
     /// Tries the text as the id of a gift, an order, a payment or a user. A payment has the id of its gift, or
     /// `SALE=ORDER`.
-    async fn by_id(&mut self, id: &str) -> Result<(), Error> {
+    async fn search_by_id(&mut self, id: &str) -> Result<(), Error> {
         if !(1..=64).contains(&id.len()) || !id.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Ok(());
         }
@@ -137,14 +137,14 @@ impl<'a> Search<'a> {
             page_token,
             ..Default::default()
         };
-        let (sent, _) = self.list("", request, |page| (page.gifts, page.next_page_token)).await?;
+        let (sent, _) = self.read_pages("", request, |page| (page.gifts, page.next_page_token)).await?;
         self.results.gifts.extend(gift.into_iter().chain(sent));
         for filter in [
             ListOrdersRequest { order_id: id.into(), ..Default::default() },
             ListOrdersRequest { user_id: id.into(), ..Default::default() },
         ] {
             let request = |page_token, page_size| ListOrdersRequest { page_token, page_size, ..filter.clone() };
-            let (orders, _) = self.list("", request, |page| (page.orders, page.next_page_token)).await?;
+            let (orders, _) = self.read_pages("", request, |page| (page.orders, page.next_page_token)).await?;
             self.results.orders.extend(orders);
         }
         // The user may hold vouchers of other users' orders.
@@ -154,7 +154,7 @@ impl<'a> Search<'a> {
             page_token,
             ..Default::default()
         };
-        let (vouchers, _) = self.list("", request, |page| (page.vouchers, page.next_page_token)).await?;
+        let (vouchers, _) = self.read_pages("", request, |page| (page.vouchers, page.next_page_token)).await?;
         for voucher in vouchers {
             self.add_order(&voucher.sale_id, &voucher.order_id).await?;
             if Instant::now() > self.deadline + SEARCH_TIME_MAX {
@@ -175,7 +175,7 @@ impl<'a> Search<'a> {
     }
 
     /// Follows a list from the page `token` on, within the search's limits. Returns the token of the rest too.
-    async fn list<R: Request, T>(
+    async fn read_pages<R: Request, T>(
         &mut self,
         token: &str,
         request: impl Fn(String, u32) -> R,
@@ -211,22 +211,22 @@ impl<'a> Search<'a> {
 
 /// Returns the parts of a text that may be a link: one within a pasted message, or all of it without its spaces.
 fn link_tokens(text: &str) -> Vec<String> {
-    let in_message = text.split(' ').filter(|word| word.contains('/')).map(input::link::token);
-    let candidates = in_message.chain([input::link::token(&text.replace(' ', ""))]);
-    let mut links: Vec<_> = candidates.filter(|token| token.len() >= TOKEN_CHARS).take(3).collect();
+    let in_message = text.split(' ').filter(|word| word.contains('/')).map(input::link::token_from_url);
+    let candidates = in_message.chain([input::link::token_from_url(&text.replace(' ', ""))]);
+    let mut links: Vec<_> = candidates.filter(|token| token.len() >= GIFT_LINK_TOKEN_CHARS).take(3).collect();
     links.dedup();
     links
 }
 
 /// Returns the other ids that a person may mean: without surrounding punctuation or Korean words, with other
 /// separators, and in lower or upper case.
-fn spellings(text: &str) -> Vec<String> {
+fn alternative_spellings(text: &str) -> Vec<String> {
     let bare = text.trim_matches(|c: char| !c.is_ascii_alphanumeric());
     let words: Vec<_> = bare.split([' ', '-']).filter(|word| !word.is_empty()).collect();
     let joined = words.concat();
     let dashed = words.join("-").replace("-=", "=").replace("=-", "=");
     let uuid = uuid::Uuid::try_parse(&joined).ok().map(|uuid| uuid.to_string());
-    let forms = [bare.replace(' ', ""), hyphenated(&dashed), dashed, joined].into_iter().chain(uuid);
+    let forms = [bare.replace(' ', ""), hyphenate_before_number(&dashed), dashed, joined].into_iter().chain(uuid);
     let mut all: Vec<_> = forms.flat_map(|id| case_variants(&id)).collect();
     all.sort();
     all.dedup();
@@ -235,11 +235,11 @@ fn spellings(text: &str) -> Vec<String> {
 }
 
 /// Puts a hyphen between a word and the number that follows it, in the last part of an id.
-fn hyphenated(id: &str) -> String {
+fn hyphenate_before_number(id: &str) -> String {
     let start = id.find('=').map_or(0, |index| index + 1);
-    let word = id[start..].bytes().take_while(u8::is_ascii_alphabetic).count();
-    match id.split_at(start + word) {
-        (head, tail) if word > 0 && tail.starts_with(|c: char| c.is_ascii_digit()) => format!("{head}-{tail}"),
+    let word_length = id[start..].bytes().take_while(u8::is_ascii_alphabetic).count();
+    match id.split_at(start + word_length) {
+        (head, tail) if word_length > 0 && tail.starts_with(|c: char| c.is_ascii_digit()) => format!("{head}-{tail}"),
         _ => id.to_owned(),
     }
 }
@@ -273,7 +273,11 @@ mod tests {
             ("CONCERT = tickets 1", "concert=tickets-1"),
             ("0197A3C2 7B1E7C4D 9F205E8A 1B2C3D4E", uuid),
         ] {
-            assert!(spellings(typed).contains(&id.to_owned()), "{typed}: {:?}", spellings(typed));
+            assert!(
+                alternative_spellings(typed).contains(&id.to_owned()),
+                "{typed}: {:?}",
+                alternative_spellings(typed)
+            );
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::view::{Block, Cell, Notice, Page, ScreenResult, Section, Tone};
 const AUDIT_PAGE_SIZE: u32 = 200;
 
 pub async fn show(cx: &Cx) -> ScreenResult {
-    let status = cx.call_shared(StatusRequest {}).await?;
+    let status = cx.call_cached(StatusRequest {}).await?;
     // `review_alarms` are about gifts and orders that need manual review.
     let alarms = [&status.alarms[..], &status.review_alarms].concat();
     let mut notices = vec![match alarms.len() as u64 {
@@ -160,7 +160,7 @@ fn executor_table(cx: &Cx, status: &StatusResponse) -> Block {
     )
 }
 
-pub async fn audit(cx: &Cx) -> ScreenResult {
+pub async fn show_audit_log(cx: &Cx) -> ScreenResult {
     let hour_ago = to_proto_time(cx.now() - SignedDuration::from_hours(1));
     let filter = cx.filter_form("audit", &[], cx.t("조회", "Show"));
     let filter = filter.fields([cx.time_field("since", cx.t("시작 시각", "Since"), hour_ago)]);

@@ -29,10 +29,10 @@ impl CountKind {
     }
 
     /// Returns the link to the list. An empty `topic` means the whole namespace.
-    pub fn link(self, cx: &Cx, topic: &str, count: u64) -> Option<Link> {
+    pub fn list_link(self, cx: &Cx, topic: &str, count: u64) -> Option<Link> {
         // Waiting triggers are selected by due time, not by state: a pause or a rate limit keeps a due trigger in
         // SCHEDULED.
-        let due = cx.time_for_input(to_proto_time(cx.now() + SignedDuration::from_secs(1)));
+        let due = cx.format_time_for_input(to_proto_time(cx.now() + SignedDuration::from_secs(1)));
         let (screen, filter) = match self {
             CountKind::Scheduled => ("triggers", ("state", "SCHEDULED")),
             CountKind::Blocked => ("triggers", ("blocked", "yes")),
@@ -45,7 +45,7 @@ impl CountKind {
     }
 
     pub fn figure(self, cx: &Cx, topic: &str, count: u64) -> Figure {
-        Figure::new(self.name(cx), grouped(count)).link(self.link(cx, topic, count))
+        Figure::new(self.name(cx), grouped(count)).link(self.list_link(cx, topic, count))
     }
 
     pub fn cell(self, cx: &Cx, topic: &str, count: u64) -> Cell {
@@ -54,12 +54,12 @@ impl CountKind {
             CountKind::Waiting | CountKind::Retrying => Tone::Warning,
             CountKind::DeadLetters => Tone::Bad,
         };
-        cell(cx, count, tone, self.link(cx, topic, count))
+        linked_count_cell(cx, count, tone, self.list_link(cx, topic, count))
     }
 }
 
 /// Returns a count that is a link, unless it is zero or the person may not open the list.
-pub fn cell(cx: &Cx, count: u64, tone: Tone, link: Option<Link>) -> Cell {
+pub fn linked_count_cell(cx: &Cx, count: u64, tone: Tone, link: Option<Link>) -> Cell {
     match link {
         Some(link) if count > 0 => Cell::NumberLink(Link { text: grouped(count), tone, ..link }),
         _ => cx.count_cell(count, tone),

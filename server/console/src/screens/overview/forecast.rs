@@ -7,13 +7,13 @@ use jiff::{SignedDuration, Timestamp};
 use proto::v1::{ForecastCell, ForecastRequest, ForecastResponse};
 
 use super::counts;
-use super::timeline::Timeline;
+use super::time_axis::TimeAxis;
 use crate::context::Cx;
 use crate::format::{from_proto_time, to_proto_time};
 use crate::view::{Block, Cell, Link, Tone};
 
 /// The number of minutes or seconds that a chart covers. It is the API's maximum.
-const STEPS: i64 = 1_440;
+const BARS_PER_CHART: i64 = 1_440;
 /// The table below the chart lists only the busiest minutes or seconds.
 const ROWS_MAX: usize = 30;
 
@@ -25,26 +25,26 @@ pub enum Resolution {
 }
 
 impl Resolution {
-    pub fn request(self) -> ForecastRequest {
+    pub fn forecast_request(self) -> ForecastRequest {
         let length = |seconds| Some(prost_types::Duration { seconds, nanos: 0 });
-        ForecastRequest { topic: String::new(), step: length(self as i64), span: length(self as i64 * STEPS) }
+        ForecastRequest { topic: String::new(), step: length(self as i64), span: length(self as i64 * BARS_PER_CHART) }
     }
 
-    pub fn label(self, cx: &Cx, at: Timestamp) -> String {
-        at.to_zoned(cx.zone.clone()).strftime(self.format()).to_string()
+    pub fn format_time(self, cx: &Cx, at: Timestamp) -> String {
+        at.to_zoned(cx.zone.clone()).strftime(self.time_format()).to_string()
     }
 
-    fn format(self) -> &'static str {
+    fn time_format(self) -> &'static str {
         if matches!(self, Resolution::Minute) { "%R" } else { "%T" }
     }
 
     /// Returns the link to the triggers of a cell, in the page's namespace.
-    pub fn link(self, cx: &Cx, cell: &ForecastCell) -> Option<Link> {
+    pub fn trigger_list_link(self, cx: &Cx, cell: &ForecastCell) -> Option<Link> {
         let end = from_proto_time(cell.start)? + SignedDuration::from_secs(self as i64);
         cx.link(
             "",
             "triggers",
-            &[("from", &cx.time_for_input(cell.start)), ("to", &cx.time_for_input(to_proto_time(end)))],
+            &[("from", &cx.format_time_for_input(cell.start)), ("to", &cx.format_time_for_input(to_proto_time(end)))],
         )
     }
 }
@@ -55,9 +55,12 @@ pub fn blocks(cx: &Cx, forecast: &ForecastResponse, resolution: Resolution) -> V
     busiest.sort_by_key(|cell| std::cmp::Reverse(cell.count));
     busiest.truncate(ROWS_MAX);
     let row = |cell: &&ForecastCell| {
-        let topics: Vec<String> =
-            cell.topics.iter().map(|share| format!("{} {}", share.topic, grouped(share.count))).collect();
-        let count = counts::cell(cx, cell.count, Tone::Plain, resolution.link(cx, cell));
+        let topics: Vec<String> = cell
+            .topics
+            .iter()
+            .map(|topic_count| format!("{} {}", topic_count.topic, grouped(topic_count.count)))
+            .collect();
+        let count = counts::linked_count_cell(cx, cell.count, Tone::Plain, resolution.trigger_list_link(cx, cell));
         [cx.time_cell(cell.start), count, Cell::text(topics.join(" · "))]
     };
     let headers = [cx.t("시각", "Time"), cx.t("트리거", "Triggers"), cx.t("토픽별", "By topic")];
@@ -72,6 +75,7 @@ pub fn blocks(cx: &Cx, forecast: &ForecastResponse, resolution: Resolution) -> V
         Resolution::Second => cx.t("초당 예정된 트리거", "Triggers due per second"),
     };
     let counts = forecast.cells.iter().filter_map(|cell| Some((from_proto_time(cell.start)?, cell.count))).collect();
-    let timeline = Timeline { start: cx.now(), span_s: resolution as i64 * STEPS, format: resolution.format() };
-    vec![timeline.chart(cx, unit, Tone::Plain, counts), Block::Details(label, vec![table])]
+    let timeline =
+        TimeAxis { start: cx.now(), span_s: resolution as i64 * BARS_PER_CHART, time_format: resolution.time_format() };
+    vec![timeline.bar_chart(cx, unit, Tone::Plain, counts), Block::Details(label, vec![table])]
 }

@@ -2,9 +2,9 @@
 
 pub mod cluster;
 mod counts;
-pub mod delivery;
+pub mod delivery_controls;
 mod forecast;
-mod timeline;
+mod time_axis;
 pub mod tonight;
 pub mod topic;
 mod verdict;

@@ -20,29 +20,35 @@ use crate::context::Cx;
 use crate::format::{duration_ms, from_proto_time, join_details, to_proto_time};
 use crate::view::{Block, Cell, Figure, Link, Page, ScreenResult, Section, Tone};
 
-const LATE_SHOWN: u32 = 10;
+const LATE_TRIGGERS_SHOWN: u32 = 10;
 
 pub async fn show(cx: &Cx) -> ScreenResult {
-    let sees_all = cx.sees_all_namespaces();
+    let sees_all_namespaces = cx.sees_all_namespaces();
     let verdict = async {
-        let status = OptionFuture::from(sees_all.then(|| cx.call_shared(StatusRequest {}))).await;
+        let status = OptionFuture::from(sees_all_namespaces.then(|| cx.call_cached(StatusRequest {}))).await;
         verdict::sections(cx, status.as_ref()).await
     };
     let ([verdict, peaks], by_minute, by_second, late, backlog, topics) = tokio::join!(
         verdict,
-        OptionFuture::from(sees_all.then(|| cx.call_shared(Resolution::Minute.request()))),
-        OptionFuture::from(sees_all.then(|| cx.call_shared(Resolution::Second.request()))),
-        OptionFuture::from(sees_all.then(|| cx.call_shared(ListLateRequest { node: 0, limit: LATE_SHOWN }))),
+        OptionFuture::from(sees_all_namespaces.then(|| cx.call_cached(Resolution::Minute.forecast_request()))),
+        OptionFuture::from(sees_all_namespaces.then(|| cx.call_cached(Resolution::Second.forecast_request()))),
+        OptionFuture::from(
+            sees_all_namespaces.then(|| cx.call_cached(ListLateRequest { node: 0, limit: LATE_TRIGGERS_SHOWN }))
+        ),
         // `*` means all namespaces, and an empty one means that of the page.
-        cx.call_shared(ListBacklogRequest { namespace: if sees_all { "*" } else { "" }.into(), ..Default::default() }),
-        cx.call_shared(ListTopicsRequest::default()),
+        cx.call_cached(ListBacklogRequest {
+            namespace: if sees_all_namespaces { "*" } else { "" }.into(),
+            ..Default::default()
+        }),
+        cx.call_cached(ListTopicsRequest::default()),
     );
     // `unconfirmed` lists the partitions that did not answer. Without them, the sums would be too low.
     let backlog = backlog.and_then(|backlog| match backlog.unconfirmed.first() {
         Some(partition) => Err(Error::NoQuorum { partition: *partition, reason: "its leader did not answer".into() }),
         None => Ok(backlog),
     });
-    let figures = backlog.clone().and_then(|backlog| Ok(vec![figures(cx, by_minute.clone().transpose()?, &backlog)]));
+    let figures =
+        backlog.clone().and_then(|backlog| Ok(vec![summary_figures(cx, by_minute.clone().transpose()?, &backlog)]));
     let table = topics.and_then(|list| Ok(vec![topic_table(cx, &list.topics, &backlog?)]));
     let mut sections = vec![
         verdict,
@@ -59,7 +65,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
             "All namespaces, in {zone}. Links open the lists of the namespace {namespace}."
         );
         // `index` is the chart's position among the sections.
-        for (index, id, title, step, forecast) in [
+        for (index, id, title, resolution, forecast) in [
             (2, "day", cx.t("앞으로 24시간, 분 단위", "The next 24 hours, by minute"), Resolution::Minute, by_minute),
             (
                 5,
@@ -69,7 +75,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
                 by_second,
             ),
         ] {
-            let blocks = forecast.map(|forecast| forecast::blocks(cx, &forecast, step));
+            let blocks = forecast.map(|forecast| forecast::blocks(cx, &forecast, resolution));
             sections.insert(index, cx.section_or_error(title, blocks).note(&note).refresh_id(id));
         }
     }
@@ -80,19 +86,21 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let page = Page::new(cx.t("오늘 밤", "Tonight"), sections).actions([
         cx.link(cx.t("오늘과 내일의 선물", "Gifts of today and tomorrow"), "gifts-today", &[]),
         cx.link(cx.t("네임스페이스 중지", "Pause namespace"), "pause", &[]).map(Link::dangerous),
-        cx.link(cx.t("전체 중지", "Pause all"), "pause", &[("all", "yes")]).map(Link::dangerous).filter(|_| sees_all),
+        cx.link(cx.t("전체 중지", "Pause all"), "pause", &[("all", "yes")])
+            .map(Link::dangerous)
+            .filter(|_| sees_all_namespaces),
     ]);
     Ok(cx.live_page(page))
 }
 
 /// Returns the row of key numbers. The forecast covers all namespaces. The other numbers cover only the page's
 /// namespace, like the lists to which they link.
-fn figures(cx: &Cx, day: Option<ForecastResponse>, backlog: &ListBacklogResponse) -> Block {
+fn summary_figures(cx: &Cx, day_forecast: Option<ForecastResponse>, backlog: &ListBacklogResponse) -> Block {
     let (this_namespace, other_namespaces): (Vec<_>, Vec<_>) =
         backlog.topics.iter().partition(|entry| entry.namespace == cx.namespace);
 
     let mut figures = Vec::new();
-    if let Some(day) = day {
+    if let Some(day) = day_forecast {
         figures.extend(forecast_figures(cx, &day, &other_namespaces));
     }
     let figure = |count: CountKind, counter: fn(&TopicBacklog) -> u64, note: String| {
@@ -111,7 +119,7 @@ fn figures(cx: &Cx, day: Option<ForecastResponse>, backlog: &ListBacklogResponse
     Block::figures(figures)
 }
 
-fn forecast_figures(cx: &Cx, day: &ForecastResponse, other_namespaces: &[&TopicBacklog]) -> [Figure; 2] {
+fn forecast_figures(cx: &Cx, day_forecast: &ForecastResponse, other_namespaces: &[&TopicBacklog]) -> [Figure; 2] {
     let namespace = &cx.namespace;
     let scope = match other_namespaces.is_empty() {
         true => String::new(),
@@ -120,16 +128,16 @@ fn forecast_figures(cx: &Cx, day: &ForecastResponse, other_namespaces: &[&TopicB
         }
     };
     let [from, to] =
-        [0, 24].map(|hours| cx.time_for_input(to_proto_time(cx.now() + SignedDuration::from_hours(hours))));
-    let due = grouped(day.cells.iter().map(|cell| cell.count).sum());
-    let later = grouped(day.beyond);
-    let busiest = day.cells.iter().rev().max_by_key(|cell| cell.count);
+        [0, 24].map(|hours| cx.format_time_for_input(to_proto_time(cx.now() + SignedDuration::from_hours(hours))));
+    let due = grouped(day_forecast.cells.iter().map(|cell| cell.count).sum());
+    let later = grouped(day_forecast.beyond);
+    let busiest = day_forecast.cells.iter().rev().max_by_key(|cell| cell.count);
     let at = busiest.and_then(|cell| {
         let start = from_proto_time(cell.start)?;
         Some(format!(
             "{}, {}",
-            Resolution::Minute.label(cx, start),
-            cx.relative_time(to_proto_time(start.max(cx.now())))
+            Resolution::Minute.format_time(cx, start),
+            cx.format_relative_time(to_proto_time(start.max(cx.now())))
         ))
     });
     [
@@ -138,7 +146,7 @@ fn forecast_figures(cx: &Cx, day: &ForecastResponse, other_namespaces: &[&TopicB
             .link(cx.link("", "triggers", &[("from", &from), ("to", &to)])),
         Figure::new(cx.t("가장 바쁜 1분", "Busiest minute"), grouped(busiest.map_or(0, |cell| cell.count)))
             .remark(join_details([at.unwrap_or_default(), scope]))
-            .link(busiest.and_then(|cell| Resolution::Minute.link(cx, cell))),
+            .link(busiest.and_then(|cell| Resolution::Minute.trigger_list_link(cx, cell))),
     ]
 }
 
@@ -147,8 +155,8 @@ fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse) -> Bloc
         backlog.topics.iter().map(|entry| ((&entry.namespace, &entry.topic), entry)).collect();
     let row = |topic: &Topic| {
         let name = topic.name.as_str();
-        let unknown = TopicBacklog::default();
-        let backlog = backlogs.get(&(&topic.namespace, &topic.name)).copied().unwrap_or(&unknown);
+        let empty_backlog = TopicBacklog::default();
+        let backlog = backlogs.get(&(&topic.namespace, &topic.name)).copied().unwrap_or(&empty_backlog);
         let counts = topic.counts.unwrap_or_default();
         let params = [("topic", name)];
         let rate = topic.limits.as_ref().map(|limits| limits.rate_per_second()).filter(|rate| *rate > 0);
@@ -165,7 +173,7 @@ fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse) -> Bloc
             CountKind::Waiting.cell(cx, name, backlog.waiting),
             CountKind::Retrying.cell(cx, name, backlog.retrying),
             CountKind::DeadLetters.cell(cx, name, backlog.dead_lettered),
-            counts::cell(cx, backlog.executors.into(), Tone::Plain, executors),
+            counts::linked_count_cell(cx, backlog.executors.into(), Tone::Plain, executors),
             rate.map_or_else(|| Cell::Number(Tone::Muted, cx.t("무제한", "none").into()), Cell::number),
             Cell::text(input::text::truncate(&backlog.last_error, 120)),
             Cell::actions(name, [toggle, cx.link(cx.t("속도", "Rate"), "rate", &params)]),
@@ -241,7 +249,7 @@ fn late_row(cx: &Cx, late: &LateTrigger) -> [Cell; 5] {
 }
 
 /// Counts the gifts of today and tomorrow. It reads each of them, so it is not refreshed.
-pub async fn gifts(cx: &Cx) -> ScreenResult {
+pub async fn show_gift_summary(cx: &Cx) -> ScreenResult {
     let today = cx.now().to_zoned(cx.zone.clone()).date();
     let start = |days: i64| {
         to_proto_time(today.saturating_add(jiff::Span::new().days(days)).to_zoned(cx.zone.clone()).ok()?.timestamp())
@@ -261,7 +269,7 @@ pub async fn gifts(cx: &Cx) -> ScreenResult {
                 break;
             }
         }
-        let [from, to] = [day, day + 1].map(|day| cx.time_for_input(start(day)));
+        let [from, to] = [day, day + 1].map(|day| cx.format_time_for_input(start(day)));
         let sends_link = || cx.link("", "triggers", &[("topic", "gift.send"), ("from", &from), ("to", &to)]);
         let kinds = [
             (cx.t("발송 예정", "To be sent"), sends_link()),

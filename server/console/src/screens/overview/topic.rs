@@ -10,7 +10,7 @@ use proto::v1::{
 };
 
 use super::counts::CountKind;
-use super::timeline::Timeline;
+use super::time_axis::TimeAxis;
 use super::verdict;
 use crate::calls::error_reason;
 use crate::context::Cx;
@@ -18,17 +18,17 @@ use crate::format::{duration_ms, from_proto_time, to_proto_time};
 use crate::view::{Block, Cell, Figure, Link, Notice, NoticeLine, Page, ScreenResult, Section, Tone};
 
 /// The charts show the shortest of these spans that covers the recorded activity.
-const SPANS_S: [i64; 3] = [3_600, 3 * 3_600, 6 * 3_600];
+const CHART_SPANS_S: [i64; 3] = [3_600, 3 * 3_600, 6 * 3_600];
 /// The period of one row in the table below the charts.
-const ROW_S: i64 = 900;
+const TABLE_ROW_SPAN_S: i64 = 900;
 
 pub async fn show(cx: &Cx) -> ScreenResult {
     let name = cx.param("topic");
     let (findings, topic, backlog, activity) = tokio::join!(
         verdict::topic_findings(cx, name),
-        cx.call_shared(GetTopicRequest { name: name.into(), ..Default::default() }),
-        cx.call_shared(ListBacklogRequest { topic: name.into(), ..Default::default() }),
-        cx.call_shared(GetTopicActivityRequest { name: name.into(), ..Default::default() }),
+        cx.call_cached(GetTopicRequest { name: name.into(), ..Default::default() }),
+        cx.call_cached(ListBacklogRequest { topic: name.into(), ..Default::default() }),
+        cx.call_cached(GetTopicActivityRequest { name: name.into(), ..Default::default() }),
     );
     let topic = match topic {
         Err(error) if matches!(error_reason(&error), "NOT_FOUND" | "INVALID_FIELD") => {
@@ -125,7 +125,7 @@ fn status_blocks(
     cx: &Cx,
     topic: &Topic,
     backlog: &TopicBacklog,
-    mut lines: Vec<NoticeLine>,
+    mut warnings: Vec<NoticeLine>,
     is_partial: bool,
 ) -> Vec<Block> {
     let name = &topic.name;
@@ -135,15 +135,15 @@ fn status_blocks(
             "일부 노드가 응답하지 않아, 수치가 실제보다 낮을 수 있습니다.",
             "A node did not respond, so the figures may be too low.",
         );
-        lines.push(text.to_owned().into());
+        warnings.push(text.to_owned().into());
     }
     let pause = topic.pause.as_ref().map(|pause| cx.pause_text(pause, name)).unwrap_or_default();
     let mut blocks = vec![Block::facts([
         (cx.t("상태", "State"), state_badge(cx, topic, backlog)),
         (cx.t("일시 중지", "Pause"), Cell::Text(pause)),
     ])];
-    if !lines.is_empty() {
-        blocks.push(attention_notice(cx, lines).into());
+    if !warnings.is_empty() {
+        blocks.push(attention_notice(cx, warnings).into());
     }
     let running = grouped(backlog.outstanding);
     blocks.push(Block::figures([
@@ -201,16 +201,16 @@ fn recent_work_blocks(cx: &Cx, name: &str, activity: &GetTopicActivityResponse) 
         return vec![Block::Text(cx.t("이 기간에는 작업이 없었습니다.", "There was no work in this time.").into())];
     };
     let covered_s = end.duration_since(*first).as_secs();
-    let span_s = SPANS_S.into_iter().find(|span_s| covered_s <= *span_s).unwrap_or(covered_s);
-    let timeline = Timeline { start: end - SignedDuration::from_secs(span_s), span_s, format: "%R" };
+    let span_s = CHART_SPANS_S.into_iter().find(|span_s| covered_s <= *span_s).unwrap_or(covered_s);
+    let time_axis = TimeAxis { start: end - SignedDuration::from_secs(span_s), span_s, time_format: "%R" };
     let chart = |unit, tone, counter: fn(&ActivityStep) -> u64| {
-        timeline.chart(cx, unit, tone, steps.iter().map(|(at, step)| (*at, counter(step))).collect())
+        time_axis.bar_chart(cx, unit, tone, steps.iter().map(|(at, step)| (*at, counter(step))).collect())
     };
     let mut rows = BTreeMap::<i64, ActivityStep>::new();
     let mut total = ActivityStep::default();
     for (at, step) in &steps {
-        let start = to_proto_time(*at - SignedDuration::from_secs(at.as_second() % ROW_S));
-        for sum in [rows.entry(at.as_second() / ROW_S).or_default(), &mut total] {
+        let start = to_proto_time(*at - SignedDuration::from_secs(at.as_second() % TABLE_ROW_SPAN_S));
+        for sum in [rows.entry(at.as_second() / TABLE_ROW_SPAN_S).or_default(), &mut total] {
             let completed = sum.completed + step.completed;
             let failed = sum.failed + step.failed;
             *sum = ActivityStep { start, completed, failed, waiting: sum.waiting.max(step.waiting) };
@@ -223,7 +223,7 @@ fn recent_work_blocks(cx: &Cx, name: &str, activity: &GetTopicActivityResponse) 
     let label = cx.t("15분 단위 수치", "By quarter hour");
     let headers = [cx.t("시각", "Time"), names[0], names[1], names[2]];
     // The linked list filters by due time, so it omits work that was due before the recorded activity begins.
-    let since = cx.time_for_input(activity.since);
+    let since = cx.format_time_for_input(activity.since);
     let completed = cx.link("", "triggers", &[("topic", name), ("state", "COMPLETED"), ("from", &since)]);
     let errors = Link::new("", "#errors".into());
     vec![

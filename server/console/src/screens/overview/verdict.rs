@@ -14,13 +14,13 @@ use crate::format::{OptionalTime, duration_ms, from_proto_time, to_proto_time};
 use crate::view::{Block, Cell, Link, Notice, NoticeLine, Section, Tone};
 
 /// The limit on the listed findings of each kind.
-const SHOWN_MAX: usize = 20;
+const FINDINGS_SHOWN_MAX: usize = 20;
 
 /// Returns the sections of the verdict and of its peaks. `status` is `None` if the API key is limited to some
 /// namespaces.
 pub async fn sections(cx: &Cx, status: Option<&Result<StatusResponse, Error>>) -> [Section; 2] {
     let namespace = if cx.sees_all_namespaces() { "*" } else { "" }.into();
-    let verdict = cx.call_shared(GetVerdictRequest { namespace }).await;
+    let verdict = cx.call_cached(GetVerdictRequest { namespace }).await;
     let alarms = status.into_iter().flatten().flat_map(|status| &status.alarms);
     let mut problems: Vec<NoticeLine> = alarms.map(|alarm| NoticeLine::new(alarm.clone(), cluster_link(cx))).collect();
     let failed_check = |error: &Error| {
@@ -30,11 +30,11 @@ pub async fn sections(cx: &Cx, status: Option<&Result<StatusResponse, Error>>) -
     let error = verdict.as_ref().err().or(status.and_then(|status| status.as_ref().err()));
     let mut doubts = Vec::from_iter(error.map(failed_check));
     let verdict = verdict.unwrap_or_default();
-    let counted = |lines: &[NoticeLine], findings: &[Finding], noun| {
+    let format_total = |lines: &[NoticeLine], findings: &[Finding], noun| {
         cx.format_count((lines.len() + findings.len()) as u64, "건", noun)
     };
-    let problem_count = counted(&problems, &verdict.problems, "problem");
-    let doubt_count = counted(&doubts, &verdict.doubts, "doubt");
+    let problem_count = format_total(&problems, &verdict.problems, "problem");
+    let doubt_count = format_total(&doubts, &verdict.doubts, "doubt");
     problems.extend(finding_lines(cx, &verdict.problems, true));
     doubts.extend(finding_lines(cx, &verdict.doubts, false));
 
@@ -74,7 +74,7 @@ pub async fn sections(cx: &Cx, status: Option<&Result<StatusResponse, Error>>) -
 
 /// Returns the problems and doubts of one topic, for its own page. It has none if the verdict is unavailable.
 pub async fn topic_findings(cx: &Cx, topic: &str) -> Vec<NoticeLine> {
-    let verdict = cx.call_shared(GetVerdictRequest::default()).await.unwrap_or_default();
+    let verdict = cx.call_cached(GetVerdictRequest::default()).await.unwrap_or_default();
     let findings = verdict
         .problems
         .iter()
@@ -93,9 +93,9 @@ fn cluster_link(cx: &Cx) -> Option<Link> {
 }
 
 fn finding_lines(cx: &Cx, findings: &[Finding], is_certain: bool) -> Vec<NoticeLine> {
-    let more = findings.len().saturating_sub(SHOWN_MAX);
+    let more = findings.len().saturating_sub(FINDINGS_SHOWN_MAX);
     let rest = (more > 0).then(|| tr!(cx, "그 밖에 {more}건이 더 있습니다.", "There are {more} more.").into());
-    findings.iter().take(SHOWN_MAX).map(|finding| finding_line(cx, finding, is_certain)).chain(rest).collect()
+    findings.iter().take(FINDINGS_SHOWN_MAX).map(|finding| finding_line(cx, finding, is_certain)).chain(rest).collect()
 }
 
 fn qualified_topic(cx: &Cx, namespace: &str, topic: &str) -> String {
@@ -269,19 +269,19 @@ fn peak_table(cx: &Cx, peaks: &[Peak], is_known: bool) -> Block {
 }
 
 fn peak_row(cx: &Cx, peak: &Peak) -> [Cell; 5] {
-    let from = cx.time_for_input(peak.start);
-    let not_before = cx.format_time(rounded_up(peak.not_before));
+    let from = cx.format_time_for_input(peak.start);
+    let not_before = cx.format_time(round_up_to_second(peak.not_before));
     let params = [("ns", peak.namespace.as_str()), ("topic", &peak.topic), ("from", &from)];
     let finish = match (from_proto_time(peak.start), from_proto_time(peak.finish)) {
         (Some(start), Some(finish)) => {
             let seconds = finish.duration_since(start).as_secs_f64().ceil().max(1.0) as u64;
-            format!("{} ({})", cx.format_time(rounded_up(peak.finish)), cx.format_duration(seconds * 1_000))
+            format!("{} ({})", cx.format_time(round_up_to_second(peak.finish)), cx.format_duration(seconds * 1_000))
         }
         _ if peak.not_before.is_some() => tr!(cx, "빨라도 {not_before}", "Not before {not_before}"),
         _ => cx.t("알 수 없음", "Unknown").to_owned(),
     };
     // The factor that limits how fast the peak is worked off.
-    let bound = match peak.bound() {
+    let bottleneck = match peak.bound() {
         FindingKind::Paused => cx.t("일시 중지", "Paused"),
         FindingKind::NoExecutor => cx.t("연결된 실행기 없음", "It has no executor"),
         FindingKind::RateLimit => cx.t("속도 제한", "Rate limit"),
@@ -295,11 +295,11 @@ fn peak_row(cx: &Cx, peak: &Peak) -> [Cell; 5] {
         cx.time_cell(peak.start),
         cx.link(grouped(peak.count), "triggers", &params).map_or(Cell::number(peak.count), Cell::NumberLink),
         Cell::NoWrap(finish),
-        Cell::text(bound),
+        Cell::text(bottleneck),
     ]
 }
 
-fn rounded_up(at: OptionalTime) -> OptionalTime {
+fn round_up_to_second(at: OptionalTime) -> OptionalTime {
     to_proto_time(
         from_proto_time(at)?
             .round(jiff::TimestampRound::new().smallest(jiff::Unit::Second).mode(jiff::RoundMode::Ceil))

@@ -9,58 +9,60 @@ use proto::v1::{
 };
 
 use crate::context::Cx;
-use crate::failure::no_such;
+use crate::failure::no_such_error;
 use crate::view::{Link, NoticeLine, Tone};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum TriggerAction {
-    Move,
-    Run,
-    Retry,
+    Reschedule,
+    RunNow,
+    RetryNow,
     Requeue,
     Cancel,
     Abort,
-    Drop,
+    DropDeadLetter,
     /// Declares that a parent gets no further children.
-    Close,
+    CloseChildren,
 }
 
 impl TriggerAction {
     /// The actions that apply to several rows at once.
-    pub const FOR_SELECTION: [TriggerAction; 6] = [
-        TriggerAction::Run,
-        TriggerAction::Retry,
+    pub const FOR_SELECTED_ROWS: [TriggerAction; 6] = [
+        TriggerAction::RunNow,
+        TriggerAction::RetryNow,
         TriggerAction::Requeue,
         TriggerAction::Cancel,
         TriggerAction::Abort,
-        TriggerAction::Drop,
+        TriggerAction::DropDeadLetter,
     ];
 
     /// Returns the action that the request names.
-    pub fn requested(cx: &Cx) -> Result<TriggerAction, Error> {
-        let mut all = TriggerAction::FOR_SELECTION.into_iter().chain([TriggerAction::Move, TriggerAction::Close]);
-        all.find(|action| action.name() == cx.param("action")).ok_or_else(|| no_such("action"))
+    pub fn from_request(cx: &Cx) -> Result<TriggerAction, Error> {
+        let mut all = TriggerAction::FOR_SELECTED_ROWS
+            .into_iter()
+            .chain([TriggerAction::Reschedule, TriggerAction::CloseChildren]);
+        all.find(|action| action.param_value() == cx.param("action")).ok_or_else(|| no_such_error("action"))
     }
 
-    pub fn name(self) -> &'static str {
+    pub fn param_value(self) -> &'static str {
         ["move", "run", "retry", "requeue", "cancel", "abort", "drop", "close"][self as usize]
     }
 
-    pub fn button(self, cx: &Cx) -> &'static str {
+    pub fn button_text(self, cx: &Cx) -> &'static str {
         match self {
-            TriggerAction::Move => cx.t("트리거 옮기기", "Move trigger"),
-            TriggerAction::Run => cx.t("지금 실행", "Run now"),
-            TriggerAction::Retry => cx.t("지금 재시도", "Retry now"),
+            TriggerAction::Reschedule => cx.t("트리거 옮기기", "Move trigger"),
+            TriggerAction::RunNow => cx.t("지금 실행", "Run now"),
+            TriggerAction::RetryNow => cx.t("지금 재시도", "Retry now"),
             TriggerAction::Requeue => cx.t("다시 실행", "Requeue"),
             TriggerAction::Cancel => cx.t("트리거 취소", "Cancel trigger"),
             TriggerAction::Abort => cx.t("트리거 중단", "Abort trigger"),
-            TriggerAction::Drop => cx.t("데드 레터 폐기", "Drop dead letter"),
-            TriggerAction::Close => cx.t("부모 트리거 마감", "Close parent"),
+            TriggerAction::DropDeadLetter => cx.t("데드 레터 폐기", "Drop dead letter"),
+            TriggerAction::CloseChildren => cx.t("부모 트리거 마감", "Close parent"),
         }
     }
 
     pub fn is_dangerous(self) -> bool {
-        matches!(self, TriggerAction::Cancel | TriggerAction::Abort | TriggerAction::Drop)
+        matches!(self, TriggerAction::Cancel | TriggerAction::Abort | TriggerAction::DropDeadLetter)
     }
 
     pub fn tone(self) -> Tone {
@@ -69,80 +71,87 @@ impl TriggerAction {
 
     /// Returns whether the action is of use for a trigger, and the API accepts it.
     pub fn applies_to(self, trigger: &Trigger) -> bool {
-        self.fits_state(trigger) && self.fits_owner(&trigger.id)
+        self.is_allowed_in_state(trigger) && self.is_allowed_for_id(&trigger.id)
     }
 
-    fn fits_state(self, trigger: &Trigger) -> bool {
+    fn is_allowed_in_state(self, trigger: &Trigger) -> bool {
         match self {
-            TriggerAction::Move | TriggerAction::Cancel => trigger.state() == TriggerState::Scheduled,
-            TriggerAction::Run => trigger.state() == TriggerState::Scheduled && trigger.blocked.is_none(),
-            TriggerAction::Retry => trigger.retry_at.is_some() && !trigger.delivered,
+            TriggerAction::Reschedule | TriggerAction::Cancel => trigger.state() == TriggerState::Scheduled,
+            TriggerAction::RunNow => trigger.state() == TriggerState::Scheduled && trigger.blocked.is_none(),
+            TriggerAction::RetryNow => trigger.retry_at.is_some() && !trigger.delivered,
             TriggerAction::Abort => trigger.state() == TriggerState::Fired,
-            TriggerAction::Requeue | TriggerAction::Drop => {
+            TriggerAction::Requeue | TriggerAction::DropDeadLetter => {
                 trigger.state() == TriggerState::DeadLettered && !trigger.dropped
             }
-            TriggerAction::Close => trigger.child_counts.is_some_and(|counts| !counts.closed),
+            TriggerAction::CloseChildren => trigger.child_counts.is_some_and(|counts| !counts.closed),
         }
     }
 
     /// Returns whether the action is allowed on the trigger with this id. The id shows whether an API caller, a
     /// business such as gifts, or the server created it.
-    pub fn fits_owner(self, id: &str) -> bool {
+    pub fn is_allowed_for_id(self, id: &str) -> bool {
         match self {
-            TriggerAction::Move | TriggerAction::Run | TriggerAction::Close => !id.starts_with(RESERVED_PREFIX),
-            TriggerAction::Requeue if TriggerOwner::of(id).is_some() => business::check_requeue(id).is_ok(),
-            TriggerAction::Drop if TriggerOwner::of(id).is_some() => business::check_drop(id).is_ok(),
-            TriggerAction::Drop if domain::series::series_of_timer(id).is_some() => true,
+            TriggerAction::Reschedule | TriggerAction::RunNow | TriggerAction::CloseChildren => {
+                !id.starts_with(RESERVED_PREFIX)
+            }
+            TriggerAction::Requeue if TriggerOwner::from_trigger_id(id).is_some() => {
+                business::check_requeue(id).is_ok()
+            }
+            TriggerAction::DropDeadLetter if TriggerOwner::from_trigger_id(id).is_some() => {
+                business::check_drop(id).is_ok()
+            }
+            TriggerAction::DropDeadLetter if domain::series::series_of_timer(id).is_some() => true,
             _ => is_caller_owned(id),
         }
     }
 
     /// Returns the link to the form of the action, if it applies.
-    pub fn link(self, cx: &Cx, trigger: &Trigger) -> Option<Link> {
-        let link = cx.link(self.button(cx), "trigger-change", &[("id", &trigger.id), ("action", self.name())]);
+    pub fn form_link(self, cx: &Cx, trigger: &Trigger) -> Option<Link> {
+        let link =
+            cx.link(self.button_text(cx), "trigger-change", &[("id", &trigger.id), ("action", self.param_value())]);
         link.filter(|_| self.applies_to(trigger)).map(|link| Link { tone: self.tone(), ..link })
     }
 
     /// Returns why the action does not apply to a trigger, and what to do instead. Returns `None` if it applies.
     pub fn why_not_applicable(self, cx: &Cx, trigger: &Trigger) -> Option<NoticeLine> {
-        let owner = owner_link(cx, &trigger.id);
+        let record_link = owning_record_link(cx, &trigger.id);
         let (text, link) = match self {
             _ if self.applies_to(trigger) => return None,
             _ if trigger.dropped => (cx.t("이미 폐기되었습니다.", "It has been dropped."), None),
             TriggerAction::Cancel if TriggerAction::Abort.applies_to(trigger) => (
                 cx.t("이미 발동되어 취소할 수 없습니다. 대신 중단하세요.", "It has already fired. Abort it instead."),
-                TriggerAction::Abort.link(cx, trigger),
+                TriggerAction::Abort.form_link(cx, trigger),
             ),
             TriggerAction::Abort if TriggerAction::Cancel.applies_to(trigger) => (
                 cx.t("아직 발동되지 않았습니다. 대신 취소하세요.", "It has not fired yet. Cancel it instead."),
-                TriggerAction::Cancel.link(cx, trigger),
+                TriggerAction::Cancel.form_link(cx, trigger),
             ),
-            TriggerAction::Run if trigger.blocked.is_some() => {
+            TriggerAction::RunNow if trigger.blocked.is_some() => {
                 (cx.t("다른 트리거를 기다리고 있습니다.", "It waits for other triggers."), None)
             }
-            _ if !self.fits_state(trigger) => {
+            _ if !self.is_allowed_in_state(trigger) => {
                 (cx.t("현재 상태에서는 할 수 없습니다.", "Its state does not allow this."), None)
             }
-            TriggerAction::Requeue if TriggerOwner::of(&trigger.id).is_some() => (
+            TriggerAction::Requeue if TriggerOwner::from_trigger_id(&trigger.id).is_some() => (
                 cx.t(
                     "다시 실행하면 결제, 환불, 발송이 두 번 될 수 있습니다. 선물이나 주문에서 처리한 뒤 폐기하세요.",
                     "A requeue could charge, refund or send twice. Settle its gift or order, and then drop it.",
                 ),
-                owner,
+                record_link,
             ),
-            TriggerAction::Drop => (
+            TriggerAction::DropDeadLetter => (
                 cx.t(
                     "폐기하면 선물이나 대기 순번이 끝나지 않습니다. 다시 실행하세요.",
                     "Without it, its gift or its place in a queue would never end. Requeue it instead.",
                 ),
-                owner,
+                record_link,
             ),
-            _ if TriggerOwner::of(&trigger.id).is_some() => (
+            _ if TriggerOwner::from_trigger_id(&trigger.id).is_some() => (
                 cx.t(
                     "선물, 주문, 판매에 속한 트리거입니다. 그쪽에서 변경하세요.",
                     "It belongs to a gift, an order or a sale. Change that instead.",
                 ),
-                owner,
+                record_link,
             ),
             _ => (cx.t("서버가 실행 시각을 관리하는 트리거입니다.", "The server decides when it runs."), None),
         };
@@ -152,14 +161,14 @@ impl TriggerAction {
     /// Changes a trigger if it still has this generation. The call has the form's request id, so it is idempotent.
     pub async fn apply(self, cx: &Cx, id: String, expected_generation: u64) -> Result<(), Error> {
         match self {
-            TriggerAction::Move => {
+            TriggerAction::Reschedule => {
                 let when = Some(When { when: cx.required_time("due")?.map(when::When::At) });
                 cx.call(RescheduleRequest { id, when, expected_generation, ..Default::default() }).await.map(drop)
             }
-            TriggerAction::Run => {
+            TriggerAction::RunNow => {
                 cx.call(RunNowRequest { id, expected_generation, ..Default::default() }).await.map(drop)
             }
-            TriggerAction::Retry => {
+            TriggerAction::RetryNow => {
                 cx.call(RetryNowRequest { id, expected_generation, ..Default::default() }).await.map(drop)
             }
             TriggerAction::Requeue => {
@@ -171,7 +180,7 @@ impl TriggerAction {
             TriggerAction::Abort => {
                 cx.call(AbortRequest { id, expected_generation, ..Default::default() }).await.map(drop)
             }
-            TriggerAction::Drop => {
+            TriggerAction::DropDeadLetter => {
                 let request = DropDeadLetterRequest {
                     id,
                     expected_generation,
@@ -180,7 +189,7 @@ impl TriggerAction {
                 };
                 cx.call(request).await.map(drop)
             }
-            TriggerAction::Close => {
+            TriggerAction::CloseChildren => {
                 cx.call(CloseChildrenRequest { id, expected_generation, ..Default::default() }).await.map(drop)
             }
         }
@@ -189,13 +198,13 @@ impl TriggerAction {
 
 /// Returns whether a trigger is a caller's work, and not that of a gift, an order or the server.
 pub fn is_caller_owned(id: &str) -> bool {
-    Violations::check(|v| v.not_internal_id("id", id)).is_ok()
+    Violations::collect(|v| v.reject_internal_id("id", id)).is_ok()
 }
 
 /// Returns the link to the gift, order or sale that a trigger belongs to.
-pub fn owner_link(cx: &Cx, id: &str) -> Option<Link> {
+pub fn owning_record_link(cx: &Cx, id: &str) -> Option<Link> {
     // The subject is a gift id, `SALE=ORDER`, or `SALE=` for a sale.
-    let subject = business::parse(id)?.subject;
+    let subject = business::parse_id(id)?.subject;
     match domain::subject::parse_order(&subject) {
         None => cx.link(tr!(cx, "선물 {subject}", "Gift {subject}"), "gift", &[("id", &subject)]),
         Some((sale, "")) => cx.link(tr!(cx, "판매 {sale}", "Sale {sale}"), "sale", &[("id", sale)]),

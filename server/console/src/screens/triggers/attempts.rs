@@ -22,17 +22,18 @@ pub fn section(cx: &Cx, trigger: &Trigger) -> Option<Section> {
     let decided_at = cx.format_time(receipt.decided);
     let has_details = trigger.retry_at.is_some() || trigger.state() == TriggerState::DeadLettered && !trigger.dropped;
     // After a snooze, the stored details may be those of the snooze, and not of the last failure.
-    let is_last_known = has_details && trigger.attempt > 0 && (trigger.snoozes == 0 || trigger.retry_at.is_none());
+    let has_last_failure_details =
+        has_details && trigger.attempt > 0 && (trigger.snoozes == 0 || trigger.retry_at.is_none());
     let mut rows = Vec::new();
     // One row stands for all failed attempts without details.
-    match trigger.attempt - u32::from(is_last_known) {
+    match trigger.attempt - u32::from(has_last_failure_details) {
         // The count of an aborted trigger may include a snooze, so it is not shown as failures.
         _ if trigger.state() == TriggerState::Aborted => {}
         0 => {}
         1 => rows.push(row("1".into(), failed(), String::new(), "", "")),
         last => rows.push(row(format!("1–{last}"), failed(), String::new(), "", "")),
     }
-    if is_last_known {
+    if has_last_failure_details {
         rows.push(row(
             trigger.attempt.to_string(),
             failed(),

@@ -10,7 +10,7 @@ use proto::gift::v1::{Gift, ListAttentionRequest};
 use proto::sale::v1::{ListOrdersRequest, Order};
 use proto::v1::{ListTopicsRequest, Topic, Trigger};
 
-use super::{dead_letters, filter, links};
+use super::{dead_letters, filter, trigger_links};
 use crate::context::Cx;
 use crate::view::{Block, Cell, Link, PAGE_SIZE, Page, ScreenResult};
 
@@ -19,7 +19,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     if cx.has_param("topic") {
         return dead_letters::show(cx).await;
     }
-    let reviews = OptionFuture::from(cx.may_open("settle").then(|| join(gift_reviews(cx), order_reviews(cx))));
+    let reviews = OptionFuture::from(cx.may_open("settle").then(|| join(gifts_to_review(cx), orders_to_review(cx))));
     let topics_and_parents = async {
         let topics = list_topics(cx).await;
         // An open parent is blocked, so search only if some trigger is. A successful list of topics also proves that
@@ -71,7 +71,7 @@ fn dead_letters_by_topic(cx: &Cx, topics: &[Topic]) -> Vec<Block> {
         Some([
             cx.topic_cell(name),
             Cell::NumberLink(Link::new(grouped(count), cx.url("dead-letters", &params)).dangerous()),
-            Cell::actions(name, filter::dead_letter_links(cx, &params)),
+            Cell::actions(name, filter::requeue_and_drop_links(cx, &params)),
         ])
     };
     let headers = [cx.t("토픽", "Topic"), cx.t("데드 레터", "Dead letters"), cx.t("작업", "Actions")];
@@ -83,17 +83,17 @@ fn dead_letters_by_topic(cx: &Cx, topics: &[Topic]) -> Vec<Block> {
 /// key.
 async fn open_parent_table(cx: &Cx) -> Result<Vec<Block>, Error> {
     let node = cx.node();
-    let ids = open_parents::find(node, &cx.namespace, Call::with_timeout(node.config().call_timeout)).await?;
-    let lookups: Vec<_> = ids.iter().map(|id| links::find_trigger(cx, id)).collect();
+    let ids = open_parents::find_long_open(node, &cx.namespace, Call::with_timeout(node.config().call_timeout)).await?;
+    let lookups: Vec<_> = ids.iter().map(|id| trigger_links::find_trigger(cx, id)).collect();
     let parents = futures::future::try_join_all(lookups).await?;
     let row = |parent: &Trigger| {
         let counts = parent.child_counts?;
-        let close = links::close_link(cx, parent)?;
+        let close = trigger_links::close_parent_link(cx, parent)?;
         let pending = cx.url("triggers", &[("label", &format!("parent={}", parent.id))]);
         Some([
-            links::id_cell(cx, &parent.id),
+            trigger_links::id_cell(cx, &parent.id),
             cx.topic_cell(&parent.topic),
-            Cell::NoWrap(cx.relative_time(parent.created)),
+            Cell::NoWrap(cx.format_relative_time(parent.created)),
             Cell::number(counts.total),
             Cell::NumberLink(Link::new(grouped(counts.pending.into()), pending)),
             Cell::actions(&parent.id, [Some(close)]),
@@ -116,7 +116,7 @@ fn show_more_link(cx: &Cx, name: &str, token: &str) -> Block {
     Block::links([cx.link(cx.t("더 보기", "Show more"), "attention", &[(name, token)]).filter(|_| !token.is_empty())])
 }
 
-async fn gift_reviews(cx: &Cx) -> Result<Vec<Block>, Error> {
+async fn gifts_to_review(cx: &Cx) -> Result<Vec<Block>, Error> {
     let request = |page_token, page_size| ListAttentionRequest { page_size, page_token, ..Default::default() };
     let (gifts, next_token) =
         cx.read_list((cx.param("gifts").into(), PAGE_SIZE), request, |page| (page.gifts, page.next_page_token)).await?;
@@ -138,7 +138,7 @@ fn gift_row(cx: &Cx, gift: &Gift) -> [Cell; 4] {
     ]
 }
 
-async fn order_reviews(cx: &Cx) -> Result<Vec<Block>, Error> {
+async fn orders_to_review(cx: &Cx) -> Result<Vec<Block>, Error> {
     let request =
         |page_token, page_size| ListOrdersRequest { attention: true, page_size, page_token, ..Default::default() };
     let (orders, next_token) = cx

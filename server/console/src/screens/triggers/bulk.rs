@@ -31,17 +31,17 @@ const ACTIONS: [(&str, BulkAction, &str, &str); 7] = [
 fn offered_actions(cx: &Cx) -> impl Iterator<Item = &'static (&'static str, BulkAction, &'static str, &'static str)> {
     // Marketers may not open the list of triggers.
     let allowed = if cx.may_open("triggers") { &ACTIONS[..] } else { &ACTIONS[..3] };
-    let covering = filter::bulk_actions(cx);
-    allowed.iter().filter(move |(name, ..)| covering.contains(name))
+    let actions_for_filter = filter::applicable_bulk_actions(cx);
+    allowed.iter().filter(move |(name, ..)| actions_for_filter.contains(name))
 }
 
 fn requested_change(cx: &Cx) -> Result<BulkChange, Error> {
-    let mut filter = filter::read(cx)?;
+    let mut filter = filter::from_request(cx)?;
     let action = offered_actions(cx).find(|(name, ..)| *name == cx.param("action"));
     let (_, action, ..) =
         action.ok_or_else(|| cx.invalid_field("action", "작업을 선택하세요.", "Choose an action."))?;
     let is_narrowed = ["topic", "label", "from", "to"].iter().any(|name| cx.has_param(name));
-    if !is_narrowed && filter::state(cx)? == Some(TriggerState::DeadLettered) {
+    if !is_narrowed && filter::selected_state(cx)? == Some(TriggerState::DeadLettered) {
         // This selects all dead letters, as the list does.
         filter.dead_letters.get_or_insert_default();
     } else if !is_narrowed {
@@ -66,16 +66,16 @@ fn requested_change(cx: &Cx) -> Result<BulkChange, Error> {
     Ok(BulkChange { action: *action as i32, filter: Some(filter), by, earlier: cx.param("action") == "earlier" })
 }
 
-fn params(cx: &Cx) -> Vec<(&str, &str)> {
+fn change_params(cx: &Cx) -> Vec<(&str, &str)> {
     cx.params_named(&[&filter::PARAMS[..], &["action", "by"]].concat())
 }
 
 pub async fn show(cx: &Cx) -> ScreenResult {
     let options: Vec<_> =
         offered_actions(cx).map(|(name, _, korean, english)| (*name, cx.t(korean, english))).collect();
-    let mut fields = filter::fields(cx).await;
+    let mut fields = filter::form_fields(cx).await;
     let mut blocks = Vec::new();
-    if matches!(filter::state(cx), Ok(Some(TriggerState::DeadLettered))) {
+    if matches!(filter::selected_state(cx), Ok(Some(TriggerState::DeadLettered))) {
         fields.retain(|field| field.name != "blocked");
         fields.extend(filter::dead_letter_fields(cx));
         blocks.push(Block::facts([(cx.t("오류", "Error"), Cell::text(cx.param("group")))]));
@@ -90,7 +90,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
             cx.t("이 상태의 트리거는 일괄 변경할 수 없습니다.", "No bulk change applies to triggers in this state.")
                 .into(),
         ),
-        false => form.fields(fields).in_row().into(),
+        false => form.fields(fields).side_by_side().into(),
     });
     let mut sections = vec![Section::new("", blocks)];
     // A rejected POST keeps its preview. A rejected GET has none.
@@ -105,7 +105,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
 }
 
 /// Returns a remark on the matching triggers that will still run, with the way to stop them.
-fn left_pending_line(cx: &Cx, action: BulkAction, count: u64) -> NoticeLine {
+fn still_pending_line(cx: &Cx, action: BulkAction, count: u64) -> NoticeLine {
     let count = cx.format_trigger_count(count);
     let text = if action == BulkAction::Skip {
         tr!(
@@ -128,23 +128,23 @@ fn left_pending_line(cx: &Cx, action: BulkAction, count: u64) -> NoticeLine {
 struct Preview {
     /// The number of triggers that would change, by topic.
     topics: BTreeMap<String, u64>,
-    earliest: Vec<BulkSample>,
+    earliest_samples: Vec<BulkSample>,
     /// The token with which the change is applied.
     token: String,
     /// Shifts that were started earlier, which the person may be about to repeat by mistake.
     earlier_shifts: Vec<BulkShift>,
-    left_alone: LeftAlone,
+    unchanged: UnchangedCounts,
 }
 
 /// The numbers of triggers that match the filter, but would not change.
 #[derive(Default)]
-struct LeftAlone {
+struct UnchangedCounts {
     /// Those that will still run, for example because they have fired.
     pending: u64,
     debounced: u64,
     series: u64,
     /// All others, such as those of gifts and orders.
-    kept: u64,
+    other: u64,
 }
 
 async fn read_preview(cx: &Cx, change: &BulkChange) -> Result<Preview, Error> {
@@ -152,13 +152,13 @@ async fn read_preview(cx: &Cx, change: &BulkChange) -> Result<Preview, Error> {
     let mut preview = Preview::default();
     loop {
         let page = retry(|| cx.call_unaudited(request.clone())).await?;
-        let Preview { topics, earliest, left_alone, .. } = &mut preview;
+        let Preview { topics, earliest_samples: earliest, unchanged, .. } = &mut preview;
         page.topics.into_iter().for_each(|(topic, count)| *topics.entry(topic).or_default() += count);
         // The API's `kept` counts unchanged triggers, including those of debounced calls and series.
-        left_alone.kept += page.kept.saturating_sub(page.kept_debounced + page.kept_series);
-        left_alone.debounced += page.kept_debounced;
-        left_alone.series += page.kept_series;
-        left_alone.pending += page.left_pending;
+        unchanged.other += page.kept.saturating_sub(page.kept_debounced + page.kept_series);
+        unchanged.debounced += page.kept_debounced;
+        unchanged.series += page.kept_series;
+        unchanged.pending += page.left_pending;
         earliest.extend(page.first);
         earliest.sort_by_key(|sample| from_proto_time(sample.due));
         earliest.truncate(SAMPLES_SHOWN);
@@ -170,8 +170,9 @@ async fn read_preview(cx: &Cx, change: &BulkChange) -> Result<Preview, Error> {
 }
 
 async fn preview_blocks(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error> {
-    let Preview { topics, earliest, token, earlier_shifts: shifts, left_alone } = read_preview(cx, &change).await?;
-    let mut blocks = earlier_shifts::blocks(cx, &shifts, &params(cx));
+    let Preview { topics, earliest_samples: earliest, token, earlier_shifts: shifts, unchanged } =
+        read_preview(cx, &change).await?;
+    let mut blocks = earlier_shifts::warning_blocks(cx, &shifts, &change_params(cx));
     let identical_shifts: Vec<_> = shifts.iter().filter(|shift| shift.change.as_ref() == Some(&change)).collect();
     if identical_shifts.iter().any(|shift| shift.finished.is_none()) {
         return Ok(blocks);
@@ -181,7 +182,7 @@ async fn preview_blocks(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error
     let shift_by = jiff::SignedDuration::from_millis(duration_ms(change.by) as i64);
     let mut lines: Vec<NoticeLine> =
         topics.iter().map(|(topic, count)| format!("{topic}: {}", cx.format_trigger_count(*count)).into()).collect();
-    lines.extend(left_alone_lines(cx, &change, left_alone));
+    lines.extend(unchanged_lines(cx, &change, unchanged));
     if change.action() == BulkAction::Skip {
         lines.push(
             cx.t(
@@ -197,7 +198,7 @@ async fn preview_blocks(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error
         blocks.push(Notice::new(Tone::Muted, title, lines).into());
         return Ok(blocks);
     }
-    let shifted = |sample: &BulkSample| {
+    let shifted_due = |sample: &BulkSample| {
         to_proto_time(from_proto_time(sample.due)?.checked_add(if change.earlier { -shift_by } else { shift_by }).ok()?)
     };
     if matches!(change.action(), BulkAction::Cancel | BulkAction::Abort | BulkAction::Drop) {
@@ -206,7 +207,7 @@ async fn preview_blocks(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error
         lines.push(text.to_owned().into());
     }
     if !shift_by.is_zero()
-        && earliest.first().and_then(|sample| from_proto_time(shifted(sample))).is_some_and(|due| due <= cx.now())
+        && earliest.first().and_then(|sample| from_proto_time(shifted_due(sample))).is_some_and(|due| due <= cx.now())
     {
         lines.push(
             tr!(
@@ -221,7 +222,7 @@ async fn preview_blocks(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error
         let after = if shift_by.is_zero() {
             cx.format_long_time(sample.due)
         } else {
-            format!("{} → {}", cx.format_time(sample.due), cx.format_long_time(shifted(sample)))
+            format!("{} → {}", cx.format_time(sample.due), cx.format_long_time(shifted_due(sample)))
         };
         [Cell::Id(sample.id.clone()), Cell::Id(sample.topic.clone()), Cell::Text(after)]
     };
@@ -235,8 +236,9 @@ async fn preview_blocks(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error
         BulkAction::Drop => tr!(cx, "{count} 폐기", "Drop {count}"),
         _ => tr!(cx, "{count} 취소", "Cancel {count}"),
     };
-    let form =
-        cx.post_form("bulk", &[params(cx), vec![("token", &token)]].concat(), button).fields([cx.reason_field()]);
+    let form = cx
+        .post_form("bulk", &[change_params(cx), vec![("token", &token)]].concat(), button)
+        .fields([cx.reason_field()]);
     blocks.extend([
         Notice::new(Tone::Info, tr!(cx, "{count}를 변경합니다", "This changes {count}"), lines).into(),
         Block::table(headers[0], headers, earliest.iter().map(row), ""),
@@ -245,13 +247,13 @@ async fn preview_blocks(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error
     Ok(blocks)
 }
 
-fn left_alone_lines(cx: &Cx, change: &BulkChange, left_alone: LeftAlone) -> Vec<NoticeLine> {
-    let LeftAlone { mut pending, debounced, series, mut kept } = left_alone;
+fn unchanged_lines(cx: &Cx, change: &BulkChange, unchanged: UnchangedCounts) -> Vec<NoticeLine> {
+    let UnchangedCounts { mut pending, debounced, series, other: mut kept } = unchanged;
     let mut lines = Vec::new();
     if change.action() == BulkAction::Skip {
         pending += std::mem::take(&mut kept);
     }
-    lines.extend((pending > 0).then(|| left_pending_line(cx, change.action(), pending)));
+    lines.extend((pending > 0).then(|| still_pending_line(cx, change.action(), pending)));
     if debounced > 0 {
         let count = cx.format_trigger_count(debounced);
         let text = tr!(
@@ -284,14 +286,14 @@ fn left_alone_lines(cx: &Cx, change: &BulkChange, left_alone: LeftAlone) -> Vec<
 }
 
 pub async fn apply(cx: &Cx) -> ScreenResult {
-    let change = earlier_shifts::posted_change(cx).unwrap_or_else(|| requested_change(cx))?;
+    let change = earlier_shifts::shift_to_finish(cx).unwrap_or_else(|| requested_change(cx))?;
     let action = change.action();
     let token = cx.required_text("token")?;
     let reason = cx.required_reason()?;
     let mut request = ApplyBulkRequest { change: Some(change), token, reason, ..Default::default() };
     // The API applies the change page by page. Only the call for the first page is audited.
     let mut page = match cx.call(request.clone()).await {
-        Err(error) if error.may_retry(RetryHorizon::Soon) => retry(|| cx.call_unaudited(request.clone())).await?,
+        Err(error) if error.may_retry(RetryHorizon::ForSeconds) => retry(|| cx.call_unaudited(request.clone())).await?,
         page => page?,
     };
     let mut changed = 0;

@@ -10,19 +10,21 @@ use proto::v1::{
 
 use super::actions::TriggerAction;
 use super::pager::{self, Paging, TriggerPage};
-use super::{filter, links, selected};
+use super::{filter, selected_rows, trigger_links};
 use crate::context::Cx;
 use crate::view::{Block, Cell, Link, Notice, Page, ScreenResult, Section, Tone};
 
 /// The parameters of this screen's filter.
-const PARAMS: [&str; 5] = ["topic", "error", "group", "died-from", "died-to"];
+const FILTER_PARAMS: [&str; 5] = ["topic", "error", "group", "died-from", "died-to"];
 const ERROR_CHARS_SHOWN: usize = 200;
 
 pub async fn show(cx: &Cx) -> ScreenResult {
     let (topic, results) = tokio::join!(filter::topic_field(cx), results(cx));
     let fields = [topic].into_iter().chain(filter::dead_letter_fields(cx));
-    let form =
-        cx.filter_form("dead-letters", &cx.params_named(&["group"]), cx.t("조회", "Filter")).fields(fields).in_row();
+    let form = cx
+        .filter_form("dead-letters", &cx.params_named(&["group"]), cx.t("조회", "Filter"))
+        .fields(fields)
+        .side_by_side();
     let sections = [Section::new("", vec![form.into()])].into_iter().chain(results?).collect();
     Ok(cx.live_page(Page::new(cx.t("데드 레터", "Dead letters"), sections)))
 }
@@ -32,11 +34,11 @@ async fn results(cx: &Cx) -> Result<Vec<Section>, Error> {
         return Ok(Vec::new());
     }
     let conditions = filter::dead_letter_filter(cx)?;
-    let (groups, list) = tokio::join!(groups_section(cx, &conditions), list_section(cx, &conditions));
+    let (groups, list) = tokio::join!(error_groups_section(cx, &conditions), list_section(cx, &conditions));
     Ok(vec![groups, list?])
 }
 
-async fn groups_section(cx: &Cx, conditions: &DeadLetterFilter) -> Section {
+async fn error_groups_section(cx: &Cx, conditions: &DeadLetterFilter) -> Section {
     let title = cx.t("오류별", "By error");
     if cx.has_param("group") {
         let all = cx.params_named(&["topic", "error", "died-from", "died-to"]);
@@ -44,7 +46,7 @@ async fn groups_section(cx: &Cx, conditions: &DeadLetterFilter) -> Section {
         return section.actions([cx.link(cx.t("모든 오류 보기", "Show all errors"), "dead-letters", &all)]);
     }
     let request = SummarizeDeadLettersRequest {
-        topic: filter::topic(cx),
+        topic: filter::selected_topic(cx),
         error_contains: conditions.error_contains.clone(),
         died_from: conditions.died_from,
         died_to: conditions.died_to,
@@ -87,7 +89,7 @@ fn group_row(cx: &Cx, group: &ErrorGroup) -> (String, [Cell; 6]) {
     let group_params = vec![("topic", group.topic.as_str()), ("group", &group.error)];
     let params = [group_params, cx.params_named(&["error", "died-from", "died-to"])].concat();
     let list = cx.url("dead-letters", &params);
-    let [requeue, drop] = filter::dead_letter_links(cx, &params);
+    let [requeue, drop] = filter::requeue_and_drop_links(cx, &params);
     let cells = [
         Cell::text(&group.error),
         cx.topic_cell(&group.topic),
@@ -102,7 +104,7 @@ fn group_row(cx: &Cx, group: &ErrorGroup) -> (String, [Cell; 6]) {
 async fn list_section(cx: &Cx, conditions: &DeadLetterFilter) -> Result<Section, Error> {
     let title = cx.t("결과", "Results");
     let request = |Paging { page_token, page_size, with_total }| ListDeadLettersRequest {
-        topic: filter::topic(cx),
+        topic: filter::selected_topic(cx),
         error_contains: conditions.error_contains.clone(),
         error_group: conditions.error_group.clone(),
         died_from: conditions.died_from,
@@ -118,7 +120,7 @@ async fn list_section(cx: &Cx, conditions: &DeadLetterFilter) -> Result<Section,
     let row = |trigger: &Trigger| {
         let error = input::text::truncate(&trigger.last_error, ERROR_CHARS_SHOWN).to_owned();
         let cells = [
-            links::id_cell(cx, &trigger.id),
+            trigger_links::id_cell(cx, &trigger.id),
             cx.topic_cell(&trigger.topic),
             // The time at which it was dead-lettered.
             cx.time_cell(trigger.receipt.as_ref().and_then(|receipt| receipt.decided)),
@@ -127,16 +129,16 @@ async fn list_section(cx: &Cx, conditions: &DeadLetterFilter) -> Result<Section,
                 false => Cell::Text(error),
             },
         ];
-        (selected::row_key(trigger), cells)
+        (selected_rows::row_key(trigger), cells)
     };
     let headers = ["ID", cx.t("토픽", "Topic"), cx.t("실패 시각", "Died"), cx.t("오류", "Error")];
     let rows = trigger_page.triggers.iter().map(row);
     let table = Block::table(cx.t("데드 레터", "Dead letters"), headers, rows, trigger_page.empty_text(cx));
     let mut blocks = vec![
-        selected::make_selectable(cx, "dead-letters", table, &trigger_page.triggers),
-        pager::links(cx, &trigger_page.next_token, &PARAMS),
+        selected_rows::make_selectable(cx, "dead-letters", table, &trigger_page.triggers),
+        pager::navigation_links(cx, &trigger_page.next_page_token, &FILTER_PARAMS),
     ];
-    if trigger_page.triggers.iter().any(|trigger| !TriggerAction::Requeue.fits_owner(&trigger.id)) {
+    if trigger_page.triggers.iter().any(|trigger| !TriggerAction::Requeue.is_allowed_for_id(&trigger.id)) {
         let title = cx.t("다시 실행할 수 없는 것이 있습니다", "Some cannot be requeued");
         let line = tr!(
             cx,
@@ -145,7 +147,7 @@ async fn list_section(cx: &Cx, conditions: &DeadLetterFilter) -> Result<Section,
         );
         blocks.push(Notice::new(Tone::Info, title, [line]).into());
     }
-    let all = filter::dead_letter_links(cx, &cx.params_named(&PARAMS))
-        .map(|link| link.filter(|_| !trigger_page.is_empty(cx)));
-    Ok(Section::new(title, blocks).note(trigger_page.note(cx)).actions(all))
+    let bulk_links = filter::requeue_and_drop_links(cx, &cx.params_named(&FILTER_PARAMS))
+        .map(|link| link.filter(|_| !trigger_page.is_whole_list_empty(cx)));
+    Ok(Section::new(title, blocks).note(trigger_page.total_count_text(cx)).actions(bulk_links))
 }

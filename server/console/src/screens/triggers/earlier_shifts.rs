@@ -9,10 +9,10 @@ use crate::context::Cx;
 use crate::format::duration_ms;
 use crate::view::{Block, Notice, Tone};
 
-const FINISHED_SHOWN: usize = 3;
+const FINISHED_SHIFTS_SHOWN_MAX: usize = 3;
 
 /// Returns the change of the interrupted shift that the submitted form finishes, or `None` for any other form.
-pub fn posted_change(cx: &Cx) -> Option<Result<BulkChange, Error>> {
+pub fn shift_to_finish(cx: &Cx) -> Option<Result<BulkChange, Error>> {
     let change = hex::decode(cx.param("change")).ok().and_then(|bytes| BulkChange::decode(&bytes[..]).ok());
     let invalid = || cx.invalid_field("action", "미리 보기를 다시 여세요.", "Open the preview again.");
     cx.has_param("change").then(|| change.ok_or_else(invalid))
@@ -20,7 +20,7 @@ pub fn posted_change(cx: &Cx) -> Option<Result<BulkChange, Error>> {
 
 /// Returns the notices about the shifts, with a form for each unfinished one that the person can finish. `params` are
 /// those of the preview.
-pub fn blocks(cx: &Cx, shifts: &[BulkShift], params: &[(&str, &str)]) -> Vec<Block> {
+pub fn warning_blocks(cx: &Cx, shifts: &[BulkShift], params: &[(&str, &str)]) -> Vec<Block> {
     let mut blocks = Vec::new();
     for shift in shifts.iter().filter(|shift| shift.finished.is_none()) {
         let title = cx.t("끝나지 않은 옮기기가 있습니다", "An earlier shift is unfinished");
@@ -31,7 +31,7 @@ pub fn blocks(cx: &Cx, shifts: &[BulkShift], params: &[(&str, &str)]) -> Vec<Blo
         blocks.push(Notice::new(Tone::Warning, title, [describe(cx, shift), advice.to_owned()]).into());
         let change = shift.change.clone().unwrap_or_default();
         let topic = change.filter.as_ref().map_or("", |filter| &filter.topic);
-        if cx.caller().is_ok_and(|caller| caller.check_campaign_topic(topic).is_ok()) {
+        if cx.caller().is_ok_and(|caller| caller.check_marketer_topic(topic).is_ok()) {
             let change = hex::encode(change.encode_to_vec());
             let shift_params =
                 [("token", &*shift.token), ("change", &change), ("reason", "finish an interrupted shift")];
@@ -41,7 +41,7 @@ pub fn blocks(cx: &Cx, shifts: &[BulkShift], params: &[(&str, &str)]) -> Vec<Blo
             );
         }
     }
-    let finished = shifts.iter().filter(|shift| shift.finished.is_some()).take(FINISHED_SHOWN);
+    let finished = shifts.iter().filter(|shift| shift.finished.is_some()).take(FINISHED_SHIFTS_SHOWN_MAX);
     let lines: Vec<String> = finished.map(|shift| describe(cx, shift)).collect();
     if !lines.is_empty() {
         let title = cx.t("이미 옮긴 트리거일 수 있습니다", "These triggers may have been shifted already");

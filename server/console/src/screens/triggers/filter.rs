@@ -1,7 +1,10 @@
 //! The trigger filter that lists and bulk changes share, so that a bulk change affects the triggers of the list from
 //! which it was started.
 
-use domain::triggers::{GIFT_FIND, GIFT_SEND, PAYMENT_CONFIRM, PAYMENT_QUERY, PAYMENT_REFUND, PAYMENT_REFUND_PART};
+use domain::triggers::{
+    GIFT_SEND_CHECK_TOPIC, GIFT_SEND_TOPIC, PARTIAL_REFUND_TOPIC, PAYMENT_CONFIRM_TOPIC, PAYMENT_QUERY_TOPIC,
+    PAYMENT_REFUND_TOPIC,
+};
 use node::error::Error;
 use node::validate::RESERVED_PREFIX;
 use proto::v1::{DeadLetterFilter, ListTopicsRequest, TriggerFilter, TriggerState};
@@ -20,15 +23,21 @@ pub const NOT_ENDED: &str = "OPEN";
 const DEAD_LETTERED: &str = "DEAD_LETTERED";
 const ERROR_CHARS_MAX: usize = 1_024;
 /// The topics whose dead letters cannot be requeued, because they move money or send a gift.
-const RUN_ONCE_TOPICS: [&str; 6] =
-    [PAYMENT_CONFIRM, PAYMENT_QUERY, PAYMENT_REFUND, PAYMENT_REFUND_PART, GIFT_SEND, GIFT_FIND];
+const RUN_ONCE_TOPICS: [&str; 6] = [
+    PAYMENT_CONFIRM_TOPIC,
+    PAYMENT_QUERY_TOPIC,
+    PAYMENT_REFUND_TOPIC,
+    PARTIAL_REFUND_TOPIC,
+    GIFT_SEND_TOPIC,
+    GIFT_SEND_CHECK_TOPIC,
+];
 
 /// Returns the filter of the request. It has no states unless the request selects a single one.
-pub fn read(cx: &Cx) -> Result<TriggerFilter, Error> {
-    let (due_from, due_to) = period(cx, "from", "to")?;
+pub fn from_request(cx: &Cx) -> Result<TriggerFilter, Error> {
+    let (due_from, due_to) = read_time_range(cx, "from", "to")?;
     let mut filter = TriggerFilter {
-        topic: topic(cx),
-        states: state(cx)?.into_iter().map(i32::from).collect(),
+        topic: selected_topic(cx),
+        states: selected_state(cx)?.into_iter().map(i32::from).collect(),
         due_from,
         due_to,
         blocked: cx.has_param("blocked"),
@@ -47,12 +56,12 @@ pub fn read(cx: &Cx) -> Result<TriggerFilter, Error> {
     Ok(filter)
 }
 
-pub fn topic(cx: &Cx) -> String {
+pub fn selected_topic(cx: &Cx) -> String {
     input::text::normalize_ascii(cx.param("topic"))
 }
 
 /// Returns the single state that the request selects, if there is one. `UNSPECIFIED` is the choice "Any".
-pub fn state(cx: &Cx) -> Result<Option<TriggerState>, Error> {
+pub fn selected_state(cx: &Cx) -> Result<Option<TriggerState>, Error> {
     let invalid = || cx.invalid_field("state", "상태를 다시 선택하세요.", "Choose the state again.");
     match cx.param("state") {
         "" | "UNSPECIFIED" | DEAD_LETTERED if has_dead_letter_params(cx) => Ok(Some(TriggerState::DeadLettered)),
@@ -72,13 +81,13 @@ pub fn dead_letter_filter(cx: &Cx) -> Result<DeadLetterFilter, Error> {
         let expected = tr!(cx, "{ERROR_CHARS_MAX}자 이내로 입력하세요.", "Enter at most {ERROR_CHARS_MAX} characters.");
         return Err(Error::invalid("error", expected));
     }
-    let (died_from, died_to) = period(cx, "died-from", "died-to")?;
+    let (died_from, died_to) = read_time_range(cx, "died-from", "died-to")?;
     let error_contains = cx.param("error").into();
     let error_group = cx.param("group").into();
     Ok(DeadLetterFilter { error_contains, error_group, died_from, died_to })
 }
 
-fn period(cx: &Cx, from: &str, to: &str) -> Result<(OptionalTime, OptionalTime), Error> {
+fn read_time_range(cx: &Cx, from: &str, to: &str) -> Result<(OptionalTime, OptionalTime), Error> {
     let start = cx.optional_time(from)?;
     let end = cx.optional_time(to)?;
     if from_proto_time(start).zip(from_proto_time(end)).is_some_and(|(start, end)| start >= end) {
@@ -88,7 +97,7 @@ fn period(cx: &Cx, from: &str, to: &str) -> Result<(OptionalTime, OptionalTime),
 }
 
 /// Returns the bulk actions that would change only triggers which the request's filter lists.
-pub fn bulk_actions(cx: &Cx) -> &'static [&'static str] {
+pub fn applicable_bulk_actions(cx: &Cx) -> &'static [&'static str] {
     bulk_actions_for(&cx.params_named(&PARAMS))
 }
 
@@ -128,7 +137,7 @@ pub fn bulk_link(cx: &Cx, text: &str, params: &[(&str, &str)]) -> Option<Link> {
 }
 
 /// Returns the links that requeue and drop all dead letters with these parameters.
-pub fn dead_letter_links(cx: &Cx, params: &[(&str, &str)]) -> [Option<Link>; 2] {
+pub fn requeue_and_drop_links(cx: &Cx, params: &[(&str, &str)]) -> [Option<Link>; 2] {
     let link = |text, action| bulk_link(cx, text, &[params, &[("state", DEAD_LETTERED), ("action", action)]].concat());
     [
         link(cx.t("모두 다시 실행", "Requeue all"), "requeue"),
@@ -137,7 +146,7 @@ pub fn dead_letter_links(cx: &Cx, params: &[(&str, &str)]) -> [Option<Link>; 2] 
 }
 
 /// Returns the fields of a filter, without the state and the conditions on dead letters.
-pub async fn fields(cx: &Cx) -> Vec<Field> {
+pub async fn form_fields(cx: &Cx) -> Vec<Field> {
     let blocked = [("", cx.t("전체", "Any")), ("yes", cx.t("차단된 것만", "Only blocked"))];
     vec![
         topic_field(cx).await,
@@ -151,7 +160,7 @@ pub async fn fields(cx: &Cx) -> Vec<Field> {
 /// Returns a choice of the namespace's topics, or a text field if they cannot be listed.
 pub async fn topic_field(cx: &Cx) -> Field {
     let label = cx.t("토픽", "Topic");
-    let Ok(response) = cx.call_shared(ListTopicsRequest::default()).await else { return cx.field("topic", label) };
+    let Ok(response) = cx.call_cached(ListTopicsRequest::default()).await else { return cx.field("topic", label) };
     // The chosen topic stays a choice even if it does not exist. Otherwise the form would widen the filter.
     let mut names: Vec<&str> =
         response.topics.iter().map(|topic| topic.name.as_str()).chain([cx.param("topic")]).collect();

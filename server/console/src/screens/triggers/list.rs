@@ -4,7 +4,7 @@ use node::error::Error;
 use proto::v1::{ListOrder, ListRequest, ListResponse, Trigger, TriggerState};
 
 use super::pager::{self, Paging, TriggerPage};
-use super::{filter, links, selected};
+use super::{filter, selected_rows, trigger_links};
 use crate::context::Cx;
 use crate::view::{Block, Cell, Page, ScreenResult, Section};
 
@@ -21,16 +21,16 @@ pub async fn show(cx: &Cx) -> ScreenResult {
 
 async fn form(cx: &Cx) -> Section {
     let value = |state: TriggerState| state.as_str_name().trim_start_matches("TRIGGER_STATE_");
-    let open = [("", cx.t("미완료", "Not ended"))];
-    let options = [&open[..], &STATES.map(|state| (value(state), cx.state_name(state)))].concat();
+    let not_ended = [("", cx.t("미완료", "Not ended"))];
+    let options = [&not_ended[..], &STATES.map(|state| (value(state), cx.state_name(state)))].concat();
     let states = cx.select_field("state", cx.t("상태", "State"), &options);
-    let fields = filter::fields(cx).await.into_iter().chain([states]);
+    let fields = filter::form_fields(cx).await.into_iter().chain([states]);
     let form = cx.filter_form("triggers", &[], cx.t("조회", "Filter")).fields(fields);
     let by_id = cx
         .filter_form("trigger", &[], cx.t("열기", "Open"))
         .fields([cx.field("id", cx.t("트리거 ID", "Trigger id")).required()]);
     let by_id = Block::Details(cx.t("ID로 열기", "Open by id"), vec![by_id.into()]);
-    Section::new("", vec![form.in_row().into(), by_id])
+    Section::new("", vec![form.side_by_side().into(), by_id])
 }
 
 async fn results(cx: &Cx) -> Result<Option<Section>, Error> {
@@ -38,7 +38,7 @@ async fn results(cx: &Cx) -> Result<Option<Section>, Error> {
         return Ok(None);
     }
     let title = cx.t("결과", "Results");
-    let mut conditions = filter::read(cx)?;
+    let mut conditions = filter::from_request(cx)?;
     let mut params = cx.params_named(&filter::PARAMS);
     // By default, list the triggers that have not ended. `UNSPECIFIED` is the choice "Any".
     if conditions.states.is_empty() && cx.param("state") != "UNSPECIFIED" {
@@ -60,10 +60,15 @@ async fn results(cx: &Cx) -> Result<Option<Section>, Error> {
     };
     let split_response = |page: ListResponse| (page.triggers, page.next_page_token, page.total);
     let trigger_page = TriggerPage::read(cx, request, split_response).await?;
-    let table = selected::make_selectable(cx, "triggers", table(cx, &trigger_page), &trigger_page.triggers);
+    let table = selected_rows::make_selectable(cx, "triggers", table(cx, &trigger_page), &trigger_page.triggers);
     let bulk = filter::bulk_link(cx, cx.t("이 조건으로 일괄 변경", "Change all that match"), &params);
-    let section = Section::new(title, vec![table, pager::links(cx, &trigger_page.next_token, &filter::PARAMS)]);
-    Ok(Some(section.note(trigger_page.note(cx)).actions([bulk.filter(|_| !trigger_page.is_empty(cx))])))
+    let section =
+        Section::new(title, vec![table, pager::navigation_links(cx, &trigger_page.next_page_token, &filter::PARAMS)]);
+    Ok(Some(
+        section
+            .note(trigger_page.total_count_text(cx))
+            .actions([bulk.filter(|_| !trigger_page.is_whole_list_empty(cx))]),
+    ))
 }
 
 pub fn labels_text(trigger: &Trigger) -> String {
@@ -92,19 +97,19 @@ fn table(cx: &Cx, trigger_page: &TriggerPage) -> Block {
 fn trigger_row(cx: &Cx, trigger: &Trigger) -> (String, [Cell; 6]) {
     // This column has the time by which the list is ordered.
     let distance = match (trigger.retry_at, &trigger.receipt) {
-        (Some(_), _) => format!("{} {}", cx.t("재시도", "retry"), cx.relative_time(trigger.retry_at)),
+        (Some(_), _) => format!("{} {}", cx.t("재시도", "retry"), cx.format_relative_time(trigger.retry_at)),
         (_, Some(receipt)) if trigger.state() == TriggerState::DeadLettered && !trigger.dropped => {
-            format!("{} {}", cx.t("실패", "died"), cx.relative_time(receipt.decided))
+            format!("{} {}", cx.t("실패", "died"), cx.format_relative_time(receipt.decided))
         }
-        _ => cx.relative_time(trigger.due),
+        _ => cx.format_relative_time(trigger.due),
     };
     let cells = [
-        links::id_cell(cx, &trigger.id),
-        links::state_badge(cx, trigger),
+        trigger_links::id_cell(cx, &trigger.id),
+        trigger_links::state_badge(cx, trigger),
         cx.topic_cell(&trigger.topic),
         cx.time_cell(trigger.due),
         Cell::NoWrap(distance),
         Cell::Text(labels_text(trigger)),
     ];
-    (selected::row_key(trigger), cells)
+    (selected_rows::row_key(trigger), cells)
 }

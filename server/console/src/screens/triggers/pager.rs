@@ -19,7 +19,7 @@ const FIRST_PAGE: &str = "first";
 const TIME_ORDER_PREFIX: &str = "time-";
 
 /// Returns the links to the first, the previous and the next page of the list with the parameters `filters`.
-pub fn links(cx: &Cx, next_token: &str, filters: &[&str]) -> Block {
+pub fn navigation_links(cx: &Cx, next_token: &str, filters: &[&str]) -> Block {
     let link = |text: &str, page: &str, earlier_pages: &[&str]| {
         let mut params = cx.params_named(filters);
         params.push(("page", if page == FIRST_PAGE { "" } else { page }));
@@ -53,7 +53,7 @@ pub struct Paging {
 /// A page of triggers.
 pub struct TriggerPage {
     pub triggers: Vec<Trigger>,
-    pub next_token: String,
+    pub next_page_token: String,
     total: ListTotal,
 }
 
@@ -75,15 +75,15 @@ impl TriggerPage {
         };
         let (triggers, next_token) = cx.read_list((token, PAGE_SIZE), request, split_response).await?;
         let next_token = if next_token.is_empty() { next_token } else { format!("{TIME_ORDER_PREFIX}{next_token}") };
-        Ok(TriggerPage { triggers, next_token, total: total.into_inner().unwrap_or_default() })
+        Ok(TriggerPage { triggers, next_page_token: next_token, total: total.into_inner().unwrap_or_default() })
     }
 
-    pub fn is_empty(&self, cx: &Cx) -> bool {
-        self.triggers.is_empty() && self.next_token.is_empty() && !cx.has_param("page")
+    pub fn is_whole_list_empty(&self, cx: &Cx) -> bool {
+        self.triggers.is_empty() && self.next_page_token.is_empty() && !cx.has_param("page")
     }
 
     /// Returns a text with the length of the whole list.
-    pub fn note(&self, cx: &Cx) -> String {
+    pub fn total_count_text(&self, cx: &Cx) -> String {
         let count = cx.format_trigger_count(self.total.count.max(self.triggers.len() as u64));
         match self.total.at_least {
             true => tr!(cx, "{count} 이상 (끝까지 세지 않음)", "At least {count}; the rest were not counted"),
@@ -93,7 +93,7 @@ impl TriggerPage {
 
     /// Returns the text for a page without rows.
     pub fn empty_text(&self, cx: &Cx) -> &'static str {
-        match self.next_token.is_empty() {
+        match self.next_page_token.is_empty() {
             true if cx.has_param("page") => cx.t("더 이상 없습니다.", "There are no more."),
             true => cx.t("조건에 맞는 트리거가 없습니다.", "No trigger matches."),
             false => cx.t(

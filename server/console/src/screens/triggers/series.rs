@@ -31,7 +31,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         series.iter().map(|series| series_row(cx, series)),
         cx.t("시리즈가 없습니다.", "There are no series."),
     );
-    let blocks = warnings(cx, &series).into_iter().chain([table, pager::links(cx, &next, &[])]);
+    let blocks = warnings(cx, &series).into_iter().chain([table, pager::navigation_links(cx, &next, &[])]);
     Ok(cx.live_page(Page::new(title, vec![Section::new("", blocks.collect()).refresh_id("series")])))
 }
 
@@ -47,7 +47,7 @@ fn series_row(cx: &Cx, series: &Series) -> [Cell; 8] {
         _ => (cx.badge(Tone::Muted, "종료", "Ended"), None),
     };
     let counts = status.counts.unwrap_or_default();
-    let left_out = [
+    let skipped = [
         (counts.missed, cx.t("놓침", "missed")),
         (counts.overlap, cx.t("이전 실행과 겹침", "overlapped")),
         (counts.excluded, cx.t("제외", "excluded")),
@@ -55,7 +55,7 @@ fn series_row(cx: &Cx, series: &Series) -> [Cell; 8] {
         (counts.refused, cx.t("거부", "rejected")),
         (counts.day_off, cx.t("휴일", "day off")),
     ];
-    let left_out: Vec<_> = left_out
+    let skipped: Vec<_> = skipped
         .iter()
         .filter(|(count, _)| *count > 0)
         .map(|(count, why)| format!("{why} {}", grouped(*count)))
@@ -67,7 +67,7 @@ fn series_row(cx: &Cx, series: &Series) -> [Cell; 8] {
         Cell::Text(format!("{} {}", status.description, series.time_zone)),
         cx.time_cell(status.next.and_then(|next| next.due)),
         Cell::number(counts.ran),
-        Cell::Text(left_out.join(", ")),
+        Cell::Text(skipped.join(", ")),
         Cell::actions(id, [action]),
     ]
 }
@@ -82,13 +82,13 @@ fn warnings(cx: &Cx, all: &[Series]) -> Option<Block> {
     (!lines.is_empty()).then(|| Notice::new(Tone::Warning, cx.t("경고", "Warnings"), lines).into())
 }
 
-async fn revision(cx: &Cx) -> Result<Option<SeriesRevision>, Error> {
+async fn current_revision(cx: &Cx) -> Result<Option<SeriesRevision>, Error> {
     let node = cx.node();
     series_revision::find(node, &cx.namespace, cx.param("id"), Call::with_timeout(node.config().call_timeout)).await
 }
 
 /// The form carries the series' revision as `seen`, so that sending it again does not undo a later change.
-pub async fn change_form(cx: &Cx) -> ScreenResult {
+pub async fn pause_or_resume_form(cx: &Cx) -> ScreenResult {
     let id = cx.param("id");
     let (title, text) = match cx.param("action") {
         "pause" => (
@@ -106,7 +106,7 @@ pub async fn change_form(cx: &Cx) -> ScreenResult {
             ),
         ),
     };
-    let shown_revision = revision(cx).await?.map(|revision| revision.number.to_string()).unwrap_or_default();
+    let shown_revision = current_revision(cx).await?.map(|revision| revision.number.to_string()).unwrap_or_default();
     let form = cx.post_form(
         "series-change",
         &[cx.params_named(&["id", "action"]), vec![("seen", &*shown_revision)]].concat(),
@@ -115,12 +115,12 @@ pub async fn change_form(cx: &Cx) -> ScreenResult {
     Ok(cx.form_page(title, vec![Block::Text(text.into())], form, cx.url("series", &[])))
 }
 
-pub async fn change(cx: &Cx) -> ScreenResult {
+pub async fn pause_or_resume(cx: &Cx) -> ScreenResult {
     let id = cx.required_text("id")?;
     let wants_pause = cx.param("action") == "pause";
     let undoes_later_change =
         |current: SeriesRevision| current.is_paused != wants_pause && current.number.to_string() != cx.param("seen");
-    if cx.has_param("seen") && revision(cx).await?.is_some_and(undoes_later_change) {
+    if cx.has_param("seen") && current_revision(cx).await?.is_some_and(undoes_later_change) {
         let text = cx.t(
             "이 화면을 연 뒤에 시리즈가 변경되어 적용하지 않았습니다. 그래도 적용하려면 다시 누르세요.",
             "The series was changed after you opened this form, so nothing was done. Submit again to go ahead.",

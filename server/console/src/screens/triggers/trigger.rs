@@ -4,9 +4,9 @@ use input::number::grouped;
 use node::error::Error;
 use proto::v1::{GetRequest, GetTopicRequest, ListBacklogRequest, Progress, Trigger, TriggerState};
 
-use super::actions::{TriggerAction, is_caller_owned, owner_link};
+use super::actions::{TriggerAction, is_caller_owned, owning_record_link};
 use super::list::labels_text;
-use super::{attempts, links};
+use super::{attempts, trigger_links};
 use crate::context::Cx;
 use crate::format::from_proto_time;
 use crate::view::{Block, Cell, Link, Notice, NoticeLine, Page, ScreenResult, Section, Tone};
@@ -20,13 +20,14 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let mut sections = Vec::new();
     let explanation = |blocks| cx.section_or_error("", blocks).without_frame().refresh_id("why");
     if trigger.blocked.is_some() {
-        sections = links::explain_blocking(cx, &trigger).await.unwrap_or_else(|error| vec![explanation(Err(error))]);
+        sections =
+            trigger_links::explain_blocking(cx, &trigger).await.unwrap_or_else(|error| vec![explanation(Err(error))]);
     } else if matches!(trigger.state(), TriggerState::Scheduled | TriggerState::Fired) {
         sections.push(explanation(explain_waiting(cx, &trigger).await.map(|notice| vec![notice.into()])));
     } else if trigger.state() == TriggerState::DeadLettered && !trigger.dropped {
         let remedy = TriggerAction::Requeue
             .why_not_applicable(cx, &trigger)
-            .or_else(|| TriggerAction::Drop.why_not_applicable(cx, &trigger));
+            .or_else(|| TriggerAction::DropDeadLetter.why_not_applicable(cx, &trigger));
         let title = cx.t("저절로 다시 실행되지 않습니다", "It will not run again by itself");
         sections.push(explanation(Ok(vec![Notice::new(Tone::Bad, title, remedy).into()])));
     }
@@ -35,16 +36,22 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         let text = if message.is_empty() { amount } else { format!("{amount} · {message}") };
         sections.push(Section::new(cx.t("진행 상황", "Progress"), vec![Block::Progress { text, done, total }]));
     }
-    sections.extend(links::sections(cx, &trigger));
+    sections.extend(trigger_links::sections(cx, &trigger));
     sections.push(Section::new(cx.t("상세", "Details"), vec![details(cx, &trigger)]));
     sections.extend(attempts::section(cx, &trigger));
     if trigger.state() == TriggerState::Completed && (trigger.unreadable || !trigger.output.is_empty()) {
-        sections.push(Section::new(cx.t("출력", "Output"), vec![content(cx, &trigger, &trigger.output)]));
+        sections
+            .push(Section::new(cx.t("출력", "Output"), vec![payload_or_output_block(cx, &trigger, &trigger.output)]));
     } else {
-        sections.push(Section::new(cx.t("페이로드", "Payload"), vec![content(cx, &trigger, &trigger.payload)]));
+        sections.push(Section::new(
+            cx.t("페이로드", "Payload"),
+            vec![payload_or_output_block(cx, &trigger, &trigger.payload)],
+        ));
     }
-    let actions =
-        [TriggerAction::Move].into_iter().chain(TriggerAction::FOR_SELECTION).map(|action| action.link(cx, &trigger));
+    let actions = [TriggerAction::Reschedule]
+        .into_iter()
+        .chain(TriggerAction::FOR_SELECTED_ROWS)
+        .map(|action| action.form_link(cx, &trigger));
     Ok(cx.live_page(Page::new(&trigger.id, sections).actions(actions)))
 }
 
@@ -54,10 +61,10 @@ fn details(cx: &Cx, trigger: &Trigger) -> Block {
     let campaign = trigger.labels.get("campaign").filter(|name| !name.is_empty());
     let campaign = campaign.map(|name| cx.id_cell(name, "campaigns", &[("name", name), ("topic", &trigger.topic)]));
     Block::facts([
-        (cx.t("상태", "State"), links::state_badge(cx, trigger)),
+        (cx.t("상태", "State"), trigger_links::state_badge(cx, trigger)),
         (cx.t("토픽", "Topic"), cx.topic_cell(&trigger.topic)),
         (cx.t("캠페인", "Campaign"), campaign.unwrap_or_else(|| Cell::text(""))),
-        (cx.t("소속", "Belongs to"), owner_link(cx, &trigger.id).map_or_else(|| Cell::text(""), Cell::Link)),
+        (cx.t("소속", "Belongs to"), owning_record_link(cx, &trigger.id).map_or_else(|| Cell::text(""), Cell::Link)),
         (cx.t("예정 시각", "Due"), Cell::Text(cx.format_long_time(trigger.due))),
         (cx.t("요청한 시각", "Requested time"), cx.time_cell(trigger.requested_due)),
         (cx.t("생성", "Created"), cx.time_cell(trigger.created)),
@@ -76,7 +83,7 @@ fn details(cx: &Cx, trigger: &Trigger) -> Block {
 }
 
 /// Shows the payload or the output of a trigger.
-fn content(cx: &Cx, trigger: &Trigger, bytes: &[u8]) -> Block {
+fn payload_or_output_block(cx: &Cx, trigger: &Trigger, bytes: &[u8]) -> Block {
     let keeps_payload = match trigger.state() {
         TriggerState::DeadLettered => !trigger.dropped,
         state => matches!(state, TriggerState::Scheduled | TriggerState::Fired),
@@ -108,7 +115,7 @@ pub async fn explain_waiting(cx: &Cx, trigger: &Trigger) -> Result<Notice, Error
     let topic = &trigger.topic;
     let next_due = trigger.retry_at.or(trigger.due);
     let is_due = from_proto_time(next_due).is_some_and(|at| at <= cx.now());
-    let distance = cx.relative_time(next_due);
+    let distance = cx.format_relative_time(next_due);
     let title = match trigger.retry_at {
         _ if trigger.delivered => tr!(cx, "실행기에서 실행 중입니다", "An executor is running it"),
         _ if is_due => tr!(cx, "{distance}부터 기다리고 있습니다", "It is waiting (due {distance})"),
@@ -164,13 +171,13 @@ pub async fn explain_waiting(cx: &Cx, trigger: &Trigger) -> Result<Notice, Error
 }
 
 pub async fn change_form(cx: &Cx) -> ScreenResult {
-    let action = TriggerAction::requested(cx)?;
+    let action = TriggerAction::from_request(cx)?;
     let trigger = get_trigger(cx).await?;
-    let title = action.button(cx);
+    let title = action.button_text(cx);
     let back = cx.url("trigger", &[("id", &trigger.id)]);
     let facts = Block::facts([
         ("ID", Cell::Id(trigger.id.clone())),
-        (cx.t("상태", "State"), links::state_badge(cx, &trigger)),
+        (cx.t("상태", "State"), trigger_links::state_badge(cx, &trigger)),
         (cx.t("토픽", "Topic"), Cell::Id(trigger.topic.clone())),
         (cx.t("예정 시각", "Due"), Cell::Text(cx.format_long_time(trigger.due))),
         (cx.t("최근 오류", "Last error"), Cell::text(&trigger.last_error)),
@@ -182,43 +189,47 @@ pub async fn change_form(cx: &Cx) -> ScreenResult {
     }
     let generation = trigger.generation.to_string();
     let blocked = if trigger.blocked.is_some() { "yes" } else { "" };
-    let hidden =
-        [("id", trigger.id.as_str()), ("action", action.name()), ("generation", &generation), ("blocked", blocked)];
+    let hidden = [
+        ("id", trigger.id.as_str()),
+        ("action", action.param_value()),
+        ("generation", &generation),
+        ("blocked", blocked),
+    ];
     let form = match action {
-        TriggerAction::Move => cx
+        TriggerAction::Reschedule => cx
             .post_form("trigger-change", &hidden, cx.t("다음", "Continue"))
             .fields([cx.time_field("due", cx.t("새 시각", "New time"), trigger.due).required()]),
         _ => cx
             .post_form("trigger-change", &hidden, title)
-            .fields((action == TriggerAction::Drop).then(|| cx.reason_field())),
+            .fields((action == TriggerAction::DropDeadLetter).then(|| cx.reason_field())),
     };
-    let blocks = [facts].into_iter().chain(links::caution(cx, &trigger, action)).collect();
+    let blocks = [facts].into_iter().chain(trigger_links::warning_before_action(cx, &trigger, action)).collect();
     Ok(cx.form_page(title, blocks, if action.is_dangerous() { form.dangerous() } else { form }, back))
 }
 
 pub async fn change(cx: &Cx) -> ScreenResult {
-    let action = TriggerAction::requested(cx)?;
+    let action = TriggerAction::from_request(cx)?;
     let id = cx.required_text("id")?;
     let generation = cx.required_number("generation")?;
-    if action == TriggerAction::Move && !cx.has_param("confirmed") {
+    if action == TriggerAction::Reschedule && !cx.has_param("confirmed") {
         let due = cx.required_time("due")?;
         let mut time = cx.format_long_time(due);
         if from_proto_time(due).is_some_and(|due| due <= cx.now()) && !cx.has_param("blocked") {
             time += cx.t(". 지난 시각이므로 바로 발동됩니다.", ". This time has passed, so it fires at once.");
         }
         let facts = Block::facts([("ID", Cell::Id(id)), (cx.t("새 시각", "New time"), Cell::Text(time))]);
-        return Ok(cx.confirmation_page(cx.t("새 시각 확인", "Check the new time"), facts, action.button(cx)));
+        return Ok(cx.confirmation_page(cx.t("새 시각 확인", "Check the new time"), facts, action.button_text(cx)));
     }
     action.apply(cx, id, generation).await?;
     let notice = match action {
-        TriggerAction::Move => cx.t("트리거를 옮겼습니다.", "The trigger is moved."),
-        TriggerAction::Run => cx.t("트리거의 예정 시각을 지금으로 바꿨습니다.", "The trigger is due now."),
-        TriggerAction::Retry => cx.t("재시도 시각을 지금으로 바꿨습니다.", "The next attempt is due now."),
+        TriggerAction::Reschedule => cx.t("트리거를 옮겼습니다.", "The trigger is moved."),
+        TriggerAction::RunNow => cx.t("트리거의 예정 시각을 지금으로 바꿨습니다.", "The trigger is due now."),
+        TriggerAction::RetryNow => cx.t("재시도 시각을 지금으로 바꿨습니다.", "The next attempt is due now."),
         TriggerAction::Requeue => cx.t("트리거를 다시 대기열에 넣었습니다.", "The trigger is requeued."),
         TriggerAction::Cancel => cx.t("트리거를 취소했습니다.", "The trigger is cancelled."),
         TriggerAction::Abort => cx.t("트리거를 중단했습니다.", "The trigger is aborted."),
-        TriggerAction::Close => cx.t("부모 트리거를 마감했습니다.", "The parent is closed."),
-        TriggerAction::Drop => {
+        TriggerAction::CloseChildren => cx.t("부모 트리거를 마감했습니다.", "The parent is closed."),
+        TriggerAction::DropDeadLetter => {
             return Ok(cx.redirect_with_notice(
                 cx.t("데드 레터를 폐기했습니다.", "The dead letter is dropped."),
                 "dead-letters",

@@ -12,7 +12,7 @@ use crate::wire::status;
 pub const PART_BYTES_MAX: usize = 16 << 10;
 
 /// The most calls in flight on one stream.
-pub const CALLS_MAX: usize = 16_384;
+pub const CALLS_IN_FLIGHT_MAX: usize = 16_384;
 
 /// A forwarded call, or its cancellation.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -29,7 +29,7 @@ pub struct ForwardedCall {
     pub timeout_us: u64,
     /// The API key that made the call. It is trusted only on a stream that was opened with a node secret.
     #[prost(string, tag = "5")]
-    pub key_id: String,
+    pub api_key_id: String,
     #[prost(string, tag = "6")]
     pub traceparent: String,
     /// The sender has stopped waiting for the call `id`. No other field is set.
@@ -61,7 +61,7 @@ impl ForwardedReply {
             Ok(response) => ForwardedReply { id, response, ..ForwardedReply::default() },
             Err(error) => ForwardedReply {
                 id,
-                error: Some(status::rpc_status(Error::Remote(Box::new(error)))),
+                error: Some(status::to_status_message(Error::Remote(Box::new(error)))),
                 ..ForwardedReply::default()
             },
         }

@@ -22,7 +22,7 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status};
 
-pub use messages::{CALLS_MAX, ForwardedCall, ForwardedReply};
+pub use messages::{CALLS_IN_FLIGHT_MAX, ForwardedCall, ForwardedReply};
 pub use stream::CallStream;
 
 use crate::error::Error;
@@ -32,23 +32,23 @@ use crate::security::tls::Tls;
 use stream::StreamPhase;
 
 /// The metadata that marks a forwarded call. Its receiver does not forward it again.
-const MARKER: &str = "bosingak-forwarded";
+const FORWARDED_HEADER: &str = "bosingak-forwarded";
 
 /// The metadata with the id of the API key that made the call. It is trusted only together with a node secret.
-pub const KEY_ID: &str = "bosingak-key-id";
+pub const API_KEY_ID_HEADER: &str = "bosingak-key-id";
 
 /// The size limit of another node's response. It is above the largest response that a node sends.
 pub const RESPONSE_BYTES_MAX: usize = 80 << 20;
 
 /// The shortest time between two attempts to open a stream to one node.
-const OPEN_EVERY: Duration = Duration::from_millis(250);
+const STREAM_REOPEN_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Connections to the client ports of other nodes, opened when needed.
 pub struct Forwarder {
     tls: Arc<Tls>,
     raft: raft::Node<PartitionMachine>,
     peers: Mutex<HashMap<String, PeerConnection>>,
-    keys: ApiKeys,
+    api_keys: ApiKeys,
 }
 
 /// The connection to one address.
@@ -62,8 +62,8 @@ struct PeerConnection {
 pub(crate) type PeerChannel = InterceptedService<Channel, NodeCredential>;
 
 impl Forwarder {
-    pub fn new(keys: ApiKeys, tls: Arc<Tls>, raft: raft::Node<PartitionMachine>) -> Forwarder {
-        Forwarder { tls, raft, peers: Mutex::default(), keys }
+    pub fn new(api_keys: ApiKeys, tls: Arc<Tls>, raft: raft::Node<PartitionMachine>) -> Forwarder {
+        Forwarder { tls, raft, peers: Mutex::default(), api_keys }
     }
 
     /// Returns the channel to a node. Fails if the address is invalid.
@@ -72,8 +72,8 @@ impl Forwarder {
     }
 
     /// Returns the stream to a node if it is open. Otherwise it starts to open one for later calls.
-    pub fn stream(&self, endpoint: &str) -> Option<Arc<CallStream>> {
-        self.with_peer(endpoint, PeerConnection::stream).ok()?
+    pub fn stream_or_start_opening(&self, endpoint: &str) -> Option<Arc<CallStream>> {
+        self.with_peer(endpoint, PeerConnection::stream_or_start_opening).ok()?
     }
 
     fn with_peer<T>(&self, endpoint: &str, use_peer: impl FnOnce(&mut PeerConnection) -> T) -> Result<T, Error> {
@@ -91,17 +91,17 @@ impl Forwarder {
             .http2_keep_alive_interval(timeouts::PING_INTERVAL)
             .keep_alive_timeout(timeouts::PING_TIMEOUT)
             .connect_with_connector_lazy(connector);
-        let channel: PeerChannel = InterceptedService::new(channel, NodeCredential(self.keys.clone()));
+        let channel: PeerChannel = InterceptedService::new(channel, NodeCredential(self.api_keys.clone()));
         Ok(use_peer(peers.entry(endpoint.to_owned()).or_insert(PeerConnection { channel, stream: None })))
     }
 }
 
 impl PeerConnection {
-    fn stream(&mut self) -> Option<Arc<CallStream>> {
+    fn stream_or_start_opening(&mut self) -> Option<Arc<CallStream>> {
         if let Some((stream, opened_at)) = &self.stream {
             match stream.phase() {
                 StreamPhase::Open => return Some(stream.clone()),
-                StreamPhase::Closing | StreamPhase::Ended if opened_at.elapsed() >= OPEN_EVERY => {}
+                StreamPhase::Closing | StreamPhase::Ended if opened_at.elapsed() >= STREAM_REOPEN_INTERVAL => {}
                 _ => return None,
             }
         }
@@ -138,19 +138,19 @@ async fn connect(
 }
 
 pub fn is_forwarded(metadata: &MetadataMap) -> bool {
-    metadata.contains_key(MARKER)
+    metadata.contains_key(FORWARDED_HEADER)
 }
 
 /// Builds a forwarded request without a timeout, for a stream.
 pub fn forwarded_stream<T>(messages: T) -> Request<T> {
-    crate::metrics::increment(crate::metrics::FORWARDED);
+    crate::metrics::increment(crate::metrics::FORWARDED_CALLS);
     mark_as_forwarded(messages)
 }
 
 /// Builds a request that its receiver does not forward. The metrics do not count it.
 pub(crate) fn mark_as_forwarded<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
-    request.metadata_mut().insert(MARKER, tonic::metadata::MetadataValue::from_static("1"));
+    request.metadata_mut().insert(FORWARDED_HEADER, tonic::metadata::MetadataValue::from_static("1"));
     request
 }
 
@@ -169,7 +169,7 @@ pub fn error_from_status(status: Status) -> Error {
 }
 
 /// Returns whether the connection failed after it may have carried the request.
-pub fn has_broken_off(status: &Status) -> bool {
+pub fn failed_after_connecting(status: &Status) -> bool {
     causes(status).next().is_some() && !causes(status).any(|cause| cause.is::<tonic::ConnectError>())
 }
 

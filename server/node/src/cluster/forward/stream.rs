@@ -14,7 +14,7 @@ use prost::Message;
 use tokio::sync::{Notify, oneshot};
 use tonic::Status;
 
-use super::messages::{CALLS_MAX, ForwardedCall, ForwardedReply, PART_BYTES_MAX};
+use super::messages::{CALLS_IN_FLIGHT_MAX, ForwardedCall, ForwardedReply, PART_BYTES_MAX};
 use super::{BytesCodec, PeerChannel, RESPONSE_BYTES_MAX, error_from_status, mark_as_forwarded, no_response_error};
 use crate::error::Error;
 use crate::ports::FORWARD_PATH;
@@ -28,7 +28,7 @@ type CallOutcome = Option<Result<Bytes, Error>>;
 pub struct CallStream {
     state: Mutex<StreamState>,
     /// Wakes the writer.
-    queued: Notify,
+    writer_wakeup: Notify,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -45,18 +45,18 @@ pub(super) enum StreamPhase {
 struct StreamState {
     phase: StreamPhase,
     last_id: u64,
-    waiting: HashMap<u64, WaitingCaller>,
+    waiting_callers: HashMap<u64, WaitingCaller>,
     /// The waiting calls that the connection has not taken yet.
-    unsent: BTreeMap<u64, ForwardedCall>,
+    unsent_calls: BTreeMap<u64, ForwardedCall>,
     /// The ids of calls that were cancelled after they had been sent.
-    cancelled: Vec<u64>,
+    unsent_cancellations: Vec<u64>,
     is_writer_idle: bool,
 }
 
 struct WaitingCaller {
     caller: oneshot::Sender<CallOutcome>,
     /// The parts of a large response that have arrived.
-    parts: Vec<u8>,
+    partial_response: Vec<u8>,
 }
 
 /// Withdraws or cancels a call when its caller stops waiting.
@@ -91,7 +91,7 @@ impl CallStream {
         let _pending: CancelOnDrop<'_> = {
             let mut state = self.state.lock();
             if state.phase != StreamPhase::Open
-                || state.waiting.len() >= CALLS_MAX
+                || state.waiting_callers.len() >= CALLS_IN_FLIGHT_MAX
                 || item.request.len() > PART_BYTES_MAX
             {
                 return None;
@@ -99,8 +99,8 @@ impl CallStream {
             state.last_id += 1;
             let id: u64 = state.last_id;
             item.id = id;
-            state.waiting.insert(id, WaitingCaller { caller, parts: Vec::new() });
-            state.unsent.insert(id, item);
+            state.waiting_callers.insert(id, WaitingCaller { caller, partial_response: Vec::new() });
+            state.unsent_calls.insert(id, item);
             self.wake_writer(state);
             CancelOnDrop { stream: self, id }
         };
@@ -114,8 +114,8 @@ impl CallStream {
     pub(super) fn end(&self, reason: &str) {
         let mut state = self.state.lock();
         state.phase = StreamPhase::Ended;
-        let unsent: BTreeMap<u64, ForwardedCall> = std::mem::take(&mut state.unsent);
-        for (id, waiter) in state.waiting.drain() {
+        let unsent: BTreeMap<u64, ForwardedCall> = std::mem::take(&mut state.unsent_calls);
+        for (id, waiter) in state.waiting_callers.drain() {
             let _ = waiter.caller.send((!unsent.contains_key(&id)).then(|| Err(no_response_error(reason))));
         }
         self.wake_writer(state);
@@ -150,15 +150,15 @@ impl CallStream {
                 if state.phase == StreamPhase::Ended {
                     return None;
                 }
-                if let Some(id) = state.cancelled.pop() {
+                if let Some(id) = state.unsent_cancellations.pop() {
                     return Some(ForwardedCall { id, is_cancelled: true, ..ForwardedCall::default() });
                 }
-                if let Some((_, item)) = state.unsent.pop_first() {
+                if let Some((_, item)) = state.unsent_calls.pop_first() {
                     return Some(item);
                 }
                 state.is_writer_idle = true;
             }
-            self.queued.notified().await;
+            self.writer_wakeup.notified().await;
             // Let the other ready tasks run first, since they may forward calls too.
             tokio::task::yield_now().await;
         }
@@ -168,7 +168,7 @@ impl CallStream {
         let was_idle: bool = std::mem::take(&mut state.is_writer_idle);
         drop(state);
         if was_idle {
-            self.queued.notify_one();
+            self.writer_wakeup.notify_one();
         }
     }
 
@@ -178,20 +178,22 @@ impl CallStream {
             if state.phase == StreamPhase::Open {
                 state.phase = StreamPhase::Closing;
             }
-            state.unsent.clear();
-            for (_, waiter) in state.waiting.extract_if(|id, _| *id > reply.id) {
+            state.unsent_calls.clear();
+            for (_, waiter) in state.waiting_callers.extract_if(|id, _| *id > reply.id) {
                 let _ = waiter.caller.send(None);
             }
         } else if reply.has_more {
-            let Some(waiter) = state.waiting.get_mut(&reply.id) else { return Ok(()) };
-            if waiter.parts.len() >= RESPONSE_BYTES_MAX {
+            let Some(waiter) = state.waiting_callers.get_mut(&reply.id) else { return Ok(()) };
+            if waiter.partial_response.len() >= RESPONSE_BYTES_MAX {
                 return Err(Status::internal(format!("a response has more than {RESPONSE_BYTES_MAX} bytes")));
             }
-            waiter.parts.extend_from_slice(&reply.response);
-        } else if let Some(WaitingCaller { caller, mut parts }) = state.waiting.remove(&reply.id) {
+            waiter.partial_response.extend_from_slice(&reply.response);
+        } else if let Some(WaitingCaller { caller, partial_response: mut parts }) =
+            state.waiting_callers.remove(&reply.id)
+        {
             drop(state);
             let _ = caller.send(Some(match reply.error {
-                Some(error) => Err(error_from_status(status::from_message(error))),
+                Some(error) => Err(error_from_status(status::from_status_message(error))),
                 None if parts.is_empty() => Ok(reply.response),
                 None => {
                     parts.extend_from_slice(&reply.response);
@@ -206,8 +208,8 @@ impl CallStream {
 impl Drop for CancelOnDrop<'_> {
     fn drop(&mut self) {
         let mut state = self.stream.state.lock();
-        if state.waiting.remove(&self.id).is_some() && state.unsent.remove(&self.id).is_none() {
-            state.cancelled.push(self.id);
+        if state.waiting_callers.remove(&self.id).is_some() && state.unsent_calls.remove(&self.id).is_none() {
+            state.unsent_cancellations.push(self.id);
             self.stream.wake_writer(state);
         }
     }
@@ -277,7 +279,7 @@ mod tests {
         assert_eq!(send(&stream), [(1, true)]);
         assert!(is_unknown(expired.await));
         assert_eq!(send(&stream), [(2, true)]);
-        assert!(stream.state.lock().waiting.is_empty());
+        assert!(stream.state.lock().waiting_callers.is_empty());
     }
 
     /// Fails if a call that may have been started is handed back, which would make it run twice.
@@ -306,7 +308,7 @@ mod tests {
     async fn the_size_and_the_number_of_calls_are_limited() {
         let stream = open();
         assert!(stream.call(ForwardedCall { request: vec![0; PART_BYTES_MAX + 1].into(), ..item() }).await.is_none());
-        let _calls: Vec<_> = (0..CALLS_MAX).map(|_| begin(&stream)).collect();
+        let _calls: Vec<_> = (0..CALLS_IN_FLIGHT_MAX).map(|_| begin(&stream)).collect();
         assert!(stream.call(item()).await.is_none());
     }
 }

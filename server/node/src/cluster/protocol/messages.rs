@@ -36,12 +36,12 @@ pub struct HealthReport {
     pub replicas: Vec<ReplicaReport>,
     /// The members that it cannot reach.
     #[prost(uint64, repeated, tag = "3")]
-    pub unreachable: Vec<u64>,
+    pub unreachable_nodes: Vec<u64>,
     #[prost(bool, tag = "4")]
     pub drained: bool,
     /// Why it hands leadership to other nodes, as in "it is drained". Empty if it does not.
     #[prost(string, tag = "5")]
-    pub unfit: String,
+    pub reason_not_to_lead: String,
     /// Its alarms about nodes whose gift encryption key differs from its own.
     #[prost(string, repeated, tag = "6")]
     pub gift_key_alarms: Vec<String>,
@@ -55,17 +55,17 @@ pub struct HealthReport {
     pub replica_count: Option<ReplicaCount>,
     /// The snapshots that it is sending to new replicas, as a leader.
     #[prost(message, repeated, tag = "75")]
-    pub copies: Vec<proto::admin::v1::ReplicaCopy>,
+    pub snapshot_copies: Vec<proto::admin::v1::ReplicaCopy>,
     /// Its free disk space above `storage.free_space_min`. It is sent even if it is 0, because release
     /// 0.4.0 takes its absence for unlimited space.
     #[prost(uint64, optional, tag = "76")]
-    pub spare_bytes: Option<u64>,
+    pub spare_disk_bytes: Option<u64>,
     /// The size on disk of its replica of each partition.
     #[prost(uint64, repeated, tag = "77")]
     pub replica_bytes: Vec<u64>,
     /// The partitions whose replica has halted.
     #[prost(uint32, repeated, tag = "78")]
-    pub halted: Vec<u32>,
+    pub halted_partitions: Vec<u32>,
     /// The gifts that need manual review in the partitions that it leads, by namespace.
     #[prost(btree_map = "string, uint64", tag = "86")]
     pub gifts_in_review: BTreeMap<String, u64>,
@@ -79,19 +79,19 @@ pub struct HealthReport {
 pub struct ReplicaReport {
     /// The node has no data of the partition.
     #[prost(bool, tag = "1")]
-    pub vacant: bool,
+    pub has_no_replica: bool,
     /// The replica runs and is a voter.
     #[prost(bool, tag = "2")]
-    pub votes: bool,
+    pub is_running_voter: bool,
     /// The replica is in contact with a leader.
     #[prost(bool, tag = "3")]
-    pub led: bool,
+    pub has_live_leader: bool,
     /// The number of log entries that each node's replica lacks. Empty unless the reporting node leads.
     #[prost(btree_map = "uint64, uint64", tag = "4")]
-    pub lag: BTreeMap<u64, u64>,
+    pub entries_behind_by_node: BTreeMap<u64, u64>,
     /// Why the partition's time does not follow the leader's clock, or empty.
     #[prost(string, tag = "5")]
-    pub clock_hold: String,
+    pub clock_alarm: String,
     #[prost(uint64, tag = "6")]
     pub term: u64,
     /// The members of the partition as this replica knows them.
@@ -101,7 +101,7 @@ pub struct ReplicaReport {
     pub learners: Vec<u64>,
     /// See [`raft::Group::entries_behind`].
     #[prost(uint64, optional, tag = "65")]
-    pub behind: Option<u64>,
+    pub entries_behind: Option<u64>,
 }
 
 /// The warnings of a node, and the data that must be the same on all nodes.
@@ -109,18 +109,18 @@ pub struct ReplicaReport {
 pub struct WarningReport {
     /// A hash of the API keys file. Empty if the node has no readable one.
     #[prost(bytes = "bytes", tag = "1")]
-    pub keys: Bytes,
+    pub api_keys_hash: Bytes,
     /// A hash of the gift key in use. Empty without a key.
     #[prost(bytes = "bytes", tag = "2")]
-    pub gift_key: Bytes,
+    pub gift_key_hash: Bytes,
     #[prost(string, repeated, tag = "3")]
     pub warnings: Vec<String>,
     /// The version of the node's time zone data.
     #[prost(string, tag = "50")]
-    pub zone_data: String,
+    pub tzdb_version: String,
     /// The nodes with which its configuration would bootstrap a cluster.
     #[prost(uint64, repeated, tag = "60")]
-    pub founders: Vec<u64>,
+    pub initial_members: Vec<u64>,
 }
 
 /// A replica count with its version. Ordered from older to newer.
@@ -185,7 +185,7 @@ pub struct AssignmentBatch {
 
 /// An operator's choice of the leader of one partition, with its version. Ordered from older to newer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Pin {
+pub struct LeaderPin {
     pub term: u64,
     pub sequence: u64,
     /// 0 after an unpin.
@@ -194,11 +194,12 @@ pub struct Pin {
 
 /// The pins by partition. It is text, with a line for each: partition, term, sequence number and node.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct PinTable(pub BTreeMap<u32, Pin>);
+pub struct PinTable(pub BTreeMap<u32, LeaderPin>);
 
 impl WireFormat for PinTable {
     fn to_bytes(&self) -> Vec<u8> {
-        let line = |(partition, pin): (&u32, &Pin)| format!("{partition} {} {} {}\n", pin.term, pin.sequence, pin.node);
+        let line =
+            |(partition, pin): (&u32, &LeaderPin)| format!("{partition} {} {} {}\n", pin.term, pin.sequence, pin.node);
         self.0.iter().map(line).collect::<String>().into()
     }
 
@@ -206,7 +207,7 @@ impl WireFormat for PinTable {
         let pin = |line: &str| {
             let numbers: Vec<u64> = line.split(' ').map(|word| word.parse().ok()).collect::<Option<_>>()?;
             let [partition, term, sequence, node] = numbers[..] else { return None };
-            Some((u32::try_from(partition).ok()?, Pin { term, sequence, node }))
+            Some((u32::try_from(partition).ok()?, LeaderPin { term, sequence, node }))
         };
         let pins = std::str::from_utf8(bytes).ok().and_then(|text| text.lines().map(pin).collect());
         pins.map(PinTable).ok_or_else(|| "expected lines of four numbers".into())
@@ -217,10 +218,10 @@ impl WireFormat for PinTable {
 #[derive(Debug, PartialEq)]
 pub struct ClockReport {
     /// Encoded as milliseconds, in eight bytes.
-    pub wall: Timestamp,
+    pub wall_time: Timestamp,
     /// For each partition that the node leads and that runs canaries (end-to-end test triggers): its number and the age
     /// of its last canary. Encoded in four bytes each, the age in milliseconds.
-    pub canaries: Vec<(u32, Duration)>,
+    pub canary_ages: Vec<(u32, Duration)>,
     /// Encoded as a final byte `d`, which is absent if this is false.
     pub drained: bool,
 }
@@ -228,8 +229,8 @@ pub struct ClockReport {
 impl WireFormat for ClockReport {
     fn to_bytes(&self) -> Vec<u8> {
         let millis = |age: &Duration| u32::try_from(age.as_millis()).unwrap_or(u32::MAX);
-        let canaries = self.canaries.iter().flat_map(|(partition, age)| [*partition, millis(age)]);
-        let wall = self.wall.as_millis().to_be_bytes().into_iter();
+        let canaries = self.canary_ages.iter().flat_map(|(partition, age)| [*partition, millis(age)]);
+        let wall = self.wall_time.as_millis().to_be_bytes().into_iter();
         wall.chain(canaries.flat_map(u32::to_be_bytes)).chain(self.drained.then_some(b'd')).collect()
     }
 
@@ -240,7 +241,11 @@ impl WireFormat for ClockReport {
             (u32::from_be_bytes([a, b, c, d]), Duration::from_millis(u32::from_be_bytes([e, f, g, h]).into()))
         };
         let wall = Timestamp::from_millis(u64::from_be_bytes(*wall));
-        Ok(ClockReport { wall, canaries: canaries.iter().map(canary).collect(), drained: rest.contains(&b'd') })
+        Ok(ClockReport {
+            wall_time: wall,
+            canary_ages: canaries.iter().map(canary).collect(),
+            drained: rest.contains(&b'd'),
+        })
     }
 }
 
@@ -293,22 +298,22 @@ mod tests {
     #[test]
     fn the_encoding_is_stable() {
         let replica = ReplicaReport {
-            vacant: true,
-            votes: true,
-            led: true,
-            lag: [(2, 9)].into(),
-            clock_hold: "c".into(),
+            has_no_replica: true,
+            is_running_voter: true,
+            has_live_leader: true,
+            entries_behind_by_node: [(2, 9)].into(),
+            clock_alarm: "c".into(),
             term: 5,
             voters: vec![1],
             learners: vec![2],
-            behind: None,
+            entries_behind: None,
         };
         let report = HealthReport {
             alarms: vec!["a".into()],
             replicas: vec![replica],
-            unreachable: vec![3],
+            unreachable_nodes: vec![3],
             drained: true,
-            unfit: "u".into(),
+            reason_not_to_lead: "u".into(),
             gift_key_alarms: vec!["g".into()],
             node: 4,
             zone: "z".into(),
@@ -321,7 +326,7 @@ mod tests {
         assert_eq!(report.encode_to_vec(), bytes);
 
         let canaries = vec![(2, Duration::from_millis(3))];
-        let clock = ClockReport { wall: Timestamp::from_millis(1), canaries, drained: true };
+        let clock = ClockReport { wall_time: Timestamp::from_millis(1), canary_ages: canaries, drained: true };
         assert_eq!(clock.to_bytes(), b"\0\0\0\0\0\0\0\x01\0\0\0\x02\0\0\0\x03d");
         assert_eq!(ClockReport::from_bytes(&clock.to_bytes()), Ok(clock));
     }

@@ -18,18 +18,18 @@ pub use messages::*;
 pub(crate) const CLOCK: Opcode<(), ClockReport> = opcode(b'c');
 pub(crate) const WARNINGS: Opcode<(), WarningReport> = opcode(b'h');
 /// Every release answers it, and every connection begins with it.
-pub(crate) const LEVEL: Opcode<(), BuildLevel> = opcode(b'l');
+pub(crate) const FEATURE_LEVEL: Opcode<(), BuildLevel> = opcode(b'l');
 /// Requests the node's last applied index of each partition.
-pub(crate) const APPLIED: Opcode<(), AppliedIndexes> = opcode(b'a');
+pub(crate) const APPLIED_INDEXES: Opcode<(), AppliedIndexes> = opcode(b'a');
 /// The one exception to the closed list: this probe must measure the connection of the heartbeats.
-pub(crate) const FITNESS: Opcode<fitness::Report, fitness::Report> = opcode(b'f');
+pub(crate) const FITNESS_PROBE: Opcode<fitness::Report, fitness::Report> = opcode(b'f');
 pub const HEALTH: Opcode<(), HealthReport> = opcode(b's');
 pub const BOOTSTRAP_OPTIONS: Opcode<(), BootstrapOptions> = opcode(b'F');
 /// Asks a leader to propose the settings of a topic.
 pub(crate) const SET_TOPIC: Opcode<PartitionCommand<SetTopic>, ()> = opcode(b't');
 pub(crate) const SET_NAMESPACE: Opcode<PartitionCommand<SetNamespace>, ()> = opcode(b'n');
 pub(crate) const QUOTA_USE: Opcode<QuotaReport, ()> = opcode(b'q');
-pub(crate) const PINS: Opcode<PinTable, ()> = opcode(b'p');
+pub(crate) const LEADER_PINS: Opcode<PinTable, ()> = opcode(b'p');
 pub(crate) const REPLICA_COUNT: Opcode<ReplicaCount, ()> = opcode(b'R');
 /// Reports on shares of limits, for the leader of partition 0.
 pub(crate) const SHARE_REPORTS: Opcode<ShareReportBatch, ()> = opcode(b'w');
@@ -52,8 +52,14 @@ impl<Q: WireFormat, R: WireFormat> Opcode<Q, R> {
     }
 
     /// Sends the query to a node that need not be a member yet.
-    pub async fn ask_at(&self, raft: &Raft, member: &Member, body: &Q, timeout: Duration) -> Result<R, CallError> {
-        R::from_bytes(&raft.call_at(member, self.encode(body), timeout).await?).map_err(CallError::Refused)
+    pub async fn ask_at_address(
+        &self,
+        raft: &Raft,
+        member: &Member,
+        body: &Q,
+        timeout: Duration,
+    ) -> Result<R, CallError> {
+        R::from_bytes(&raft.call_at_address(member, self.encode(body), timeout).await?).map_err(CallError::Refused)
     }
 
     /// Sends the query to all other members at once, and returns the responses that arrive in time.
@@ -65,7 +71,7 @@ impl<Q: WireFormat, R: WireFormat> Opcode<Q, R> {
     }
 
     /// Answers an encoded request with `handler`. Returns `None` if it has another opcode.
-    pub(crate) fn answer(
+    pub(crate) fn answer_if_matches(
         &self,
         request: &[u8],
         handler: impl FnOnce(Q) -> Result<R, String>,
@@ -81,7 +87,7 @@ impl<Q: WireFormat, R: WireFormat> Opcode<Q, R> {
 
 impl<Q: WireFormat> Opcode<Q, ()> {
     /// Like [`Self::answer_if_matches`], for a handler that returns nothing and cannot fail.
-    pub(crate) fn receive(&self, request: &[u8], handler: impl FnOnce(Q)) -> Option<Result<Bytes, String>> {
+    pub(crate) fn receive_if_matches(&self, request: &[u8], handler: impl FnOnce(Q)) -> Option<Result<Bytes, String>> {
         Some(Q::from_bytes(request.strip_prefix(&[self.0])?).map(handler).map(|()| Bytes::new()))
     }
 }

@@ -12,28 +12,28 @@ const PERIODS: usize = 5;
 #[derive(Default)]
 pub(super) struct QuotaMeter {
     /// The triggers of calls that are in flight, or that wait for the counts of the other nodes.
-    in_flight: u64,
+    reserved_triggers: u64,
     /// The rate of the token bucket. A change of rate refills the bucket, so an excess under the old rate is forgotten.
     rate: u32,
     /// At most the tokens of one second. Negative after an excess.
     tokens: f64,
     filled_at: Duration,
     /// The tokens taken on this node since the last report.
-    unreported: u64,
+    unreported_tokens: u64,
     /// The tokens taken on all nodes in the current period.
-    current_period: u64,
-    periods: [u64; PERIODS],
+    current_period_tokens: u64,
+    earlier_period_tokens: [u64; PERIODS],
 }
 
 impl QuotaMeter {
     /// Returns the triggers that calls on this node have reserved.
-    pub fn in_flight(&self) -> u64 {
-        self.in_flight
+    pub fn reserved_triggers(&self) -> u64 {
+        self.reserved_triggers
     }
 
     /// Reserves `count` triggers.
     pub fn reserve(&mut self, count: u64) {
-        self.in_flight += count;
+        self.reserved_triggers += count;
     }
 
     /// Takes the tokens for `count` triggers. A rate of 0 is unlimited.
@@ -50,13 +50,13 @@ impl QuotaMeter {
             return Err(ExceededQuota::Rate { limit: self.rate.into(), used, retry_after });
         }
         self.spend(count);
-        self.unreported += count;
+        self.unreported_tokens += count;
         Ok(())
     }
 
     /// Releases the reservation of a finished call.
     pub fn release(&mut self, count: u64) {
-        self.in_flight -= count;
+        self.reserved_triggers -= count;
     }
 
     /// Records that another node admitted `count` triggers under this rate.
@@ -67,15 +67,15 @@ impl QuotaMeter {
 
     /// Ends a report period. Returns the rate, and the tokens that this node took in the period.
     pub fn end_period(&mut self) -> (u32, u64) {
-        self.periods.rotate_right(1);
-        self.periods[0] = std::mem::take(&mut self.current_period);
-        (self.rate, std::mem::take(&mut self.unreported))
+        self.earlier_period_tokens.rotate_right(1);
+        self.earlier_period_tokens[0] = std::mem::take(&mut self.current_period_tokens);
+        (self.rate, std::mem::take(&mut self.unreported_tokens))
     }
 
     /// Returns the average rate of all nodes over the last periods.
-    pub fn per_second(&self) -> u32 {
+    pub fn schedules_per_second(&self) -> u32 {
         let seconds = REPORT_EVERY.as_secs_f64() * PERIODS as f64;
-        (self.periods.iter().sum::<u64>() as f64 / seconds).ceil() as u32
+        (self.earlier_period_tokens.iter().sum::<u64>() as f64 / seconds).ceil() as u32
     }
 
     fn refill(&mut self, rate: u32, now: Duration) {
@@ -88,7 +88,7 @@ impl QuotaMeter {
 
     fn spend(&mut self, count: u64) {
         self.tokens -= count as f64;
-        self.current_period = self.current_period.saturating_add(count);
+        self.current_period_tokens = self.current_period_tokens.saturating_add(count);
     }
 }
 

@@ -34,10 +34,10 @@ use meter::{QuotaMeter, REPORT_EVERY};
 use pending::PendingCounts;
 
 pub(crate) use pending::LeaderUsageQuery;
-pub use pending::PendingQuery;
+pub use pending::PendingCountQuery;
 
 /// How long a call at the limit waits to learn whether the calls before it leave room.
-const DECIDED_WITHIN: Duration = Duration::from_secs(2);
+const UNDECIDED_WAIT_MAX: Duration = Duration::from_secs(2);
 /// How often the first waiting call asks whether the calls on other nodes have left room.
 const RECOUNT_EVERY: Duration = Duration::from_millis(5);
 
@@ -56,7 +56,7 @@ struct NamespaceUsage {
     /// Locked while the partitions are asked for their counts, so that the calls that wait share the next result.
     count_lock: tokio::sync::Mutex<()>,
     /// The result of the latest count.
-    counts: Mutex<Option<Arc<PendingCounts>>>,
+    pending_counts: Mutex<Option<Arc<PendingCounts>>>,
 }
 
 /// The quota reserved for one call's triggers, until they count as pending or turn out not to be new. It holds the
@@ -68,7 +68,7 @@ pub struct QuotaReservation(Option<(Arc<NamespaceUsage>, u64)>);
 /// The inputs of a quota check.
 pub(crate) struct QuotaCheck<'a> {
     /// The id of this node.
-    pub node: u64,
+    pub own_node_id: u64,
     pub quotas: &'a Quotas,
     pub queries: &'a QueryRouter,
     pub clock: &'a Clock,
@@ -83,11 +83,11 @@ impl Quotas {
     /// quota.
     pub fn schedules_per_second(&self, namespace: &str) -> u32 {
         let usage = self.0.lock().get(namespace).cloned();
-        usage.map_or(0, |usage| usage.meter.lock().per_second())
+        usage.map_or(0, |usage| usage.meter.lock().schedules_per_second())
     }
 
     /// Applies the report of another node.
-    pub(crate) fn receive(&self, report: QuotaReport, now: Duration) {
+    pub(crate) fn apply_peer_report(&self, report: QuotaReport, now: Duration) {
         for remote_use in report.namespaces {
             self.usage(&remote_use.namespace).meter.lock().record_remote_use(
                 remote_use.schedules_per_second,
@@ -118,7 +118,7 @@ impl Quotas {
 impl QuotaCheck<'_> {
     /// Reserves quota for the number of new triggers that `count_new` returns. At most `schedules_max` of them count
     /// against the rate.
-    pub async fn admit(
+    pub async fn reserve_quota(
         &self,
         schedules_max: u64,
         count_new: &(impl Fn(&dyn Read) -> Result<u64, StoreError> + Sync),
@@ -127,45 +127,47 @@ impl QuotaCheck<'_> {
             return Ok(QuotaReservation::default());
         }
         let usage = self.quotas.usage(self.namespace);
-        let mut count = self.partition.find_local(count_new)?;
-        let mut queue_head = None;
-        let arrived = Instant::now();
-        let deadline = arrived + DECIDED_WITHIN;
+        let mut count = self.partition.point_read_local(count_new)?;
+        let mut wait_queue_guard = None;
+        let arrived_at = Instant::now();
+        let deadline = arrived_at + UNDECIDED_WAIT_MAX;
         while count > 0 {
             let call_finished = usage.call_finished.notified();
-            let counts = usage.counts.lock().clone();
-            let exceeded = match self.reserve(&usage, counts.as_deref(), count) {
+            let counts = usage.pending_counts.lock().clone();
+            let exceeded = match self.reserve_tentatively(&usage, counts.as_deref(), count) {
                 Ok((reservation, reserved_earlier)) => {
-                    queue_head = None;
-                    let fits = self.confirm(&usage, reserved_earlier, count, deadline).await?;
+                    wait_queue_guard = None;
+                    let fits = self.confirm_reservation(&usage, reserved_earlier, count, deadline).await?;
                     let rate = self.settings.schedules_per_second;
                     let schedules = count.min(schedules_max);
-                    match fits.and_then(|()| usage.meter.lock().take_tokens(rate, schedules, self.clock.mono())) {
+                    match fits
+                        .and_then(|()| usage.meter.lock().take_tokens(rate, schedules, self.clock.monotonic_time()))
+                    {
                         Ok(()) => return Ok(reservation),
                         Err(exceeded) => exceeded,
                     }
                 }
-                Err(exceeded) if counts.as_ref().is_some_and(|counts| counts.is_exact_since(arrived)) => exceeded,
+                Err(exceeded) if counts.as_ref().is_some_and(|counts| counts.is_exact_since(arrived_at)) => exceeded,
                 // The counts may be stale, so refresh them before rejecting the call.
                 Err(_) => {
-                    self.recent_counts(&usage, arrived, count).await?;
+                    self.recent_counts(&usage, arrived_at, count).await?;
                     continue;
                 }
             };
             let may_wait = matches!(exceeded, ExceededQuota::Undecided { .. }) && Instant::now() < deadline;
             // Count again after a rejection: this may be a retry, and its first attempt may have filled the quota.
             let recounted = if may_wait {
-                self.partition.find_local(count_new)?
+                self.partition.point_read_local(count_new)?
             } else {
-                queue_head = None;
-                self.partition.find(count_new).await?
+                wait_queue_guard = None;
+                self.partition.point_read_linearizable(count_new).await?
             };
             if recounted < count {
                 count = recounted;
             } else if !may_wait {
                 return Err(Error::QuotaExceeded { namespace: self.namespace.to_owned(), exceeded });
-            } else if queue_head.is_none() {
-                queue_head = timeout_at(deadline, usage.wait_queue.lock()).await.ok();
+            } else if wait_queue_guard.is_none() {
+                wait_queue_guard = timeout_at(deadline, usage.wait_queue.lock()).await.ok();
             } else {
                 let _ = timeout(RECOUNT_EVERY, call_finished).await;
                 self.recent_counts(&usage, Instant::now(), count).await?;
@@ -176,7 +178,7 @@ impl QuotaCheck<'_> {
 
     /// Reserves `count` triggers, unless the latest counts leave no room for them. Also returns the triggers that
     /// earlier calls on this node have reserved.
-    fn reserve(
+    fn reserve_tentatively(
         &self,
         usage: &Arc<NamespaceUsage>,
         counts: Option<&PendingCounts>,
@@ -185,9 +187,9 @@ impl QuotaCheck<'_> {
         // Count under the lock. A trigger becomes pending before its reservation ends, so the pending count or the
         // reserved count always includes it.
         let mut meter = usage.meter.lock();
-        let reserved_earlier = meter.in_flight();
+        let reserved_earlier = meter.reserved_triggers();
         if let Some(counts) = counts {
-            self.check_fits(self.pending(counts), counts.reserved_ahead + reserved_earlier, count)?;
+            self.check_fits(self.pending_triggers(counts), counts.reserved_by_lower_nodes + reserved_earlier, count)?;
         }
         meter.reserve(count);
         Ok((QuotaReservation(Some((usage.clone(), count))), reserved_earlier))
@@ -196,7 +198,7 @@ impl QuotaCheck<'_> {
     /// Checks a reservation against counts that are newer than it. So of two calls on different nodes, at least one
     /// sees the other. If they conflict, the node with the lower id keeps its reservation, and waits for the other to
     /// release its own.
-    async fn confirm(
+    async fn confirm_reservation(
         &self,
         usage: &NamespaceUsage,
         reserved_earlier: u64,
@@ -208,12 +210,18 @@ impl QuotaCheck<'_> {
         }
         loop {
             let counts = self.recent_counts(usage, Instant::now(), 0).await?;
-            let (pending, ahead) = {
+            let (pending, reserved_with_priority) = {
                 let meter = usage.meter.lock();
-                (self.pending(&counts), counts.reserved_ahead + reserved_earlier.min(meter.in_flight() - count))
+                (
+                    self.pending_triggers(&counts),
+                    counts.reserved_by_lower_nodes + reserved_earlier.min(meter.reserved_triggers() - count),
+                )
             };
-            let fits = self.check_fits(pending, ahead + counts.reserved_behind, count);
-            if fits.is_ok() || self.check_fits(pending, ahead, count).is_err() || Instant::now() >= deadline {
+            let fits = self.check_fits(pending, reserved_with_priority + counts.reserved_by_higher_nodes, count);
+            if fits.is_ok()
+                || self.check_fits(pending, reserved_with_priority, count).is_err()
+                || Instant::now() >= deadline
+            {
                 return Ok(fits);
             }
         }
@@ -228,20 +236,21 @@ impl QuotaCheck<'_> {
     ) -> Result<Arc<PendingCounts>, Error> {
         let _counting = usage.count_lock.lock().await;
         loop {
-            let latest = usage.counts.lock().clone();
-            let used = latest
-                .as_deref()
-                .map_or(0, |counts| self.pending(counts) + counts.reserved_ahead + counts.reserved_behind);
-            let headroom = self.settings.pending_max.saturating_sub(used + usage.meter.lock().in_flight() + count);
+            let latest = usage.pending_counts.lock().clone();
+            let used = latest.as_deref().map_or(0, |counts| {
+                self.pending_triggers(counts) + counts.reserved_by_lower_nodes + counts.reserved_by_higher_nodes
+            });
+            let headroom =
+                self.settings.pending_max.saturating_sub(used + usage.meter.lock().reserved_triggers() + count);
             if let Some(counts) = latest.as_ref().filter(|counts| counts.are_recent_enough(since, headroom)) {
                 return Ok(counts.clone());
             }
             let counts = PendingCounts::collect(self, headroom, latest.as_deref()).await?;
-            *usage.counts.lock() = Some(Arc::new(counts));
+            *usage.pending_counts.lock() = Some(Arc::new(counts));
         }
     }
 
-    fn pending(&self, counts: &PendingCounts) -> u64 {
+    fn pending_triggers(&self, counts: &PendingCounts) -> u64 {
         counts.total(self.partitions, self.namespace)
     }
 

@@ -29,26 +29,26 @@ use crate::partition::{Partition, Replica};
 /// A namespace is near its limit if it has room for fewer triggers than this.
 const NEAR_LIMIT_HEADROOM: u64 = 20_000;
 /// The longest time for which counts are reused.
-const AGE_MAX: Duration = Duration::from_millis(500);
+const COUNTS_AGE_MAX: Duration = Duration::from_millis(500);
 /// Counts are reused for as long as a namespace that grows by this many triggers per millisecond stays in its quota.
-const GROWTH_PER_MS: u64 = 200;
+const ASSUMED_GROWTH_PER_MS: u64 = 200;
 /// The shortest time between two rounds of queries. A call that needs new counts waits for it.
-const ROUND_EVERY_MIN: Duration = Duration::from_millis(1);
-const ANSWER_WITHIN: Duration = Duration::from_millis(500);
+const RECOUNT_INTERVAL_MIN: Duration = Duration::from_millis(1);
+const QUERY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Asks for the number of a namespace's triggers that have not ended, without dead letters.
 #[derive(prost::Message)]
-pub struct PendingQuery {
+pub struct PendingCountQuery {
     #[prost(string, tag = "1")]
     pub namespace: String,
 }
 
-impl Query for PendingQuery {
+impl Query for PendingCountQuery {
     const NAME: &'static str = "quota.pending";
     type Response = u64;
 
     async fn run(&self, replica: &Replica) -> Result<u64, Error> {
-        replica.pending(&self.namespace).ok_or_else(|| replica.not_leader())
+        replica.pending_trigger_count(&self.namespace).ok_or_else(|| replica.not_leader_error())
     }
 }
 
@@ -65,7 +65,7 @@ pub(crate) struct LeaderUsage {
     #[prost(btree_map = "uint32, uint64", tag = "1")]
     pending: BTreeMap<u32, u64>,
     #[prost(uint64, tag = "2")]
-    reserved: u64,
+    reserved_triggers: u64,
 }
 
 impl NodeQuery for LeaderUsageQuery {
@@ -76,11 +76,12 @@ impl NodeQuery for LeaderUsageQuery {
     async fn run(self, state: Arc<Self::State>, _: Partition) -> Result<LeaderUsage, Error> {
         let (quotas, partitions) = &*state;
         // Read the reservations first, because a trigger becomes pending before its reservation ends.
-        let reserved = quotas.usage(&self.namespace).meter.lock().in_flight();
-        let led = partitions.iter().filter(|partition| partition.leads() && partition.has_caught_up());
-        let pending =
-            led.filter_map(|partition| Some((partition.number(), partition.pending(&self.namespace)?))).collect();
-        Ok(LeaderUsage { pending, reserved })
+        let reserved = quotas.usage(&self.namespace).meter.lock().reserved_triggers();
+        let led_partitions = partitions.iter().filter(|partition| partition.is_leader() && partition.is_leader_ready());
+        let pending = led_partitions
+            .filter_map(|partition| Some((partition.number(), partition.pending_trigger_count(&self.namespace)?)))
+            .collect();
+        Ok(LeaderUsage { pending, reserved_triggers: reserved })
     }
 }
 
@@ -91,16 +92,16 @@ pub(super) struct PendingCounts {
     /// Whether the other leaders were asked.
     is_exact: bool,
     /// The reservations of the nodes with lower ids than this one.
-    pub reserved_ahead: u64,
+    pub reserved_by_lower_nodes: u64,
     /// The reservations of the nodes with higher ids.
-    pub reserved_behind: u64,
+    pub reserved_by_higher_nodes: u64,
 }
 
 #[derive(Clone, Copy)]
 struct PartitionCount {
     pending: u64,
     /// Whether the count comes from a complete replica on this node.
-    is_here: bool,
+    is_from_local_replica: bool,
 }
 
 impl PendingCounts {
@@ -111,9 +112,10 @@ impl PendingCounts {
         headroom: u64,
         previous: Option<&PendingCounts>,
     ) -> Result<PendingCounts, Error> {
-        let QuotaCheck { node, queries, partitions, namespace, .. } = *check;
-        if let Some(next) =
-            previous.filter(|previous| !previous.is_all_here()).map(|previous| previous.started_at + ROUND_EVERY_MIN)
+        let QuotaCheck { own_node_id: node, queries, partitions, namespace, .. } = *check;
+        if let Some(next) = previous
+            .filter(|previous| !previous.are_all_local())
+            .map(|previous| previous.started_at + RECOUNT_INTERVAL_MIN)
             && next > Instant::now()
         {
             tokio::time::sleep_until(next).await;
@@ -121,37 +123,38 @@ impl PendingCounts {
         let started_at = Instant::now();
         let is_exact = headroom < NEAR_LIMIT_HEADROOM;
         let mut reported = BTreeMap::new();
-        let mut reserved_ahead = 0;
-        let mut reserved_behind = 0;
+        let mut reserved_by_lower_nodes = 0;
+        let mut reserved_by_higher_nodes = 0;
         if is_exact {
             for (leader, usage) in ask_leaders(check).await {
-                *(if leader < node { &mut reserved_ahead } else { &mut reserved_behind }) += usage.reserved;
+                *(if leader < node { &mut reserved_by_lower_nodes } else { &mut reserved_by_higher_nodes }) +=
+                    usage.reserved_triggers;
                 reported.extend(usage.pending);
             }
         }
-        let query = &PendingQuery { namespace: namespace.to_owned() };
+        let query = &PendingCountQuery { namespace: namespace.to_owned() };
         let mut by_partition = Vec::new();
         for partition in partitions {
             let reported = reported.get(&partition.number()).copied();
-            let is_here = reported.is_none() && partition.complete_replica().is_some();
+            let is_from_local_replica = reported.is_none() && partition.complete_replica().is_some();
             let previous_count = previous.map(|previous| previous.by_partition[partition.number() as usize].pending);
             // A replica that has halted here still has its last count.
-            let last_known = previous_count.or_else(|| partition.pending(namespace));
-            let time_left = ANSWER_WITHIN.saturating_sub(last_known.map_or(Duration::ZERO, |_| started_at.elapsed()));
+            let last_known = previous_count.or_else(|| partition.pending_trigger_count(namespace));
+            let time_left = QUERY_TIMEOUT.saturating_sub(last_known.map_or(Duration::ZERO, |_| started_at.elapsed()));
             by_partition.push(async move {
                 let pending = match (reported, last_known) {
                     (Some(reported), _) => reported,
-                    (None, Some(last_known)) if !is_here && !partition.has_leader() => last_known,
+                    (None, Some(last_known)) if !is_from_local_replica && !partition.has_leader() => last_known,
                     _ => queries
                         .query_partition(partition, query, time_left)
                         .await
                         .or_else(|error| last_known.ok_or(error))?,
                 };
-                Ok::<_, Error>(PartitionCount { pending, is_here })
+                Ok::<_, Error>(PartitionCount { pending, is_from_local_replica })
             });
         }
         let by_partition = futures::future::try_join_all(by_partition).await?;
-        Ok(PendingCounts { started_at, by_partition, is_exact, reserved_ahead, reserved_behind })
+        Ok(PendingCounts { started_at, by_partition, is_exact, reserved_by_lower_nodes, reserved_by_higher_nodes })
     }
 
     /// Returns whether the other leaders were asked after `since`.
@@ -165,21 +168,26 @@ impl PendingCounts {
         if headroom < NEAR_LIMIT_HEADROOM {
             return self.is_exact_since(since);
         }
-        let age_max = if self.is_all_here() { AGE_MAX } else { Duration::from_millis(headroom / GROWTH_PER_MS) };
-        self.started_at + age_max.min(AGE_MAX) >= since
+        let age_max =
+            if self.are_all_local() { COUNTS_AGE_MAX } else { Duration::from_millis(headroom / ASSUMED_GROWTH_PER_MS) };
+        self.started_at + age_max.min(COUNTS_AGE_MAX) >= since
     }
 
     /// Returns the total, with the current counts of the replicas on this node.
     pub fn total(&self, partitions: &[Partition], namespace: &str) -> u64 {
         let count = |(partition, part): (&Partition, &PartitionCount)| {
-            let current = if part.is_here || partition.leads() { partition.pending(namespace) } else { None };
+            let current = if part.is_from_local_replica || partition.is_leader() {
+                partition.pending_trigger_count(namespace)
+            } else {
+                None
+            };
             current.unwrap_or(part.pending)
         };
         partitions.iter().zip(&self.by_partition).map(count).sum()
     }
 
-    fn is_all_here(&self) -> bool {
-        self.by_partition.iter().all(|part| part.is_here)
+    fn are_all_local(&self) -> bool {
+        self.by_partition.iter().all(|part| part.is_from_local_replica)
     }
 }
 
@@ -188,11 +196,11 @@ impl PendingCounts {
 async fn ask_leaders(check: &QuotaCheck<'_>) -> Vec<(u64, LeaderUsage)> {
     let mut leaders: BTreeSet<u64> =
         check.partitions.iter().filter(|partition| partition.has_leader()).filter_map(Partition::leader).collect();
-    leaders.remove(&check.node);
+    leaders.remove(&check.own_node_id);
     let mut answers = Vec::new();
     for leader in leaders {
         let query = LeaderUsageQuery { namespace: check.namespace.to_owned() };
-        let answer = timeout(ANSWER_WITHIN, check.queries.query_node(leader, check.partition, query));
+        let answer = timeout(QUERY_TIMEOUT, check.queries.query_node(leader, check.partition, query));
         answers.push(async move { Some((leader, answer.await.ok()?.ok()?)) });
     }
     futures::future::join_all(answers).await.into_iter().flatten().collect()

@@ -23,7 +23,7 @@ pub use summary::{ActivitySummary, ExecutorSpeed, RecentActivity};
 /// How long every minute is kept, with its errors.
 pub const RETENTION: Delay = Delay::from_secs(6 * 3_600);
 /// The interval between the samples of waiting triggers.
-pub const SAMPLE_MS: u64 = 10_000;
+pub const BACKLOG_SAMPLE_INTERVAL_MS: u64 = 10_000;
 
 /// The limits for all topics together. Reference minutes are kept in addition.
 const LIMITS: HistoryLimits = HistoryLimits { topics: 20_000, minutes: 131_072, errors: 20_000 };
@@ -37,7 +37,7 @@ struct HistoryLimits {
 /// The minutes of all topics. Clones share them.
 #[derive(Clone, Debug)]
 pub struct ActivityHistory {
-    began: Timestamp,
+    counting_since: Timestamp,
     topics: Arc<Mutex<BTreeMap<TopicName, TopicHistory>>>,
 }
 
@@ -53,8 +53,8 @@ struct TopicHistory {
 }
 
 impl ActivityHistory {
-    pub fn new(began: Timestamp) -> ActivityHistory {
-        ActivityHistory { began, topics: Arc::default() }
+    pub fn new(counting_since: Timestamp) -> ActivityHistory {
+        ActivityHistory { counting_since, topics: Arc::default() }
     }
 
     /// Adds the minutes of a dispatcher.
@@ -65,10 +65,10 @@ impl ActivityHistory {
     }
 
     /// Adds a partition's sample of the triggers that are due and not dispatched.
-    pub fn record_waiting(&self, namespace: &str, topic: &str, now: Timestamp, count: u64) {
+    pub fn record_backlog_sample(&self, namespace: &str, topic: &str, now: Timestamp, count: u64) {
         let mut minute = MinuteActivity::at(now);
         // The list has one item per sample interval of the minute. Zeros move this sample to its index.
-        minute.waiting = vec![0; (now.as_millis() % MinuteActivity::MS / SAMPLE_MS) as usize];
+        minute.waiting = vec![0; (now.as_millis() % MinuteActivity::MS / BACKLOG_SAMPLE_INTERVAL_MS) as usize];
         minute.waiting.push(count);
         self.add(namespace.into(), topic.into(), [minute]);
     }
@@ -83,18 +83,18 @@ impl ActivityHistory {
     }
 
     /// Returns the time from which a topic's minutes are complete, and those minutes.
-    pub fn minutes(&self, namespace: &str, topic: &str, now: Timestamp) -> (Timestamp, Vec<MinuteActivity>) {
+    pub fn complete_minutes(&self, namespace: &str, topic: &str, now: Timestamp) -> (Timestamp, Vec<MinuteActivity>) {
         let topics = self.topics.lock();
         let history = topics.get(&(namespace.into(), topic.into()));
-        let from_ms = start_before(now, RETENTION).max(history.map_or(0, |history| history.complete_from_ms));
+        let from_ms = first_minute_within(now, RETENTION).max(history.map_or(0, |history| history.complete_from_ms));
         let minutes =
             history.into_iter().flat_map(|history| &history.minutes).filter(|minute| minute.start_ms >= from_ms);
         (Timestamp::from_millis(from_ms), minutes.cloned().collect())
     }
 
     /// Returns the time at which this node began to count.
-    pub fn began(&self) -> Timestamp {
-        self.began
+    pub fn counting_since(&self) -> Timestamp {
+        self.counting_since
     }
 
     /// Returns a summary of each topic in the wanted namespaces.
@@ -114,7 +114,7 @@ impl ActivityHistory {
 
     fn trim_to(&self, now: Timestamp, limits: &HistoryLimits) {
         let mut topics = self.topics.lock();
-        let retained_from_ms = start_before(now, RETENTION);
+        let retained_from_ms = first_minute_within(now, RETENTION);
         if topics.len() > limits.topics {
             let by_last_minute = |(name, history): (&TopicName, &TopicHistory)| {
                 (history.minutes.last().map(|minute| minute.start_ms), name.clone())
@@ -136,14 +136,14 @@ impl ActivityHistory {
 
 impl TopicHistory {
     fn trim(&mut self, now: Timestamp, minutes_max: usize, mut errors_left: usize) {
-        let kept = minutes_since(&self.minutes, start_before(now, RETENTION));
+        let kept = minutes_since(&self.minutes, first_minute_within(now, RETENTION));
         if let Some(dropped) = kept.iter().rev().nth(minutes_max) {
             self.complete_from_ms = self.complete_from_ms.max(dropped.start_ms + MinuteActivity::MS);
         }
-        let from_ms = start_before(now, RETENTION).max(self.complete_from_ms);
+        let from_ms = first_minute_within(now, RETENTION).max(self.complete_from_ms);
         if self.minutes.first().is_some_and(|first| first.start_ms < from_ms) {
-            let evidence = summary::evidence_starts(&self.minutes);
-            self.minutes.retain(|minute| minute.start_ms >= from_ms || evidence.contains(&minute.start_ms));
+            let reference_starts = summary::reference_minute_starts(&self.minutes);
+            self.minutes.retain(|minute| minute.start_ms >= from_ms || reference_starts.contains(&minute.start_ms));
         }
         self.minutes.shrink_to(self.minutes.len() + self.minutes.len() / 4);
         for minute in self.minutes.iter_mut().rev() {
@@ -167,7 +167,7 @@ pub fn insert_minute(minutes: &mut Vec<MinuteActivity>, minute: MinuteActivity) 
 }
 
 /// Returns the start of the first minute that began at most `age` ago.
-fn start_before(now: Timestamp, age: Delay) -> u64 {
+fn first_minute_within(now: Timestamp, age: Delay) -> u64 {
     now.as_millis().saturating_sub(age.as_millis()).next_multiple_of(MinuteActivity::MS)
 }
 

@@ -10,12 +10,12 @@ use std::collections::BTreeSet;
 use scheduler::dispatcher::{ErrorCount, MinuteActivity};
 
 /// The period of [`RecentActivity::completed`] and [`RecentActivity::failed`].
-const OUTCOMES_MS: u64 = 15 * MinuteActivity::MS;
+const OUTCOMES_PERIOD_MS: u64 = 15 * MinuteActivity::MS;
 /// The period that shows the speed: two nights.
-const SPEED_MS: u64 = 50 * 60 * MinuteActivity::MS;
+const SPEED_PERIOD_MS: u64 = 50 * 60 * MinuteActivity::MS;
 /// The number of new attempts that make older results obsolete. Earlier failures are ignored if these attempts all
 /// succeed, and earlier run times if these attempts are slower.
-const REPLACED_AFTER: u64 = 3;
+const ATTEMPTS_TO_SUPERSEDE: u64 = 3;
 /// The number of failures that the retries of one trigger can explain.
 const FAILURES_PER_TRIGGER: u64 = 10;
 /// The run time is that of the latest minutes with at least this many attempts.
@@ -27,20 +27,20 @@ const SATURATED_ATTEMPTS_MIN: u64 = 8;
 /// The number of the busiest minutes that are kept as reference minutes.
 const BUSIEST_MINUTES: usize = 3;
 /// Shorter run times consist mostly of round trips, so a change in them does not show slower handlers.
-const RUN_MS_MIN: f64 = 100.0;
+const SIGNIFICANT_RUN_MS_MIN: f64 = 100.0;
 const ERRORS_MAX: usize = 8;
 
 /// The recent work of a topic in the whole cluster.
 #[derive(Clone, Debug, Default)]
 pub struct RecentActivity {
     /// The latest attempts that ended, and the sum of their times from dispatch to outcome.
-    pub ended: u64,
-    pub run_ms: u64,
+    pub ended_attempts: u64,
+    pub total_run_ms: u64,
     /// The latest completed triggers and failed attempts.
     pub completed: u64,
     pub failed: u64,
     /// The most frequent error of those attempts, or empty.
-    pub error: String,
+    pub most_frequent_error: String,
     pub speed: Option<ExecutorSpeed>,
 }
 
@@ -48,11 +48,11 @@ pub struct RecentActivity {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ExecutorSpeed {
     /// Measured only over the time in which an attempt was in flight.
-    pub per_second: f64,
+    pub attempts_per_second: f64,
     /// True if work waited for the executors meanwhile. Otherwise they may be able to go faster.
-    pub is_limit: bool,
+    pub is_top_speed: bool,
     /// The number of their handlers at that time, or 0 if that is unknown.
-    pub handlers: u32,
+    pub handler_count: u32,
 }
 
 /// One node's part of a [`RecentActivity`]. Nodes exchange it.
@@ -63,9 +63,9 @@ pub struct ActivitySummary {
     #[prost(string, tag = "2")]
     pub topic: String,
     #[prost(uint64, tag = "3")]
-    ended: u64,
+    ended_attempts: u64,
     #[prost(uint64, tag = "4")]
-    run_ms: u64,
+    total_run_ms: u64,
     /// Only nodes of release 0.4.0 read this field and the next.
     #[prost(uint64, tag = "5")]
     completed: u64,
@@ -75,7 +75,7 @@ pub struct ActivitySummary {
     errors: Vec<ErrorCount>,
     /// The minutes that show the speed and the latest outcomes, in order.
     #[prost(message, repeated, tag = "8")]
-    evidence: Vec<MinuteActivity>,
+    reference_minutes: Vec<MinuteActivity>,
 }
 
 impl ActivitySummary {
@@ -83,9 +83,9 @@ impl ActivitySummary {
         let mut summary =
             ActivitySummary { namespace: namespace.into(), topic: topic.into(), ..ActivitySummary::default() };
         for minute in minutes.iter().rev() {
-            if summary.ended < RUN_TIME_ATTEMPTS {
-                summary.ended += minute.ended;
-                summary.run_ms += minute.run_ms;
+            if summary.ended_attempts < RUN_TIME_ATTEMPTS {
+                summary.ended_attempts += minute.timed_attempts;
+                summary.total_run_ms += minute.run_ms;
             }
         }
         for minute in latest_outcomes(minutes) {
@@ -93,43 +93,50 @@ impl ActivitySummary {
             summary.failed += minute.failed;
             minute.errors.iter().for_each(|error| error.clone().add_to(&mut summary.errors, ERRORS_MAX));
         }
-        let evidence = evidence_starts(minutes);
+        let reference_starts = reference_minute_starts(minutes);
         let without_details =
             |minute: &MinuteActivity| MinuteActivity { errors: Vec::new(), waiting: Vec::new(), ..*minute };
-        summary.evidence =
-            minutes.iter().filter(|minute| evidence.contains(&minute.start_ms)).map(without_details).collect();
+        summary.reference_minutes =
+            minutes.iter().filter(|minute| reference_starts.contains(&minute.start_ms)).map(without_details).collect();
         summary
     }
 
     /// Adds the summary of another node.
     pub fn add(&mut self, other: ActivitySummary) {
-        self.ended += other.ended;
-        self.run_ms += other.run_ms;
+        self.ended_attempts += other.ended_attempts;
+        self.total_run_ms += other.total_run_ms;
         other.errors.into_iter().for_each(|error| error.add_to(&mut self.errors, usize::MAX));
-        other.evidence.into_iter().for_each(|minute| super::insert_minute(&mut self.evidence, minute));
+        other
+            .reference_minutes
+            .into_iter()
+            .for_each(|minute| super::insert_minute(&mut self.reference_minutes, minute));
     }
 
-    pub fn into_recent(self) -> RecentActivity {
+    pub fn into_recent_activity(self) -> RecentActivity {
         let mut latest = MinuteActivity::default();
-        latest_outcomes(&self.evidence).for_each(|minute| latest.add(minute.clone()));
-        let is_slower =
-            latest.ended >= REPLACED_AFTER && latest.run_ms / latest.ended > self.run_ms / self.ended.max(1);
-        let (ended, run_ms) = if is_slower { (latest.ended, latest.run_ms) } else { (self.ended, self.run_ms) };
+        latest_outcomes(&self.reference_minutes).for_each(|minute| latest.add(minute.clone()));
+        let is_slower = latest.timed_attempts >= ATTEMPTS_TO_SUPERSEDE
+            && latest.run_ms / latest.timed_attempts > self.total_run_ms / self.ended_attempts.max(1);
+        let (ended_attempts, total_run_ms) =
+            if is_slower { (latest.timed_attempts, latest.run_ms) } else { (self.ended_attempts, self.total_run_ms) };
         let error = self.errors.into_iter().max_by_key(|error| (error.count, error.last_ms));
         RecentActivity {
-            ended,
-            run_ms,
-            completed: if has_begun_to_fail(&self.evidence) { 0 } else { latest.completed },
+            ended_attempts,
+            total_run_ms,
+            completed: if has_begun_to_fail(&self.reference_minutes) { 0 } else { latest.completed },
             failed: latest.failed,
-            error: error.unwrap_or_default().error,
-            speed: estimate_speed(latest_period(&self.evidence, SPEED_MS), run_ms as f64 / ended.max(1) as f64),
+            most_frequent_error: error.unwrap_or_default().error,
+            speed: estimate_speed(
+                latest_period(&self.reference_minutes, SPEED_PERIOD_MS),
+                total_run_ms as f64 / ended_attempts.max(1) as f64,
+            ),
         }
     }
 }
 
 /// Returns the minutes that start at most `length_ms` before the minute of the latest attempt.
 fn latest_period(minutes: &[MinuteActivity], length_ms: u64) -> &[MinuteActivity] {
-    let latest = minutes.iter().rfind(|minute| minute.ended + minute.completed + minute.failed > 0);
+    let latest = minutes.iter().rfind(|minute| minute.timed_attempts + minute.completed + minute.failed > 0);
     super::minutes_since(minutes, latest.map_or(u64::MAX, |minute| minute.start_ms.saturating_sub(length_ms)))
 }
 
@@ -137,9 +144,9 @@ fn latest_period(minutes: &[MinuteActivity], length_ms: u64) -> &[MinuteActivity
 /// minutes after the last failure.
 fn latest_outcomes(minutes: &[MinuteActivity]) -> impl Iterator<Item = &MinuteActivity> {
     let minutes =
-        latest_period(minutes, OUTCOMES_MS).iter().rev().filter(|minute| minute.completed + minute.failed > 0);
+        latest_period(minutes, OUTCOMES_PERIOD_MS).iter().rev().filter(|minute| minute.completed + minute.failed > 0);
     let faultless = minutes.clone().take_while(|minute| minute.failed == 0);
-    let has_recovered = faultless.map(|minute| minute.completed).sum::<u64>() >= REPLACED_AFTER;
+    let has_recovered = faultless.map(|minute| minute.completed).sum::<u64>() >= ATTEMPTS_TO_SUPERSEDE;
     minutes.take_while(move |minute| !has_recovered || minute.failed == 0)
 }
 
@@ -149,23 +156,23 @@ fn has_begun_to_fail(minutes: &[MinuteActivity]) -> bool {
     let failures_since_success: u64 =
         latest_outcomes(minutes).take_while(has_no_success).map(|minute| minute.failed).sum();
     let earlier_failures: u64 = latest_outcomes(minutes).skip_while(has_no_success).map(|minute| minute.failed).sum();
-    failures_since_success >= (earlier_failures + REPLACED_AFTER) * FAILURES_PER_TRIGGER
+    failures_since_success >= (earlier_failures + ATTEMPTS_TO_SUPERSEDE) * FAILURES_PER_TRIGGER
 }
 
 /// Returns the start times of the reference minutes, which are kept beyond the retention: the busiest ones, the latest
 /// saturated ones, and those of the latest outcomes.
-pub(super) fn evidence_starts(minutes: &[MinuteActivity]) -> BTreeSet<u64> {
+pub(super) fn reference_minute_starts(minutes: &[MinuteActivity]) -> BTreeSet<u64> {
     let mut latest: Vec<&MinuteActivity> =
-        latest_period(minutes, SPEED_MS).iter().rev().filter(|minute| minute.ended > 0).collect();
+        latest_period(minutes, SPEED_PERIOD_MS).iter().rev().filter(|minute| minute.timed_attempts > 0).collect();
     let saturated = latest.iter().copied().filter(|minute| is_saturated(minute)).take(SATURATED_MINUTES + 1);
     let mut starts: BTreeSet<u64> = saturated.chain(latest_outcomes(minutes)).map(|minute| minute.start_ms).collect();
-    latest.sort_by_key(|minute| Reverse(minute.ended));
+    latest.sort_by_key(|minute| Reverse(minute.timed_attempts));
     starts.extend(latest.iter().take(BUSIEST_MINUTES).map(|minute| minute.start_ms));
     starts
 }
 
 fn is_saturated(minute: &MinuteActivity) -> bool {
-    minute.saturated * 2 >= minute.ended.max(1)
+    minute.saturated_attempts * 2 >= minute.timed_attempts.max(1)
 }
 
 /// Returns the speed of the latest saturated minutes, unless a later minute was faster. Without such minutes, it is
@@ -175,16 +182,16 @@ fn estimate_speed(minutes: &[MinuteActivity], run_ms: f64) -> Option<ExecutorSpe
     // Use only the minutes since the number of handlers last changed, because the speed depends on it.
     let saturated = saturated.chunk_by(|one, next| one.handlers == next.handlers).next_back().unwrap_or_default();
     let (before, saturated) = saturated.split_at(saturated.len().saturating_sub(SATURATED_MINUTES));
-    let limit = measure_speed(saturated, before.last().map_or(0, |minute| minute.last_ms), run_ms, true)
-        .filter(|_| saturated.iter().map(|minute| minute.ended).sum::<u64>() >= SATURATED_ATTEMPTS_MIN);
+    let top_speed = measure_speed(saturated, before.last().map_or(0, |minute| minute.last_ms), run_ms, true)
+        .filter(|_| saturated.iter().map(|minute| minute.timed_attempts).sum::<u64>() >= SATURATED_ATTEMPTS_MIN);
     // A few attempts are not enough to overrule a measured top speed.
     let may_overrule = |minute: &&MinuteActivity| {
-        limit
+        top_speed
             .and(saturated.last())
-            .is_none_or(|last| minute.last_ms > last.last_ms && minute.ended >= SATURATED_ATTEMPTS_MIN)
+            .is_none_or(|last| minute.last_ms > last.last_ms && minute.timed_attempts >= SATURATED_ATTEMPTS_MIN)
     };
     let others = minutes.iter().filter(may_overrule).filter_map(|minute| measure_speed(&[minute], 0, run_ms, false));
-    others.chain(limit).max_by(|one, other| one.per_second.total_cmp(&other.per_second))
+    others.chain(top_speed).max_by(|one, other| one.attempts_per_second.total_cmp(&other.attempts_per_second))
 }
 
 /// Returns the speed of some minutes. The time until `counted_until_ms` belongs to earlier attempts.
@@ -192,11 +199,11 @@ fn measure_speed(
     minutes: &[&MinuteActivity],
     mut counted_until_ms: u64,
     recent_run_ms: f64,
-    is_limit: bool,
+    is_top_speed: bool,
 ) -> Option<ExecutorSpeed> {
-    let attempts: u64 = minutes.iter().map(|minute| minute.ended).sum();
+    let attempts: u64 = minutes.iter().map(|minute| minute.timed_attempts).sum();
     let run_ms: u64 = minutes.iter().map(|minute| minute.run_ms).sum();
-    let handlers = minutes.last()?.handlers;
+    let handler_count = minutes.last()?.handlers;
     let mut busy_ms = 0;
     for minute in minutes {
         let first_ms = minute.first_ms.max(counted_until_ms);
@@ -206,12 +213,12 @@ fn measure_speed(
         busy_ms += minute.last_ms.saturating_sub(first_ms).min(by_seconds);
         counted_until_ms = minute.last_ms;
     }
-    let per_second = attempts as f64 * 1_000.0 / busy_ms.max(1) as f64;
-    let speed = ExecutorSpeed { per_second, is_limit, handlers };
+    let attempts_per_second = attempts as f64 * 1_000.0 / busy_ms.max(1) as f64;
+    let speed = ExecutorSpeed { attempts_per_second, is_top_speed, handler_count };
     let run_ms = (run_ms as f64 / attempts.max(1) as f64).max(1.0);
-    (attempts > 0).then(|| match recent_run_ms > RUN_MS_MIN.max(run_ms * 2.0) {
+    (attempts > 0).then(|| match recent_run_ms > SIGNIFICANT_RUN_MS_MIN.max(run_ms * 2.0) {
         // The handlers have become much slower since these minutes, so only the speed of a single handler is known.
-        true => ExecutorSpeed { per_second: 1_000.0 / recent_run_ms, is_limit: false, ..speed },
+        true => ExecutorSpeed { attempts_per_second: 1_000.0 / recent_run_ms, is_top_speed: false, ..speed },
         false => speed,
     })
 }

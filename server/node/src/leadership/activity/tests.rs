@@ -32,7 +32,7 @@ fn recent(nodes: &[ActivityHistory], ms: u64) -> RecentActivity {
         node.trim(at(ms));
         node.summaries(|_| true).into_iter().for_each(|summary| sum.add(summary));
     }
-    sum.into_recent()
+    sum.into_recent_activity()
 }
 
 fn nodes() -> [ActivityHistory; 3] {
@@ -42,8 +42,8 @@ fn nodes() -> [ActivityHistory; 3] {
 #[track_caller]
 fn assert_speed(nodes: &[ActivityHistory], ms: u64, per_second: f64, is_limit: bool) {
     let speed = recent(nodes, ms).speed.expect("a speed");
-    let is_close = (0.9..=1.01).contains(&(speed.per_second / per_second));
-    assert!(is_close && speed.is_limit == is_limit, "expected {per_second}, got {speed:?}");
+    let is_close = (0.9..=1.01).contains(&(speed.attempts_per_second / per_second));
+    assert!(is_close && speed.is_top_speed == is_limit, "expected {per_second}, got {speed:?}");
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn a_few_slow_jobs_replace_many_earlier_fast_ones() {
     burst(&nodes, 0, 2_000, (10, 20), true);
     burst(&nodes[2..], HOUR, 3, (1, 10_000), false);
     assert_speed(&nodes, 2 * HOUR, 0.1, false);
-    assert_eq!(recent(&nodes, 2 * HOUR).run_ms, 30_000);
+    assert_eq!(recent(&nodes, 2 * HOUR).total_run_ms, 30_000);
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn a_frequent_error_is_found_among_different_ones_and_expires() {
         fail(&nodes[0], "mail", 0, &if number > 500 && number % 5 == 0 { "full".into() } else { number.to_string() });
     }
     let found = recent(&nodes, MinuteActivity::MS);
-    assert_eq!((found.failed, &*found.error), (1_000, "full"));
+    assert_eq!((found.failed, &*found.most_frequent_error), (1_000, "full"));
     assert!(recent(&nodes, 6 * HOUR + 1).speed.is_some());
     assert!(!format!("{:?}", nodes[0]).contains("full"), "the minute stays as evidence, but without its errors");
 }
@@ -146,7 +146,7 @@ fn busy_topics_share_the_limits_and_leave_room_for_quiet_ones() {
     let now = at(100 * MinuteActivity::MS);
     history.trim_to(now, &HistoryLimits { topics: 11, minutes: 201, errors: 101 });
     let kept = |topic| {
-        let (since, minutes) = history.minutes("shop", topic, now);
+        let (since, minutes) = history.complete_minutes("shop", topic, now);
         (since.max(at(0)), minutes.len(), minutes.iter().map(|minute| minute.errors.len()).sum::<usize>())
     };
     assert_eq!(
@@ -162,11 +162,11 @@ fn only_simultaneous_samples_add_up() {
     let nodes = nodes();
     let mut sum = Vec::new();
     for (node, ms, count) in [(0, 1_000, 70), (1, 1_004, 5), (2, 21_000, 60)] {
-        nodes[node].record_waiting("shop", "mail", at(ms), count);
+        nodes[node].record_backlog_sample("shop", "mail", at(ms), count);
     }
     nodes
         .iter()
-        .flat_map(|node| node.minutes("shop", "mail", at(HOUR)).1)
+        .flat_map(|node| node.complete_minutes("shop", "mail", at(HOUR)).1)
         .for_each(|minute| insert_minute(&mut sum, minute));
     assert_eq!(sum[0].waiting, [75, 0, 60]);
 }

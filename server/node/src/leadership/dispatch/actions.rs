@@ -26,14 +26,14 @@ impl DispatchLoop {
                     self.lateness.add(now, &deliveries);
                     crate::metrics::record_target_results(
                         self.context.partition,
-                        self.targets.count_met_and_missed(&deliveries, now),
+                        self.lateness_targets.count_met_and_missed(&deliveries, now),
                     );
                 }
                 if let Some(taken) = taken.filter(|taken| taken.session == session) {
                     return taken.deliveries.extend(deliveries);
                 }
                 self.pollers.forget_deliveries(&deliveries);
-                self.send(session, SessionMessage::Deliveries(deliveries));
+                self.send_to_session(session, SessionMessage::Deliveries(deliveries));
             }
             // The proposer outlives this dispatcher, so a late command could enter the log in a later term of this
             // node. These commands are unsafe there: the next dispatcher may have delivered a trigger that this one
@@ -42,11 +42,12 @@ impl DispatchLoop {
                 if (matches!(command, Kind::Abort(_) | Kind::SetShare(_)) || Withdrawal::is_proposal(&command))
                     && !self.is_in_term() => {}
             Action::Propose { ticket, command } => {
-                if let Kind::Retry(Retry { report: Some(report), .. }) = &command {
+                if let Kind::Retry(Retry { delivery: Some(report), .. }) = &command {
                     self.pollers.record_retry(&report.namespace, &report.executor);
                 }
-                let proposal = Proposal::of(ticket, &command);
-                let proposed = if std::mem::take(&mut self.may_defer) && matches!(command, Kind::CompleteRun(_)) {
+                let proposal = Proposal::new(ticket, &command);
+                let proposed = if std::mem::take(&mut self.may_defer_commit) && matches!(command, Kind::CompleteRun(_))
+                {
                     self.context.proposer.propose_deferred(command)
                 } else {
                     self.context.proposer.propose_internal(command)
@@ -61,14 +62,17 @@ impl DispatchLoop {
                 } else {
                     crate::metrics::record_outcomes(&results);
                 }
-                self.send(session, SessionMessage::Results(results));
+                self.send_to_session(session, SessionMessage::Results(results));
             }
             Action::Results { to: Origin::Call(number), results } => self.add_call_results(number, results),
             Action::Revoke { session, lease } => {
-                self.send(session, SessionMessage::Extended(ExtendResult { extended: Vec::new(), lost: vec![lease] }));
+                self.send_to_session(
+                    session,
+                    SessionMessage::Extended(ExtendResult { extended: Vec::new(), lost: vec![lease] }),
+                );
             }
             Action::Assigned { session, topic, owned, version } => {
-                self.send(session, SessionMessage::Assigned { topic, owned, version });
+                self.send_to_session(session, SessionMessage::Assigned { topic, owned, version });
             }
         }
     }
@@ -77,12 +81,15 @@ impl DispatchLoop {
 /// Returns whether other jobs may wait for the report on this delivery.
 fn has_urgent_report(delivery: &Delivery) -> bool {
     let settings = &delivery.topic.settings;
-    delivery.row.has_links || delivery.is_offer || settings.concurrency_total > 0 || settings.concurrency_max > 0
+    delivery.row.has_links
+        || delivery.is_offer
+        || settings.concurrency_total > 0
+        || settings.concurrency_per_partition > 0
 }
 
 async fn await_decision(proposed: Result<crate::leadership::proposer::PendingReply, Error>) -> Decision {
     let answer = match proposed {
-        Ok(pending) => pending.answer().await,
+        Ok(pending) => pending.wait().await,
         Err(error) => Err(error),
     };
     match answer {
@@ -93,21 +100,21 @@ async fn await_decision(proposed: Result<crate::leadership::proposer::PendingRep
             Decision::Applied { index: 0, time: Timestamp::MIN, reply: Reply::Refused(refusal) }
         }
         // The retries end with the term, because the dispatcher stops then.
-        Err(_) => Decision::Again,
+        Err(_) => Decision::ProposeAgain,
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::leadership::proposer::propose_error;
+    use crate::leadership::proposer::convert_propose_error;
 
     /// Fails if a command that is too large for an entry is retried: it would be retried forever.
     #[tokio::test]
     async fn an_oversized_command_is_rejected_once() {
-        let refused = |error| await_decision(Err(propose_error(0, error)));
+        let refused = |error| await_decision(Err(convert_propose_error(0, error)));
         let too_large = refused(raft::ProposeError::TooLarge { bytes: 9, limit: 8 }).await;
         assert!(matches!(too_large, Decision::Applied { reply: Reply::Refused(_), .. }), "{too_large:?}");
-        assert_eq!(refused(raft::ProposeError::NoQuorum).await, Decision::Again);
+        assert_eq!(refused(raft::ProposeError::NoQuorum).await, Decision::ProposeAgain);
     }
 }

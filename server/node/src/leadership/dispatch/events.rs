@@ -27,36 +27,42 @@ impl DispatchLoop {
             // The caller has given up and may be retrying, so do not read the rows of its leases.
             DispatchEvent::Open { reply, .. } if reply.is_closed() => {}
             DispatchEvent::Open { hello, outbound, reply } => self.open_session(now, hello, outbound, reply)?,
-            DispatchEvent::Credit(session, credit) => self.driver.dispatcher.credit(now, session, credit),
+            DispatchEvent::Credit(session, credit) => self.driver.dispatcher.grant_credit(now, session, credit),
             DispatchEvent::Resize { session, in_flight_max, withdrawn, credit } => {
-                self.driver.dispatcher.resize(session, in_flight_max, withdrawn);
-                self.driver.dispatcher.credit(now, session, credit);
+                self.driver.dispatcher.resize_session(session, in_flight_max, withdrawn);
+                self.driver.dispatcher.grant_credit(now, session, credit);
             }
-            DispatchEvent::Drain(session) => self.driver.dispatcher.drain(session),
-            DispatchEvent::Close(session) => self.close(session),
+            DispatchEvent::Drain(session) => self.driver.dispatcher.drain_session(session),
+            DispatchEvent::Close(session) => self.close_session(session),
             DispatchEvent::TakeWork(hello, reply) => self.work_requests.push((hello, reply)),
-            DispatchEvent::Abandon(session) => self.driver.dispatcher.abandon(now, session),
+            DispatchEvent::AbandonPoll(session) => self.driver.dispatcher.abandon_poll(now, session),
             DispatchEvent::Extend { session, leases, not_started } => {
                 self.record_handler_state(now, &leases, not_started);
-                let extended = self.driver.dispatcher.extend(now, leases);
-                self.send(session, SessionMessage::Extended(extended));
+                let extended = self.driver.dispatcher.extend_leases(now, leases);
+                self.send_to_session(session, SessionMessage::Extended(extended));
             }
             DispatchEvent::ExtendByCall { executor, namespace, leases, not_started, reply } => {
                 self.record_handler_state(now, &leases, not_started);
                 let rows = self.store()?.snapshot();
-                let answer =
-                    self.driver.extend_by_call(now, executor, namespace, leases, not_started, &RaftRows(&rows))?;
+                let answer = self.driver.extend_leases_without_stream(
+                    now,
+                    executor,
+                    namespace,
+                    leases,
+                    not_started,
+                    &RaftRows(&rows),
+                )?;
                 self.renewals += u64::from(!answer.extended.is_empty());
                 let _ = reply.send(answer);
             }
             DispatchEvent::PollerSeen(name, activity) => self.pollers.record_activity(Instant::now(), name, activity),
             DispatchEvent::AwaitReadiness(waiter, workers) => self.add_waiter(waiter, workers),
             DispatchEvent::Report(session, executor, outcomes) => {
-                if *executor == *domain::triggers::INTERNAL {
+                if *executor == *domain::triggers::INTERNAL_TOPIC {
                     self.withdraw_payments(&outcomes)?;
                 }
-                self.plan_deferral(now, Origin::Session(session), &outcomes, true)?;
-                self.driver.dispatcher.report(now, Origin::Session(session), &executor, outcomes);
+                self.decide_commit_deferral(now, Origin::Session(session), &outcomes, true)?;
+                self.driver.dispatcher.report_outcomes(now, Origin::Session(session), &executor, outcomes);
             }
             DispatchEvent::ReportByCall { executor, outcomes, can_wait, reply } => {
                 self.report_by_call(now, executor, outcomes, can_wait, reply)?
@@ -93,20 +99,20 @@ impl DispatchLoop {
         outbound: Outbox,
         reply: oneshot::Sender<Welcome>,
     ) -> Result<(), StoreError> {
-        let is_canary = *hello.executor == *canary::EXECUTOR;
+        let is_canary = *hello.executor == *canary::EXECUTOR_NAME;
         let rows = self.store()?.snapshot();
-        let welcome = self.driver.dispatcher.open(now, hello, &StoreRows(&RaftRows(&rows)))?;
-        if let Some(old) = welcome.replaced.and_then(|old| self.sessions.remove(&old)) {
+        let welcome = self.driver.dispatcher.open_session(now, hello, &StoreRows(&RaftRows(&rows)))?;
+        if let Some(old) = welcome.replaced.and_then(|old| self.outboxes.remove(&old)) {
             let reason = "a newer stream of this executor took over".to_string();
             old.send(SessionMessage::GoAway { reason, leader: None });
         }
         let session = welcome.session;
-        self.sessions.insert(session, outbound);
+        self.outboxes.insert(session, outbound);
         if is_canary {
             self.canary_session = Some(session);
         }
         if reply.send(welcome).is_err() {
-            self.close(session);
+            self.close_session(session);
         }
         Ok(())
     }
@@ -114,9 +120,9 @@ impl DispatchLoop {
     /// Records whether the handlers of these leases have started.
     fn record_handler_state(&mut self, now: Now, leases: &[HeldLease], not_started: bool) {
         if not_started {
-            self.driver.dispatcher.not_started(now, leases);
+            self.driver.dispatcher.restart_max_run_time(now, leases);
         } else {
-            self.driver.dispatcher.claim(now, leases);
+            self.driver.dispatcher.claim_offers(now, leases);
         }
     }
 
@@ -131,7 +137,7 @@ impl DispatchLoop {
     ) -> Result<(), StoreError> {
         if self.driver.dispatcher.has_unknown_leases() {
             let rows = self.store()?.snapshot();
-            self.driver.adopt_reported(now, &executor, &outcomes, &RaftRows(&rows))?;
+            self.driver.adopt_reported_leases(now, &executor, &outcomes, &RaftRows(&rows))?;
         }
         let origin = self.register_call(PendingCall {
             is_report: true,
@@ -139,14 +145,14 @@ impl DispatchLoop {
             results: Vec::new(),
             reply,
         });
-        self.plan_deferral(now, origin, &outcomes, can_wait)?;
-        self.driver.dispatcher.report(now, origin, &executor, outcomes);
+        self.decide_commit_deferral(now, origin, &outcomes, can_wait)?;
+        self.driver.dispatcher.report_outcomes(now, origin, &executor, outcomes);
         Ok(())
     }
 
     /// Decides whether the outcomes that are about to be reported wait for the node's next entry. That saves a log
     /// write. `can_wait` is false if the executor needs its verdicts at once.
-    fn plan_deferral(
+    fn decide_commit_deferral(
         &mut self,
         now: Now,
         from: Origin,
@@ -155,15 +161,15 @@ impl DispatchLoop {
     ) -> Result<(), StoreError> {
         let DispatchContext { proposer, feed, clock, .. } = &self.context;
         // A lane commits one batch of successes at a time, so these outcomes could queue behind a deferred batch.
-        if self.driver.dispatcher.has_undecided() {
+        if self.driver.dispatcher.has_undecided_outcomes() {
             proposer.rounds().end_deferral();
         }
         let has_waiting_caller = !feed.trigger_watchers().is_empty();
-        self.may_defer = can_wait
+        self.may_defer_commit = can_wait
             && !has_waiting_caller
             && !clock.node_clock().is_virtual()
             && proposer.rounds().allows_deferral(now.time)
-            && self.driver.dispatcher.may_defer(from, outcomes, &StoreRows(&RaftRows(&self.store()?)))?;
+            && self.driver.dispatcher.may_defer_commit(from, outcomes, &StoreRows(&RaftRows(&self.store()?)))?;
         Ok(())
     }
 
@@ -173,7 +179,7 @@ impl DispatchLoop {
         let snapshot = self.store()?.snapshot();
         let rows = RaftRows(&snapshot);
         for Outcome { lease, .. } in outcomes {
-            if let Some(withdrawal) = domain::sale::withdrawal(&rows, &lease.namespace, &lease.id)? {
+            if let Some(withdrawal) = domain::sale::find_payment_withdrawal(&rows, &lease.namespace, &lease.id)? {
                 self.driver.dispatcher.withdraw(withdrawal, &StoreRows(&rows))?;
             }
         }
@@ -181,24 +187,24 @@ impl DispatchLoop {
     }
 
     fn register_call(&mut self, call: PendingCall) -> Origin {
-        self.calls_made += 1;
-        self.calls.retain(|_, call| !call.reply.is_closed());
-        self.calls.insert(self.calls_made, call);
-        Origin::Call(self.calls_made)
+        self.last_call_number += 1;
+        self.pending_calls.retain(|_, call| !call.reply.is_closed());
+        self.pending_calls.insert(self.last_call_number, call);
+        Origin::Call(self.last_call_number)
     }
 
     /// Collects verdicts for a call, and responds when it has all of them.
     pub(super) fn add_call_results(&mut self, number: u64, results: Vec<OutcomeResult>) {
-        if self.calls.get(&number).is_none_or(|call| call.is_report) {
+        if self.pending_calls.get(&number).is_none_or(|call| call.is_report) {
             crate::metrics::record_outcomes(&results);
         }
-        let Some(mut call) = self.calls.remove(&number) else { return };
+        let Some(mut call) = self.pending_calls.remove(&number) else { return };
         call.missing_results = call.missing_results.saturating_sub(results.len());
         call.results.extend(results);
         if call.missing_results == 0 {
             let _ = call.reply.send(call.results);
         } else {
-            self.calls.insert(number, call);
+            self.pending_calls.insert(number, call);
         }
     }
 }

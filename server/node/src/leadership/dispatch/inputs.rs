@@ -46,7 +46,7 @@ impl InputChannels {
         let mut batch = InputBatch::default();
         tokio::select! {
             biased;
-            woken = self.entries.woken() => woken.map_err(|_| "the partition's rows were replaced")?,
+            woken = self.entries.wait_for_wake() => woken.map_err(|_| "the partition's rows were replaced")?,
             Some(decided) = self.decisions.next(), if !self.decisions.is_empty() => batch.decisions.push(decided),
             event = self.events.recv() => batch.events.push(event.ok_or("the dispatcher's event channel was closed")?),
             () = wake => {}
@@ -60,7 +60,7 @@ impl InputChannels {
             batch.events.push(event);
         }
         // Read entries last. A decision or an event may depend on an entry, and that entry has arrived by now.
-        batch.entries = self.entries.take();
+        batch.entries = self.entries.take_all();
         Ok(batch)
     }
 }
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     fn entry() -> Vec<AppliedEntry> {
-        vec![AppliedEntry { index: 1, watermark: Timestamp::MIN, lanes: Vec::new(), effects: Vec::new() }]
+        vec![AppliedEntry { index: 1, watermark: Timestamp::MIN, newly_due_lanes: Vec::new(), effects: Vec::new() }]
     }
 
     /// Fails if `next` returns only one kind of input: outcomes and credit would starve while entries keep arriving.
@@ -84,8 +84,8 @@ mod tests {
         let (tell, events) = mpsc::channel(1_024);
         let mut inputs = InputChannels { entries, decisions: FuturesUnordered::new(), events };
         for ticket in 1..=1_000 {
-            let proposal = Proposal::of(ProposalTicket(ticket), &Kind::RaiseFloor(RaiseFloor::default()));
-            let decided = DecidedProposal { proposal, decision: Decision::Again };
+            let proposal = Proposal::new(ProposalTicket(ticket), &Kind::RaiseFloor(RaiseFloor::default()));
+            let decided = DecidedProposal { proposal, decision: Decision::ProposeAgain };
             inputs.decisions.push(Box::pin(async { decided }));
             tell.try_send(DispatchEvent::Credit(SessionId(1), 1)).expect("there is room");
         }

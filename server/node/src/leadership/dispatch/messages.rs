@@ -62,7 +62,7 @@ pub enum DispatchEvent {
     /// A poll takes the work that is waiting now.
     TakeWork(Hello, oneshot::Sender<TakenWork>),
     /// The caller of a poll disconnected before the response, so none of its deliveries has arrived.
-    Abandon(SessionId),
+    AbandonPoll(SessionId),
     /// Extends the leases of a session.
     Extend {
         session: SessionId,
@@ -127,7 +127,7 @@ pub enum ActivityRequest {
     /// Takes the topics with triggers that are in flight or have become due, each with its number in flight.
     TakeDueTopics(oneshot::Sender<BTreeMap<TopicId, u64>>),
     /// Counts the deliveries of a topic that each executor holds.
-    Holders { namespace: String, topic: String, reply: oneshot::Sender<BTreeMap<Arc<str>, u64>> },
+    InFlightByExecutor { namespace: String, topic: String, reply: oneshot::Sender<BTreeMap<Arc<str>, u64>> },
 }
 
 /// The response to [`DispatchEvent::DeliveryStates`] for one row.
@@ -141,7 +141,7 @@ pub struct DeliveryState {
 pub struct ShareReports {
     pub reports: Vec<Report>,
     /// When a share or a report may change without an event.
-    pub wake: Option<Uptime>,
+    pub next_change: Option<Uptime>,
 }
 
 /// Sends events to the dispatcher of one partition and term. Cheap to clone.

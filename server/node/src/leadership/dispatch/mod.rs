@@ -60,10 +60,10 @@ use super::leader_clock::LeaderClock;
 use super::proposer::Proposer;
 use super::targets::LatenessTargets;
 use crate::metrics::lateness::LatenessHistogram;
-use crate::replica::feed::ReplicaFeed;
+use crate::replica::feed::PublishedState;
 use crate::replica::machine::{PartitionMachine, RaftRows};
 use crate::security::payload_keys::Keyring;
-use crate::time::clock::{delay, sleep_until_some};
+use crate::time::clock::{duration_to_delay, sleep_until_or_forever};
 use inputs::{DecidedProposal, InputChannels, PendingProposals};
 use pollers::Pollers;
 
@@ -76,12 +76,12 @@ pub struct DispatchContext {
     /// The term, and the log position at which it starts.
     pub term: Term,
     pub group: raft::Group<PartitionMachine>,
-    pub feed: Arc<ReplicaFeed>,
+    pub feed: Arc<PublishedState>,
     pub clock: Arc<LeaderClock>,
     pub proposer: Proposer,
     /// The delay after which a trigger counts as late.
     pub late_bound: Duration,
-    pub default_target: Duration,
+    pub default_lateness_target: Duration,
     pub late_triggers: LateTriggers,
     pub activity: ActivityHistory,
     /// Decrypts sealed payloads.
@@ -96,23 +96,23 @@ struct DispatchLoop {
     /// Whether the dispatcher has more to do without an event.
     has_more_work: bool,
     /// The origin of the driver's monotonic clock.
-    began: Instant,
-    sessions: HashMap<SessionId, Outbox>,
+    started_at: Instant,
+    outboxes: HashMap<SessionId, Outbox>,
     /// The session that completes canaries, the triggers with which the cluster tests itself. The metrics of other
     /// triggers leave it out.
     canary_session: Option<SessionId>,
-    calls: HashMap<u64, events::PendingCall>,
-    calls_made: u64,
+    pending_calls: HashMap<u64, events::PendingCall>,
+    last_call_number: u64,
     /// Whether the latest reported success may [wait](leader::rounds) for the node's next entry. The next proposal
     /// resets it.
-    may_defer: bool,
+    may_defer_commit: bool,
     lateness: LatenessHistogram,
-    targets: LatenessTargets,
+    lateness_targets: LatenessTargets,
     actions: Vec<Action>,
     /// The last log index that the driver has seen.
     applied_index: u64,
     pollers: Pollers,
-    waiters: Vec<waiters::PendingWaiter>,
+    readiness_waiters: Vec<waiters::PendingWaiter>,
     /// Polls that ask for work. They are served after the streams.
     work_requests: Vec<(Hello, oneshot::Sender<TakenWork>)>,
     /// The number of calls that have renewed a lease without a stream.
@@ -128,12 +128,16 @@ struct DispatchLoop {
 impl DispatchLoop {
     fn new(context: DispatchContext, handle: DispatcherHandle) -> DispatchLoop {
         let config = Config {
-            late_bound: delay(context.late_bound),
-            late_except: Some(canary::NAMESPACE.into()),
+            late_bound: duration_to_delay(context.late_bound),
+            lateness_excluded_namespace: Some(canary::NAMESPACE.into()),
             partition: context.partition,
             // The first leader has no leases to wait for. On a standing virtual clock, that wait would never end.
             grace: if context.term.watermark == Timestamp::MIN { Delay::ZERO } else { Config::default().grace },
-            key_grace: if context.clock.node_clock().is_virtual() { Delay::ZERO } else { delay(timeouts::SILENCE_MAX) },
+            concurrency_key_grace: if context.clock.node_clock().is_virtual() {
+                Delay::ZERO
+            } else {
+                duration_to_delay(timeouts::DISCONNECT_DETECTION_MAX)
+            },
             // The rows of one poll are encoded afterwards, and should still be in the processor's cache.
             poll_rows_max: 1_024,
             ..Config::default()
@@ -144,18 +148,18 @@ impl DispatchLoop {
             handle,
             driver,
             has_more_work: false,
-            began: Instant::now(),
-            sessions: HashMap::new(),
+            started_at: Instant::now(),
+            outboxes: HashMap::new(),
             canary_session: None,
-            calls: HashMap::new(),
-            calls_made: 0,
-            may_defer: false,
+            pending_calls: HashMap::new(),
+            last_call_number: 0,
+            may_defer_commit: false,
             lateness: LatenessHistogram::default(),
-            targets: LatenessTargets::default(),
+            lateness_targets: LatenessTargets::default(),
             actions: Vec::new(),
             applied_index: 0,
             pollers: Pollers::default(),
-            waiters: Vec::new(),
+            readiness_waiters: Vec::new(),
             work_requests: Vec::new(),
             renewals: 0,
             lanes_in_grace: HashMap::new(),
@@ -181,7 +185,7 @@ impl DispatchLoop {
             Ok(leader) => (TERM_OVER.to_owned(), leader.map_err(drop)),
         };
         let leader = leader.ok().flatten();
-        for session in self.sessions.into_values() {
+        for session in self.outboxes.into_values() {
             session.send(SessionMessage::GoAway { reason: reason.clone(), leader: leader.clone() });
         }
     }
@@ -195,7 +199,7 @@ impl DispatchLoop {
         }
         let mut inputs = InputChannels { entries, decisions: FuturesUnordered::new(), events };
         loop {
-            let may_send = self.may_send();
+            let may_send = self.has_leader_lease();
             let readiness_changes_at = match self.serve_executors(&mut inputs.decisions) {
                 Ok(at) => at,
                 Err(error) => return self.halt_after_read_error(error).await,
@@ -206,20 +210,20 @@ impl DispatchLoop {
                 let _ = reply.send(self.status(!inputs.decisions.is_empty()));
             }
             let wake = self.driver.dispatcher.next_wake().into_iter().chain(readiness_changes_at).min();
-            let raise_floors_at = self.driver.floors_at().map(|at| self.began + at);
+            let raise_floors_at = self.driver.raise_floors_at().map(|at| self.started_at + at);
             let clock = self.context.clock.node_clock().clone();
             let wake = async {
                 match wake {
                     _ if !may_send => tokio::time::sleep(LEADER_LEASE_RECHECK).await,
                     _ if has_more_work => {}
-                    Some(at) => clock.sleep_until_mono(Duration::from_millis(at.as_millis())).await,
+                    Some(at) => clock.sleep_until_monotonic(Duration::from_millis(at.as_millis())).await,
                     None => std::future::pending().await,
                 }
             };
             let wake = async {
                 tokio::select! {
                     () = wake => {}
-                    () = sleep_until_some(raise_floors_at) => {}
+                    () = sleep_until_or_forever(raise_floors_at) => {}
                 }
             };
             let batch = match inputs.next(wake).await {
@@ -230,17 +234,17 @@ impl DispatchLoop {
                 return self.halt_after_read_error(error).await;
             }
             let now = self.now();
-            let elapsed = self.began.elapsed();
+            let elapsed = self.started_at.elapsed();
             for DecidedProposal { proposal, decision } in batch.decisions {
-                self.driver.decided(now, elapsed, proposal, decision);
+                self.driver.handle_proposal_result(now, elapsed, proposal, decision);
             }
             for event in batch.events {
                 if let Err(error) = self.handle_event(event) {
                     return self.halt_after_read_error(error).await;
                 }
             }
-            let level = self.context.feed.progress().borrow().level;
-            self.driver.raise_floors(elapsed, level);
+            let level = self.context.feed.watch_progress().borrow().feature_level;
+            self.driver.raise_floors_if_due(elapsed, level);
         }
     }
 
@@ -261,13 +265,13 @@ impl DispatchLoop {
         decisions: &mut PendingProposals,
         mut taken: Option<&mut TakenWork>,
     ) -> Result<(), StoreError> {
-        if !self.may_send() {
+        if !self.has_leader_lease() {
             self.has_more_work = true;
             return Ok(());
         }
-        self.has_more_work = self.poll()?;
+        self.has_more_work = self.poll_dispatcher()?;
         for mut action in std::mem::take(&mut self.actions) {
-            self.has_more_work |= self.unseal(&mut action);
+            self.has_more_work |= self.decrypt_deliveries(&mut action);
             self.perform(action, decisions, taken.as_deref_mut());
         }
         if let Some(lateness_events) = self.driver.dispatcher.take_lateness_events() {
@@ -289,8 +293,8 @@ impl DispatchLoop {
     }
 
     /// Returns whether this node certainly leads in the dispatcher's term.
-    fn may_send(&self) -> bool {
-        self.is_in_term() && self.context.group.lease_valid()
+    fn has_leader_lease(&self) -> bool {
+        self.is_in_term() && self.context.group.has_valid_lease()
     }
 
     fn is_in_term(&self) -> bool {
@@ -303,33 +307,35 @@ impl DispatchLoop {
         now(&self.context.clock)
     }
 
-    fn poll(&mut self) -> Result<bool, StoreError> {
+    fn poll_dispatcher(&mut self) -> Result<bool, StoreError> {
         let store = self.store()?;
         // Close disconnected sessions first, including those that sent no `Close` event.
-        let disconnected = self.sessions.iter().filter(|(_, outbox)| outbox.is_closed()).map(|(session, _)| *session);
+        let disconnected = self.outboxes.iter().filter(|(_, outbox)| outbox.is_closed()).map(|(session, _)| *session);
         for session in disconnected.collect::<Vec<_>>() {
-            self.close(session);
+            self.close_session(session);
         }
         let now = self.now();
         self.driver.dispatcher.poll(now, &StoreRows(&RaftRows(&store)), &mut self.actions)
     }
 
     /// Sends a message to a session. Closes a session that has disconnected or does not read; its leases then expire.
-    fn send(&mut self, session: SessionId, outbound: SessionMessage) {
-        if self.sessions.get(&session).is_some_and(|outbox| !outbox.send(outbound)) {
-            self.close(session);
+    fn send_to_session(&mut self, session: SessionId, outbound: SessionMessage) {
+        if self.outboxes.get(&session).is_some_and(|outbox| !outbox.send(outbound)) {
+            self.close_session(session);
         }
     }
 
-    fn close(&mut self, session: SessionId) {
-        self.sessions.remove(&session);
-        self.driver.dispatcher.close(session);
+    fn close_session(&mut self, session: SessionId) {
+        self.outboxes.remove(&session);
+        self.driver.dispatcher.close_session(session);
     }
 
     fn load_topics(&mut self, watermark: Timestamp) -> Result<(), StoreError> {
         let now = self.now();
         let topics = read::topics(&RaftRows(&self.store()?.snapshot()))?;
-        topics.iter().for_each(|topic| self.targets.set(topic, now.time, self.context.default_target));
+        topics
+            .iter()
+            .for_each(|topic| self.lateness_targets.set(topic, now.time, self.context.default_lateness_target));
         self.driver.begin(now, watermark, topics);
         Ok(())
     }
@@ -348,7 +354,8 @@ impl DispatchLoop {
             }
             self.driver.handle_entry(now, entry, |id| {
                 let topic = read::topic(&RaftRows(&store_of(&self.context)?.snapshot()), id)?;
-                Ok(topic.inspect(|topic| self.targets.set(topic, now.time, self.context.default_target)))
+                Ok(topic
+                    .inspect(|topic| self.lateness_targets.set(topic, now.time, self.context.default_lateness_target)))
             })?;
         }
         Ok(())
@@ -367,6 +374,6 @@ fn store_of(context: &DispatchContext) -> Result<raft::Store, StoreError> {
 const NOT_OPEN: &str = "the partition is not open on this node";
 
 fn now(clock: &LeaderClock) -> Now {
-    let up = u64::try_from(clock.node_clock().mono().as_millis()).unwrap_or(u64::MAX);
-    Now { time: clock.now(), up: Uptime::from_millis(up) }
+    let up = u64::try_from(clock.node_clock().monotonic_time().as_millis()).unwrap_or(u64::MAX);
+    Now { time: clock.now(), uptime: Uptime::from_millis(up) }
 }

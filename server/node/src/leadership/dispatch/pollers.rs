@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use scheduler::dispatcher::{Delivery, SessionId, SessionStatus, Status, Topic, WaitCause};
 use scheduler::lane::{LaneId, Position};
 
-use crate::leadership::activity::SAMPLE_MS;
+use crate::leadership::activity::BACKLOG_SAMPLE_INTERVAL_MS;
 
 /// A worker counts as connected for this long after its last poll or renewal, also while a virtual clock stands still.
 const CONNECTED_FOR: Duration = Duration::from_secs(5);
@@ -55,10 +55,10 @@ pub enum PollerActivity {
 pub(super) struct Pollers {
     workers: BTreeMap<PollerName, Poller>,
     /// The worker that received each row. The row may have ended since.
-    delivered: HashMap<(LaneId, Position), PollerName>,
-    prune_at: usize,
+    worker_by_row: HashMap<(LaneId, Position), PollerName>,
+    prune_at_len: usize,
     /// The time of the last poll or renewal of each topic.
-    served: HashMap<TopicName, Instant>,
+    last_poll_by_topic: HashMap<TopicName, Instant>,
     /// The number of retries that the workers have caused.
     retries: u64,
 }
@@ -105,19 +105,19 @@ impl Pollers {
             }
             PollerActivity::Renewal(topic) => {
                 self.mark_served(now, &name.namespace, topic.as_slice());
-                self.connect(now, name).add_topics(now, topic.as_slice(), 0);
+                self.mark_connected(now, name).add_topics(now, topic.as_slice(), 0);
             }
         }
     }
 
     /// Records a worker's topics and its number of handlers. 0 keeps the known number.
     pub fn record_poll(&mut self, now: Instant, name: PollerName, topics: &[Arc<str>], handlers: u32) {
-        let poller = self.connect(now, name);
+        let poller = self.mark_connected(now, name);
         poller.topics.retain(|topic, poll| is_recent(poll.at, now) || topics.contains(topic));
         poller.add_topics(now, topics, handlers);
     }
 
-    fn connect(&mut self, now: Instant, name: PollerName) -> &mut Poller {
+    fn mark_connected(&mut self, now: Instant, name: PollerName) -> &mut Poller {
         if self.workers.len() >= POLLERS_MAX
             && !self.workers.contains_key(&name)
             && let Some(oldest) =
@@ -163,29 +163,34 @@ impl Pollers {
     pub fn mark_served(&mut self, now: Instant, namespace: &Arc<str>, topics: &[Arc<str>]) {
         for topic in topics {
             let served = (namespace.clone(), topic.clone());
-            if self.served.len() < SERVED_MAX || self.served.contains_key(&served) {
-                self.served.insert(served, now);
+            if self.last_poll_by_topic.len() < SERVED_MAX || self.last_poll_by_topic.contains_key(&served) {
+                self.last_poll_by_topic.insert(served, now);
             }
         }
     }
 
     /// Returns the topics that were polled in the last ten minutes, and forgets the others.
     pub fn served_topics(&mut self, now: Instant) -> Vec<TopicName> {
-        self.served.retain(|_, polled_at| now.saturating_duration_since(*polled_at) < SERVED_FOR);
-        self.served.keys().cloned().collect()
+        self.last_poll_by_topic.retain(|_, polled_at| now.saturating_duration_since(*polled_at) < SERVED_FOR);
+        self.last_poll_by_topic.keys().cloned().collect()
     }
 
     /// Returns the handlers of the workers that may have run a topic's work since the last sample of its activity.
-    pub fn handlers(&self, topic: &Topic) -> u32 {
+    pub fn handler_count(&self, topic: &Topic) -> u32 {
         let workers = self.workers.iter().filter(|(name, _)| name.namespace == topic.namespace);
         let polls = workers.filter_map(|(_, poller)| poller.topics.get(&topic.name));
-        polls.filter(|poll| poll.at.elapsed() < Duration::from_millis(SAMPLE_MS)).map(|poll| poll.handlers).sum()
+        polls
+            .filter(|poll| poll.at.elapsed() < Duration::from_millis(BACKLOG_SAMPLE_INTERVAL_MS))
+            .map(|poll| poll.handlers)
+            .sum()
     }
 
     /// Forgets rows that a stream has received. A polling worker may have released them.
     pub fn forget_deliveries(&mut self, deliveries: &[Delivery]) {
-        if !self.delivered.is_empty() {
-            deliveries.iter().for_each(|delivery| _ = self.delivered.remove(&(delivery.lane, delivery.row.position)));
+        if !self.worker_by_row.is_empty() {
+            deliveries
+                .iter()
+                .for_each(|delivery| _ = self.worker_by_row.remove(&(delivery.lane, delivery.row.position)));
         }
     }
 
@@ -197,23 +202,23 @@ impl Pollers {
         is_held: impl Fn(LaneId, Position) -> bool,
     ) {
         let rows = deliveries.iter().map(|delivery| (delivery.lane, delivery.row.position));
-        self.delivered.extend(rows.map(|row| (row, name.clone())));
-        if self.delivered.len() >= self.prune_at.max(PRUNE_FROM) {
+        self.worker_by_row.extend(rows.map(|row| (row, name.clone())));
+        if self.worker_by_row.len() >= self.prune_at_len.max(PRUNE_FROM) {
             self.prune(is_held);
         }
     }
 
     /// Forgets the deliveries that are no longer in flight.
     pub fn prune(&mut self, is_held: impl Fn(LaneId, Position) -> bool) {
-        self.delivered.retain(|(lane, position), _| is_held(*lane, *position));
-        self.prune_at = 2 * self.delivered.len();
+        self.worker_by_row.retain(|(lane, position), _| is_held(*lane, *position));
+        self.prune_at_len = 2 * self.worker_by_row.len();
     }
 
     /// Adds a session for each connected worker, and marks lanes that wait for such a worker as waiting for credit.
     /// `exists` returns whether a namespace has a topic in this partition.
     pub fn add_to_status(&self, status: &mut Status, now: Instant, exists: impl Fn(&str, &str) -> bool) {
         let mut in_flight: HashMap<&PollerName, u32> = HashMap::new();
-        self.delivered.values().for_each(|name| *in_flight.entry(name).or_default() += 1);
+        self.worker_by_row.values().for_each(|name| *in_flight.entry(name).or_default() += 1);
         let mut served: HashSet<(&str, &str)> = HashSet::new();
         for (name, poller) in self.workers.iter().filter(|(_, poller)| is_recent(poller.last_seen, now)) {
             served.extend(poller.topics.keys().map(|topic| (&*name.namespace, &**topic)));
@@ -231,12 +236,12 @@ impl Pollers {
                 draining: false,
                 stalled: false,
                 delivered: 0,
-                expired: 0,
+                lost_lease_count: 0,
             });
         }
         for lane in &mut status.lanes {
-            if lane.cause == Some(WaitCause::NoExecutor) && served.contains(&(&*lane.namespace, &*lane.topic)) {
-                lane.cause = Some(WaitCause::NoCredit);
+            if lane.wait_cause == Some(WaitCause::NoExecutor) && served.contains(&(&*lane.namespace, &*lane.topic)) {
+                lane.wait_cause = Some(WaitCause::NoCredit);
             }
         }
     }
@@ -252,14 +257,14 @@ pub(crate) fn idle_status() -> Status {
         in_grace: false,
         sessions: Vec::new(),
         lanes: Vec::new(),
-        undecided: 0,
+        undecided_outcomes: 0,
         held: 0,
-        left: Default::default(),
-        polled: Default::default(),
+        disconnected_work: Default::default(),
+        polled_work: Default::default(),
         ready_bytes: 0,
         delivered: 0,
-        polls: 0,
-        expired: 0,
+        poll_deliveries: 0,
+        lost_lease_count: 0,
     }
 }
 
@@ -310,17 +315,17 @@ mod tests {
             namespace: namespace.into(),
             topic: topic.into(),
             ready: 1,
-            unread: false,
+            may_have_unread: false,
             held: 0,
             oldest: None,
-            waiting: None,
-            cause: Some(WaitCause::NoExecutor),
+            oldest_ready: None,
+            wait_cause: Some(WaitCause::NoExecutor),
             floor: Position::MIN,
         };
         let lanes = [("shop", "mail"), ("shop", "sms"), ("other", "mail")].map(lane).into();
         let mut status = Status { lanes, ..idle_status() };
         pollers.add_to_status(&mut status, now, |_, _| true);
-        let causes: Vec<WaitCause> = status.lanes.iter().filter_map(|lane| lane.cause).collect();
+        let causes: Vec<WaitCause> = status.lanes.iter().filter_map(|lane| lane.wait_cause).collect();
         assert_eq!(causes, [WaitCause::NoCredit, WaitCause::NoExecutor, WaitCause::NoExecutor]);
     }
 

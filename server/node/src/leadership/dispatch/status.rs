@@ -12,7 +12,7 @@ use super::pollers::TopicName;
 use super::{ActivityRequest, DeliveryState, DispatchLoop, ShareReports};
 use crate::leadership::targets::LatenessTargets;
 use crate::metrics::lateness::LatenessHistogram;
-use crate::wire::progress;
+use crate::wire::progress_to_proto;
 
 /// The state of a dispatcher after it has dispatched all that it could.
 pub struct DispatchStatus {
@@ -23,7 +23,7 @@ pub struct DispatchStatus {
     /// The lateness of its deliveries.
     pub lateness: LatenessHistogram,
     /// The lateness target of each topic.
-    pub targets: LatenessTargets,
+    pub lateness_targets: LatenessTargets,
     /// The last log index that it has seen.
     pub applied_index: u64,
     /// Whether it waits for the result of a proposal.
@@ -39,23 +39,23 @@ impl DispatchLoop {
         let now = self.now();
         let mut status = self.driver.dispatcher.status(now);
         let mut wake = self.driver.dispatcher.next_wake();
-        self.lanes_in_grace.retain(|_, until| *until > now.up);
-        for lane in status.lanes.iter_mut().filter(|lane| lane.cause == Some(WaitCause::NoExecutor)) {
+        self.lanes_in_grace.retain(|_, until| *until > now.uptime);
+        for lane in status.lanes.iter_mut().filter(|lane| lane.wait_cause == Some(WaitCause::NoExecutor)) {
             if let Some(&until) = self.lanes_in_grace.get(&lane.lane) {
-                lane.cause = Some(WaitCause::Grace);
+                lane.wait_cause = Some(WaitCause::Grace);
                 wake = wake.into_iter().chain([until]).min();
             }
         }
         let topics = self.context.feed.topics();
         let topic_names: LazyCell<HashSet<(&str, &str)>, _> =
             LazyCell::new(|| topics.iter().map(|topic| (&*topic.namespace, &*topic.name)).collect());
-        self.pollers.prune(|lane, position| self.driver.dispatcher.holds(lane, position));
+        self.pollers.prune(|lane, position| self.driver.dispatcher.has_lease(lane, position));
         self.pollers
             .add_to_status(&mut status, Instant::now(), |namespace, topic| topic_names.contains(&(namespace, topic)));
         // Between two polls, the dispatcher does not know that work would wait for a limit anyway.
-        for lane in status.lanes.iter_mut().filter(|lane| lane.cause == Some(WaitCause::NoCredit)) {
-            if let Some((cause, until)) = self.driver.dispatcher.reached_limit(now.up, lane.lane.topic()) {
-                lane.cause = Some(cause);
+        for lane in status.lanes.iter_mut().filter(|lane| lane.wait_cause == Some(WaitCause::NoCredit)) {
+            if let Some((cause, until)) = self.driver.dispatcher.reached_limit(now.uptime, lane.lane.topic()) {
+                lane.wait_cause = Some(cause);
                 wake = wake.into_iter().chain(until).min();
             }
         }
@@ -63,11 +63,11 @@ impl DispatchLoop {
             dispatcher: status,
             polled_topics: self.pollers.served_topics(Instant::now()),
             lateness: self.lateness.clone(),
-            targets: self.targets.clone(),
+            lateness_targets: self.lateness_targets.clone(),
             applied_index: self.applied_index,
             is_proposing,
             renewals: self.renewals,
-            next_wake: wake.map(|at| now.time.after(at.since(now.up))),
+            next_wake: wake.map(|at| now.time.after(at.since(now.uptime))),
         }
     }
 
@@ -78,9 +78,9 @@ impl DispatchLoop {
             if reply.is_closed() {
                 continue;
             }
-            let reports = dispatcher.share_reports(all);
+            let reports = dispatcher.take_share_reports(all);
             if all || !reports.is_empty() {
-                let _ = reply.send(ShareReports { reports, wake: dispatcher.next_share_change() });
+                let _ = reply.send(ShareReports { reports, next_change: dispatcher.next_share_change() });
             } else {
                 self.share_requests.push((all, reply));
             }
@@ -94,7 +94,7 @@ impl DispatchLoop {
             ActivityRequest::TakeActivity(reply) => {
                 let mut activity = dispatcher.take_activity();
                 for (topic, minutes) in &mut activity {
-                    minutes.iter_mut().for_each(|minute| minute.handlers += self.pollers.handlers(topic));
+                    minutes.iter_mut().for_each(|minute| minute.handlers += self.pollers.handler_count(topic));
                 }
                 if let Err(unsent) = reply.send(activity) {
                     self.context.activity.record(unsent);
@@ -102,8 +102,8 @@ impl DispatchLoop {
             }
             ActivityRequest::TakeDueTopics(reply) if reply.is_closed() => {}
             ActivityRequest::TakeDueTopics(reply) => _ = reply.send(dispatcher.take_due_topics()),
-            ActivityRequest::Holders { namespace, topic, reply } => {
-                let _ = reply.send(dispatcher.holders(&namespace, &topic));
+            ActivityRequest::InFlightByExecutor { namespace, topic, reply } => {
+                let _ = reply.send(dispatcher.in_flight_by_executor(&namespace, &topic));
             }
         }
     }
@@ -111,23 +111,23 @@ impl DispatchLoop {
     pub(super) fn delivery_state(&self, lane: LaneId, position: Position) -> DeliveryState {
         let dispatcher = &self.driver.dispatcher;
         DeliveryState {
-            is_held: dispatcher.holds(lane, position),
-            progress: dispatcher.progress(lane, position).map(progress),
+            is_held: dispatcher.has_lease(lane, position),
+            progress: dispatcher.progress(lane, position).map(progress_to_proto),
         }
     }
 
     /// Remembers the lanes that the grace period holds back, before a poll ends and the dispatcher forgets that cause.
     ///
     /// A virtual clock would otherwise wait for a poll to take this work, while the work waits for the clock.
-    pub(super) fn remember_grace(&mut self) {
+    pub(super) fn remember_lanes_in_grace(&mut self) {
         if !self.context.clock.node_clock().is_virtual() {
             return;
         }
         let Some(until) = self.driver.dispatcher.next_wake() else { return };
         for lane in self.driver.dispatcher.status(self.now()).lanes {
-            match lane.cause {
+            match lane.wait_cause {
                 Some(WaitCause::NoExecutor) => {}
-                Some(WaitCause::Grace) if lane.ready > 0 || lane.unread => {
+                Some(WaitCause::Grace) if lane.ready > 0 || lane.may_have_unread => {
                     _ = self.lanes_in_grace.insert(lane.lane, until)
                 }
                 _ => _ = self.lanes_in_grace.remove(&lane.lane),

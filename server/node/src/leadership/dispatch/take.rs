@@ -33,7 +33,7 @@ impl Drop for TakenWork {
             && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {
             // This fails only if the term has ended, which also ends the leases.
-            runtime.spawn(async move { dispatcher.send(partition, DispatchEvent::Abandon(session)).await });
+            runtime.spawn(async move { dispatcher.send(partition, DispatchEvent::AbandonPoll(session)).await });
         }
     }
 }
@@ -49,14 +49,15 @@ impl DispatchLoop {
         self.pollers.record_activity(Instant::now(), name.clone(), PollerActivity::Poll(hello.topics.clone()));
         self.driver.dispatcher.omit_idle_topics(&mut hello);
         let store = self.store()?;
-        let session = self.driver.dispatcher.open(self.now(), hello, &StoreRows(&RaftRows(&store)))?.session;
+        let session = self.driver.dispatcher.open_session(self.now(), hello, &StoreRows(&RaftRows(&store)))?.session;
         let mut work =
             TakenWork { partition: self.context.partition, deliveries: Vec::new(), session, return_to: None };
         self.dispatch(decisions, Some(&mut work))?;
-        self.remember_grace();
-        self.driver.dispatcher.close(session);
-        self.pollers
-            .record_deliveries(&name, &work.deliveries, |lane, position| self.driver.dispatcher.holds(lane, position));
+        self.remember_lanes_in_grace();
+        self.driver.dispatcher.close_session(session);
+        self.pollers.record_deliveries(&name, &work.deliveries, |lane, position| {
+            self.driver.dispatcher.has_lease(lane, position)
+        });
         work.return_to = (!work.deliveries.is_empty()).then(|| self.handle.clone());
         // The poll's shards have returned to the streams.
         self.dispatch(decisions, None)?;
@@ -77,6 +78,6 @@ mod tests {
         work(SessionId(2)).confirm();
         drop(work(SessionId(3)));
         assert!(matches!(events.recv().await, Some(DispatchEvent::Drain(SessionId(1)))));
-        assert!(matches!(events.recv().await, Some(DispatchEvent::Abandon(SessionId(3)))));
+        assert!(matches!(events.recv().await, Some(DispatchEvent::AbandonPoll(SessionId(3)))));
     }
 }

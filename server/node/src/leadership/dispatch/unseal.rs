@@ -3,7 +3,7 @@
 
 use prost::Message;
 use prost::encoding::{WireType, decode_key, decode_varint};
-use scheduler::command::sealed::is_sealed;
+use scheduler::command::encrypted_payload::is_encrypted;
 use scheduler::dispatcher::{Action, Delivery, HeldLease, Origin, Outcome, WorkResult};
 use scheduler::record::Trigger;
 
@@ -20,7 +20,7 @@ const PAYLOAD_FIELD: u32 = 2;
 impl DispatchLoop {
     /// Decrypts the payloads of deliveries, and removes the deliveries for which that fails. Returns whether the
     /// dispatcher has failures to propose.
-    pub(super) fn unseal(&mut self, action: &mut Action) -> bool {
+    pub(super) fn decrypt_deliveries(&mut self, action: &mut Action) -> bool {
         let Action::Deliver { session, deliveries } = action else { return false };
         let mut failures = Vec::new();
         deliveries.retain_mut(|delivery| {
@@ -33,16 +33,16 @@ impl DispatchLoop {
         }
         let now = self.now();
         let count = failures.len() as u32;
-        self.driver.dispatcher.report(now, NO_CALLER, &EXECUTOR.into(), failures);
+        self.driver.dispatcher.report_outcomes(now, NO_CALLER, &EXECUTOR.into(), failures);
         // The executor never sees these deliveries, so it would not return their credit.
-        self.driver.dispatcher.credit(now, *session, count);
+        self.driver.dispatcher.grant_credit(now, *session, count);
         true
     }
 }
 
 /// Decrypts the row of a delivery. The error names the part that cannot be decrypted.
 fn decrypt(keyring: &Keyring, delivery: &mut Delivery) -> Result<(), &'static str> {
-    if !delivery.row.has_links && !payload_of(&delivery.row.value).is_some_and(is_sealed) {
+    if !delivery.row.has_links && !payload_of(&delivery.row.value).is_some_and(is_encrypted) {
         return Ok(());
     }
     let mut trigger = Trigger::decode(delivery.row.value.clone()).map_err(|_| "the payload")?;
@@ -50,8 +50,8 @@ fn decrypt(keyring: &Keyring, delivery: &mut Delivery) -> Result<(), &'static st
     let outputs = dependencies.map(|dependency| ("the output of a dependency", &mut dependency.output));
     let mut has_changed = false;
     for (part_name, part) in [("the payload", &mut trigger.payload)].into_iter().chain(outputs) {
-        has_changed |= is_sealed(part);
-        *part = keyring.unseal(&delivery.topic.namespace, std::mem::take(part)).map_err(|_| part_name)?;
+        has_changed |= is_encrypted(part);
+        *part = keyring.decrypt_if_encrypted(&delivery.topic.namespace, std::mem::take(part)).map_err(|_| part_name)?;
     }
     if has_changed {
         delivery.row.value = trigger.encode_to_vec().into();

@@ -25,7 +25,7 @@ pub struct ReadinessWaiter {
     pub namespace: Arc<str>,
     pub topics: Vec<Arc<str>>,
     /// The readiness that the sender knows. The reply is the first one that differs.
-    pub known: Option<Readiness>,
+    pub known_readiness: Option<Readiness>,
     /// The polls for these topics, if the sender is this node.
     pub polls: Option<Arc<WaitingPolls>>,
     pub reply: oneshot::Sender<Readiness>,
@@ -60,25 +60,25 @@ impl DispatchLoop {
             let polled_at = now.checked_sub(Duration::from_millis(worker.idle_ms.into())).unwrap_or(now);
             self.pollers.record_poll(polled_at, name, &waiter.topics, worker.handlers);
         }
-        self.waiters.push(PendingWaiter { waiter, yields_until: None });
+        self.readiness_waiters.push(PendingWaiter { waiter, yields_until: None });
         // Serve this node's polls first. If they take all the work, no other node needs a message.
-        self.waiters.sort_by_key(|pending| pending.waiter.polls.is_none());
+        self.readiness_waiters.sort_by_key(|pending| pending.waiter.polls.is_none());
     }
 
     /// Replies to the waiters whose readiness has changed, and drops the cancelled ones. Returns the time of the next
     /// change that no event causes.
     pub(super) fn notify_waiters(&mut self, decisions: &mut PendingProposals) -> Result<Option<Uptime>, StoreError> {
         let mut next_change: Option<Uptime> = None;
-        for PendingWaiter { waiter, yields_until } in std::mem::take(&mut self.waiters) {
+        for PendingWaiter { waiter, yields_until } in std::mem::take(&mut self.readiness_waiters) {
             if waiter.reply.is_closed() {
                 continue;
             }
             let (mut readiness, mut changes_at) = self.readiness_for(&waiter);
             if matches!(readiness, Readiness::Ready(_))
-                && waiter.known != Some(readiness)
+                && waiter.known_readiness != Some(readiness)
                 && let Some(polls) = waiter.polls.as_ref().filter(|polls| !polls.is_empty())
             {
-                let now = self.now().up;
+                let now = self.now().uptime;
                 let until = yields_until.unwrap_or(now.after(YIELD_FOR));
                 let may_yield = now < until && !self.context.clock.node_clock().is_virtual();
                 if let Some((hello, poll)) = self.choose_poll(&waiter, polls, may_yield) {
@@ -86,13 +86,13 @@ impl DispatchLoop {
                     (readiness, changes_at) = self.readiness_for(&waiter);
                 } else if may_yield && !polls.is_empty() {
                     next_change = next_change.into_iter().chain([until]).min();
-                    self.waiters.push(PendingWaiter { waiter, yields_until: Some(until) });
+                    self.readiness_waiters.push(PendingWaiter { waiter, yields_until: Some(until) });
                     continue;
                 }
             }
-            if waiter.known == Some(readiness) {
+            if waiter.known_readiness == Some(readiness) {
                 next_change = next_change.into_iter().chain(changes_at).min();
-                self.waiters.push(PendingWaiter { waiter, yields_until: None });
+                self.readiness_waiters.push(PendingWaiter { waiter, yields_until: None });
             } else {
                 let _ = waiter.reply.send(readiness);
             }
@@ -111,6 +111,6 @@ impl DispatchLoop {
     }
 
     fn readiness_for(&mut self, waiter: &ReadinessWaiter) -> (Readiness, Option<Uptime>) {
-        self.driver.dispatcher.record_waiting_polls(self.now().up, &waiter.namespace, &waiter.topics)
+        self.driver.dispatcher.record_waiting_polls(self.now().uptime, &waiter.namespace, &waiter.topics)
     }
 }

@@ -19,21 +19,21 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use leader::dues::NextEntry;
 use leader::entry::{self, Commands};
-use leader::queue::{BATCH_BYTES, Limits, Queue, QueuedCommands};
+use leader::queue::{FULL_BATCH_BYTES, Limits, Queue, QueuedCommands};
 use scheduler::command::Kind;
 use scheduler::time::Timestamp;
 use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
 
-pub use reply::{AppliedCommand, PendingReplies, PendingReply, propose_error, refusal};
+pub use reply::{AppliedCommand, PendingReplies, PendingReply, convert_propose_error, refusal_of};
 pub use rounds::SharedRounds;
 
-use super::common_level::CommonLevel;
+use super::common_level::CommonFeatureLevel;
 use super::leader_clock::LeaderClock;
 use crate::config::ProposerConfig;
 use crate::error::Error;
 use crate::replica::disk::DiskGuard;
-use crate::replica::feed::ReplicaFeed;
+use crate::replica::feed::PublishedState;
 use crate::replica::machine::PartitionMachine;
 use reply::ReplyTo;
 
@@ -54,14 +54,14 @@ struct ProposerState {
     queue: Queue<ReplyTo>,
     role: PartitionRole,
     /// Why the leader distrusts its clock. While it is set, commands with a relative due time are rejected.
-    hold_reason: Option<String>,
+    clock_hold_reason: Option<String>,
     /// The timestamp of the last entry of this term.
     last_timestamp: Timestamp,
 }
 
 impl ProposerState {
-    fn check_clock(&self) -> Result<(), Error> {
-        self.hold_reason.clone().map_or(Ok(()), |reason| Err(Error::ClockHeld { reason }))
+    fn check_clock_not_held(&self) -> Result<(), Error> {
+        self.clock_hold_reason.clone().map_or(Ok(()), |reason| Err(Error::ClockHeld { reason }))
     }
 }
 
@@ -76,11 +76,11 @@ enum PartitionRole {
 pub struct TermContext<'a> {
     pub term: u64,
     pub group: &'a raft::Group<PartitionMachine>,
-    pub feed: &'a ReplicaFeed,
+    pub published_state: &'a PublishedState,
     pub clock: &'a LeaderClock,
     /// The feature level that all members support.
-    pub level: &'a CommonLevel,
-    pub find_missed: &'a FindMissedCommands,
+    pub common_level: &'a CommonFeatureLevel,
+    pub find_missed_pauses: &'a FindMissedPauses,
 }
 
 /// Finds the pauses that a partition has missed while it had no working leader. They must apply before its time
@@ -88,13 +88,13 @@ pub struct TermContext<'a> {
 ///
 /// The argument is true at the start of a term. Within a term, the result is `None` unless the node's process has just
 /// resumed after it was frozen.
-pub type FindMissedCommands = dyn Fn(bool) -> Option<BoxFuture<'static, Vec<Kind>>> + Send + Sync;
+pub type FindMissedPauses = dyn Fn(bool) -> Option<BoxFuture<'static, Vec<Kind>>> + Send + Sync;
 
 impl TermContext<'_> {
     /// Returns the feature level for a new entry. It is never below that of the last applied entry, which may be newer
     /// than the members' reports.
-    fn level(&self) -> u32 {
-        self.level.in_term(self.term).max(self.feed.progress().borrow().level)
+    fn feature_level(&self) -> u32 {
+        self.common_level.in_term(self.term).max(self.published_state.watch_progress().borrow().feature_level)
     }
 }
 
@@ -102,11 +102,11 @@ impl Proposer {
     /// Creates an empty queue. It rejects all commands until this node leads.
     pub fn new(partition: u32, config: ProposerConfig, disk: DiskGuard, rounds: Arc<SharedRounds>) -> Proposer {
         let ProposerConfig { entry_bytes_max, outstanding_max, queue_bytes_max } = config;
-        let queue = Queue::new(Limits { entry_bytes_max, outstanding_max, queue_bytes_max });
+        let queue = Queue::new(Limits { entry_bytes_max, entries_in_flight_max: outstanding_max, queue_bytes_max });
         let state = Mutex::new(ProposerState {
             queue,
             role: PartitionRole::Following { leader: None },
-            hold_reason: None,
+            clock_hold_reason: None,
             last_timestamp: Timestamp::MIN,
         });
         Proposer(Arc::new(Shared { partition, config, disk, rounds, state, wake: Notify::new() }))
@@ -117,39 +117,43 @@ impl Proposer {
     /// Fails without any effect if this node does not lead, if the queue or the disk is full, or if the command has a
     /// relative due time while the [leader's clock](super::leader_clock) is held.
     pub fn propose(&self, kind: Kind) -> Result<PendingReply, Error> {
-        self.propose_with_room(kind, 0)
+        self.propose_with_extra_triggers(kind, 0)
     }
 
     /// Like [`propose`](Self::propose), for a business command that may schedule this many further triggers.
-    pub fn propose_with_room(&self, kind: Kind, triggers: usize) -> Result<PendingReply, Error> {
-        self.0.disk.check()?;
+    pub fn propose_with_extra_triggers(&self, kind: Kind, extra_triggers_max: usize) -> Result<PendingReply, Error> {
+        self.0.disk.check_free_space()?;
         let (reply, pending) = ReplyTo::for_command(ReplyTo::Client);
-        self.enqueue(Commands::of(kind).with_room_for(triggers), reply).map(|()| pending)
+        self.enqueue(Commands::of(kind).with_room_for_triggers(extra_triggers_max), reply).map(|()| pending)
     }
 
     /// Like [`propose`](Self::propose), for several commands of one client that go into one entry. They may have at
     /// most [`bulk_bytes_max`](Self::bulk_bytes_max) bytes.
-    pub fn propose_all(&self, commands: Commands) -> Result<PendingReplies, Error> {
-        self.0.disk.check()?;
+    pub fn propose_bulk(&self, commands: Commands) -> Result<PendingReplies, Error> {
+        self.0.disk.check_free_space()?;
         let (reply, pending) = ReplyTo::for_bulk();
         self.enqueue(commands, reply).map(|()| pending)
     }
 
     /// Returns the size limit of commands that are queued together.
     pub fn bulk_bytes_max(&self) -> usize {
-        self.0.config.entry_bytes_max.min(BATCH_BYTES)
+        self.0.config.entry_bytes_max.min(FULL_BATCH_BYTES)
     }
 
     /// Like [`propose`](Self::propose), for the node's own commands. These tend to free space, so they are accepted
     /// even if the disk is full.
     pub fn propose_internal(&self, kind: Kind) -> Result<PendingReply, Error> {
-        self.propose_internal_with_room(kind, 0)
+        self.propose_internal_with_extra_triggers(kind, 0)
     }
 
     /// Like [`Self::propose_with_extra_triggers`], for the node's own commands.
-    pub fn propose_internal_with_room(&self, kind: Kind, triggers: usize) -> Result<PendingReply, Error> {
+    pub fn propose_internal_with_extra_triggers(
+        &self,
+        kind: Kind,
+        extra_triggers_max: usize,
+    ) -> Result<PendingReply, Error> {
         let (reply, pending) = ReplyTo::for_command(ReplyTo::Node);
-        self.enqueue(Commands::of(kind).with_room_for(triggers), reply).map(|()| pending)
+        self.enqueue(Commands::of(kind).with_room_for_triggers(extra_triggers_max), reply).map(|()| pending)
     }
 
     /// Like [`propose_internal`](Self::propose_internal), for a command that may wait for a later entry instead of
@@ -169,7 +173,7 @@ impl Proposer {
 
     fn enqueue(&self, commands: Commands, reply: ReplyTo) -> Result<(), Error> {
         let joins_round = self.push(commands, reply)?;
-        self.0.rounds.record_arrival(joins_round.then_some(self));
+        self.0.rounds.record_call_queued(joins_round.then_some(self));
         Ok(())
     }
 
@@ -184,8 +188,8 @@ impl Proposer {
                 }
                 PartitionRole::Stopping => return Err(Error::ShuttingDown),
             }
-            if commands.is_relative() {
-                state.check_clock()?;
+            if commands.has_relative_due_time() {
+                state.check_clock_not_held()?;
             }
             if state.queue.is_full(&commands) {
                 crate::metrics::increment(crate::metrics::OVERLOADED);
@@ -194,7 +198,7 @@ impl Proposer {
                     retry_after: Duration::from_millis(100),
                 });
             }
-            (state.queue.push(commands, reply), state.queue.joins())
+            (state.queue.push(commands, reply), state.queue.try_join_round())
         };
         if wake {
             self.0.wake.notify_one();
@@ -204,8 +208,8 @@ impl Proposer {
 
     /// Fails with [`Error::ClockHeld`] while time is held. Call it for a business command with a relative time, because
     /// the proposer does not decode business commands.
-    pub fn check_clock(&self) -> Result<(), Error> {
-        self.0.state.lock().check_clock()
+    pub fn check_clock_not_held(&self) -> Result<(), Error> {
+        self.0.state.lock().check_clock_not_held()
     }
 
     /// Returns whether this node accepts commands.
@@ -214,12 +218,12 @@ impl Proposer {
     }
 
     /// Sets or clears the reason for rejecting commands with a relative due time.
-    pub fn set_hold_reason(&self, hold: Option<String>) {
-        self.0.state.lock().hold_reason = hold;
+    pub fn set_clock_hold_reason(&self, reason: Option<String>) {
+        self.0.state.lock().clock_hold_reason = reason;
     }
 
     /// Starts accepting commands, because this node leads.
-    pub fn lead(&self) {
+    pub fn start_leading(&self) {
         let mut state = self.0.state.lock();
         state.last_timestamp = Timestamp::MIN;
         if !matches!(state.role, PartitionRole::Stopping) {
@@ -229,12 +233,12 @@ impl Proposer {
 
     /// Stops accepting commands, because another node leads. Queued commands are rejected, with the leader's client
     /// address if it is known.
-    pub fn follow(&self, leader: Option<String>) {
+    pub fn start_following(&self, leader: Option<String>) {
         let mut state = self.0.state.lock();
         if !matches!(state.role, PartitionRole::Stopping) {
             state.role = PartitionRole::Following { leader: leader.clone() };
         }
-        state.hold_reason = None;
+        state.clock_hold_reason = None;
         let rejected = state.queue.clear();
         drop(state);
         for waiting in rejected {
@@ -264,30 +268,30 @@ impl Proposer {
                 continue;
             }
             let rounds = &self.0.rounds;
-            let empty_entry_from = self.0.state.lock().queue.empty_entry_from();
+            let earliest_empty_entry_at = self.0.state.lock().queue.earliest_empty_entry_at();
             let time_needs_entry = async {
                 if in_flight > 0 {
                     // The entry in flight wakes this loop when it is decided.
                     return std::future::pending().await;
                 }
-                match term.feed.next_entry() {
+                match term.published_state.next_entry_needed() {
                     NextEntry::Never => std::future::pending().await,
-                    NextEntry::Soon => rounds.sleep_until(Some(empty_entry_from)).await,
+                    NextEntry::Soon => rounds.sleep_until(Some(earliest_empty_entry_at)).await,
                     NextEntry::At(at) => {
                         rounds.expect_firing(self.0.partition, at);
-                        rounds.sleep_until(Some(empty_entry_from)).await;
+                        rounds.sleep_until(Some(earliest_empty_entry_at)).await;
                         term.clock.sleep_until(at).await;
                     }
                 }
             };
-            let mut progress = term.feed.progress();
+            let mut progress = term.published_state.watch_progress();
             progress.mark_unchanged();
             tokio::select! {
                 () = time_needs_entry => {
-                    let batch = self.0.state.lock().queue.take(rounds.now());
+                    let batch = self.0.state.lock().queue.take_batch(rounds.now());
                     rounds.end_deferral();
                     if batch.is_empty() {
-                        crate::metrics::increment(crate::metrics::BARE_ENTRIES);
+                        crate::metrics::increment(crate::metrics::EMPTY_ENTRIES);
                     }
                     self.submit(&term, batch, &in_flight_count).await;
                 }
@@ -301,11 +305,11 @@ impl Proposer {
     /// next round if the remaining commands must wait for it.
     fn next_batch(&self, in_flight: usize) -> Option<Vec<QueuedCommands<ReplyTo>>> {
         let mut state = self.0.state.lock();
-        for _ in 0..state.queue.forget(ReplyTo::is_abandoned) {
-            crate::metrics::increment(crate::metrics::GIVEN_UP);
+        for _ in 0..state.queue.drop_abandoned(ReplyTo::is_abandoned) {
+            crate::metrics::increment(crate::metrics::ABANDONED_COMMANDS);
         }
-        let batch = state.queue.next(self.0.rounds.now(), in_flight);
-        let joins_round = state.queue.joins();
+        let batch = state.queue.take_batch_if_ready(self.0.rounds.now(), in_flight);
+        let joins_round = state.queue.try_join_round();
         drop(state);
         if joins_round {
             self.0.rounds.join(self);
@@ -315,25 +319,29 @@ impl Proposer {
 
     /// Lets this partition propose in the round that begins, and returns the number of its waiting calls.
     fn admit_to_round(&self) -> usize {
-        let calls = self.0.state.lock().queue.admit();
+        let calls = self.0.state.lock().queue.admit_to_round();
         self.0.wake.notify_one();
         calls
     }
 
     fn next_timestamp(&self, term: &TermContext<'_>) -> Timestamp {
         let time = term.clock.now();
-        self.0.state.lock().hold_reason = term.clock.hold_reason();
+        self.0.state.lock().clock_hold_reason = term.clock.hold_reason();
         time
     }
 
     /// Proposes the [missed pauses](FindMissedPauses) with the time of the previous entry, so that nothing fires before
     /// them, and waits until they are applied.
-    pub async fn propose_missed(&self, term: &TermContext<'_>, is_new_term: bool) -> Result<(), raft::ProposeError> {
-        let Some(missed) = (term.find_missed)(is_new_term) else { return Ok(()) };
+    pub async fn propose_missed_pauses(
+        &self,
+        term: &TermContext<'_>,
+        is_new_term: bool,
+    ) -> Result<(), raft::ProposeError> {
+        let Some(missed) = (term.find_missed_pauses)(is_new_term) else { return Ok(()) };
         let mut proposed = Vec::new();
         for kind in missed.await {
-            let time = self.0.state.lock().last_timestamp.max(term.feed.watermark());
-            let payload = entry::encode(time, [Commands::of(kind)].iter(), term.level());
+            let time = self.0.state.lock().last_timestamp.max(term.published_state.watermark());
+            let payload = entry::encode(time, [Commands::of(kind)].iter(), term.feature_level());
             proposed.push(term.group.submit(term.term, payload).await?);
         }
         for pending in proposed {
@@ -349,11 +357,11 @@ impl Proposer {
         batch: Vec<QueuedCommands<ReplyTo>>,
         in_flight_count: &Arc<AtomicUsize>,
     ) {
-        if let Err(error) = self.propose_missed(term, false).await {
+        if let Err(error) = self.propose_missed_pauses(term, false).await {
             return self.reject(batch, error).await;
         }
         let time = self.next_timestamp(term);
-        let level = term.level();
+        let level = term.feature_level();
         let payload = entry::encode(time, batch.iter().map(|waiting| &waiting.commands), level);
         let commands = batch.iter().map(|waiting| waiting.commands.count()).sum();
         crate::metrics::record_proposal(commands, payload.len());
@@ -367,14 +375,14 @@ impl Proposer {
                 self.0.state.lock().last_timestamp = time;
                 tokio::spawn(async move {
                     let outcome = pending.outcome().await;
-                    rounds.record_decision(proposed_at);
+                    rounds.record_entry_decided(proposed_at);
                     drop(in_flight_entry);
                     crate::metrics::record_proposal_result(rounds.now() - proposed_at, outcome.is_ok());
                     reply::send_replies(partition, batch, outcome);
                 });
             }
             Err(error) => {
-                rounds.record_decision(proposed_at);
+                rounds.record_entry_decided(proposed_at);
                 drop(in_flight_entry);
                 crate::metrics::record_proposal_result(rounds.now() - proposed_at, false);
                 self.reject(batch, error).await;

@@ -34,8 +34,8 @@ impl PendingReply {
     /// or that the outcome is unknown.
     ///
     /// Dropping the future cancels the command only if it is a client's command and is still queued.
-    pub async fn answer(self) -> Result<AppliedCommand, Error> {
-        self.0.await.unwrap_or_else(|_| Err(term_over()))
+    pub async fn wait(self) -> Result<AppliedCommand, Error> {
+        self.0.await.unwrap_or_else(|_| Err(term_ended_error()))
     }
 }
 
@@ -44,12 +44,12 @@ pub struct PendingReplies(oneshot::Receiver<Result<Vec<Reply>, Error>>);
 
 impl PendingReplies {
     /// Like [`PendingReply::wait`], with one reply for each command, in order. An error applies to all commands.
-    pub async fn replies(self) -> Result<Vec<Reply>, Error> {
-        self.0.await.unwrap_or_else(|_| Err(term_over()))
+    pub async fn wait(self) -> Result<Vec<Reply>, Error> {
+        self.0.await.unwrap_or_else(|_| Err(term_ended_error()))
     }
 }
 
-fn term_over() -> Error {
+fn term_ended_error() -> Error {
     Error::OutcomeUnknown { reason: "the leader's term ended".into() }
 }
 
@@ -105,7 +105,7 @@ pub(super) fn send_replies(
     let raft::AppliedProposal { index, reply: EntryReplies { time, replies } } = match outcome {
         Ok(proposed) => proposed,
         Err(error) => {
-            let error = propose_error(partition, error);
+            let error = convert_propose_error(partition, error);
             return batch.into_iter().for_each(|waiting| waiting.reply.fail(error.clone()));
         }
     };
@@ -117,10 +117,9 @@ pub(super) fn send_replies(
         }
         match reply {
             ReplyTo::Client(sender) | ReplyTo::Node(sender) => {
-                drop(
-                    sender
-                        .send(replies.next().map(|reply| AppliedCommand { reply, index, time }).ok_or_else(term_over)),
-                );
+                drop(sender.send(
+                    replies.next().map(|reply| AppliedCommand { reply, index, time }).ok_or_else(term_ended_error),
+                ));
             }
             ReplyTo::Bulk(sender) => drop(sender.send(Ok(replies.by_ref().take(commands.count()).collect()))),
         }
@@ -128,7 +127,7 @@ pub(super) fn send_replies(
 }
 
 /// Converts a failed proposal into the error for a client.
-pub fn propose_error(partition: u32, error: raft::ProposeError) -> Error {
+pub fn convert_propose_error(partition: u32, error: raft::ProposeError) -> Error {
     use raft::ProposeError;
     match error {
         ProposeError::NotLeader { leader } => {
@@ -149,7 +148,7 @@ pub fn propose_error(partition: u32, error: raft::ProposeError) -> Error {
 }
 
 /// Returns the state machine's rejection, if the result is one.
-pub fn refusal(answer: &Result<AppliedCommand, Error>) -> Option<&Refusal> {
+pub fn refusal_of(answer: &Result<AppliedCommand, Error>) -> Option<&Refusal> {
     match answer {
         Ok(AppliedCommand { reply: Reply::Refused(refusal), .. }) => Some(refusal),
         _ => None,

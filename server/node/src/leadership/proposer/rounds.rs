@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use leader::rounds::BUSY_CALLS;
+use leader::rounds::BUSY_ROUND_CALLS;
 use parking_lot::Mutex;
 use scheduler::time::Timestamp;
 use tokio::runtime::Handle;
@@ -20,7 +20,7 @@ pub struct SharedRounds {
     /// Locked before the state of a proposer, never after it. The clock is read under this lock, so that no thread
     /// relies on a timer that has already expired.
     state: Mutex<leader::rounds::Rounds<Proposer>>,
-    origin: Instant,
+    started_at: Instant,
     wake: Notify,
     runtime: Handle,
 }
@@ -29,9 +29,9 @@ impl SharedRounds {
     /// Runs the rounds until `runtime` ends. It should be that of the Raft cores, so that all entries of a round reach
     /// them before the first is sent.
     pub fn start(runtime: &Handle) -> Arc<SharedRounds> {
-        let state = Mutex::new(leader::rounds::Rounds::new(BUSY_CALLS));
+        let state = Mutex::new(leader::rounds::Rounds::new(BUSY_ROUND_CALLS));
         let rounds =
-            Arc::new(SharedRounds { state, origin: Instant::now(), wake: Notify::new(), runtime: runtime.clone() });
+            Arc::new(SharedRounds { state, started_at: Instant::now(), wake: Notify::new(), runtime: runtime.clone() });
         runtime.spawn(rounds.clone().run());
         rounds
     }
@@ -43,25 +43,25 @@ impl SharedRounds {
 
     /// Returns the time on the clock of the rounds and the queues.
     pub(super) fn now(&self) -> Duration {
-        self.origin.elapsed()
+        self.started_at.elapsed()
     }
 
     /// Sleeps in real time, even if the partitions' clock is virtual.
     pub(super) async fn sleep_until(&self, at: Option<Duration>) {
-        crate::time::clock::sleep_until_some(at.map(|at| self.origin + at)).await;
+        crate::time::clock::sleep_until_or_forever(at.map(|at| self.started_at + at)).await;
     }
 
     /// Records that a call was queued, and adds the `joining` proposer to the next round.
-    pub(super) fn record_arrival(&self, joining: Option<&Proposer>) {
-        self.change(|rounds, now| {
-            rounds.arrived(now);
+    pub(super) fn record_call_queued(&self, joining: Option<&Proposer>) {
+        self.update_and_wake(|rounds, now| {
+            rounds.record_call_queued(now);
             joining.into_iter().for_each(|proposer| rounds.join(proposer.clone()));
         });
     }
 
     /// Adds a proposer to the next round.
     pub(super) fn join(&self, proposer: &Proposer) {
-        self.change(|rounds, _| rounds.join(proposer.clone()));
+        self.update_and_wake(|rounds, _| rounds.join(proposer.clone()));
     }
 
     pub(super) fn expect_firing(&self, partition: u32, at: Timestamp) {
@@ -81,12 +81,12 @@ impl SharedRounds {
     }
 
     pub(super) fn defer(&self, proposer: &Proposer) {
-        self.change(|rounds, now| rounds.defer(now, proposer.clone()));
+        self.update_and_wake(|rounds, now| rounds.defer(now, proposer.clone()));
     }
 
     /// Lets the partitions with deferred successes propose now.
     pub fn end_deferral(&self) {
-        self.change(|rounds, _| {
+        self.update_and_wake(|rounds, _| {
             for proposer in rounds.take_deferred() {
                 proposer.admit_to_round();
             }
@@ -94,18 +94,18 @@ impl SharedRounds {
     }
 
     /// Records that an entry, proposed at `proposed_at`, was applied or has failed.
-    pub(super) fn record_decision(&self, proposed_at: Duration) {
-        self.change(|rounds, now| rounds.decided(now, proposed_at));
+    pub(super) fn record_entry_decided(&self, proposed_at: Duration) {
+        self.update_and_wake(|rounds, now| rounds.record_entry_decided(now, proposed_at));
     }
 
     /// Changes the state under the lock. Wakes the task only if a round is due or the timer must move, so most calls
     /// wake no thread.
-    fn change(&self, change: impl FnOnce(&mut leader::rounds::Rounds<Proposer>, Duration)) {
+    fn update_and_wake(&self, change: impl FnOnce(&mut leader::rounds::Rounds<Proposer>, Duration)) {
         let mut rounds = self.state.lock();
         let now = self.now();
-        let timer = rounds.closed_until(now);
+        let timer = rounds.no_round_before(now);
         change(&mut rounds, now);
-        let must_wake = rounds.is_due(now) || rounds.closed_until(now) != timer;
+        let must_wake = rounds.is_due(now) || rounds.no_round_before(now) != timer;
         drop(rounds);
         if must_wake {
             self.wake.notify_one();
@@ -114,15 +114,15 @@ impl SharedRounds {
 
     async fn run(self: Arc<Self>) {
         loop {
-            let closed_until = {
+            let no_round_before = {
                 let mut rounds = self.state.lock();
                 let now = self.now();
-                rounds.start(now, |proposer| proposer.admit_to_round());
-                rounds.closed_until(now)
+                rounds.start_if_due(now, |proposer| proposer.admit_to_round());
+                rounds.no_round_before(now)
             };
             tokio::select! {
                 () = self.wake.notified() => {}
-                () = self.sleep_until(closed_until) => {}
+                () = self.sleep_until(no_round_before) => {}
             }
         }
     }

@@ -29,7 +29,7 @@ async fn a_stuck_partition_delays_another_by_one_short_hold() {
     let stuck = proposer(1 << 20);
     let other = Proposer::new(8, stuck.0.config, DiskGuard::new(0), stuck.0.rounds.clone());
     for (proposer, proposed_at_ms) in [(&stuck, 0), (&other, 1)] {
-        proposer.lead();
+        proposer.start_leading();
         assert!(proposer.next_batch(0).is_none());
         let _awaited = proposer.propose(cancel("a")).expect("queued");
         proposer.0.wake.notified().await;
@@ -44,7 +44,7 @@ async fn a_stuck_partition_delays_another_by_one_short_hold() {
 async fn a_deferred_command_waits_until_the_deferral_is_ended_or_expires() {
     for (is_ended, proposed_at_ms) in [(true, 0), (false, 50)] {
         let proposer = proposer(1 << 20);
-        proposer.lead();
+        proposer.start_leading();
         assert!(proposer.next_batch(0).is_none());
         let _awaited = proposer.propose_deferred(cancel("a")).expect("queued");
         if is_ended {
@@ -59,12 +59,12 @@ async fn a_deferred_command_waits_until_the_deferral_is_ended_or_expires() {
 #[tokio::test]
 async fn only_the_leader_accepts_commands_and_followers_name_it() {
     let proposer = proposer(1 << 20);
-    proposer.follow(Some("10.0.0.2:7300".into()));
+    proposer.start_following(Some("10.0.0.2:7300".into()));
     match proposer.propose(cancel("a")) {
         Err(Error::NotLeader { partition: 7, leader: Some(leader) }) => assert_eq!(leader, "10.0.0.2:7300"),
         other => panic!("{:?}", other.map(drop)),
     }
-    proposer.lead();
+    proposer.start_leading();
     assert!(proposer.propose(cancel("a")).is_ok());
     proposer.stop();
     assert!(matches!(proposer.propose(cancel("a")), Err(Error::ShuttingDown)));
@@ -73,17 +73,17 @@ async fn only_the_leader_accepts_commands_and_followers_name_it() {
 #[tokio::test]
 async fn losing_leadership_rejects_the_queued_commands() {
     let proposer = proposer(1 << 20);
-    proposer.lead();
+    proposer.start_leading();
     let awaited = proposer.propose(cancel("a")).expect("queued");
-    proposer.follow(None);
-    assert!(matches!(awaited.answer().await, Err(Error::NotLeader { leader: None, .. })));
+    proposer.start_following(None);
+    assert!(matches!(awaited.wait().await, Err(Error::NotLeader { leader: None, .. })));
     assert_eq!(proposer.0.state.lock().queue.bytes(), 0);
 }
 
 #[tokio::test]
 async fn the_queue_is_bounded_by_bytes() {
     let proposer = proposer(200);
-    proposer.lead();
+    proposer.start_leading();
     let big = || Kind::Schedule(Schedule { payload: vec![0; 150].into(), ..Default::default() });
     let kept = proposer.propose(big()).expect("one always fits");
     match proposer.propose(big()) {
@@ -98,7 +98,7 @@ async fn the_queue_is_bounded_by_bytes() {
 #[tokio::test]
 async fn abandoned_commands_are_dropped_unless_they_are_internal() {
     let proposer = proposer(1 << 20);
-    proposer.lead();
+    proposer.start_leading();
     drop(proposer.propose(cancel("given up")).expect("queued"));
     assert!(next(&proposer).is_none());
     assert_eq!(proposer.0.state.lock().queue.bytes(), 0);
@@ -110,25 +110,25 @@ async fn abandoned_commands_are_dropped_unless_they_are_internal() {
 #[tokio::test]
 async fn commands_in_bulk_get_their_own_replies() {
     let proposer = proposer(1 << 20);
-    proposer.lead();
+    proposer.start_leading();
     let mut two = Commands::of(cancel("b"));
-    assert!(two.push(&Command { kind: Some(cancel("c")) }, proposer.bulk_bytes_max()));
+    assert!(two.try_push(&Command { kind: Some(cancel("c")) }, proposer.bulk_bytes_max()));
     let first = proposer.propose(cancel("a")).expect("queued");
-    let bulk = proposer.propose_all(two).expect("queued");
+    let bulk = proposer.propose_bulk(two).expect("queued");
     let last = proposer.propose(cancel("d")).expect("queued");
     let replies = ["a", "b", "c", "d"].map(|id| Reply::Business(id.into()));
     let answers = EntryReplies { time: Timestamp::MIN, replies: replies.to_vec() };
     reply::send_replies(7, next(&proposer).expect("a batch"), Ok(raft::AppliedProposal { index: 1, reply: answers }));
-    assert_eq!(first.answer().await.expect("applied").reply, replies[0]);
-    assert_eq!(bulk.replies().await.expect("applied"), replies[1..3]);
-    assert_eq!(last.answer().await.expect("applied").reply, replies[3]);
+    assert_eq!(first.wait().await.expect("applied").reply, replies[0]);
+    assert_eq!(bulk.wait().await.expect("applied"), replies[1..3]);
+    assert_eq!(last.wait().await.expect("applied").reply, replies[3]);
 }
 
 #[tokio::test]
 async fn while_time_is_held_relative_times_are_rejected() {
     let proposer = proposer(1 << 20);
-    proposer.lead();
-    proposer.0.state.lock().hold_reason = Some("clocks differ".into());
+    proposer.start_leading();
+    proposer.0.state.lock().clock_hold_reason = Some("clocks differ".into());
     let schedule = |when| Kind::Schedule(Schedule { when: Some(when), ..Default::default() });
     assert!(matches!(proposer.propose(schedule(When::After(5))), Err(Error::ClockHeld { .. })));
     assert!(proposer.propose(schedule(When::At(5))).is_ok());

@@ -28,7 +28,7 @@ impl Right {
 }
 
 /// Checks the field `deny` of a key's entry, and sorts it. The calls of other roles do not enforce denials.
-pub(super) fn check(role: Role, mut denied: Vec<Right>) -> Result<Vec<Right>, String> {
+pub(super) fn validate_denied_rights(role: Role, mut denied: Vec<Right>) -> Result<Vec<Right>, String> {
     if !denied.is_empty() && role != Role::Support {
         return Err("deny: expected only with the role support".into());
     }

@@ -57,8 +57,8 @@ pub struct ApiKeys(Option<Arc<WatchedKeyFile>>);
 struct WatchedKeyFile {
     path: PathBuf,
     /// The modification time at the last check. It starts as `None`: the file may have changed since it was opened.
-    modified: Mutex<Option<SystemTime>>,
-    reading: Mutex<()>,
+    modified_at: Mutex<Option<SystemTime>>,
+    reload_lock: Mutex<()>,
     current: RwLock<Arc<KeyFile>>,
 }
 
@@ -80,7 +80,9 @@ impl KeyFile {
     fn revoke_reduced_keys(&mut self, old: &KeyFile) {
         for (id, old) in &old.keys {
             match self.keys.get_mut(id) {
-                Some(new) if (new.hash, new.role) == (old.hash, old.role) && new.scope.covers(&old.scope) => {
+                Some(new)
+                    if (new.secret_hash, new.role) == (old.secret_hash, old.role) && new.scope.covers(&old.scope) =>
+                {
                     Arc::make_mut(new).revoked = old.revoked.clone();
                 }
                 _ => old.revoked.cancel(),
@@ -93,11 +95,11 @@ impl KeyFile {
 #[derive(Clone, Debug)]
 pub struct ApiKey {
     pub id: &'static str,
-    hash: [u8; 32],
+    secret_hash: [u8; 32],
     pub role: Role,
     pub scope: KeyScope,
     /// The rights that the key is denied, sorted.
-    pub denied: Vec<Right>,
+    pub denied_rights: Vec<Right>,
     /// The shop that a key of the role `shop` is bound to, or empty.
     shop: String,
     /// Cancelled when a reload removes the key, changes its secret or role, or narrows its scope. This ends its
@@ -130,9 +132,13 @@ impl ApiKeys {
     /// Reads and validates the keys file, if there is one.
     pub fn open(path: Option<&Path>) -> anyhow::Result<ApiKeys> {
         let Some(path) = path else { return Ok(ApiKeys::default()) };
-        let current = RwLock::new(Arc::new(read(path)?));
-        let watched =
-            WatchedKeyFile { path: path.to_path_buf(), current, modified: Mutex::default(), reading: Mutex::default() };
+        let current = RwLock::new(Arc::new(read_key_file(path)?));
+        let watched = WatchedKeyFile {
+            path: path.to_path_buf(),
+            current,
+            modified_at: Mutex::default(),
+            reload_lock: Mutex::default(),
+        };
         Ok(ApiKeys(Some(Arc::new(watched))))
     }
 
@@ -142,10 +148,10 @@ impl ApiKeys {
     }
 
     /// Reloads the file if its modification time has changed.
-    pub(crate) fn poll_file(&self) {
+    pub(crate) fn reload_if_modified(&self) {
         let Some(watched) = &self.0 else { return };
         let modified = std::fs::metadata(&watched.path).and_then(|metadata| metadata.modified()).ok();
-        let previous = std::mem::replace(&mut *watched.modified.lock(), modified);
+        let previous = std::mem::replace(&mut *watched.modified_at.lock(), modified);
         if previous != modified {
             self.reload();
         }
@@ -155,8 +161,8 @@ impl ApiKeys {
     pub fn reload(&self) {
         let Some(watched) = &self.0 else { return };
         // Without this lock, a slow read could replace a newer one.
-        let _reading = watched.reading.lock();
-        match read(&watched.path) {
+        let _reload_guard = watched.reload_lock.lock();
+        match read_key_file(&watched.path) {
             Ok(mut file) => {
                 tracing::info!(keys = file.keys.len(), "api.keys_file was read");
                 let mut current = watched.current.write();
@@ -169,7 +175,7 @@ impl ApiKeys {
 
     /// Identifies the caller by its `authorization` header. Without a keys file, every caller is anonymous.
     pub fn identify_caller(&self, authorization: Option<&[u8]>) -> Result<CallerIdentity, Error> {
-        let Some(file) = self.file() else { return Ok(CallerIdentity::Anonymous) };
+        let Some(file) = self.current_file() else { return Ok(CallerIdentity::Anonymous) };
         let unauthenticated = |why| Error::Unauthenticated { why };
         let credentials = authorization.ok_or(unauthenticated("no authorization: expected `Bearer ID.SECRET`"))?;
         let credentials = std::str::from_utf8(credentials).ok().and_then(parse_bearer);
@@ -183,14 +189,14 @@ impl ApiKeys {
         }
         let hash: [u8; 32] = Sha256::digest(secret.as_bytes()).into();
         match file.keys.get(id) {
-            Some(key) if bool::from(key.hash.ct_eq(&hash)) => Ok(CallerIdentity::Key(key.clone())),
+            Some(key) if bool::from(key.secret_hash.ct_eq(&hash)) => Ok(CallerIdentity::Key(key.clone())),
             _ => Err(unauthenticated("the key is not known")),
         }
     }
 
     /// Returns the secret that this node sends to other nodes.
     fn node_secret(&self) -> Option<String> {
-        self.file()?.node_secrets.first().cloned()
+        self.current_file()?.node_secrets.first().cloned()
     }
 }
 
@@ -228,9 +234,9 @@ fn parse_bearer(text: &str) -> Option<(&str, &str)> {
     credentials.trim_start().split_once('.')
 }
 
-fn read(path: &Path) -> anyhow::Result<KeyFile> {
+fn read_key_file(path: &Path) -> anyhow::Result<KeyFile> {
     let file_error = |what: String| anyhow::anyhow!("api.keys_file = {}: {what}", path.display());
-    let text = input::file::read(path).map_err(|error| file_error(error.to_string()))?;
+    let text = input::file::read_text(path).map_err(|error| file_error(error.to_string()))?;
     // Use only the error's message. Its full text quotes the invalid line, which may contain a secret.
     let parse = |text: &str| {
         toml::from_str::<RawKeyFile>(text).map_err(|error| {
@@ -238,11 +244,11 @@ fn read(path: &Path) -> anyhow::Result<KeyFile> {
             format!("line {}: {}", before.split('\n').count(), error.message())
         })
     };
-    let raw = input::file::parse_pasted(&text, parse).map_err(file_error)?;
-    check(raw).map_err(file_error)
+    let raw = input::file::parse_tolerating_unicode_spaces(&text, parse).map_err(file_error)?;
+    validate_key_file(raw).map_err(file_error)
 }
 
-fn check(raw: RawKeyFile) -> Result<KeyFile, String> {
+fn validate_key_file(raw: RawKeyFile) -> Result<KeyFile, String> {
     let is_valid_secret =
         |secret: &String| (32..=128).contains(&secret.len()) && secret.bytes().all(|byte| byte.is_ascii_graphic());
     if raw.node_secrets.is_empty() || !raw.node_secrets.iter().all(is_valid_secret) {
@@ -255,16 +261,25 @@ fn check(raw: RawKeyFile) -> Result<KeyFile, String> {
         if id.is_empty() || id.len() > 64 || !id.bytes().all(is_id_byte) || id == NODE_KEY_ID {
             return Err(format!("keys[{number}].id: expected 1 to 64 of a-z, 0-9, - and _, and not {NODE_KEY_ID:?}"));
         }
-        let hash = FromHex::from_hex(&sha256)
+        let secret_hash = FromHex::from_hex(&sha256)
             .ok()
             .ok_or_else(|| format!("keys[{number}].sha256: expected 64 hexadecimal digits"))?;
         if role == Role::Node {
             return Err(format!("keys[{number}].role: a key cannot have the role node; nodes use node_secrets"));
         }
         let scope = KeyScope::new(role, namespaces, topics).map_err(|error| format!("keys[{number}].{error}"))?;
-        let shop = shop::check(role, shop).map_err(|error| format!("keys[{number}].{error}"))?;
-        let denied = denials::check(role, deny).map_err(|error| format!("keys[{number}].{error}"))?;
-        let key = ApiKey { id: intern(&id), hash, role, scope, denied, shop, revoked: CancellationToken::new() };
+        let shop = shop::validate_bound_shop(role, shop).map_err(|error| format!("keys[{number}].{error}"))?;
+        let denied_rights =
+            denials::validate_denied_rights(role, deny).map_err(|error| format!("keys[{number}].{error}"))?;
+        let key = ApiKey {
+            id: intern_key_id(&id),
+            secret_hash,
+            role,
+            scope,
+            denied_rights,
+            shop,
+            revoked: CancellationToken::new(),
+        };
         if keys.insert(id, Arc::new(key)).is_some() {
             return Err(format!("keys[{number}].id: another key already has this id"));
         }
@@ -274,10 +289,10 @@ fn check(raw: RawKeyFile) -> Result<KeyFile, String> {
 
 /// Keeps a key id for the life of the process, so that calls can carry it without reference counting. The leak is
 /// bounded, because ids come only from the keys files of nodes.
-pub fn intern(id: &str) -> &'static str {
+pub fn intern_key_id(id: &str) -> &'static str {
     static IDS: RwLock<BTreeSet<&str>> = RwLock::new(BTreeSet::new());
-    if let Some(is_known) = IDS.read().get(id) {
-        return is_known;
+    if let Some(interned) = IDS.read().get(id) {
+        return interned;
     }
     let id: &'static str = id.to_owned().leak();
     IDS.write().insert(id);

@@ -50,26 +50,26 @@ impl Role {
     pub fn may_call(self, path: &str) -> bool {
         match self {
             Role::Node => true,
-            Role::Operator => !is_declared_for("node", path),
+            Role::Operator => !is_role_declared("node", path),
             Role::Application => Service.may_call(path) || Executor.may_call(path),
-            _ => is_declared_for(self.name(), path) || listed_roles(path).is_some_and(|roles| roles.contains(&self)),
+            _ => is_role_declared(self.name(), path) || listed_roles(path).is_some_and(|roles| roles.contains(&self)),
         }
     }
 }
 
 /// Returns whether the declaration of a call lists this role.
-pub fn is_declared_for(role: &str, path: &str) -> bool {
+pub fn is_role_declared(role: &str, path: &str) -> bool {
     CALLS.iter().any(|call| call.path == path && call.roles.contains(&role))
 }
 
 /// Returns whether a session token may call a method.
-pub fn is_for_users(path: &str) -> bool {
-    is_declared_for("user", path)
+pub fn allows_session_token(path: &str) -> bool {
+    is_role_declared("user", path)
         || matches!(path.rsplit('/').next(), Some("WatchGift" | "WatchOrder" | "WatchPlace" | "Leaders"))
             && listed_roles(path).is_some()
 }
 
-const ALL: &[Role] = &[Service, Executor, Shop, Reader, Marketer, Role::Support];
+const ALL_ROLES: &[Role] = &[Service, Executor, Shop, Reader, Marketer, Role::Support];
 const OPERATORS_ONLY: &[Role] = &[];
 const SERVICE: &[Role] = &[Service];
 const EXECUTOR: &[Role] = &[Executor];
@@ -79,15 +79,15 @@ type ServiceMethods = (&'static str, &'static [(&'static str, &'static [Role])])
 
 /// The roles that may call each method, in addition to operators and nodes.
 #[rustfmt::skip]
-const METHODS: &[ServiceMethods] = &[
-    ("grpc.reflection.v1alpha.ServerReflection", &[("ServerReflectionInfo", ALL)]),
-    ("grpc.reflection.v1.ServerReflection", &[("ServerReflectionInfo", ALL)]),
+const UNDECLARED_METHOD_ROLES: &[ServiceMethods] = &[
+    ("grpc.reflection.v1alpha.ServerReflection", &[("ServerReflectionInfo", ALL_ROLES)]),
+    ("grpc.reflection.v1.ServerReflection", &[("ServerReflectionInfo", ALL_ROLES)]),
     ("bosingak.v1.SchedulerService", &[
         ("BatchSchedule", &[Service, Marketer]), ("ScheduleStream", SERVICE), ("BatchCancel", SERVICE),
         ("Watch", SERVICE),
     ]),
     ("bosingak.v1.ExecutorService", &[
-        ("Work", EXECUTOR), ("Poll", EXECUTOR), ("Complete", EXECUTOR), ("ExtendLeases", EXECUTOR), ("Leaders", ALL),
+        ("Work", EXECUTOR), ("Poll", EXECUTOR), ("Complete", EXECUTOR), ("ExtendLeases", EXECUTOR), ("Leaders", ALL_ROLES),
     ]),
     ("bosingak.admin.v1.ClusterService", &[
         ("AddNode", OPERATORS_ONLY), ("RemoveNode", OPERATORS_ONLY), ("DrainNode", OPERATORS_ONLY),
@@ -104,13 +104,13 @@ fn listed_roles(path: &str) -> Option<&'static [Role]> {
         return Some(&[Reader]);
     }
     let (service, method) = path.strip_prefix('/')?.split_once('/')?;
-    let (_, methods) = METHODS.iter().find(|(name, _)| *name == service)?;
+    let (_, methods) = UNDECLARED_METHOD_ROLES.iter().find(|(name, _)| *name == service)?;
     methods.iter().find(|(name, _)| *name == method).map(|(_, roles)| *roles)
 }
 
 /// Returns whether a key with `namespaces` may call a method. Such a method checks the caller's namespaces itself, or
 /// reveals nothing about any namespace.
-pub fn checks_namespace(path: &str) -> bool {
+pub fn allows_namespace_limited_key(path: &str) -> bool {
     const HANDWRITTEN_METHODS: &[&str] = &[
         "BatchSchedule",
         "ScheduleStream",
@@ -150,7 +150,7 @@ mod tests {
                 }
             }
         }
-        let ours = METHODS.iter().filter(|(service, _)| service.starts_with("bosingak."));
+        let ours = UNDECLARED_METHOD_ROLES.iter().filter(|(service, _)| service.starts_with("bosingak."));
         let listed =
             ours.flat_map(|(service, methods)| methods.iter().map(move |(method, _)| format!("/{service}/{method}")));
         let listed: BTreeSet<String> = listed.chain(CALLS.iter().map(|call| call.path.to_owned())).collect();

@@ -29,19 +29,19 @@ impl KeyScope {
         });
         let scope = KeyScope { namespaces: namespaces.unwrap_or_default(), topics: topics.unwrap_or_default() };
         for namespace in &scope.namespaces {
-            violations.namespace("namespaces", namespace.clone());
+            violations.check_namespace("namespaces", namespace.clone());
         }
         for topic in scope.topics.iter().filter(|topic| *topic != "*") {
-            violations.topic("topics", topic.strip_suffix('*').unwrap_or(topic));
+            violations.check_topic("topics", topic.strip_suffix('*').unwrap_or(topic));
         }
         violations.finish(scope).map_err(|error| error.to_string())
     }
 
-    pub fn has_namespace(&self, namespace: &str) -> bool {
+    pub fn allows_namespace(&self, namespace: &str) -> bool {
         self.namespaces.is_empty() || self.namespaces.iter().any(|listed| listed == namespace_or_default(namespace))
     }
 
-    pub fn has_topic(&self, topic: &str) -> bool {
+    pub fn allows_topic(&self, topic: &str) -> bool {
         let matches =
             |listed: &String| listed.strip_suffix('*').map_or(listed == topic, |prefix| topic.starts_with(prefix));
         self.topics.is_empty() || self.topics.iter().any(matches)
@@ -51,8 +51,8 @@ impl KeyScope {
     pub(super) fn covers(&self, other: &KeyScope) -> bool {
         (self.namespaces.is_empty() || !other.namespaces.is_empty())
             && (self.topics.is_empty() || !other.topics.is_empty())
-            && other.namespaces.iter().all(|namespace| self.has_namespace(namespace))
-            && other.topics.iter().all(|topic| self.has_topic(topic))
+            && other.namespaces.iter().all(|namespace| self.allows_namespace(namespace))
+            && other.topics.iter().all(|topic| self.allows_topic(topic))
     }
 }
 

@@ -10,11 +10,11 @@ use crate::validate::Violations;
 pub const SHOP_CHARS_MAX: usize = 64;
 
 /// Checks the field `shop` of a key's entry, and returns the normalized form that requests are compared with.
-pub(super) fn check(role: Role, shop: Option<String>) -> Result<String, String> {
+pub(super) fn validate_bound_shop(role: Role, shop: Option<String>) -> Result<String, String> {
     let Some(shop) = shop else { return Ok(String::new()) };
     let mut violations = Violations::new();
     violations.require(role == Role::Shop, "shop", || "expected only with the role shop".into());
-    let shop = violations.name("shop", &shop, 1..=SHOP_CHARS_MAX);
+    let shop = violations.check_name("shop", &shop, 1..=SHOP_CHARS_MAX);
     violations.finish(shop).map_err(|error| error.to_string())
 }
 
@@ -24,11 +24,11 @@ impl ApiKeys {
     ///
     /// A forwarded call carries only the id, so the role and the shop come from this node's file. An id that is not in
     /// it is denied: it could be that of a shop key.
-    pub fn shop_key(&self, id: &str) -> Result<Option<ShopKey>, Error> {
+    pub fn key_if_shop_role(&self, id: &str) -> Result<Option<ShopKey>, Error> {
         if id.is_empty() {
             return Ok(None);
         }
-        let current = self.file();
+        let current = self.current_file();
         let Some(key) = current.as_ref().and_then(|file| file.keys.get(id)) else {
             tracing::warn!(key = id, "a call was denied: its key is not in this node's api.keys_file");
             let why = format!("the key {id} is not in the leader's api.keys_file: give all nodes the same file");

@@ -10,20 +10,20 @@ use super::{ApiKey, ApiKeys, KeyFile};
 impl ApiKeys {
     /// Signs `text` for a key. The signature reveals no secret.
     pub fn sign(&self, key: &ApiKey, text: &str) -> Option<String> {
-        let file = self.file()?;
+        let file = self.current_file()?;
         Some(hex::encode(signer(file.node_secrets.first()?, key, text)?.finalize().into_bytes()))
     }
 
     /// Returns the key for which `text` was signed, unless the key was removed or changed since.
     pub fn verify_signature(&self, id: &str, text: &str, signature: &str) -> Option<Arc<ApiKey>> {
-        let file = self.file()?;
+        let file = self.current_file()?;
         let signature = hex::decode(signature).ok()?;
         let key = file.keys.get(id)?;
         let mut signers = file.node_secrets.iter().filter_map(|secret| signer(secret, key, text));
         signers.any(|signer| signer.verify_slice(&signature).is_ok()).then(|| key.clone())
     }
 
-    pub(super) fn file(&self) -> Option<Arc<KeyFile>> {
+    pub(super) fn current_file(&self) -> Option<Arc<KeyFile>> {
         Some(self.0.as_ref()?.current.read().clone())
     }
 }
@@ -31,12 +31,12 @@ impl ApiKeys {
 fn signer(node_secret: &str, key: &ApiKey, text: &str) -> Option<Hmac<Sha256>> {
     let namespaces = key.scope.namespaces.join(",");
     let topics = key.scope.topics.join(",");
-    let hash = hex::encode(key.hash);
-    let mut signed = vec!["bosingak sign-in", key.id, &hash, key.role.name(), &namespaces, &topics];
+    let hash = hex::encode(key.secret_hash);
+    let mut signed_parts = vec!["bosingak sign-in", key.id, &hash, key.role.name(), &namespaces, &topics];
     // A node that still has the key without its denials must not accept the sign-in.
-    signed.extend(key.denied.iter().map(|right| right.name()));
-    signed.push(text);
-    Some(Hmac::<Sha256>::new_from_slice(node_secret.as_bytes()).ok()?.chain_update(signed.join("\n")))
+    signed_parts.extend(key.denied_rights.iter().map(|right| right.name()));
+    signed_parts.push(text);
+    Some(Hmac::<Sha256>::new_from_slice(node_secret.as_bytes()).ok()?.chain_update(signed_parts.join("\n")))
 }
 
 #[cfg(test)]
@@ -55,7 +55,7 @@ mod tests {
     #[test]
     fn a_signature_outlives_a_rotation_but_not_a_change_of_the_key() {
         let first = keys(&['x'], 'a', "role = 'reader'");
-        let signature = first.sign(&first.file().expect("a file").keys["kim"], "text").expect("signed");
+        let signature = first.sign(&first.current_file().expect("a file").keys["kim"], "text").expect("signed");
         assert!(keys(&['y', 'x'], 'a', "role = 'reader'").verify_signature("kim", "text", &signature).is_some());
         assert!(first.verify_signature("kim", "other text", &signature).is_none());
         for changed in [
@@ -67,7 +67,7 @@ mod tests {
             assert!(changed.verify_signature("kim", "text", &signature).is_none());
         }
         let denied = keys(&['x'], 'a', "role = 'support'\ndeny = ['full-data']");
-        let signature = denied.sign(&denied.file().expect("a file").keys["kim"], "text").expect("signed");
+        let signature = denied.sign(&denied.current_file().expect("a file").keys["kim"], "text").expect("signed");
         assert!(keys(&['x'], 'a', "role = 'support'").verify_signature("kim", "text", &signature).is_none());
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hex::FromHex;
 use parking_lot::Mutex;
-use scheduler::command::sealed::is_sealed;
+use scheduler::command::encrypted_payload::is_encrypted;
 
 use super::PayloadKey;
 use crate::error::PayloadKeyError;
@@ -47,20 +47,20 @@ impl Keyring {
     /// Returns the key of a namespace, whose name must already be validated. A new file is found at once.
     pub fn key(&self, namespace: &str) -> Result<PayloadKey, PayloadKeyError> {
         let cached = self.0.cached.lock().get(namespace).map(|cached| cached.key.clone());
-        cached.map_or_else(|| self.read(namespace), Ok)
+        cached.map_or_else(|| self.reload_key(namespace), Ok)
     }
 
     /// Returns the key of a namespace if it has this hash.
     pub fn key_with_hash(&self, namespace: &str, hash: &[u8]) -> Result<PayloadKey, PayloadKeyError> {
         let cached = self.key(namespace)?;
-        let key = if cached.hash() == hash { cached } else { self.read(namespace)? };
+        let key = if cached.hash() == hash { cached } else { self.reload_key(namespace)? };
         if key.hash() == hash { Ok(key) } else { Err(PayloadKeyError::Different(namespace.to_owned())) }
     }
 
     /// Reads the key from its file, and caches it.
-    pub fn read(&self, namespace: &str) -> Result<PayloadKey, PayloadKeyError> {
+    pub fn reload_key(&self, namespace: &str) -> Result<PayloadKey, PayloadKeyError> {
         let name = || namespace.to_owned();
-        let text = input::file::read(self.file(namespace).ok_or(PayloadKeyError::NoDirectory)?);
+        let text = input::file::read_text(self.key_path(namespace).ok_or(PayloadKeyError::NoDirectory)?);
         let text = text.map_err(|error| match error.kind() {
             ErrorKind::NotFound => PayloadKeyError::Missing(name()),
             ErrorKind::InvalidData => PayloadKeyError::Malformed(name()),
@@ -75,18 +75,18 @@ impl Keyring {
     }
 
     /// Returns a stored payload as its caller sent it. Fails if it is encrypted and this node lacks its key.
-    pub fn unseal(&self, namespace: &str, payload: Bytes) -> Result<Bytes, DecryptError> {
-        if !is_sealed(&payload) {
+    pub fn decrypt_if_encrypted(&self, namespace: &str, payload: Bytes) -> Result<Bytes, DecryptError> {
+        if !is_encrypted(&payload) {
             return Ok(payload);
         }
         let key = self.key(namespace).map_err(|_| DecryptError)?;
         // The cached key may be wrong, and the operator may have just put the right file in place. So read it again.
-        key.unseal(&payload).or_else(|_| self.read(namespace).map_err(|_| DecryptError)?.unseal(&payload))
+        key.decrypt(&payload).or_else(|_| self.reload_key(namespace).map_err(|_| DecryptError)?.decrypt(&payload))
     }
 
     /// Returns the path of a key file if it is world-readable.
-    pub(crate) fn exposed_file(&self, namespace: &str) -> Option<PathBuf> {
-        self.file(namespace)
+    pub(crate) fn world_readable_file(&self, namespace: &str) -> Option<PathBuf> {
+        self.key_path(namespace)
             .filter(|path| path.metadata().is_ok_and(|metadata| metadata.permissions().mode() & 0o004 != 0))
     }
 
@@ -95,7 +95,8 @@ impl Keyring {
         let namespaces: Vec<String> = self.0.cached.lock().keys().cloned().collect();
         for namespace in namespaces {
             // Keep the key after errors that do not concern its file, such as too many open files.
-            let Err(why @ (PayloadKeyError::Missing(_) | PayloadKeyError::Malformed(_))) = self.read(&namespace) else {
+            let Err(why @ (PayloadKeyError::Missing(_) | PayloadKeyError::Malformed(_))) = self.reload_key(&namespace)
+            else {
                 continue;
             };
             let mut cached = self.0.cached.lock();
@@ -106,7 +107,7 @@ impl Keyring {
         }
     }
 
-    fn file(&self, namespace: &str) -> Option<PathBuf> {
+    fn key_path(&self, namespace: &str) -> Option<PathBuf> {
         Some(self.0.directory.as_ref()?.join(format!("{namespace}.key")))
     }
 }

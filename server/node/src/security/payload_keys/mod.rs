@@ -9,7 +9,7 @@ mod keyring;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use scheduler::command::sealed::MARK;
+use scheduler::command::encrypted_payload::PREFIX;
 
 pub use keyring::Keyring;
 
@@ -26,7 +26,7 @@ pub struct PayloadKey {
 impl PayloadKey {
     fn new(namespace: &str, key: [u8; 32]) -> PayloadKey {
         let vault = Vault::new(key);
-        PayloadKey { namespace: namespace.into(), hash: vault.hash(&["payload key", namespace], ""), vault }
+        PayloadKey { namespace: namespace.into(), hash: vault.keyed_hash(&["payload key", namespace], ""), vault }
     }
 
     /// Returns a hash that identifies the key without revealing it.
@@ -37,19 +37,19 @@ impl PayloadKey {
     /// Encrypts the payload of the record `id`. It can be decrypted under any id of the namespace, because apply copies
     /// payloads into other triggers. The same id and payload give the same bytes, so a retried request has the same
     /// content.
-    pub fn seal(&self, id: &str, payload: &[u8]) -> Bytes {
-        [&MARK[..], &self.vault.seal_repeatably(&["payload", &self.namespace], id, payload)].concat().into()
+    pub fn encrypt(&self, id: &str, payload: &[u8]) -> Bytes {
+        [&PREFIX[..], &self.vault.encrypt_deterministically(&["payload", &self.namespace], id, payload)].concat().into()
     }
 
     /// Returns the keyed hash that is stored instead of a request's plain fingerprint, the hash by which a duplicate
     /// request is recognized.
-    pub fn fingerprint(&self, plain: u64) -> u64 {
-        let hash = self.vault.hash(&["fingerprint", &self.namespace], &plain.to_string());
+    pub fn keyed_fingerprint(&self, plain: u64) -> u64 {
+        let hash = self.vault.keyed_hash(&["fingerprint", &self.namespace], &plain.to_string());
         u64::from_le_bytes(*hash.first_chunk().expect("a hash has 16 bytes"))
     }
 
-    fn unseal(&self, sealed: &[u8]) -> Result<Bytes, DecryptError> {
-        let sealed = sealed.strip_prefix(&MARK).ok_or(DecryptError)?;
-        self.vault.open_bytes(&["payload", &self.namespace], sealed).map(Bytes::from)
+    fn decrypt(&self, stored_payload: &[u8]) -> Result<Bytes, DecryptError> {
+        let ciphertext = stored_payload.strip_prefix(&PREFIX).ok_or(DecryptError)?;
+        self.vault.decrypt_bytes(&["payload", &self.namespace], ciphertext).map(Bytes::from)
     }
 }

@@ -7,16 +7,16 @@ use rustls::ServerConfig;
 use rustls::pki_types::UnixTime;
 use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
-use tls::certificate::{NODE_DOMAIN, is_for};
-use tls::{Connector, Error, Pem, provider};
+use tls::certificate::{NODE_DOMAIN, is_valid_for_host};
+use tls::{Connector, Error, Pem, crypto_provider};
 use tokio_rustls::TlsAcceptor;
 
 use super::watched::WatchedFiles;
 use crate::config::{CertificateFiles, TlsConfig};
 
-const CA: &str = "tls.ca_file";
-const CERTIFICATE: &str = "tls.certificate_file";
-const PUBLIC: &str = "tls.public_certificate_file";
+const CA_OPTION: &str = "tls.ca_file";
+const CERTIFICATE_OPTION: &str = "tls.certificate_file";
+const PUBLIC_CERTIFICATE_OPTION: &str = "tls.public_certificate_file";
 
 /// The node's own certificate, and the optional one for a public host name on the client port. An invalid file for one
 /// does not block the renewal of the other.
@@ -27,28 +27,28 @@ pub(super) struct Certificates {
 
 /// The configurations that are built from the CAs and the node's own certificate.
 pub(super) struct NodeTlsConfigs {
-    pub peers: TlsAcceptor,
-    pub clients: TlsAcceptor,
+    pub peer_acceptor: TlsAcceptor,
+    pub client_acceptor: TlsAcceptor,
     pub connector: Connector,
     /// The name of the CA file in error messages.
     pub ca_origin: String,
     /// Each configuration option, with the Unix time at which the first certificate in its file expires.
-    expires: [(&'static str, i64); 2],
+    expiry_by_option: [(&'static str, i64); 2],
 }
 
 struct PublicCertificate {
-    pair: Arc<CertifiedKey>,
-    expires: i64,
+    certified_key: Arc<CertifiedKey>,
+    expires_at_seconds: i64,
 }
 
 impl Certificates {
     pub fn open(node: u64, config: &TlsConfig) -> Result<Certificates, Error> {
-        let public = config.public.as_ref().map(PublicCertificate::watch).transpose()?.map(Arc::new);
-        let CertificateFiles { certificate, private_key } = &config.node;
+        let public = config.public_certificate.as_ref().map(PublicCertificate::watch).transpose()?.map(Arc::new);
+        let CertificateFiles { certificate, private_key } = &config.node_certificate;
         let shared_public = public.clone();
-        let verifies_clients = config.client_certificates;
+        let verifies_clients = config.requires_client_certificates;
         let own = WatchedFiles::open(
-            &[(CERTIFICATE, certificate), ("tls.private_key_file", private_key), (CA, &config.ca)],
+            &[(CERTIFICATE_OPTION, certificate), ("tls.private_key_file", private_key), (CA_OPTION, &config.ca_file)],
             move |files| {
                 NodeTlsConfigs::new(node, [&files[0], &files[1], &files[2]], shared_public.clone(), verifies_clients)
             },
@@ -72,8 +72,12 @@ impl Certificates {
 
     /// Returns, for each option, the seconds until the first of its certificates expires.
     pub fn seconds_until_expiry(&self) -> impl Iterator<Item = (&'static str, i64)> {
-        let public = self.public.as_ref().map(|public| (PUBLIC, public.get().expires));
-        self.configs().expires.into_iter().chain(public).map(|(file, expires)| (file, expires - now().as_secs() as i64))
+        let public = self.public.as_ref().map(|public| (PUBLIC_CERTIFICATE_OPTION, public.get().expires_at_seconds));
+        self.configs()
+            .expiry_by_option
+            .into_iter()
+            .chain(public)
+            .map(|(file, expires)| (file, expires - now().as_secs() as i64))
     }
 }
 
@@ -84,9 +88,9 @@ impl NodeTlsConfigs {
         public: Option<Arc<WatchedFiles<PublicCertificate>>>,
         verifies_clients: bool,
     ) -> Result<NodeTlsConfigs, Error> {
-        let own = certificate.with_key(key)?;
+        let own = certificate.pair_with_private_key(key)?;
         certificate.verify_node(node, ca, UnixTime::since_unix_epoch(now()))?;
-        let verifier = WebPkiClientVerifier::builder_with_provider(ca.roots()?, provider());
+        let verifier = WebPkiClientVerifier::builder_with_provider(ca.root_store()?, crypto_provider());
         let peer_verifier = verifier.clone().build().map_err(|error| ca.error(error))?;
         let client_verifier = match verifies_clients {
             // Pages and public calls need no certificate, so a missing one is rejected per call and not in the
@@ -95,7 +99,7 @@ impl NodeTlsConfigs {
             false => WebPkiClientVerifier::no_client_auth(),
         };
         let acceptor = |verifier, public| {
-            let mut config = ServerConfig::builder_with_provider(provider())
+            let mut config = ServerConfig::builder_with_provider(crypto_provider())
                 .with_safe_default_protocol_versions()
                 .map_err(|error| certificate.error(error))?
                 .with_client_cert_verifier(verifier)
@@ -107,11 +111,14 @@ impl NodeTlsConfigs {
             Ok::<_, Error>(TlsAcceptor::from(Arc::new(config)))
         };
         Ok(NodeTlsConfigs {
-            peers: acceptor(peer_verifier, None)?,
-            clients: acceptor(client_verifier, public)?,
+            peer_acceptor: acceptor(peer_verifier, None)?,
+            client_acceptor: acceptor(client_verifier, public)?,
             connector: Connector::new(Some(ca), Some(own))?,
             ca_origin: ca.origin.clone(),
-            expires: [(CERTIFICATE, certificate.expires()?), (CA, ca.expires()?)],
+            expiry_by_option: [
+                (CERTIFICATE_OPTION, certificate.earliest_expiry_seconds()?),
+                (CA_OPTION, ca.earliest_expiry_seconds()?),
+            ],
         })
     }
 }
@@ -119,8 +126,13 @@ impl NodeTlsConfigs {
 impl PublicCertificate {
     fn watch(files: &CertificateFiles) -> Result<WatchedFiles<PublicCertificate>, Error> {
         WatchedFiles::open(
-            &[(PUBLIC, &files.certificate), ("tls.public_private_key_file", &files.private_key)],
-            |files| Ok(PublicCertificate { pair: files[0].with_key(&files[1])?, expires: files[0].expires()? }),
+            &[(PUBLIC_CERTIFICATE_OPTION, &files.certificate), ("tls.public_private_key_file", &files.private_key)],
+            |files| {
+                Ok(PublicCertificate {
+                    certified_key: files[0].pair_with_private_key(&files[1])?,
+                    expires_at_seconds: files[0].earliest_expiry_seconds()?,
+                })
+            },
         )
     }
 }
@@ -135,7 +147,9 @@ impl ResolvesServerCert for CertificateResolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let name = hello.server_name().filter(|name| !name.ends_with(NODE_DOMAIN));
         match (self.public.as_ref().map(|public| public.get()), name) {
-            (Some(public), Some(name)) if is_for(&public.pair.cert[0], name) => Some(public.pair.clone()),
+            (Some(public), Some(name)) if is_valid_for_host(&public.certified_key.cert[0], name) => {
+                Some(public.certified_key.clone())
+            }
             _ => Some(self.own.clone()),
         }
     }

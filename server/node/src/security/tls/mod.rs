@@ -11,7 +11,7 @@ use client::coalescing::CoalescingStream;
 use futures::future::BoxFuture;
 use raft::{AcceptedConnection, Connection, PlainTcp, Transport};
 use tls::HandshakeError;
-use tls::certificate::{node_name, node_of};
+use tls::certificate::{node_id_of, node_name};
 use tokio::io::BufReader;
 use tokio::net::TcpStream;
 
@@ -25,15 +25,15 @@ const HANDSHAKE_RECORD: u8 = 0x16;
 /// Without a buffer, rustls reads 4 KiB with each system call.
 const READ_BUFFER_BYTES: usize = 64 << 10;
 const DAY_SECONDS: i64 = 86_400;
-const WARNING_DAYS: i64 = 60;
+const EXPIRY_WARNING_DAYS: i64 = 60;
 
 /// Opens and accepts the connections of a node, according to `tls.mode`.
 pub struct Tls {
     certificates: Option<Certificates>,
     allows_plain: bool,
     requires_client_certificates: bool,
-    plain_clients: PlainCount,
-    plain_peers: PlainCount,
+    plain_clients: PlainConnectionCounter,
+    plain_peers: PlainConnectionCounter,
 }
 
 /// The kind of a connection to the client port.
@@ -41,9 +41,9 @@ pub enum ClientTransport {
     /// With TLS.
     Secure(Option<MissingCertificate>),
     /// Without TLS, where that is allowed.
-    Plain { _counted: PlainCount },
+    Plain { _count_guard: PlainConnectionCounter },
     /// Without TLS, where TLS is required.
-    Refused,
+    PlainRejected,
 }
 
 /// A request extension that marks a connection without the client certificate that API keys need.
@@ -55,13 +55,13 @@ impl Tls {
     /// certificate.
     pub fn open(config: &Config) -> Result<Arc<Tls>, config::Error> {
         let section = config.tls.as_ref();
-        let certificates = section.map(|section| Certificates::open(config.node, section)).transpose();
+        let certificates = section.map(|section| Certificates::open(config.node_id, section)).transpose();
         Ok(Arc::new(Tls {
             certificates: certificates.map_err(|error| config::Error::Unusable(error.to_string()))?,
-            allows_plain: section.is_none_or(|section| section.migrate),
-            requires_client_certificates: section.is_some_and(|section| section.client_certificates),
-            plain_clients: PlainCount::default(),
-            plain_peers: PlainCount::default(),
+            allows_plain: section.is_none_or(|section| section.allows_plaintext),
+            requires_client_certificates: section.is_some_and(|section| section.requires_client_certificates),
+            plain_clients: PlainConnectionCounter::default(),
+            plain_peers: PlainConnectionCounter::default(),
         }))
     }
 
@@ -79,15 +79,15 @@ impl Tls {
     /// Accepts a connection to the client port. Responses that are ready together are sent in one write.
     pub async fn accept_client(&self, stream: TcpStream) -> io::Result<(Box<dyn Connection>, ClientTransport)> {
         let Some(certificates) = self.certificates_for_handshake(&stream).await? else {
-            let arrival = if self.allows_plain {
-                ClientTransport::Plain { _counted: self.plain_clients.count() }
+            let transport = if self.allows_plain {
+                ClientTransport::Plain { _count_guard: self.plain_clients.register_connection() }
             } else {
-                ClientTransport::Refused
+                ClientTransport::PlainRejected
             };
-            return Ok((Box::new(CoalescingStream::new(stream)), arrival));
+            return Ok((Box::new(CoalescingStream::new(stream)), transport));
         };
         // Boxed, so that the future of a plain connection does not include the handshake's state.
-        let stream = Box::pin(certificates.configs().clients.accept(CoalescingStream::new(stream))).await?;
+        let stream = Box::pin(certificates.configs().client_acceptor.accept(CoalescingStream::new(stream))).await?;
         let lacks_certificate = self.requires_client_certificates && stream.get_ref().1.peer_certificates().is_none();
         Ok((Box::new(stream), ClientTransport::Secure(lacks_certificate.then_some(MissingCertificate))))
     }
@@ -95,22 +95,23 @@ impl Tls {
     async fn accept_peer(&self, stream: TcpStream) -> io::Result<AcceptedConnection> {
         let Some(certificates) = self.certificates_for_handshake(&stream).await? else {
             if !self.allows_plain {
-                return Err(refusal("the caller does not use TLS, and tls.mode is \"on\""));
+                return Err(rejection_error("the caller does not use TLS, and tls.mode is \"on\""));
             }
             return Ok(AcceptedConnection {
                 stream: Box::new(stream),
-                node: None,
-                guard: Some(Box::new(self.plain_peers.count())),
+                authenticated_node: None,
+                guard: Some(Box::new(self.plain_peers.register_connection())),
             });
         };
         let configs = certificates.configs();
-        let stream =
-            configs.peers.accept(BufReader::with_capacity(READ_BUFFER_BYTES, stream)).await.map_err(|error| {
+        let stream = configs.peer_acceptor.accept(BufReader::with_capacity(READ_BUFFER_BYTES, stream)).await.map_err(
+            |error| {
                 let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
-                cause.map(|cause| refusal(&tls::explain(cause, &configs.ca_origin))).unwrap_or(error)
-            })?;
-        let node = proven_node(stream.get_ref().1)?;
-        Ok(AcceptedConnection { stream: Box::new(stream), node: Some(node), guard: None })
+                cause.map(|cause| rejection_error(&tls::explain_rejection(cause, &configs.ca_origin))).unwrap_or(error)
+            },
+        )?;
+        let node = node_id_from_certificate(stream.get_ref().1)?;
+        Ok(AcceptedConnection { stream: Box::new(stream), authenticated_node: Some(node), guard: None })
     }
 
     async fn connect_node(&self, node: u64, address: &str) -> io::Result<Box<dyn Connection>> {
@@ -120,7 +121,7 @@ impl Tls {
         match certificates.configs().connector.connect(&node_name(node), stream).await {
             Ok(stream) => {
                 // The handshake also accepts a wildcard certificate, which does not identify one node.
-                proven_node(stream.get_ref().1)?;
+                node_id_from_certificate(stream.get_ref().1)?;
                 Ok(Box::new(stream))
             }
             // Fall back only if the other node has no TLS, never because of a wrong certificate.
@@ -147,7 +148,7 @@ impl Tls {
             certificates.reload_errors().map(|error| format!("a changed file is not used: {error}")).collect();
         warnings.extend(self.expiry_warnings());
         if self.allows_plain {
-            let open: usize = self.plain_counts().iter().map(|(_, count)| count.open()).sum();
+            let open: usize = self.plain_counts().iter().map(|(_, count)| count.open_count()).sum();
             warnings.push(format!(
                 "plain connections are accepted ({open} open); set tls.mode = \"on\" when all callers use TLS"
             ));
@@ -161,7 +162,7 @@ impl Tls {
         let warning = |(file, seconds): (&str, i64)| match seconds.div_euclid(DAY_SECONDS) {
             ..0 => Some(format!("a certificate in {file} has expired; renew it")),
             0 | 1 => Some(format!("a certificate in {file} expires in less than two days; renew it")),
-            days @ 2..WARNING_DAYS => Some(format!("a certificate in {file} expires in {days} days; renew it")),
+            days @ 2..EXPIRY_WARNING_DAYS => Some(format!("a certificate in {file} expires in {days} days; renew it")),
             _ => None,
         };
         remaining.filter_map(warning).collect()
@@ -169,21 +170,24 @@ impl Tls {
 
     /// Writes the metrics of certificates and plain connections.
     pub fn write_metrics(&self, page: &mut MetricsPage) {
-        page.gauge(metrics::CERTIFICATE_REMAINING, "Time until a certificate expires, by its option. Labels: file.");
+        page.begin_gauge(
+            metrics::CERTIFICATE_REMAINING,
+            "Time until a certificate expires, by its option. Labels: file.",
+        );
         for (file, seconds) in self.certificates.iter().flat_map(Certificates::seconds_until_expiry) {
-            page.value(&[("file", file.into())], seconds as f64);
+            page.add_sample(&[("file", file.into())], seconds as f64);
         }
-        page.counter(metrics::PLAIN_CONNECTIONS, "Accepted connections without TLS. Labels: port.");
+        page.begin_counter(metrics::PLAIN_CONNECTIONS, "Accepted connections without TLS. Labels: port.");
         for (port, count) in self.plain_counts() {
-            page.value(&[("port", port.into())], count.0.load(Ordering::Relaxed) as f64);
+            page.add_sample(&[("port", port.into())], count.0.load(Ordering::Relaxed) as f64);
         }
-        page.gauge(metrics::PLAIN_CONNECTIONS_OPEN, "Open connections without TLS. Labels: port.");
+        page.begin_gauge(metrics::PLAIN_CONNECTIONS_OPEN, "Open connections without TLS. Labels: port.");
         for (port, count) in self.plain_counts() {
-            page.value(&[("port", port.into())], count.open() as f64);
+            page.add_sample(&[("port", port.into())], count.open_count() as f64);
         }
     }
 
-    fn plain_counts(&self) -> [(&'static str, &PlainCount); 2] {
+    fn plain_counts(&self) -> [(&'static str, &PlainConnectionCounter); 2] {
         [("client", &self.plain_clients), ("peers", &self.plain_peers)]
     }
 }
@@ -204,28 +208,28 @@ impl std::fmt::Debug for Tls {
     }
 }
 
-fn proven_node(session: &rustls::CommonState) -> io::Result<u64> {
-    let node = session.peer_certificates().and_then(|chain| node_of(chain.first()?));
-    node.ok_or_else(|| refusal("expected the certificate of one node, for node-N.bosingak.internal"))
+fn node_id_from_certificate(session: &rustls::CommonState) -> io::Result<u64> {
+    let node = session.peer_certificates().and_then(|chain| node_id_of(chain.first()?));
+    node.ok_or_else(|| rejection_error("expected the certificate of one node, for node-N.bosingak.internal"))
 }
 
-fn refusal(reason: &str) -> io::Error {
+fn rejection_error(reason: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
 }
 
 /// Counts the connections without TLS on one port. The value is the total so far. Each open connection holds a clone,
 /// so the reference count gives the open ones.
 #[derive(Clone, Default)]
-pub struct PlainCount(Arc<AtomicU64>);
+pub struct PlainConnectionCounter(Arc<AtomicU64>);
 
-impl PlainCount {
+impl PlainConnectionCounter {
     /// Counts a connection, which is open until the result is dropped.
-    fn count(&self) -> PlainCount {
+    fn register_connection(&self) -> PlainConnectionCounter {
         self.0.fetch_add(1, Ordering::Relaxed);
         self.clone()
     }
 
-    fn open(&self) -> usize {
+    fn open_count(&self) -> usize {
         Arc::strong_count(&self.0) - 1
     }
 }

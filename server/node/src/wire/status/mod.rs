@@ -22,39 +22,39 @@ use crate::error::{Error, ExceededQuota, Violation, first_violations};
 use crate::{error_limits, wire};
 
 /// The `ErrorInfo` domain of every reason.
-pub const DOMAIN: &str = "bosingak";
+pub const ERROR_INFO_DOMAIN: &str = "bosingak";
 
 /// The metadata key of the leader's client address, in a [`Reason::NotLeader`] error.
-pub const LEADER_ENDPOINT: &str = "leader_endpoint";
+pub const LEADER_ENDPOINT_KEY: &str = "leader_endpoint";
 
 /// The metadata key of the number of invalid fields that an error has no room for.
-pub const OMITTED_FIELDS: &str = "omitted_fields";
+pub const OMITTED_FIELDS_KEY: &str = "omitted_fields";
 
 impl From<Error> for Status {
     fn from(error: Error) -> Status {
         match error {
             Error::Remote(status) => *status,
-            error => from_message(rpc_status(error)),
+            error => from_status_message(to_status_message(error)),
         }
     }
 }
 
 /// Returns the gRPC status that has a status message as its details.
-pub fn from_message(status: pb::Status) -> Status {
+pub fn from_status_message(status: pb::Status) -> Status {
     let details = status.encode_to_vec().into();
     Status::with_details(Code::from_i32(status.code), status.message, details)
 }
 
 /// Converts an error into a status message, which is also the result of one item of a batch. It is shortened to the
 /// limits in [`error_limits`].
-pub fn rpc_status(error: Error) -> pb::Status {
+pub fn to_status_message(error: Error) -> pb::Status {
     let message = match &error {
-        Error::Domain { refusal, .. } => message_of(refusal),
+        Error::Domain { refusal, .. } => domain_rejection_text(refusal),
         error => error.to_string(),
     };
     let message = error_limits::shorten(&message, error_limits::MESSAGE_BYTES_MAX).into_owned();
     let mut details = ErrorDetails::default();
-    if let Some((_, delay)) = error.retry() {
+    if let Some((_, delay)) = error.retry_horizon_and_delay() {
         details.push("google.rpc.RetryInfo", &pb::RetryInfo { retry_delay: delay.try_into().ok() });
     }
     if let Error::Refused { partition, .. }
@@ -66,12 +66,12 @@ pub fn rpc_status(error: Error) -> pb::Status {
     | Error::NoQuorum { partition, .. }
     | Error::UpgradeUnfinished { partition } = &error
     {
-        details.metadata("partition", partition);
+        details.add_metadata("partition", partition);
     }
     let reason = match error {
-        Error::Remote(status) => return remote_status(&status),
+        Error::Remote(status) => return remote_status_message(&status),
         Error::Invalid(violations) => {
-            details.bad_request(violations);
+            details.add_bad_request(violations);
             Reason::InvalidField
         }
         Error::Refused { partition, refusal } => describe_rejection(partition, refusal, &mut details),
@@ -80,21 +80,21 @@ pub fn rpc_status(error: Error) -> pb::Status {
         Error::PaymentNotReached { .. } => Reason::PaymentNotReached,
         Error::Unauthenticated { .. } => Reason::Unauthenticated,
         Error::Denied { role, .. } => {
-            details.metadata("role", role);
+            details.add_metadata("role", role);
             Reason::PermissionDenied
         }
         Error::Forbidden { .. } | Error::TopicDenied { .. } | Error::RightDenied { .. } => Reason::PermissionDenied,
         Error::TooManyTries { .. } => Reason::TooManyTries,
         Error::NotConfigured { .. } => Reason::NotConfigured,
         Error::NoPayloadKey { node, .. } => {
-            details.metadata("node", node);
+            details.add_metadata("node", node);
             Reason::NotConfigured
         }
-        Error::QuotaExceeded { exceeded, .. } => quota_exceeded(exceeded, &mut details),
+        Error::QuotaExceeded { exceeded, .. } => describe_exceeded_quota(exceeded, &mut details),
         Error::WrongState { .. } | Error::NotPaused { .. } => Reason::WrongState,
         Error::NotLeader { leader, .. } => {
             if let Some(leader) = leader {
-                details.metadata(LEADER_ENDPOINT, leader);
+                details.add_metadata(LEADER_ENDPOINT_KEY, leader);
             }
             Reason::NotLeader
         }
@@ -103,8 +103,8 @@ pub fn rpc_status(error: Error) -> pb::Status {
         Error::NoQuorum { .. } => Reason::NoQuorum,
         Error::Overloaded { .. } => Reason::Overloaded,
         Error::DiskLow { free_bytes, min_bytes } => {
-            details.metadata("free_bytes", free_bytes);
-            details.metadata("min_bytes", min_bytes);
+            details.add_metadata("free_bytes", free_bytes);
+            details.add_metadata("min_bytes", min_bytes);
             Reason::DiskLow
         }
         Error::OutcomeUnknown { .. } => Reason::OutcomeUnknown,
@@ -113,7 +113,7 @@ pub fn rpc_status(error: Error) -> pb::Status {
         Error::ClockHeld { .. } => Reason::ClockHeld,
         Error::UpgradeUnfinished { .. } => Reason::UpgradeUnfinished,
         Error::UnknownNode { node } => {
-            details.metadata("node", node);
+            details.add_metadata("node", node);
             Reason::UnknownNode
         }
         Error::MembershipBusy { .. } => Reason::MembershipBusy,
@@ -124,24 +124,24 @@ pub fn rpc_status(error: Error) -> pb::Status {
             Reason::Internal
         }
     };
-    details.status(reason, message)
+    details.into_status_message(reason, message)
 }
 
-fn quota_exceeded(exceeded: ExceededQuota, details: &mut ErrorDetails) -> Reason {
+fn describe_exceeded_quota(exceeded: ExceededQuota, details: &mut ErrorDetails) -> Reason {
     let (quota, limit, used) = match exceeded {
         ExceededQuota::Pending { limit, used } | ExceededQuota::Undecided { limit, used } => {
             ("pending_max", limit, used)
         }
         ExceededQuota::Rate { limit, used, .. } => ("schedules_per_second", limit, used),
     };
-    details.metadata("quota", quota);
-    details.metadata("limit", limit);
-    details.metadata("used", used);
+    details.add_metadata("quota", quota);
+    details.add_metadata("limit", limit);
+    details.add_metadata("used", used);
     Reason::QuotaExceeded
 }
 
 /// Converts another node's error into a status message.
-fn remote_status(status: &Status) -> pb::Status {
+fn remote_status_message(status: &Status) -> pb::Status {
     match pb::Status::decode(status.details()) {
         Ok(decoded) if !decoded.details.is_empty() => decoded,
         _ => pb::Status { code: status.code() as i32, message: status.message().into(), details: Vec::new() },
@@ -170,17 +170,17 @@ pub fn http_status(code: Code) -> u16 {
 
 /// Returns the reason in the details of a status.
 pub fn reason_of(status: &Status) -> Option<String> {
-    reason_in(&pb::Status::decode(status.details()).ok()?)
+    reason_of_status_message(&pb::Status::decode(status.details()).ok()?)
 }
 
 /// Returns the reason in the details of a status message.
-pub fn reason_in(status: &pb::Status) -> Option<String> {
+pub fn reason_of_status_message(status: &pb::Status) -> Option<String> {
     let info = status.details.iter().find(|any| any.type_url.ends_with("/google.rpc.ErrorInfo"))?;
     Some(pb::ErrorInfo::decode(info.value.as_slice()).ok()?.reason)
 }
 
 /// Returns the message of a business rejection, followed by the timestamps in its details.
-fn message_of(refusal: &domain::Refusal) -> String {
+fn domain_rejection_text(refusal: &domain::Refusal) -> String {
     let timestamps = refusal.details.iter().filter(|detail| detail.at != 0);
     timestamps.fold(refusal.to_string(), |text, detail| format!("{text}, {} {}", detail.name, format_detail(detail)))
 }
@@ -196,18 +196,18 @@ fn format_detail(detail: &domain::Detail) -> String {
 fn describe_domain_rejection(refusal: domain::Refusal, details: &mut ErrorDetails) -> Reason {
     use domain::Reason as DomainReason;
     let add_states = |details: &mut ErrorDetails| {
-        let (state, wanted) = refusal.states();
-        details.metadata("state", state);
-        details.metadata("wanted", wanted);
+        let (state, wanted) = refusal.state_names();
+        details.add_metadata("state", state);
+        details.add_metadata("wanted", wanted);
     };
     match refusal.reason() {
         DomainReason::Invalid => {
             let description = format!("expected {}", refusal.expected);
-            details.bad_request(vec![Violation { field: refusal.field, description }]);
+            details.add_bad_request(vec![Violation { field: refusal.field, description }]);
             Reason::InvalidField
         }
         DomainReason::NotFound => {
-            details.metadata("what", refusal.field);
+            details.add_metadata("what", refusal.field);
             Reason::NotFound
         }
         DomainReason::AlreadyExists => Reason::AlreadyExists,
@@ -218,37 +218,37 @@ fn describe_domain_rejection(refusal: domain::Refusal, details: &mut ErrorDetail
         DomainReason::TooLate => {
             add_states(details);
             if refusal.log_index != 0 {
-                details.metadata("log_index", refusal.log_index);
-                details.metadata("decided_ms", refusal.decided);
+                details.add_metadata("log_index", refusal.log_index);
+                details.add_metadata("decided_ms", refusal.decided_at);
             }
             Reason::TooLate
         }
         DomainReason::VersionMismatch => {
-            details.metadata("found", refusal.version);
+            details.add_metadata("found", refusal.current_version);
             Reason::VersionMismatch
         }
-        DomainReason::Stale => {
-            details.metadata("what", refusal.field);
+        DomainReason::StaleLink => {
+            details.add_metadata("what", refusal.field);
             Reason::StaleLink
         }
-        DomainReason::NoRoom => Reason::Overloaded,
-        DomainReason::NotAuthenticated => Reason::TerminalNotAuthenticated,
-        DomainReason::Locked => {
-            details.metadata("locked_until_ms", refusal.until);
+        DomainReason::NoRoomForTriggers => Reason::Overloaded,
+        DomainReason::TerminalNotAuthenticated => Reason::TerminalNotAuthenticated,
+        DomainReason::TerminalLocked => {
+            details.add_metadata("locked_until_ms", refusal.locked_until);
             Reason::TerminalLocked
         }
         DomainReason::Named => {
-            refusal.details.iter().for_each(|detail| details.metadata(&detail.name, format_detail(detail)));
-            let known = REASONS.iter().find(|(_, text, ..)| *text == refusal.name);
+            refusal.details.iter().for_each(|detail| details.add_metadata(&detail.name, format_detail(detail)));
+            let known = REASONS.iter().find(|(_, text, ..)| *text == refusal.reason_name);
             known.map_or(Reason::DomainRefused, |(reason, ..)| *reason)
         }
-        DomainReason::Collision | DomainReason::Unspecified => Reason::DomainRefused,
+        DomainReason::SecretCollision | DomainReason::Unspecified => Reason::DomainRefused,
     }
 }
 
 fn describe_rejection(partition: u32, refusal: Refusal, details: &mut ErrorDetails) -> Reason {
     let mut with_receipt = |receipt: &Receipt, reason| {
-        details.push("bosingak.v1.Receipt", &wire::receipt(partition, receipt));
+        details.push("bosingak.v1.Receipt", &wire::receipt_to_proto(partition, receipt));
         reason
     };
     match refusal {
@@ -259,39 +259,39 @@ fn describe_rejection(partition: u32, refusal: Refusal, details: &mut ErrorDetai
         Refusal::NotDeadLettered(receipt) => with_receipt(&receipt, Reason::NotDeadLettered),
         Refusal::NotRetrying(receipt) => with_receipt(&receipt, Reason::NotRetrying),
         Refusal::VersionMismatch { expected, found } => {
-            details.metadata("expected", expected);
-            details.metadata("found", found);
+            details.add_metadata("expected", expected);
+            details.add_metadata("found", found);
             Reason::VersionMismatch
         }
         Refusal::RequestTooOld { window_ms } => {
-            details.metadata("window_ms", window_ms);
+            details.add_metadata("window_ms", window_ms);
             Reason::RequestTooOld
         }
         Refusal::BeyondHorizon { due, horizon } => {
-            details.metadata("due_ms", due.as_millis());
-            details.metadata("horizon_ms", horizon.as_millis());
-            details.bad_request(vec![Violation {
+            details.add_metadata("due_ms", due.as_millis());
+            details.add_metadata("horizon_ms", horizon.as_millis());
+            details.add_bad_request(vec![Violation {
                 field: "when".into(),
                 description: format!("due {due} is later than the horizon, {horizon}"),
             }]);
             Reason::BeyondHorizon
         }
         Refusal::StaleTopicVersion { given, found } => {
-            details.metadata("given", given);
-            details.metadata("found", found);
+            details.add_metadata("given", given);
+            details.add_metadata("found", found);
             Reason::TopicVersionStale
         }
         Refusal::TooManyTopics { max } | Refusal::TooManyNamespaces { max } => {
-            details.metadata("max", max);
+            details.add_metadata("max", max);
             Reason::TooManyTopics
         }
         Refusal::Invalid { field, expected } => {
-            details.bad_request(vec![Violation { field: field.into(), description: expected.into() }]);
+            details.add_bad_request(vec![Violation { field: field.into(), description: expected.into() }]);
             Reason::InvalidField
         }
         Refusal::Link { id, problem } => describe_link_problem(&id, problem, details),
         Refusal::Operation { index, refusal } => {
-            details.metadata("operation", index);
+            details.add_metadata("operation", index);
             details.field_prefix = format!("operations[{index}].");
             describe_rejection(partition, *refusal, details)
         }
@@ -309,30 +309,30 @@ fn describe_link_problem(id: &str, problem: LinkProblem, details: &mut ErrorDeta
         LinkProblem::NotParent | LinkProblem::FinishedParent => ("parent", Reason::WrongState, None),
         LinkProblem::TooManyChildren => ("parent", Reason::LimitReached, Some(Links::CHILDREN_MAX as usize)),
     };
-    details.metadata("what", what);
-    details.metadata("id", id);
-    max.into_iter().for_each(|max| details.metadata("max", max));
+    details.add_metadata("what", what);
+    details.add_metadata("id", id);
+    max.into_iter().for_each(|max| details.add_metadata("max", max));
     reason
 }
 
 #[derive(Default)]
 struct ErrorDetails {
     metadata: HashMap<String, String>,
-    others: Vec<prost_types::Any>,
+    encoded_details: Vec<prost_types::Any>,
     /// The prefix of field paths.
     field_prefix: String,
 }
 
 impl ErrorDetails {
-    fn metadata(&mut self, key: &str, value: impl ToString) {
+    fn add_metadata(&mut self, key: &str, value: impl ToString) {
         self.metadata
             .insert(key.into(), error_limits::shorten(&value.to_string(), error_limits::DETAIL_BYTES_MAX).into());
     }
 
-    fn bad_request(&mut self, violations: Vec<Violation>) {
+    fn add_bad_request(&mut self, violations: Vec<Violation>) {
         let (violations, omitted) = first_violations(&violations);
         if omitted > 0 {
-            self.metadata(OMITTED_FIELDS, omitted);
+            self.add_metadata(OMITTED_FIELDS_KEY, omitted);
         }
         let field_violations = violations
             .into_iter()
@@ -346,24 +346,27 @@ impl ErrorDetails {
     }
 
     fn push(&mut self, name: &str, message: &impl Message) {
-        self.others
+        self.encoded_details
             .push(prost_types::Any { type_url: format!("type.googleapis.com/{name}"), value: message.encode_to_vec() });
     }
 
-    fn status(mut self, reason: Reason, message: String) -> pb::Status {
-        let info =
-            pb::ErrorInfo { reason: reason.text().into(), domain: DOMAIN.into(), metadata: self.metadata.clone() };
+    fn into_status_message(mut self, reason: Reason, message: String) -> pb::Status {
+        let info = pb::ErrorInfo {
+            reason: reason.api_name().into(),
+            domain: ERROR_INFO_DOMAIN.into(),
+            metadata: self.metadata.clone(),
+        };
         self.push("google.rpc.ErrorInfo", &info);
         // Put `ErrorInfo` first.
-        self.others.rotate_right(1);
-        pb::Status { code: reason.code() as i32, message, details: self.others }
+        self.encoded_details.rotate_right(1);
+        pb::Status { code: reason.code() as i32, message, details: self.encoded_details }
     }
 }
 
 impl Reason {
     /// Returns whether `error` has this reason. The error may come from another node.
     pub fn matches(self, error: &Error) -> bool {
-        reason_in(&rpc_status(error.clone())).as_deref() == Some(self.text())
+        reason_of_status_message(&to_status_message(error.clone())).as_deref() == Some(self.api_name())
     }
 }
 

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use domain::gift::State;
 use scheduler::lane::Generation;
-use scheduler::reply::{Fired, Outcome};
+use scheduler::reply::{FiringEntry, Outcome};
 use tonic_types::StatusExt;
 
 use super::*;
@@ -12,9 +12,9 @@ fn receipt() -> Receipt {
         log_index: 7,
         generation: Generation::new(5, 0),
         due: Timestamp::from_millis(1_000),
-        fired: Some(Fired { time: Timestamp::from_millis(1_001), index: 6 }),
+        fired: Some(FiringEntry { time: Timestamp::from_millis(1_001), index: 6 }),
         outcome: Outcome::Fired,
-        decided: Timestamp::from_millis(1_001),
+        decided_at: Timestamp::from_millis(1_001),
         executor: String::new(),
         attempt: 0,
         token: None,
@@ -81,7 +81,7 @@ fn reasons_are_a_closed_list() {
         ]
     );
     for (reason, text, code, meaning) in REASONS {
-        assert_eq!((reason.text(), reason.code()), (*text, *code));
+        assert_eq!((reason.api_name(), reason.code()), (*text, *code));
         assert!(!meaning.trim().is_empty(), "{text}");
     }
 }
@@ -124,12 +124,12 @@ fn each_error_has_its_code_reason_and_details() {
             "WRONG_STATE",
         ),
         (of_domain(domain::Refusal::too_late(State::Sent, State::Used, "once")), Code::FailedPrecondition, "TOO_LATE"),
-        (of_domain(domain::Refusal::version(7)), Code::Aborted, "VERSION_MISMATCH"),
-        (of_domain(domain::Refusal::stale("link")), Code::FailedPrecondition, "STALE_LINK"),
-        (of_domain(domain::Refusal::collision("code")), Code::FailedPrecondition, "DOMAIN_REFUSED"),
-        (of_domain(domain::Refusal::not_authenticated()), Code::Unauthenticated, "TERMINAL_NOT_AUTHENTICATED"),
+        (of_domain(domain::Refusal::version_mismatch(7)), Code::Aborted, "VERSION_MISMATCH"),
+        (of_domain(domain::Refusal::stale_link("link")), Code::FailedPrecondition, "STALE_LINK"),
+        (of_domain(domain::Refusal::secret_collision("code")), Code::FailedPrecondition, "DOMAIN_REFUSED"),
+        (of_domain(domain::Refusal::terminal_not_authenticated()), Code::Unauthenticated, "TERMINAL_NOT_AUTHENTICATED"),
         (
-            of_domain(domain::Refusal::locked(Timestamp::MAX, Timestamp::MIN)),
+            of_domain(domain::Refusal::terminal_locked(Timestamp::MAX, Timestamp::MIN)),
             Code::ResourceExhausted,
             "TERMINAL_LOCKED",
         ),
@@ -151,8 +151,8 @@ fn each_error_has_its_code_reason_and_details() {
         (Error::ClockNotVirtual, Code::FailedPrecondition, "CLOCK_NOT_VIRTUAL"),
         (Error::ClockHeld { reason: "x".into() }, Code::Unavailable, "CLOCK_HELD"),
         (Error::UpgradeUnfinished { partition: 0 }, Code::Unavailable, "UPGRADE_UNFINISHED"),
-        (of_domain(domain::Refusal::named("SOLD_OUT", "none left", [])), Code::FailedPrecondition, "SOLD_OUT"),
-        (of_domain(domain::Refusal::named("NEWER", "x", [])), Code::FailedPrecondition, "DOMAIN_REFUSED"),
+        (of_domain(domain::Refusal::with_reason("SOLD_OUT", "none left", [])), Code::FailedPrecondition, "SOLD_OUT"),
+        (of_domain(domain::Refusal::with_reason("NEWER", "x", [])), Code::FailedPrecondition, "DOMAIN_REFUSED"),
         (Error::UnknownNode { node: 4 }, Code::NotFound, "UNKNOWN_NODE"),
         (Error::MembershipBusy { reason: "x".into() }, Code::Aborted, "MEMBERSHIP_BUSY"),
         (Error::ShuttingDown, Code::Unavailable, "SHUTTING_DOWN"),
@@ -160,11 +160,11 @@ fn each_error_has_its_code_reason_and_details() {
         (Error::Internal("x".into()), Code::Internal, "INTERNAL"),
     ];
     for (error, code, reason) in cases {
-        let retry = error.may_retry(wire::RetryHorizon::Later);
+        let retry = error.may_retry(wire::RetryHorizon::Indefinitely);
         let status = Status::from(error);
         assert_eq!(status.code(), code, "{reason}");
         let info = status.get_details_error_info().expect(reason);
-        assert_eq!((info.reason.as_str(), info.domain.as_str()), (reason, DOMAIN));
+        assert_eq!((info.reason.as_str(), info.domain.as_str()), (reason, ERROR_INFO_DOMAIN));
         assert_eq!(reason_of(&status).as_deref(), Some(reason));
         assert_eq!(status.get_details_retry_info().is_some(), retry, "{reason}");
     }
@@ -186,7 +186,7 @@ fn every_error_fits_into_trailers_and_a_thousand_into_a_response() {
         (Error::NoSuchCall { what: long.clone() }, "there is no begin", "end"),
         (of_domain(domain::Refusal::invalid(&long, &long)), "", ""),
     ] {
-        let item = rpc_status(error.clone());
+        let item = to_status_message(error.clone());
         assert!(item.message.starts_with(start) && item.message.ends_with(end), "{}", item.message);
         assert!(item.encoded_len() * 1_000 < 3 << 20, "{}", item.encoded_len());
         let mut trailers = http::HeaderMap::new();
@@ -197,7 +197,7 @@ fn every_error_fits_into_trailers_and_a_thousand_into_a_response() {
     }
     let status = Status::from(many(&"가".repeat(30)));
     assert_eq!(status.get_details_bad_request().unwrap().field_violations.len(), 16);
-    assert_eq!(status.get_details_error_info().unwrap().metadata[OMITTED_FIELDS], "1984");
+    assert_eq!(status.get_details_error_info().unwrap().metadata[OMITTED_FIELDS_KEY], "1984");
 }
 
 #[test]
@@ -211,12 +211,12 @@ fn not_leader_reports_an_unknown_leader() {
 fn not_leader_has_the_address_of_the_leader() {
     let status = Status::from(Error::NotLeader { partition: 3, leader: Some("10.0.0.1:7300".into()) });
     let info = status.get_details_error_info().expect("info");
-    assert_eq!(info.metadata.get(LEADER_ENDPOINT).map(String::as_str), Some("10.0.0.1:7300"));
+    assert_eq!(info.metadata.get(LEADER_ENDPOINT_KEY).map(String::as_str), Some("10.0.0.1:7300"));
 }
 
 #[test]
 fn refusals_about_a_trigger_carry_its_receipt() {
-    let status = rpc_status(Error::Refused { partition: 2, refusal: Refusal::AlreadyFired(receipt()) });
+    let status = to_status_message(Error::Refused { partition: 2, refusal: Refusal::AlreadyFired(receipt()) });
     let any = status.details.iter().find(|any| any.type_url.ends_with("/bosingak.v1.Receipt")).expect("receipt");
     let found = proto::v1::Receipt::decode(any.value.as_slice()).expect("decodes");
     assert_eq!((found.partition, found.fired_index), (2, 6));
@@ -225,6 +225,6 @@ fn refusals_about_a_trigger_carry_its_receipt() {
 #[test]
 fn a_forwarded_error_keeps_its_details() {
     let original = Status::from(Error::Refused { partition: 1, refusal: Refusal::NotFound });
-    let status = rpc_status(Error::Remote(Box::new(original)));
-    assert_eq!(reason_in(&status).as_deref(), Some("NOT_FOUND"));
+    let status = to_status_message(Error::Remote(Box::new(original)));
+    assert_eq!(reason_of_status_message(&status).as_deref(), Some("NOT_FOUND"));
 }

@@ -6,12 +6,12 @@ use std::sync::LazyLock;
 use prost_types::FileDescriptorProto;
 use proto::calls::Call;
 use protojson::prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
-use protojson::{POOL, form};
+use protojson::{DESCRIPTOR_POOL, json_options};
 use serde_json::{Map, Value, json};
 use utoipa::openapi::OpenApi;
 
 use super::required::RequiredFields;
-use super::{fields_in_path, http_calls, name_in_path, route, security};
+use super::{fields_in_path, http_calls, path_parameter_name, path_template, security};
 use crate::calls::describe_method;
 use crate::routes::{ROUTES, Route, RouteStyle};
 
@@ -19,11 +19,11 @@ const JSON: &str = "application/json";
 const NAMESPACE_DESCRIPTION: &str = "The namespace (tenant). Use `default` if you have only one.";
 
 /// Returns the description of the declared calls, the handwritten routes and `/problems`.
-pub(in crate::http) fn document() -> OpenApi {
-    let methods_with_body = ROUTES.iter().filter(|route| route.has_body()).map(|route| route.method);
+pub(in crate::http) fn openapi_document() -> OpenApi {
+    let methods_with_body = ROUTES.iter().filter(|route| route.has_body()).map(|route| route.grpc_method);
     let methods = http_calls().map(|call| call.path).chain(methods_with_body);
     let requests = methods.map(|path| describe_method(path).input()).collect();
-    let mut schemas = Schemas { written: Map::new(), required: RequiredFields::new(requests) };
+    let mut schemas = Schemas { by_name: Map::new(), required: RequiredFields::new(requests) };
     schemas.add_batch_response("Schedule");
     schemas.add_batch_response("Cancel");
     let mut paths = problem_paths();
@@ -31,28 +31,28 @@ pub(in crate::http) fn document() -> OpenApi {
     for call in http_calls() {
         let method = describe_method(call.path);
         let service = method.parent_service();
-        let tag = tag(&method);
+        let tag = openapi_tag(&method);
         if !tags.iter().any(|known: &Value| known["name"] == tag) {
-            let description = comment(service.parent_file().file_descriptor_proto(), service.path());
+            let description = proto_comment(service.parent_file().file_descriptor_proto(), service.path());
             tags.push(json!({ "name": tag, "description": first_sentence(&description) }));
         }
-        paths[route(call)][call.verb.to_lowercase()] = declared_operation(call, &method, &mut schemas);
+        paths[path_template(call)][call.verb.to_lowercase()] = declared_operation(call, &method, &mut schemas);
     }
     for route in ROUTES {
-        paths[route.path][route.verb().to_lowercase()] = handwritten_operation(route, &mut schemas);
+        paths[route.path][route.http_method().to_lowercase()] = handwritten_operation(route, &mut schemas);
     }
     let document = json!({
         "openapi": "3.1.0",
         "info": { "title": "", "version": "" },
         "tags": tags,
         "paths": paths,
-        "components": { "schemas": schemas.written, "securitySchemes": security::schemes() },
+        "components": { "schemas": schemas.by_name, "securitySchemes": security::schemes() },
     });
     serde_json::from_value(document).expect("made to be one")
 }
 
 /// Returns the tag of a method: `sales` for those of `SaleService`.
-fn tag(method: &MethodDescriptor) -> String {
+fn openapi_tag(method: &MethodDescriptor) -> String {
     let name = method.parent_service().name().trim_end_matches("Service");
     match name {
         "Executor" => "work".to_owned(),
@@ -74,9 +74,9 @@ fn new_operation(id: &str, tag: &str, description: &str, parameters: &[Value]) -
 /// Returns a [`new_operation`] with the tag, the comment and the credentials of a gRPC method.
 fn method_operation(id: &str, method_path: &str, parameters: &[Value]) -> Value {
     let method = describe_method(method_path);
-    let description = comment(method.parent_file().file_descriptor_proto(), method.path());
-    let mut operation = new_operation(id, &tag(&method), &description, parameters);
-    operation["security"] = security::alternatives(method_path);
+    let description = proto_comment(method.parent_file().file_descriptor_proto(), method.path());
+    let mut operation = new_operation(id, &openapi_tag(&method), &description, parameters);
+    operation["security"] = security::accepted_schemes(method_path);
     operation
 }
 
@@ -94,8 +94,8 @@ fn problem_paths() -> Value {
 }
 
 fn handwritten_operation(route: &Route, schemas: &mut Schemas) -> Value {
-    let method = describe_method(route.method);
-    let mut operation = method_operation(route.operation_id, route.method, &handwritten_parameters(route));
+    let method = describe_method(route.grpc_method);
+    let mut operation = method_operation(route.operation_id, route.grpc_method, &handwritten_parameters(route));
     if route.has_body() {
         operation["requestBody"] = request_body(&schemas.message_ref(&method.input()));
     }
@@ -179,13 +179,13 @@ fn declared_parameters(
     let mut parameters = Vec::new();
     for path in fields_in_path(call.route) {
         let description = find_field(request, path).as_ref().map(field_description).unwrap_or_default();
-        parameters.push(string_parameter(&name_in_path(call, path), "path", &description));
+        parameters.push(string_parameter(&path_parameter_name(call, path), "path", &description));
     }
 
     if call.body.is_empty() {
         for field in other_fields {
             parameters.push(json!({
-                "name": protojson::name(field), "in": "query", "required": form(field).required,
+                "name": protojson::http_field_name(field), "in": "query", "required": json_options(field).is_required,
                 "description": field_description(field), "schema": schemas.field_schema(field),
             }));
         }
@@ -230,7 +230,7 @@ fn schema_ref(name: &str) -> Value {
 
 /// The schemas of messages and enums, each written once.
 struct Schemas {
-    written: Map<String, Value>,
+    by_name: Map<String, Value>,
     required: RequiredFields,
 }
 
@@ -238,19 +238,20 @@ impl Schemas {
     /// Returns a reference to the schema of a message, and writes that schema on first use.
     fn message_ref(&mut self, message: &MessageDescriptor) -> Value {
         let name = schema_name(message.full_name());
-        if !self.written.contains_key(&name) {
+        if !self.by_name.contains_key(&name) {
             // The placeholder ends the recursion of a message that contains itself.
-            self.written.insert(name.clone(), Value::Null);
+            self.by_name.insert(name.clone(), Value::Null);
             let mut schema = self.object_schema(message.fields());
-            schema["description"] = comment(message.parent_file().file_descriptor_proto(), message.path()).into();
-            self.written.insert(name.clone(), schema);
+            schema["description"] = proto_comment(message.parent_file().file_descriptor_proto(), message.path()).into();
+            self.by_name.insert(name.clone(), schema);
         }
         schema_ref(&name)
     }
 
     /// Adds the response of a batch of the call `call_name`. Over HTTP its results are not those of the protocol.
     fn add_batch_response(&mut self, call_name: &str) {
-        let response = POOL.get_message_by_name(&format!("bosingak.v1.{call_name}Response")).expect("described");
+        let response =
+            DESCRIPTOR_POOL.get_message_by_name(&format!("bosingak.v1.{call_name}Response")).expect("described");
         let result = json!({
             "type": "object", "description": "Either the response of the single call, or its problem.",
             "properties": {
@@ -258,11 +259,11 @@ impl Schemas {
                 "problem": schema_ref("Problem"),
             },
         });
-        self.written.insert(format!("Batch{call_name}Result"), result);
+        self.by_name.insert(format!("Batch{call_name}Result"), result);
         let items = schema_ref(&format!("Batch{call_name}Result"));
         let results = json!({ "type": "array", "description": "In the order of the items.", "items": items });
         let batch = json!({ "type": "object", "properties": { "results": results }, "required": ["results"] });
-        self.written.insert(format!("Batch{call_name}Response"), batch);
+        self.by_name.insert(format!("Batch{call_name}Response"), batch);
     }
 
     fn object_schema(&mut self, fields: impl Iterator<Item = FieldDescriptor>) -> Value {
@@ -271,15 +272,15 @@ impl Schemas {
         for field in fields {
             let mut schema = self.field_schema(&field);
             schema["description"] = field_description(&field).into();
-            let name = protojson::name(&field);
-            if form(&field).text {
+            let name = protojson::http_field_name(&field);
+            if json_options(&field).has_text_form {
                 let text = json!({ "type": "string", "description": format!("{name} as a string, if it is text.") });
                 // utoipa reads null as "no type", which client generators map to their type for any value.
                 let any =
                     json!({ "type": null, "description": format!("In requests: any JSON value, instead of {name}.") });
                 properties.extend([(format!("{name}Text"), text), (format!("{name}Json"), any)]);
             }
-            if self.required.contains(&field) {
+            if self.required.is_required(&field) {
                 required.push(name.clone());
             }
             properties.insert(name, schema);
@@ -293,9 +294,9 @@ impl Schemas {
 
     fn enum_ref(&mut self, enumeration: &EnumDescriptor) -> Value {
         let name = schema_name(enumeration.full_name());
-        if !self.written.contains_key(&name) {
+        if !self.by_name.contains_key(&name) {
             let values: Vec<String> = enumeration.values().map(|value| value.name().to_owned()).collect();
-            self.written.insert(name.clone(), json!({ "type": "string", "enum": values }));
+            self.by_name.insert(name.clone(), json!({ "type": "string", "enum": values }));
         }
         schema_ref(&name)
     }
@@ -311,7 +312,7 @@ impl Schemas {
 
     fn element_schema(&mut self, field: &FieldDescriptor) -> Value {
         match field.kind() {
-            _ if form(field).number => json!({ "type": "integer", "format": "int64" }),
+            _ if json_options(field).is_written_as_number => json!({ "type": "integer", "format": "int64" }),
             Kind::Bool => json!({ "type": "boolean" }),
             Kind::Uint32 | Kind::Fixed32 => json!({ "type": "integer", "minimum": 0 }),
             Kind::Uint64 | Kind::Fixed64 => json!({ "type": "string", "pattern": "^[0-9]{1,20}$" }),
@@ -320,7 +321,7 @@ impl Schemas {
                 "google.protobuf.Timestamp" => json!({ "type": "string", "format": "date-time" }),
                 "google.rpc.Status" => schema_ref("Problem"),
                 "google.protobuf.Duration" => json!({ "type": "string" }),
-                _ if form(field).day => {
+                _ if json_options(field).accepts_date_shorthand => {
                     json!({ "allOf": [self.message_ref(&message), { "type": "object", "properties": {
                     "date": { "type": "string", "format": "date", "description": "A day, instead of a local time." },
                     "time": { "type": "string", "description": "The time on that day, such as 09:30. Default: 00:00." },
@@ -342,13 +343,13 @@ fn find_field(message: &MessageDescriptor, path: &str) -> Option<FieldDescriptor
 }
 
 fn field_description(field: &FieldDescriptor) -> String {
-    let description = comment(field.parent_file().file_descriptor_proto(), field.path());
+    let description = proto_comment(field.parent_file().file_descriptor_proto(), field.path());
     let is_namespace = description.is_empty() && field.name() == "namespace";
     if is_namespace { NAMESPACE_DESCRIPTION.to_owned() } else { description }
 }
 
 /// Returns the leading comment of an element in a .proto file.
-fn comment(file: &FileDescriptorProto, path: &[i32]) -> String {
+fn proto_comment(file: &FileDescriptorProto, path: &[i32]) -> String {
     let locations = file.source_code_info.iter().flat_map(|info| &info.location);
     let found = locations.into_iter().find(|location| location.path == path);
     let text = found.and_then(|location| location.leading_comments.as_deref()).unwrap_or_default();
@@ -377,8 +378,8 @@ fn schema_name(name: &str) -> String {
 
 /// The number of packages that use each name.
 static PACKAGES_PER_NAME: LazyLock<BTreeMap<String, usize>> = LazyLock::new(|| {
-    let messages = POOL.all_messages().map(|message| message.full_name().to_owned());
-    let names = messages.chain(POOL.all_enums().map(|names| names.full_name().to_owned()));
+    let messages = DESCRIPTOR_POOL.all_messages().map(|message| message.full_name().to_owned());
+    let names = messages.chain(DESCRIPTOR_POOL.all_enums().map(|names| names.full_name().to_owned()));
     let own_names = names.filter(|name| name.starts_with("bosingak."));
     own_names.fold(BTreeMap::new(), |mut counts, name| {
         *counts.entry(name.rsplit('.').next().unwrap_or_default().to_owned()).or_default() += 1;

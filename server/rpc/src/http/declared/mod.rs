@@ -19,14 +19,14 @@ use node::wire::trace::TraceParent;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use proto::calls::{CALLS, Call};
 use protojson::prost_reflect::MessageDescriptor;
-use protojson::{Encoded, Error as JsonError, find_field, form};
+use protojson::{EncodedMessage, Error as JsonError, find_field, json_options};
 
-pub(super) use document::document;
+pub(super) use document::openapi_document;
 
-use super::exchange::Deadline;
-use super::idempotency::{IdempotencyKey, REPLAYED};
-use super::json::{Json, JsonResponse, Path, Query};
-use super::{Api, Problem, WaitingLineToken};
+use super::exchange::RequestTimeout;
+use super::idempotency::{IdempotencyKey, REPLAYED_HEADER};
+use super::json::{JsonBody, JsonResponse, Path, Query};
+use super::{HttpState, Problem, WaitingLineToken};
 use crate::address::client_address_of;
 use crate::auth::caller::Caller;
 use crate::calls::CallHandler;
@@ -39,21 +39,21 @@ type PathParams = BTreeMap<String, String>;
 struct RequestHead {
     caller: Caller,
     address: Option<std::net::IpAddr>,
-    deadline: Deadline,
-    token: WaitingLineToken,
+    timeout: RequestTimeout,
+    line_token: WaitingLineToken,
     if_none_match: Option<HeaderValue>,
     trace: Option<TraceParent>,
 }
 
-impl FromRequestParts<Api> for RequestHead {
+impl FromRequestParts<HttpState> for RequestHead {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, state: &Api) -> Result<RequestHead, Problem> {
+    async fn from_request_parts(parts: &mut Parts, state: &HttpState) -> Result<RequestHead, Problem> {
         Ok(RequestHead {
             address: client_address_of(&state.gateway.node, &parts.extensions, &parts.headers),
-            caller: Caller::of(&parts.extensions),
-            deadline: Deadline::from_request_parts(parts, state).await?,
-            token: WaitingLineToken::of(&parts.headers, &parts.uri),
+            caller: Caller::from_extensions(&parts.extensions),
+            timeout: RequestTimeout::from_request_parts(parts, state).await?,
+            line_token: WaitingLineToken::from_header_or_query(&parts.headers, &parts.uri),
             if_none_match: parts.headers.get(header::IF_NONE_MATCH).cloned(),
             trace: TraceParent::from_headers(&parts.headers),
         })
@@ -66,49 +66,53 @@ fn http_calls() -> impl Iterator<Item = &'static Call> {
 }
 
 /// Returns a router with a route for each declared call that has one.
-pub(super) fn routes(gateway: &Gateway) -> Router<Api> {
-    gateway.calls.iter().filter(|handler| !handler.call.verb.is_empty()).fold(Router::new(), |router, handler| {
-        let call = handler.call;
-        let handler = handler.clone();
-        let handler_without_body = handler.clone();
-        let verb = match call.verb {
-            "GET" => MethodFilter::GET,
-            "PUT" => MethodFilter::PUT,
-            "PATCH" => MethodFilter::PATCH,
-            "DELETE" => MethodFilter::DELETE,
-            _ => MethodFilter::POST,
-        };
-        let with_body =
-            move |State(api): State<Api>,
-                  head: RequestHead,
-                  Path(path_params): Path<PathParams>,
-                  Query(query): Query<Vec<(String, String)>>,
-                  key: IdempotencyKey,
-                  Json(body): Json| { answer(api, handler, head, path_params, query, key, body) };
-        let without_body = move |State(api): State<Api>,
-                                 head: RequestHead,
-                                 Path(path_params): Path<PathParams>,
-                                 Query(query): Query<Vec<(String, String)>>| {
-            answer(api, handler_without_body, head, path_params, query, IdempotencyKey::default(), String::new())
-        };
-        let method_router = if call.body.is_empty() { on(verb, without_body) } else { on(verb, with_body) };
-        router.route(&route(call), method_router)
-    })
+pub(super) fn routes(gateway: &Gateway) -> Router<HttpState> {
+    gateway.handlers.iter().filter(|handler| !handler.declaration.verb.is_empty()).fold(
+        Router::new(),
+        |router, handler| {
+            let call = handler.declaration;
+            let handler = handler.clone();
+            let handler_without_body = handler.clone();
+            let verb = match call.verb {
+                "GET" => MethodFilter::GET,
+                "PUT" => MethodFilter::PUT,
+                "PATCH" => MethodFilter::PATCH,
+                "DELETE" => MethodFilter::DELETE,
+                _ => MethodFilter::POST,
+            };
+            let with_body = move |State(api): State<HttpState>,
+                                  head: RequestHead,
+                                  Path(path_params): Path<PathParams>,
+                                  Query(query): Query<Vec<(String, String)>>,
+                                  key: IdempotencyKey,
+                                  JsonBody(body): JsonBody| {
+                answer(api, handler, head, path_params, query, key, body)
+            };
+            let without_body = move |State(api): State<HttpState>,
+                                     head: RequestHead,
+                                     Path(path_params): Path<PathParams>,
+                                     Query(query): Query<Vec<(String, String)>>| {
+                answer(api, handler_without_body, head, path_params, query, IdempotencyKey::default(), String::new())
+            };
+            let method_router = if call.body.is_empty() { on(verb, without_body) } else { on(verb, with_body) };
+            router.route(&path_template(call), method_router)
+        },
+    )
 }
 
 /// Returns the public path template. It has `{id}` for the id of the record, because the request messages of one path
 /// use different names for that field.
-fn route(call: &Call) -> String {
+fn path_template(call: &Call) -> String {
     let parts =
         call.route.split('/').map(|part| match part.strip_prefix('{').and_then(|part| part.strip_suffix('}')) {
-            Some(field) => format!("{{{}}}", name_in_path(call, field)),
+            Some(field) => format!("{{{}}}", path_parameter_name(call, field)),
             None => part.to_owned(),
         });
     parts.collect::<Vec<_>>().join("/")
 }
 
 /// Returns the name of a field's path parameter: `id` for the record's id, and otherwise camelCase without `_id`.
-fn name_in_path(call: &Call, field: &str) -> String {
+fn path_parameter_name(call: &Call, field: &str) -> String {
     if field == call.record {
         return "id".to_owned();
     }
@@ -126,7 +130,7 @@ fn fields_in_path(template: &str) -> impl Iterator<Item = &str> {
 }
 
 async fn answer(
-    api: Api,
+    api: HttpState,
     handler: Arc<CallHandler>,
     head: RequestHead,
     path_params: PathParams,
@@ -134,28 +138,28 @@ async fn answer(
     key: IdempotencyKey,
     body: String,
 ) -> Result<Response, Problem> {
-    let call = handler.call;
-    let token = head.token.0.filter(|_| call.line_token);
+    let call = handler.declaration;
+    let token = head.line_token.0.filter(|_| call.line_token);
     if token.is_some() && query.extract_if(.., |(name, _)| name == "token").count() > 1 {
-        return Err(JsonError::twice("token").into());
+        return Err(JsonError::conflicting_values("token").into());
     }
     let mut request = request::build(call, &path_params, query, &body)?;
     if let Some(token) = token {
         // Set it last, so that no other part of the request can replace the token that passed authentication.
-        request.set_text("token", &token);
+        request.set_text_field("token", &token);
     }
     let id = apply_idempotency_key(call, &mut request, key)?;
     let handle = async |message, call: node::call::Call| {
         api.gateway.answer(&handler, &head.caller, head.address, message, call.with_trace(head.trace)).await
     };
-    let answer = api.call(call.name, head.deadline, request.into_bytes().into(), handle).await;
-    let answer = answer.map_err(|problem| problem.with_fields(|field| http_field_name(call, field)))?;
-    let answer = Encoded::new(call.response, answer.into())?;
-    let replayed = answer.number("replayed") != 0;
-    let existed = answer.number("existed") != 0;
+    let answer = api.answer_within_deadline(call.name, head.timeout, request.into_bytes().into(), handle).await;
+    let answer = answer.map_err(|problem| problem.with_renamed_fields(|field| http_field_name(call, field)))?;
+    let answer = EncodedMessage::new(call.response, answer.into())?;
+    let replayed = answer.number_field("replayed") != 0;
+    let existed = answer.number_field("existed") != 0;
     // The field `etag` covers only a seat map. But a cached response also becomes stale when its item goes on or off
     // sale.
-    let etag = answer.text("etag").map(|etag| match answer.number("availability") {
+    let etag = answer.text_field("etag").map(|etag| match answer.number_field("availability") {
         // Unspecified, or on sale.
         0 | 1 => format!("\"{etag}\""),
         not_on_sale => format!("\"{etag}-{not_on_sale}\""),
@@ -171,7 +175,7 @@ async fn answer(
     let response_body = match call.response_body {
         // The declaration names no field, so the body is the whole response.
         "" => answer,
-        field => answer.message(field).ok_or_else(|| internal_problem(format!("{field} is no message")))?,
+        field => answer.message_field(field).ok_or_else(|| internal_problem(format!("{field} is no message")))?,
     };
     let mut json = Vec::new();
     response_body.write_json(&mut json)?;
@@ -181,12 +185,12 @@ async fn answer(
         response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     }
     if replayed {
-        response.headers_mut().insert(REPLAYED, HeaderValue::from_static("true"));
+        response.headers_mut().insert(REPLAYED_HEADER, HeaderValue::from_static("true"));
     } else if call.creates == "*" {
         // The created record has no id, and so no `Location`.
         *response.status_mut() = StatusCode::CREATED;
     } else if !call.creates.is_empty() && !existed {
-        let id = if id.is_empty() { response_body.text("id").unwrap_or_default() } else { id.as_str() };
+        let id = if id.is_empty() { response_body.text_field("id").unwrap_or_default() } else { id.as_str() };
         *response.status_mut() = StatusCode::CREATED;
         if let Ok(location) = HeaderValue::from_str(&record_path(call, &path_params, id)) {
             response.headers_mut().insert(header::LOCATION, location);
@@ -199,37 +203,37 @@ async fn answer(
 fn record_path(call: &Call, path_params: &PathParams, id: &str) -> String {
     let mut path = call.route.to_owned();
     for field in fields_in_path(call.route) {
-        let value = path_params.get(&name_in_path(call, field)).map(String::as_str).unwrap_or_default();
-        path = path.replace(&format!("{{{field}}}"), &path_segment(value));
+        let value = path_params.get(&path_parameter_name(call, field)).map(String::as_str).unwrap_or_default();
+        path = path.replace(&format!("{{{field}}}"), &encode_path_segment(value));
     }
-    format!("{path}/{}", path_segment(id))
+    format!("{path}/{}", encode_path_segment(id))
 }
 
 /// Percent-encodes text as one path segment. Only the unreserved characters of RFC 3986 stay.
-fn path_segment(text: &str) -> String {
+fn encode_path_segment(text: &str) -> String {
     const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
     utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 /// Copies `Idempotency-Key` into the id or the request id. Returns the id of the record to create, or an empty string
 /// if there is none.
-fn apply_idempotency_key(call: &Call, request: &mut Encoded, key: IdempotencyKey) -> Result<String, Problem> {
+fn apply_idempotency_key(call: &Call, request: &mut EncodedMessage, key: IdempotencyKey) -> Result<String, Problem> {
     // Many requests replace the same trigger, so its id does not identify the request.
     let replacing_rules = [proto::v1::IfExists::Replace, proto::v1::IfExists::Restart].map(|rule| rule as u64);
     // The name of the request field with the new record's id. It is empty if the call creates no record.
-    let creates = if replacing_rules.contains(&request.number("if_exists")) { "" } else { call.creates };
-    let field = if creates.is_empty() { "request_id" } else { creates };
-    let Some(given) = request.text(field).map(str::to_owned) else {
+    let new_id_field = if replacing_rules.contains(&request.number_field("if_exists")) { "" } else { call.creates };
+    let field = if new_id_field.is_empty() { "request_id" } else { new_id_field };
+    let Some(given) = request.text_field(field).map(str::to_owned) else {
         return Ok(String::new());
     };
-    let id = key.or_id(given)?;
-    request.set_text(field, &id);
-    Ok(if creates.is_empty() { String::new() } else { id })
+    let id = key.merge_with_id(given)?;
+    request.set_text_field(field, &id);
+    Ok(if new_id_field.is_empty() { String::new() } else { id })
 }
 
 /// Returns the name that an invalid field has over HTTP.
 fn http_field_name(call: &Call, field: &str) -> String {
-    let Ok(mut message) = protojson::describe(call.request) else { return field.to_owned() };
+    let Ok(mut message) = protojson::message_descriptor(call.request) else { return field.to_owned() };
     let mut rest = field;
     if let Some(inside_body) = field.strip_prefix(call.body).and_then(|field| field.strip_prefix('.'))
         && let Some(body) = message_in_field(&message, call.body)
@@ -243,9 +247,12 @@ fn http_field_name(call: &Call, field: &str) -> String {
         Some(descriptor) if descriptor.name() == call.record && find_field(&message, "id").is_none() => {
             format!("id{suffix}")
         }
-        Some(descriptor) => format!("{}{suffix}", protojson::name(&descriptor)),
+        Some(descriptor) => format!("{}{suffix}", protojson::http_field_name(&descriptor)),
         // The domain's field `sendAt` is the field `send` of the request, which also accepts a day.
-        None => match message.fields().find(|field| form(field).day && first == format!("{}At", field.json_name())) {
+        None => match message
+            .fields()
+            .find(|field| json_options(field).accepts_date_shorthand && first == format!("{}At", field.json_name()))
+        {
             Some(day) => day.json_name().to_owned(),
             None => rest.to_owned(),
         },
@@ -263,7 +270,7 @@ fn message_in_field(message: &MessageDescriptor, field: &str) -> Option<MessageD
 
 impl From<JsonError> for Problem {
     fn from(error: JsonError) -> Problem {
-        Problem::field(if error.field.is_empty() { "body".to_owned() } else { error.field }, error.expected)
+        Problem::invalid_field(if error.field.is_empty() { "body".to_owned() } else { error.field }, error.expected)
     }
 }
 
@@ -273,7 +280,7 @@ mod tests {
 
     #[test]
     fn an_id_is_one_segment() {
-        assert_eq!(path_segment("seat-{concert-7}/A12"), "seat-%7Bconcert-7%7D%2FA12");
+        assert_eq!(encode_path_segment("seat-{concert-7}/A12"), "seat-%7Bconcert-7%7D%2FA12");
     }
 
     #[test]

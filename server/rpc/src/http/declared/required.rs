@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use protojson::form;
+use protojson::json_options;
 use protojson::prost_reflect::{FieldDescriptor, MessageDescriptor};
 
 /// The fields that every caller has to send, by message and with the names of the .proto files.
@@ -79,13 +79,13 @@ impl RequiredFields {
     }
 
     /// Returns whether the schema of the field's message lists the field as required.
-    pub(super) fn contains(&self, field: &FieldDescriptor) -> bool {
+    pub(super) fn is_required(&self, field: &FieldDescriptor) -> bool {
         let message = field.parent_message().full_name();
         if !self.in_requests.contains(message) {
             // Responses include fields with default values. They omit only unset messages, options and alternatives.
             return !field.supports_presence();
         }
-        form(field).required
+        json_options(field).is_required
             || REQUIRED_IN_REQUESTS.iter().any(|(name, fields)| *name == message && fields.contains(&field.name()))
     }
 }
@@ -97,7 +97,7 @@ mod tests {
     #[test]
     fn every_listed_field_exists() {
         for (name, fields) in REQUIRED_IN_REQUESTS {
-            let message = protojson::describe(name).expect(name);
+            let message = protojson::message_descriptor(name).expect(name);
             assert!(fields.iter().all(|field| message.get_field_by_name(field).is_some()), "{name}: {fields:?}");
         }
     }

@@ -18,10 +18,10 @@ pub(super) fn schemes() -> Value {
 }
 
 /// Returns the schemes that the routes of the gRPC method `/package.Service/Method` accept.
-pub(super) fn alternatives(method: &str) -> Value {
+pub(super) fn accepted_schemes(method: &str) -> Value {
     if takes_line_token(method) {
         json!([{ "bearer": [] }, { "lineToken": [] }, { "lineTokenInQuery": [] }])
-    } else if roles::is_declared_for("public", method) {
+    } else if roles::is_role_declared("public", method) {
         // An empty requirement makes authentication optional.
         json!([{ "bearer": [] }, {}])
     } else {

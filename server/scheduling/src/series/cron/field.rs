@@ -13,7 +13,7 @@ pub const MONTH: Field = Field {
 /// The weekdays of UNIX and SPRING, where Sunday is both 0 and 7.
 pub const WEEKDAY: Field = Field {
     names: &["MON", "TUE", "WED", "THU", "FRI", "SAT", "SUN"],
-    cycle: 7,
+    cycle_length: 7,
     ..Field::new("weekday", 0, 7, "week")
 };
 
@@ -23,7 +23,7 @@ pub struct Field {
     pub min: i16,
     pub max: i16,
     /// The number of different values.
-    pub cycle: i16,
+    pub cycle_length: i16,
     /// The period after which the values start again.
     pub period: &'static str,
     /// The names of the values from 1 on.
@@ -32,36 +32,40 @@ pub struct Field {
 
 impl Field {
     pub const fn new(name: &'static str, min: i16, max: i16, period: &'static str) -> Field {
-        Field { name, min, max, cycle: max - min + 1, period, names: &[] }
+        Field { name, min, max, cycle_length: max - min + 1, period, names: &[] }
     }
 
     /// Returns the value of a name such as `MON`.
-    pub fn named(&self, text: &str) -> Option<i16> {
+    pub fn value_of_name(&self, text: &str) -> Option<i16> {
         self.names.iter().zip(1..).find(|(name, _)| name.eq_ignore_ascii_case(text)).map(|(_, value)| value)
     }
 
-    pub fn number(&self, text: &str) -> Result<i16, String> {
-        number(text, self.min..=self.max, "a number")
+    pub fn parse_number(&self, text: &str) -> Result<i16, String> {
+        parse_number_in_range(text, self.min..=self.max, "a number")
     }
 
     /// Parses a name or a number.
-    pub fn value(&self, text: &str) -> Result<i16, String> {
+    pub fn parse_value(&self, text: &str) -> Result<i16, String> {
         match self.names.first() {
-            Some(name) => self
-                .named(text)
-                .map_or_else(|| number(text, self.min..=self.max, &format!("a name such as {name}, or a number")), Ok),
-            None => self.number(text),
+            Some(name) => self.value_of_name(text).map_or_else(
+                || parse_number_in_range(text, self.min..=self.max, &format!("a name such as {name}, or a number")),
+                Ok,
+            ),
+            None => self.parse_number(text),
         }
     }
 
     /// Returns the values of a range. It wraps around if it ends before its start.
-    pub fn range(&self, start: i16, end: i16, step: usize) -> Vec<i16> {
-        let end = if end < start { end + self.cycle } else { end };
-        (start..=end).step_by(step).map(|value| if value > self.max { value - self.cycle } else { value }).collect()
+    pub fn expand_range(&self, start: i16, end: i16, step: usize) -> Vec<i16> {
+        let end = if end < start { end + self.cycle_length } else { end };
+        (start..=end)
+            .step_by(step)
+            .map(|value| if value > self.max { value - self.cycle_length } else { value })
+            .collect()
     }
 
     /// Parses each item of a list. The error names the field.
-    pub fn list<T, All: FromIterator<T>>(
+    pub fn parse_list<T, All: FromIterator<T>>(
         &self,
         text: &str,
         parse: impl Fn(&str) -> Result<Vec<T>, String>,
@@ -76,7 +80,7 @@ impl Field {
         let Field { name, period, .. } = self;
         let (range, step) = item.split_once('/')?;
         let step = step.parse::<i32>().ok().filter(|step| *step > 1)?;
-        let cycle = i32::from(self.cycle);
+        let cycle = i32::from(self.cycle_length);
         let unit = if *self == WEEKDAY { "day" } else { name };
         let is_whole = !range.contains('-') || range == format!("{}-{}", self.min, self.max);
         let effect = if step > cycle {
@@ -92,7 +96,7 @@ impl Field {
 }
 
 /// Parses a number in a range. `what` names it in the error.
-pub fn number(text: &str, range: RangeInclusive<i16>, what: &str) -> Result<i16, String> {
+pub fn parse_number_in_range(text: &str, range: RangeInclusive<i16>, what: &str) -> Result<i16, String> {
     let number = text.parse().ok().filter(|number| is_digits(text) && range.contains(number));
     number.ok_or_else(|| format!("expected {what} from {} to {}, got {text:?}", range.start(), range.end()))
 }

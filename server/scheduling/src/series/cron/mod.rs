@@ -21,9 +21,9 @@ use jiff::civil::{Date, Time};
 use field::{DAY, HOUR, MINUTE, MONTH, SECOND, WEEKDAY};
 use pattern::Pattern;
 
-const EXPECTED: &str = "expected five fields (minute, hour, day, month, weekday) such as \"30 9 * * MON-FRI\", \
+const EXPECTED_FIELDS: &str = "expected five fields (minute, hour, day, month, weekday) such as \"30 9 * * MON-FRI\", \
                         or the six or seven fields of Spring or Quartz";
-const SET_DIALECT: &str = "set cron_dialect (--dialect in the CLI)";
+const SET_DIALECT_ADVICE: &str = "set cron_dialect (--dialect in the CLI)";
 
 /// The syntax and the meaning of a rule's fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,30 +41,32 @@ pub struct Cron {
     /// The fields, without quotes or other text around them.
     rule: String,
     /// Whether the caller named no dialect.
-    is_inferred: bool,
+    is_dialect_inferred: bool,
     /// Whether the caller's text had nothing around the fields.
-    is_bare: bool,
+    has_only_fields: bool,
 }
 
 impl Cron {
     /// Parses a rule. Without a dialect, five fields are UNIX, and more must have only one meaning. The error is a
     /// message for the caller.
     pub fn parse(text: &str, dialect: Option<Dialect>) -> Result<Cron, String> {
-        let (rule, implied) = pasted::extract(text)?;
+        let (rule, implied) = pasted::extract_fields(text)?;
         if let (Some(requested), Some(implied)) = (dialect, implied)
             && requested != implied
         {
             return Err(format!("{text:?} is a {implied} rule, but cron_dialect is {requested}"));
         }
         if !rule.is_ascii() {
-            return Err(format!("{EXPECTED}, got characters that are not ASCII"));
+            return Err(format!("{EXPECTED_FIELDS}, got characters that are not ASCII"));
         }
         let is_inferred = dialect.is_none();
         let (dialect, pattern) = match dialect.or(implied) {
-            Some(dialect) => (dialect, dialect.parse(&rule).map_err(|error| dialect.invalid(text, &error))?),
-            None => infer(&rule)?,
+            Some(dialect) => {
+                (dialect, dialect.parse(&rule).map_err(|error| dialect.invalid_rule_message(text, &error))?)
+            }
+            None => infer_dialect_and_parse(&rule)?,
         };
-        Ok(Cron { pattern, dialect, is_bare: rule == text, rule, is_inferred })
+        Ok(Cron { pattern, dialect, has_only_fields: rule == text, rule, is_dialect_inferred: is_inferred })
     }
 
     /// Returns the given or inferred dialect. It is SPRING if Spring and Quartz agree on a rule without a dialect.
@@ -84,7 +86,7 @@ impl Cron {
     }
 
     /// Returns whether the rule matches every hour of the day.
-    pub fn is_hourly(&self) -> bool {
+    pub fn runs_every_hour(&self) -> bool {
         self.pattern.hours.len() == 24
     }
 
@@ -100,11 +102,12 @@ impl Cron {
         let mut warnings = Vec::new();
         for (kind, text) in kinds.iter().skip(usize::from(self.dialect == Dialect::Unix)).zip(&fields) {
             for item in text.split(',') {
-                let ignored = if self.dialect == Dialect::Quartz { quartz::warning(kind, item) } else { None };
+                let ignored =
+                    if self.dialect == Dialect::Quartz { quartz::ignored_part_warning(kind, item) } else { None };
                 warnings.extend(ignored.or_else(|| kind.step_warning(item)));
             }
         }
-        if self.dialect == Dialect::Unix && self.is_inferred {
+        if self.dialect == Dialect::Unix && self.is_dialect_inferred {
             let with_seconds = format!("0 {}", fields.join(" "));
             for other in [Dialect::Spring, Dialect::Quartz] {
                 if let Some(other_pattern) =
@@ -112,7 +115,7 @@ impl Cron {
                 {
                     warnings.push(format!(
                         "five fields are a UNIX rule, which means {:?}. In {other} they mean {:?}; for that, write \
-                         {with_seconds:?} and {SET_DIALECT} to {other}",
+                         {with_seconds:?} and {SET_DIALECT_ADVICE} to {other}",
                         words::describe(&self.pattern),
                         words::describe(&other_pattern),
                     ));
@@ -124,15 +127,15 @@ impl Cron {
 
     /// Returns whether release 0.2.0, which has no dialects, gives the same text the same dates. Such a rule is
     /// stored without a dialect, so that putting a series of that release again changes nothing.
-    pub fn is_valid_in_0_2(&self) -> bool {
+    pub fn means_same_in_release_0_2(&self) -> bool {
         // Apart from UNIX rules, that release accepts only macros, and they mean the same in SPRING.
-        self.is_bare && unix::is_valid_in_0_2(&self.rule)
+        self.has_only_fields && unix::is_valid_in_release_0_2(&self.rule)
     }
 }
 
 /// Returns the seconds of EventBridge's `rate(5 minutes)` or of `@every 5m`, or `None` if the text is not a rate.
-pub fn rate(text: &str) -> Option<Result<u32, String>> {
-    pasted::parse_rate(text)
+pub fn parse_interval_seconds(text: &str) -> Option<Result<u32, String>> {
+    pasted::parse_interval_seconds(text)
 }
 
 impl Dialect {
@@ -144,7 +147,7 @@ impl Dialect {
         }
     }
 
-    fn invalid(self, rule: &str, error: &str) -> String {
+    fn invalid_rule_message(self, rule: &str, error: &str) -> String {
         format!("{rule:?} is not a valid {self} rule: {error}")
     }
 }
@@ -160,17 +163,17 @@ impl fmt::Display for Dialect {
 }
 
 /// Parses a rule that has no dialect.
-fn infer(rule: &str) -> Result<(Dialect, Pattern), String> {
+fn infer_dialect_and_parse(rule: &str) -> Result<(Dialect, Pattern), String> {
     let parse_as = |dialect: Dialect| match dialect.parse(rule) {
         Ok(pattern) => Ok((dialect, pattern)),
-        Err(error) => Err(dialect.invalid(rule, &error)),
+        Err(error) => Err(dialect.invalid_rule_message(rule, &error)),
     };
     match rule.split_whitespace().count() {
         1 if rule.trim().starts_with('@') => parse_as(Dialect::Unix),
         5 => parse_as(Dialect::Unix),
         6 => match (spring::parse(rule), quartz::parse(rule)) {
             (Ok(spring), Ok(quartz)) if !spring.has_same_dates(&quartz) => Err(format!(
-                "{rule:?} means {:?} in SPRING, but {:?} in QUARTZ; {SET_DIALECT} to one of them",
+                "{rule:?} means {:?} in SPRING, but {:?} in QUARTZ; {SET_DIALECT_ADVICE} to one of them",
                 words::describe(&spring),
                 words::describe(&quartz),
             )),
@@ -185,6 +188,6 @@ fn infer(rule: &str) -> Result<(Dialect, Pattern), String> {
             }
         },
         7 => parse_as(Dialect::Quartz),
-        count => Err(format!("{EXPECTED}, got {count}")),
+        count => Err(format!("{EXPECTED_FIELDS}, got {count}")),
     }
 }

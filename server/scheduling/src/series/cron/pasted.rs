@@ -4,15 +4,15 @@
 use super::Dialect;
 
 /// The longest interval of a series.
-const RATE_MAX_S: u32 = 366 * 86_400;
+const INTERVAL_S_MAX: u32 = 366 * 86_400;
 
 /// Returns the fields of a rule, and the dialect that the text around them implies. Bare fields are not changed.
-pub fn extract(text: &str) -> Result<(String, Option<Dialect>), String> {
-    if let Some(seconds) = parse_rate(text) {
+pub fn extract_fields(text: &str) -> Result<(String, Option<Dialect>), String> {
+    if let Some(seconds) = parse_interval_seconds(text) {
         return Err(format!("{text:?} is an interval; set every to {}s instead (--every in the CLI)", seconds?));
     }
     let text = unquote(text).unwrap_or(text);
-    if let Some((zone, rule)) = zone_prefix(text) {
+    if let Some((zone, rule)) = split_zone_prefix(text) {
         return Err(format!(
             "expected a rule without a time zone; write {rule:?}, and set time_zone (--zone in the CLI) to {zone:?}"
         ));
@@ -38,7 +38,7 @@ pub fn extract(text: &str) -> Result<(String, Option<Dialect>), String> {
 }
 
 /// Splits `CRON_TZ=Asia/Seoul 0 9 * * *` or `TZ=…` into the zone and the rule.
-fn zone_prefix(text: &str) -> Option<(&str, &str)> {
+fn split_zone_prefix(text: &str) -> Option<(&str, &str)> {
     let (name, rest) = text.split_once('=')?;
     let (zone, rule) = rest.trim().split_once(char::is_whitespace).unwrap_or((rest.trim(), ""));
     let is_zone = ["CRON_TZ", "TZ"].iter().any(|known| name.trim().eq_ignore_ascii_case(known));
@@ -46,14 +46,14 @@ fn zone_prefix(text: &str) -> Option<(&str, &str)> {
 }
 
 /// Returns the seconds of `rate(5 minutes)` or `@every 1h30m`, or `None` for other text.
-pub fn parse_rate(text: &str) -> Option<Result<u32, String>> {
+pub fn parse_interval_seconds(text: &str) -> Option<Result<u32, String>> {
     let bare = unquote(text).unwrap_or(text).trim().to_ascii_lowercase();
     if let Some(interval) = bare.strip_prefix("@every") {
         let whole = input::duration::parse(interval).filter(|interval| interval.subsec_nanos() == 0);
         let seconds = whole.and_then(|interval| u32::try_from(interval.as_secs()).ok());
         let expected =
             "expected 1s to 366d without a fraction, as in \"@every 1h30m\", or set every (--every in the CLI)";
-        let seconds = seconds.filter(|seconds| (1..=RATE_MAX_S).contains(seconds));
+        let seconds = seconds.filter(|seconds| (1..=INTERVAL_S_MAX).contains(seconds));
         return Some(seconds.ok_or_else(|| format!("{expected}, got {text:?}")));
     }
     let words = arguments(&bare, "rate")?;
@@ -64,7 +64,7 @@ pub fn parse_rate(text: &str) -> Option<Result<u32, String>> {
             "day" | "days" => 86_400,
             _ => return None,
         };
-        count.parse::<u32>().ok()?.checked_mul(unit_s).filter(|seconds| (1..=RATE_MAX_S).contains(seconds))
+        count.parse::<u32>().ok()?.checked_mul(unit_s).filter(|seconds| (1..=INTERVAL_S_MAX).contains(seconds))
     });
     let expected = "expected whole minutes, hours or days from 1 minute to 366 days, such as \"rate(5 minutes)\"";
     Some(seconds.ok_or_else(|| format!("{expected}, got {text:?}")))

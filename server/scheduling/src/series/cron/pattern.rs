@@ -18,7 +18,7 @@ pub struct Pattern {
     /// `None` matches every year.
     pub years: Option<Values>,
     /// Whether a match of either `days` or `weekdays` is enough. Otherwise both must match.
-    pub is_either: bool,
+    pub matches_day_or_weekday: bool,
 }
 
 /// An item of the day field.
@@ -26,13 +26,13 @@ pub struct Pattern {
 pub enum MonthDay {
     Number(i16),
     /// The day from Monday to Friday that is nearest to this day, in the same month.
-    Nearest(i16),
+    NearestWeekday(i16),
     /// Like `NearestWeekday`, but without a match if the day is a Sunday that ends the month.
-    NearestOrSkip(i16),
+    NearestWeekdayOrSkip(i16),
     /// This many days before the last day.
     BeforeLast(i16),
     /// Like `NearestWeekday`, for this many days before the last day.
-    NearestBeforeLast(i16),
+    NearestWeekdayBeforeLast(i16),
 }
 
 /// An item of the weekday field. Monday is 1, and Sunday is 7.
@@ -49,7 +49,7 @@ impl Pattern {
         let weekday = || self.weekdays.iter().any(|weekday| weekday.matches(date));
         self.months.contains(&date.month().into())
             && self.years.as_ref().is_none_or(|years| years.contains(&date.year()))
-            && if self.is_either { day() || weekday() } else { weekday() && day() }
+            && if self.matches_day_or_weekday { day() || weekday() } else { weekday() && day() }
     }
 
     /// Returns the times of a matching day, in order.
@@ -75,22 +75,22 @@ impl MonthDay {
     fn matches(self, date: Date) -> bool {
         let day = i16::from(date.day());
         let last = i16::from(date.days_in_month());
-        let nearest = |target: i16, skips: bool| {
+        let nearest = |target: i16, skips_final_sunday: bool| {
             (1..=last).contains(&target)
                 && match date.weekday().wrapping_add(target - day) {
                     Weekday::Saturday if target == 1 => day == 3,
                     Weekday::Saturday => day == target - 1,
-                    Weekday::Sunday if target == last => !skips && day == target - 2,
+                    Weekday::Sunday if target == last => !skips_final_sunday && day == target - 2,
                     Weekday::Sunday => day == target + 1,
                     _ => day == target,
                 }
         };
         match self {
             MonthDay::Number(number) => day == number,
-            MonthDay::Nearest(number) => nearest(number, false),
-            MonthDay::NearestOrSkip(number) => nearest(number, true),
+            MonthDay::NearestWeekday(number) => nearest(number, false),
+            MonthDay::NearestWeekdayOrSkip(number) => nearest(number, true),
             MonthDay::BeforeLast(offset) => day == last - offset,
-            MonthDay::NearestBeforeLast(offset) => nearest(last - offset, false),
+            MonthDay::NearestWeekdayBeforeLast(offset) => nearest(last - offset, false),
         }
     }
 }
@@ -107,6 +107,6 @@ impl WeekDay {
 }
 
 /// Converts a weekday number in which Sunday is 0 or 7 to one in which it is 7.
-pub fn sunday_last(weekday: i16) -> i16 {
+pub fn sunday_as_seven(weekday: i16) -> i16 {
     if weekday == 0 { 7 } else { weekday }
 }

@@ -1,7 +1,7 @@
 //! The SPRING dialect: the rules of Spring's `CronExpression`, and ranges that wrap.
 
-use super::field::{DAY, Field, HOUR, MINUTE, MONTH, SECOND, WEEKDAY, number, split_step};
-use super::pattern::{MonthDay, Pattern, WeekDay, sunday_last};
+use super::field::{DAY, Field, HOUR, MINUTE, MONTH, SECOND, WEEKDAY, parse_number_in_range, split_step};
+use super::pattern::{MonthDay, Pattern, WeekDay, sunday_as_seven};
 use super::unix;
 
 pub fn parse(rule: &str) -> Result<Pattern, String> {
@@ -13,17 +13,17 @@ pub fn parse(rule: &str) -> Result<Pattern, String> {
             _ => Err(format!("expected six fields (second, minute, hour, day, month, weekday), got {}", fields.len())),
         };
     };
-    let parse_list = |field: Field, text| field.list(text, |item| parse_values(&field, item));
+    let parse_list = |field: Field, text| field.parse_list(text, |item| parse_values(&field, item));
     let [days, weekdays] = [days, weekdays].map(|text| if text == "?" { "*" } else { text });
     Ok(Pattern {
         seconds: parse_list(SECOND, seconds)?,
         minutes: parse_list(MINUTE, minutes)?,
         hours: parse_list(HOUR, hours)?,
-        days: DAY.list(days, day)?,
+        days: DAY.parse_list(days, parse_day_item)?,
         months: parse_list(MONTH, months)?,
-        weekdays: WEEKDAY.list(weekdays, |item| weekday(&item.to_ascii_uppercase()))?,
+        weekdays: WEEKDAY.parse_list(weekdays, |item| parse_weekday_item(&item.to_ascii_uppercase()))?,
         years: None,
-        is_either: false,
+        matches_day_or_weekday: false,
     })
 }
 
@@ -37,27 +37,27 @@ fn parse_values(field: &Field, item: &str) -> Result<Vec<i16>, String> {
         // The week starts on Monday, so `*/2` is Monday, Wednesday, Friday and Sunday.
         (if is_weekday { 1 } else { field.min }, field.max)
     } else if let Some((start, end)) = range.split_once('-') {
-        let start = field.value(start)?;
-        (if is_weekday && start == 7 { 0 } else { start }, field.value(end)?)
+        let start = field.parse_value(start)?;
+        (if is_weekday && start == 7 { 0 } else { start }, field.parse_value(end)?)
     } else {
-        let start = field.value(range)?;
+        let start = field.parse_value(range)?;
         (start, if step.is_some() { field.max } else { start })
     };
-    Ok(field.range(start, end, step.unwrap_or(1)))
+    Ok(field.expand_range(start, end, step.unwrap_or(1)))
 }
 
 /// Parses an item of the day field. `L` is the last day, `L-3` three days before it, and `W` the nearest weekday.
-fn day(item: &str) -> Result<Vec<MonthDay>, String> {
+fn parse_day_item(item: &str) -> Result<Vec<MonthDay>, String> {
     let day = if item == "L" {
         MonthDay::BeforeLast(0)
     } else if item == "LW" {
-        MonthDay::NearestBeforeLast(0)
+        MonthDay::NearestWeekdayBeforeLast(0)
     } else if let Some(offset) = item.strip_prefix("L-") {
-        MonthDay::BeforeLast(number(offset, 1..=30, "an offset")?)
+        MonthDay::BeforeLast(parse_number_in_range(offset, 1..=30, "an offset")?)
     } else if let Some(day) = item.strip_suffix('W') {
-        match DAY.number(day)? {
-            day @ 28.. => MonthDay::NearestOrSkip(day),
-            day => MonthDay::Nearest(day),
+        match DAY.parse_number(day)? {
+            day @ 28.. => MonthDay::NearestWeekdayOrSkip(day),
+            day => MonthDay::NearestWeekday(day),
         }
     } else {
         return Ok(parse_values(&DAY, item)?.into_iter().map(MonthDay::Number).collect());
@@ -66,13 +66,13 @@ fn day(item: &str) -> Result<Vec<MonthDay>, String> {
 }
 
 /// Parses an item of the weekday field. `FRIL` is the last Friday of the month, and `FRI#2` the second.
-fn weekday(item: &str) -> Result<Vec<WeekDay>, String> {
-    let value = |text| WEEKDAY.value(text).map(sunday_last);
+fn parse_weekday_item(item: &str) -> Result<Vec<WeekDay>, String> {
+    let value = |text| WEEKDAY.parse_value(text).map(sunday_as_seven);
     if let Some(weekday) = item.strip_suffix('L') {
         Ok(vec![WeekDay::Last(value(weekday)?)])
     } else if let Some((weekday, nth)) = item.split_once('#') {
-        Ok(vec![WeekDay::Nth { weekday: value(weekday)?, nth: number(nth, 1..=5, "a week")? }])
+        Ok(vec![WeekDay::Nth { weekday: value(weekday)?, nth: parse_number_in_range(nth, 1..=5, "a week")? }])
     } else {
-        Ok(parse_values(&WEEKDAY, item)?.into_iter().map(sunday_last).map(WeekDay::Every).collect())
+        Ok(parse_values(&WEEKDAY, item)?.into_iter().map(sunday_as_seven).map(WeekDay::Every).collect())
     }
 }

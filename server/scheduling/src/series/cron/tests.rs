@@ -2,7 +2,7 @@ use jiff::ToSpan;
 use jiff::civil::date;
 
 use super::Dialect::{Quartz, Spring, Unix};
-use super::{Cron, rate};
+use super::{Cron, parse_interval_seconds};
 
 #[test]
 fn each_dialect_matches_its_own_days() {
@@ -45,8 +45,8 @@ fn times_have_seconds_and_are_in_order() {
     let cron = Cron::parse("10/30 5 23-0 * * *", None).unwrap();
     let times: Vec<String> = cron.times().iter().map(ToString::to_string).collect();
     assert_eq!(times, ["00:05:10", "00:05:40", "23:05:10", "23:05:40"]);
-    assert!(!cron.is_hourly());
-    assert!(Cron::parse("@hourly", None).unwrap().is_hourly());
+    assert!(!cron.runs_every_hour());
+    assert!(Cron::parse("@hourly", None).unwrap().runs_every_hour());
 }
 
 #[test]
@@ -65,7 +65,7 @@ fn a_rule_with_one_meaning_needs_no_dialect() {
         ("cron(0 9 * * ? *)", Quartz, false),
     ] {
         let cron = Cron::parse(rule, None).unwrap();
-        assert_eq!((cron.dialect(), cron.is_valid_in_0_2()), (dialect, is_valid_in_0_2), "{rule}");
+        assert_eq!((cron.dialect(), cron.means_same_in_release_0_2()), (dialect, is_valid_in_0_2), "{rule}");
     }
 }
 
@@ -147,15 +147,15 @@ fn misleading_rules_get_one_warning() {
 
 #[test]
 fn a_rate_is_a_number_of_seconds() {
-    assert_eq!(rate("rate(1 minute)"), Some(Ok(60)));
-    assert_eq!(rate("\"rate(366 days)\""), Some(Ok(31_622_400)));
-    assert_eq!(rate("@every 1h30m"), Some(Ok(5_400)));
-    assert_eq!(rate("0 9 * * *"), None);
+    assert_eq!(parse_interval_seconds("rate(1 minute)"), Some(Ok(60)));
+    assert_eq!(parse_interval_seconds("\"rate(366 days)\""), Some(Ok(31_622_400)));
+    assert_eq!(parse_interval_seconds("@every 1h30m"), Some(Ok(5_400)));
+    assert_eq!(parse_interval_seconds("0 9 * * *"), None);
     for text in ["@every", "@every 0s", "@every 500ms", "@every 1.5h", "@every 367d"] {
-        assert!(matches!(rate(text), Some(Err(error)) if error.contains("--every")), "{text}");
+        assert!(matches!(parse_interval_seconds(text), Some(Err(error)) if error.contains("--every")), "{text}");
     }
     for text in ["rate(0 hours)", "rate(367 days)", "rate(99999 days)", "rate(5 seconds)", "rate(1.5 hours)", "rate()"]
     {
-        assert!(matches!(rate(text), Some(Err(_))), "{text}");
+        assert!(matches!(parse_interval_seconds(text), Some(Err(_))), "{text}");
     }
 }

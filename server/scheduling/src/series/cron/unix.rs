@@ -5,33 +5,34 @@ use croner::CronPattern;
 use croner::parser::CronParser;
 
 use super::field::{DAY, Field, HOUR, MINUTE, MONTH, WEEKDAY, split_step};
-use super::pattern::{MonthDay, Pattern, WeekDay, sunday_last};
+use super::pattern::{MonthDay, Pattern, WeekDay, sunday_as_seven};
 
 // The flags of a value in croner's components. It does not export them. `1 << n` is the flag of `#n`.
-const PLAIN: u8 = 1;
-const LAST: u8 = 1 << 6;
-const NEAREST: u8 = 1 << 7;
+const PLAIN_FLAG: u8 = 1;
+const LAST_FLAG: u8 = 1 << 6;
+const NEAREST_WEEKDAY_FLAG: u8 = 1 << 7;
 
 pub fn parse(rule: &str) -> Result<Pattern, String> {
     let fields: Vec<&str> = rule.split_whitespace().collect();
     let parsed = match fields[..] {
-        [_, _, _, _, _] => parse_as_0_2(rule).or_else(|_| {
+        [_, _, _, _, _] => parse_as_release_0_2(rule).or_else(|_| {
             let kinds = [MINUTE, HOUR, DAY, MONTH, WEEKDAY];
-            let fields: Vec<String> = kinds.iter().zip(&fields).map(|(kind, text)| without_wraps(kind, text)).collect();
-            parse_as_0_2(&fields.join(" "))
+            let fields: Vec<String> =
+                kinds.iter().zip(&fields).map(|(kind, text)| expand_wrapping_ranges(kind, text)).collect();
+            parse_as_release_0_2(&fields.join(" "))
         }),
-        _ => parse_as_0_2(rule.trim()),
+        _ => parse_as_release_0_2(rule.trim()),
     };
     parsed.map(|parsed| to_pattern(&parsed))
 }
 
 /// Returns whether release 0.2.0 accepts the rule.
-pub fn is_valid_in_0_2(rule: &str) -> bool {
-    parse_as_0_2(rule).is_ok()
+pub fn is_valid_in_release_0_2(rule: &str) -> bool {
+    parse_as_release_0_2(rule).is_ok()
 }
 
 /// Parses a rule as release 0.2.0 does.
-fn parse_as_0_2(rule: &str) -> Result<CronPattern, String> {
+fn parse_as_release_0_2(rule: &str) -> Result<CronPattern, String> {
     let count = rule.split_whitespace().count();
     if count != 5 && !(count == 1 && rule.starts_with('@')) {
         return Err(format!("expected five fields (minute, hour, day, month, weekday), got {count}"));
@@ -42,15 +43,16 @@ fn parse_as_0_2(rule: &str) -> Result<CronPattern, String> {
 }
 
 /// Rewrites each range that wraps as a list, and keeps all other text.
-fn without_wraps(field: &Field, text: &str) -> String {
+fn expand_wrapping_ranges(field: &Field, text: &str) -> String {
     let rewrite = |item: &str| {
         let (item, nth) = item.split_at(item.find('#').unwrap_or(item.len()));
         let (range, step) = split_step(item).ok().filter(|(_, step)| *step != Some(0))?;
         let (start, end) = range.split_once('-')?;
         // As the start of a range, croner's SUN is 0.
-        let start = if *field == WEEKDAY && start.eq_ignore_ascii_case("SUN") { 0 } else { field.value(start).ok()? };
-        let end = field.value(end).ok().filter(|end| *end < start)?;
-        let values = field.range(start, end, step.unwrap_or(1));
+        let start =
+            if *field == WEEKDAY && start.eq_ignore_ascii_case("SUN") { 0 } else { field.parse_value(start).ok()? };
+        let end = field.parse_value(end).ok().filter(|end| *end < start)?;
+        let values = field.expand_range(start, end, step.unwrap_or(1));
         Some(values.iter().map(|value| format!("{value}{nth}")).collect::<Vec<_>>().join(","))
     };
     // A leading `+` in the weekday field means that both the day and the weekday must match.
@@ -62,20 +64,26 @@ fn without_wraps(field: &Field, text: &str) -> String {
 fn to_pattern(parsed: &CronPattern) -> Pattern {
     let signed = |values: Vec<u16>| values.into_iter().map(u16::cast_signed);
     let days = |flag| signed(parsed.days.get_set_values(flag));
-    let weekdays = |flag| signed(parsed.days_of_week.get_set_values(flag)).map(sunday_last);
+    let weekdays = |flag| signed(parsed.days_of_week.get_set_values(flag)).map(sunday_as_seven);
     let nth = (1..=5).flat_map(|nth: i16| weekdays(1 << nth).map(move |weekday| WeekDay::Nth { nth, weekday }));
     Pattern {
         seconds: [0].into(),
         minutes: signed(parsed.minutes.values()).collect(),
         hours: signed(parsed.hours.values()).collect(),
-        days: (days(PLAIN).map(MonthDay::Number))
-            .chain(days(NEAREST).map(MonthDay::Nearest))
-            .chain(parsed.days.is_feature_enabled(LAST).then_some(MonthDay::BeforeLast(0)))
-            .chain(parsed.days.is_feature_enabled(NEAREST).then_some(MonthDay::NearestBeforeLast(0)))
+        days: (days(PLAIN_FLAG).map(MonthDay::Number))
+            .chain(days(NEAREST_WEEKDAY_FLAG).map(MonthDay::NearestWeekday))
+            .chain(parsed.days.is_feature_enabled(LAST_FLAG).then_some(MonthDay::BeforeLast(0)))
+            .chain(
+                parsed.days.is_feature_enabled(NEAREST_WEEKDAY_FLAG).then_some(MonthDay::NearestWeekdayBeforeLast(0)),
+            )
             .collect(),
         months: signed(parsed.months.values()).collect(),
-        weekdays: weekdays(PLAIN).map(WeekDay::Every).chain(nth).chain(weekdays(LAST).map(WeekDay::Last)).collect(),
+        weekdays: weekdays(PLAIN_FLAG)
+            .map(WeekDay::Every)
+            .chain(nth)
+            .chain(weekdays(LAST_FLAG).map(WeekDay::Last))
+            .collect(),
         years: None,
-        is_either: !parsed.is_dom_wildcard() && !parsed.is_dow_wildcard() && !parsed.matches_dom_and_dow(),
+        matches_day_or_weekday: !parsed.is_dom_wildcard() && !parsed.is_dow_wildcard() && !parsed.matches_dom_and_dow(),
     }
 }

@@ -71,7 +71,7 @@ fn describe_years(years: &Values) -> String {
 fn describe_days(pattern: &Pattern) -> Option<String> {
     let has_all_days = (1..=31).all(|day| pattern.days.contains(&MonthDay::Number(day)));
     let has_all_weekdays = (1..=7).all(|weekday| pattern.weekdays.contains(&WeekDay::Every(weekday)));
-    Some(match (has_all_days, has_all_weekdays, pattern.is_either) {
+    Some(match (has_all_days, has_all_weekdays, pattern.matches_day_or_weekday) {
         (true, true, _) | (true, _, true) | (_, true, true) => return None,
         (true, false, false) => format!("on {}", describe_weekdays(pattern, "and")),
         (false, true, false) => format!("on {}", describe_month_days(pattern, "and")),
@@ -99,13 +99,13 @@ fn describe_month_days(pattern: &Pattern, conjunction: &str) -> String {
     for day in &pattern.days {
         match *day {
             MonthDay::Number(day) => plain.extend([day]),
-            MonthDay::Nearest(day) => items.push(format!("the weekday nearest to day {day}")),
-            MonthDay::NearestOrSkip(day) => {
+            MonthDay::NearestWeekday(day) => items.push(format!("the weekday nearest to day {day}")),
+            MonthDay::NearestWeekdayOrSkip(day) => {
                 items.push(format!("the weekday nearest to day {day} (unless that is a Sunday that ends the month)"));
             }
             MonthDay::BeforeLast(offset) => items.push(before_last(offset)),
-            MonthDay::NearestBeforeLast(0) => items.push("the last weekday of the month".to_owned()),
-            MonthDay::NearestBeforeLast(offset) => {
+            MonthDay::NearestWeekdayBeforeLast(0) => items.push("the last weekday of the month".to_owned()),
+            MonthDay::NearestWeekdayBeforeLast(offset) => {
                 items.push(format!("the weekday nearest to {}", before_last(offset)))
             }
         }

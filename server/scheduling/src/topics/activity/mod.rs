@@ -24,17 +24,17 @@ use scheduler::record::EVERY_NAMESPACE;
 use scheduler::time::{Delay, Timestamp};
 
 use super::{TopicHandler, settings};
-use crate::convert::time_field;
+use crate::convert::timestamp_field_from_ms;
 use crate::executors::process;
-pub(crate) use sampling::run;
+pub(crate) use sampling::run_sampling;
 
 /// The time that a node has to respond.
 const NODE_TIMEOUT: Duration = Duration::from_millis(700);
-const ERRORS_SHOWN: usize = 20;
+const ERROR_GROUPS_MAX: usize = 20;
 
-pub(super) fn serve(node: &Node) {
-    node.queries().serve_node::<TopicActivityQuery>(node.partitions().to_vec());
-    node.queries().serve_node::<RecentActivityQuery>(node.partitions().to_vec());
+pub(super) fn register_queries(node: &Node) {
+    node.queries().serve_node_query::<TopicActivityQuery>(node.partitions().to_vec());
+    node.queries().serve_node_query::<RecentActivityQuery>(node.partitions().to_vec());
 }
 
 /// The recent work of topics.
@@ -42,18 +42,21 @@ pub(crate) struct ActivityByTopic {
     /// By namespace and topic.
     pub topics: BTreeMap<(String, String), RecentActivity>,
     /// Whether a node did not respond.
-    pub partial: bool,
+    pub is_partial: bool,
 }
 
 /// Returns the recent work of the topics in a namespace, or in all for `*`.
-pub(crate) async fn recent(node: &Node, namespace: &str, call: Call) -> ActivityByTopic {
+pub(crate) async fn recent_by_topic(node: &Node, namespace: &str, call: Call) -> ActivityByTopic {
     let query = RecentActivityQuery { namespace: namespace.into(), now_ms: node.current_time().as_millis() };
     let (responses, partial) = query_all_nodes(node, query, call).await;
     let mut sums = BTreeMap::<_, ActivitySummary>::new();
     for summary in responses.into_iter().flat_map(|response| response.topics) {
         sums.entry((summary.namespace.clone(), summary.topic.clone())).or_default().add(summary);
     }
-    ActivityByTopic { topics: sums.into_iter().map(|(name, sum)| (name, sum.into_recent())).collect(), partial }
+    ActivityByTopic {
+        topics: sums.into_iter().map(|(name, sum)| (name, sum.into_recent_activity())).collect(),
+        is_partial: partial,
+    }
 }
 
 impl AnyNodeHandler<v1::GetTopicActivityRequest> for TopicHandler {
@@ -69,14 +72,14 @@ impl AnyNodeHandler<v1::GetTopicActivityRequest> for TopicHandler {
             TopicActivityQuery { namespace: namespace.into(), topic: message.name.clone(), now_ms: now.as_millis() };
         let (parts, is_partial) = query_all_nodes(&self.node, query, call).await;
         let led_partitions: usize = parts.iter().map(|part| part.led_partitions as usize).sum();
-        let began_ms = parts.iter().map(|part| part.began_ms).min().unwrap_or(now.as_millis());
-        let from_ms = parts.iter().map(|part| part.from_ms).max().unwrap_or(0);
+        let first_node_started_ms = parts.iter().map(|part| part.node_started_ms).min().unwrap_or(now.as_millis());
+        let retained_from_ms = parts.iter().map(|part| part.retained_from_ms).max().unwrap_or(0);
         let mut minutes = Vec::new();
         let mut errors = BTreeMap::<_, Vec<_>>::new();
         let mut executors = BTreeMap::new();
         for part in parts {
             part.executors.into_iter().for_each(|executor| add_executor(&mut executors, executor));
-            for mut minute in part.minutes.into_iter().filter(|minute| minute.start_ms >= from_ms) {
+            for mut minute in part.minutes.into_iter().filter(|minute| minute.start_ms >= retained_from_ms) {
                 for error in std::mem::take(&mut minute.errors) {
                     let sum = errors.entry(error.error.clone()).or_default();
                     error.add_to(sum, 1);
@@ -93,10 +96,14 @@ impl AnyNodeHandler<v1::GetTopicActivityRequest> for TopicHandler {
                 .filter(|step| step.completed + step.failed + step.waiting > 0)
                 .collect(),
             step: Some(wire::delay_to_proto(Delay::from_millis(MinuteActivity::MS))),
-            since: time_field(from_ms.max(began_ms)),
-            as_of: time_field(now.as_millis()),
+            since: timestamp_field_from_ms(retained_from_ms.max(first_node_started_ms)),
+            as_of: timestamp_field_from_ms(now.as_millis()),
             executors: executors.into_values().collect(),
-            errors: errors.into_iter().take(ERRORS_SHOWN).map(|error| error_to_proto(&message.name, error)).collect(),
+            errors: errors
+                .into_iter()
+                .take(ERROR_GROUPS_MAX)
+                .map(|error| error_to_proto(&message.name, error))
+                .collect(),
             partial: is_partial || led_partitions < self.node.partitions().len(),
         })
     }
@@ -104,7 +111,12 @@ impl AnyNodeHandler<v1::GetTopicActivityRequest> for TopicHandler {
 
 fn minute_to_proto(minute: &MinuteActivity) -> v1::ActivityStep {
     let waiting = minute.waiting.iter().copied().max().unwrap_or(0);
-    v1::ActivityStep { start: time_field(minute.start_ms), completed: minute.completed, failed: minute.failed, waiting }
+    v1::ActivityStep {
+        start: timestamp_field_from_ms(minute.start_ms),
+        completed: minute.completed,
+        failed: minute.failed,
+        waiting,
+    }
 }
 
 fn error_to_proto(
@@ -115,8 +127,8 @@ fn error_to_proto(
         topic: topic.into(),
         error,
         count,
-        first: time_field(first_ms),
-        last: time_field(last_ms),
+        first: timestamp_field_from_ms(first_ms),
+        last: timestamp_field_from_ms(last_ms),
         example_id,
     }
 }
@@ -162,9 +174,9 @@ struct NodeTopicActivity {
     minutes: Vec<MinuteActivity>,
     /// The node has dropped the minutes before this time.
     #[prost(uint64, tag = "2")]
-    from_ms: u64,
+    retained_from_ms: u64,
     #[prost(uint64, tag = "3")]
-    began_ms: u64,
+    node_started_ms: u64,
     /// One entry for each partition and executor.
     #[prost(message, repeated, tag = "4")]
     executors: Vec<v1::TopicExecutor>,
@@ -186,11 +198,12 @@ impl NodeQuery for TopicActivityQuery {
         let executors: Vec<_> = partitions.iter().map(|partition| self.executors(partition)).collect();
         let ((), executors) = tokio::join!(sampling::collect_activity(&partitions), join_all(executors));
         let history = first_partition.activity();
-        let (from, minutes) = history.minutes(&self.namespace, &self.topic, Timestamp::from_millis(self.now_ms));
+        let (from, minutes) =
+            history.complete_minutes(&self.namespace, &self.topic, Timestamp::from_millis(self.now_ms));
         Ok(NodeTopicActivity {
             minutes,
-            from_ms: from.as_millis(),
-            began_ms: history.began().as_millis(),
+            retained_from_ms: from.as_millis(),
+            node_started_ms: history.counting_since().as_millis(),
             led_partitions: executors.iter().flatten().count() as u32,
             executors: executors.into_iter().flatten().flatten().collect(),
         })
@@ -202,18 +215,23 @@ impl TopicActivityQuery {
     async fn executors(&self, partition: &Partition) -> Option<Vec<v1::TopicExecutor>> {
         let namespace = self.namespace.clone();
         let topic = self.topic.clone();
-        let holders = sampling::ask_dispatcher(partition, |reply| ActivityRequest::Holders { namespace, topic, reply });
+        let holders = sampling::ask_dispatcher(partition, |reply| ActivityRequest::InFlightByExecutor {
+            namespace,
+            topic,
+            reply,
+        });
         let (holders, dispatch_state) = tokio::join!(holders, backlog::dispatch_status(partition));
-        let holders = holders?;
+        let leases_by_executor = holders?;
         let sessions = dispatch_state?.dispatcher.sessions;
         // A worker that polls other topics meanwhile may still hold work of this one.
         let serves = |session: &&SessionStatus| {
             let is_subscribed = session.subscribed.iter().any(|name| **name == self.topic);
-            *session.namespace == self.namespace && (is_subscribed || holders.contains_key(&session.executor))
+            *session.namespace == self.namespace
+                && (is_subscribed || leases_by_executor.contains_key(&session.executor))
         };
         let executor = |session: &SessionStatus| v1::TopicExecutor {
             name: process::process_name(&session.executor, &session.subscribed).into(),
-            outstanding: holders.get(&session.executor).copied().unwrap_or(0),
+            outstanding: leases_by_executor.get(&session.executor).copied().unwrap_or(0),
             partitions: 1,
             polls: dispatch::is_poller(session),
             draining: session.draining,

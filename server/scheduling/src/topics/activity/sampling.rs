@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use node::Node;
-use node::leadership::activity::SAMPLE_MS;
+use node::leadership::activity::BACKLOG_SAMPLE_INTERVAL_MS;
 use node::leadership::dispatch::{ActivityRequest, DispatchEvent};
 use node::partition::Partition;
 use scheduler::lane::{Class, LaneId, TopicId};
@@ -22,20 +22,21 @@ const DISPATCHER_TIMEOUT: Duration = Duration::from_millis(400);
 const SAMPLE_DELAY_MS: u64 = 1_000;
 
 /// Runs for as long as the node serves. All nodes take their samples at the same times.
-pub(crate) async fn run(node: Node) {
+pub(crate) async fn run_sampling(node: Node) {
     // For each partition, the topics in which triggers may wait although none became due since the last sample.
-    let mut watched = vec![BTreeSet::new(); node.partitions().len()];
-    let mut sample_number = node.current_time().as_millis() / SAMPLE_MS;
+    let mut topics_to_sample = vec![BTreeSet::new(); node.partitions().len()];
+    let mut sample_number = node.current_time().as_millis() / BACKLOG_SAMPLE_INTERVAL_MS;
     loop {
-        let next = Timestamp::from_millis((sample_number + 1) * SAMPLE_MS + SAMPLE_DELAY_MS);
-        let wait_ms = next.since(node.current_time()).as_millis().clamp(1, SAMPLE_MS + SAMPLE_DELAY_MS);
-        node.clock().sleep_until(node.clock().wall().after(Delay::from_millis(wait_ms))).await;
+        let next = Timestamp::from_millis((sample_number + 1) * BACKLOG_SAMPLE_INTERVAL_MS + SAMPLE_DELAY_MS);
+        let wait_ms =
+            next.since(node.current_time()).as_millis().clamp(1, BACKLOG_SAMPLE_INTERVAL_MS + SAMPLE_DELAY_MS);
+        node.clock().sleep_until(node.clock().wall_time().after(Delay::from_millis(wait_ms))).await;
         let now = node.current_time();
         if now < next {
             continue;
         }
-        sample_number = now.as_millis() / SAMPLE_MS;
-        let samples = node.partitions().iter().zip(&mut watched);
+        sample_number = now.as_millis() / BACKLOG_SAMPLE_INTERVAL_MS;
+        let samples = node.partitions().iter().zip(&mut topics_to_sample);
         let samples: Vec<_> = samples.map(|(partition, watched)| sample_waiting(partition, watched, now)).collect();
         tokio::join!(collect_activity(node.partitions()), join_all(samples));
         node.partitions()[0].activity().trim(now);
@@ -66,25 +67,28 @@ pub(super) async fn ask_dispatcher<T>(
 }
 
 /// Records the waiting triggers of a partition that this node leads. Idle topics cost no read.
-async fn sample_waiting(partition: &Partition, watched: &mut BTreeSet<TopicId>, now: Timestamp) -> Option<()> {
+async fn sample_waiting(partition: &Partition, topics_to_sample: &mut BTreeSet<TopicId>, now: Timestamp) -> Option<()> {
     let in_flight = ask_dispatcher(partition, ActivityRequest::TakeDueTopics).await?;
-    watched.extend(in_flight.keys());
-    let replica = partition.led_replica().filter(|_| !watched.is_empty())?;
+    topics_to_sample.extend(in_flight.keys());
+    let replica = partition.replica_if_leader().filter(|_| !topics_to_sample.is_empty())?;
     let not_due = replica.with_wheel(|wheel| wheel.pending_by_lane().iter().collect::<BTreeMap<LaneId, u64>>());
     let (not_due, topics, snapshot) = tokio::time::timeout(DISPATCHER_TIMEOUT, not_due).await.ok()?.ok()?;
     let count = |rows: &dyn Read| {
         let mut due = BTreeMap::<TopicId, u64>::new();
-        for lane in watched.iter().flat_map(|topic| Class::DELIVERED.map(|class| LaneId::new(*topic, class))) {
-            let (live, _) = read::lane_counts(rows, lane)?;
+        for lane in topics_to_sample.iter().flat_map(|topic| Class::DELIVERABLE.map(|class| LaneId::new(*topic, class)))
+        {
+            let (live, _) = read::unfinished_and_completed_counts(rows, lane)?;
             *due.entry(lane.topic()).or_default() += live.saturating_sub(not_due.get(&lane).copied().unwrap_or(0));
         }
         Ok(due)
     };
     for (id, due) in replica.read_snapshot(&snapshot, count).ok()? {
         match (due.saturating_sub(in_flight.get(&id).copied().unwrap_or(0)), topics.get(id.0 as usize)) {
-            _ if due == 0 => _ = watched.remove(&id),
+            _ if due == 0 => _ = topics_to_sample.remove(&id),
             (0, _) | (_, None) => {}
-            (waiting, Some(topic)) => partition.activity().record_waiting(&topic.namespace, &topic.name, now, waiting),
+            (waiting, Some(topic)) => {
+                partition.activity().record_backlog_sample(&topic.namespace, &topic.name, now, waiting)
+            }
         }
     }
     Some(())

@@ -4,7 +4,7 @@ use proto::v1::Readiness;
 use scheduler::lane::Class;
 
 use super::world::{DEFAULT_TARGET, World};
-use super::{AHEAD_MS, EVENING, MINUTE, Random, TOPICS, afternoon, model, plan_work, schedule};
+use super::{EVENING, LOOKAHEAD_MS, MINUTE, Random, TOPICS, afternoon, model, plan_work, schedule};
 
 #[test]
 fn a_night_that_needs_half_of_its_time_is_ready_and_raises_no_alert() {
@@ -30,7 +30,7 @@ fn a_night_that_needs_half_of_its_time_is_ready_and_raises_no_alert() {
             plan_work(&mut world, topic, random);
         }
         let verdict = model::judge(&world.night());
-        world.play_until(EVENING + AHEAD_MS);
+        world.play_until(EVENING + LOOKAHEAD_MS);
 
         let jobs = || world.jobs.values().flatten();
         let late = jobs().filter(|job| job.dispatched - job.due > allowed_ms).count() as u64;

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use proto::v1::{Finding, FindingKind, Readiness};
 use scheduler::command::{Concurrency, Kind, Links, Schedule, TopicSettings, When};
 use scheduler::lane::Class;
-use scheduler::record::default_settings;
+use scheduler::record::default_topic_settings;
 
 use super::world::{NAMESPACE, World};
-use super::{AHEAD_MS, EVENING, MINUTE, Random, afternoon, configure, model, schedule};
+use super::{EVENING, LOOKAHEAD_MS, MINUTE, Random, afternoon, configure, model, schedule};
 
 const NIGHT: u64 = EVENING + 10 * MINUTE;
 const LINKED: u64 = 12;
@@ -42,7 +42,12 @@ fn work_that_fails_or_cannot_run_is_a_problem_and_blocked_work_is_named() {
         let random = &mut Random::new(seed);
         let mut world = afternoon(random);
         let target_ms = random.pick(&[0, 5_000]);
-        configure(&mut world, "settle", 1, &TopicSettings { target_ms, ..default_settings() });
+        configure(
+            &mut world,
+            "settle",
+            1,
+            &TopicSettings { lateness_target_ms: target_ms, ..default_topic_settings() },
+        );
         for topic in ["export", "settle"] {
             world.run_ms.insert(topic.into(), 900);
             world.connect(topic, &[topic], 16);
@@ -60,7 +65,7 @@ fn work_that_fails_or_cannot_run_is_a_problem_and_blocked_work_is_named() {
         schedule(&mut world, "export", Class::Normal, (0..8).map(|_| NIGHT), "night");
         plan_links(&mut world, random);
         let verdict = model::judge(&world.night());
-        world.play_until(EVENING + AHEAD_MS);
+        world.play_until(EVENING + LOOKAHEAD_MS);
 
         let settled = world.jobs.remove("settle").unwrap_or_default();
         let has = |findings: &[Finding], kind| findings.iter().any(|finding| finding.kind() == kind);

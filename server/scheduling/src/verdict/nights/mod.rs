@@ -12,9 +12,9 @@ use node::cluster::shares::even_share;
 use proto::v1::{FindingKind, GetVerdictResponse, Readiness};
 use scheduler::command::{Kind, Schedule, SetTopic, TopicSettings, When};
 use scheduler::lane::Class;
-use scheduler::record::default_settings;
+use scheduler::record::default_topic_settings;
 
-use super::{AHEAD_MS, model};
+use super::{LOOKAHEAD_MS, model};
 use world::{Job, NAMESPACE, World};
 
 thread_local! {
@@ -107,8 +107,8 @@ fn play(seed: u64) -> (GetVerdictResponse, GetVerdictResponse, Played) {
         let settings = TopicSettings {
             rate_per_second_total: random.pick(&[0, 0, 0, 1, 3, 25]),
             concurrency_total: random.pick(&[0, 0, 0, 0, 1, 4]),
-            target_ms: random.pick(&[1_000, 10_000, 30_000, MINUTE, 5 * MINUTE]),
-            ..default_settings()
+            lateness_target_ms: random.pick(&[1_000, 10_000, 30_000, MINUTE, 5 * MINUTE]),
+            ..default_topic_settings()
         };
         configure(&mut world, topic, 1, &settings);
         world.run_ms.insert(topic.into(), random.pick(&[20, 200, 900, 3_000]));
@@ -133,7 +133,7 @@ fn play(seed: u64) -> (GetVerdictResponse, GetVerdictResponse, Played) {
         if random.below(20) == 0 {
             configure(&mut world, topic, 2, &TopicSettings { paused: true, ..settings.clone() });
         }
-        played.insert(topic, (settings.target_ms, count, Vec::new()));
+        played.insert(topic, (settings.lateness_target_ms, count, Vec::new()));
     }
     // Some verdicts are made while the first waves are waiting or running.
     let now = EVENING + random.pick(&[0, 0, 0, 4_000]);
@@ -143,7 +143,7 @@ fn play(seed: u64) -> (GetVerdictResponse, GetVerdictResponse, Played) {
         FORGETS_BACKLOG.set(forgets);
         model::judge(&night)
     });
-    world.play_until(now + AHEAD_MS);
+    world.play_until(now + LOOKAHEAD_MS);
     for (topic, (_, count, jobs)) in &mut played {
         *jobs = world.jobs.remove(*topic).unwrap_or_default();
         *count -= jobs.extract_if(.., |job| job.dispatched <= now).count();

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use domain::series::{self, Command as SeriesCommand, Kind as SeriesKind, Recurring, Settings, TIMER_TOPIC};
+use domain::series::{self, Command as SeriesCommand, Kind as SeriesKind, SeriesBusiness, Settings, TIMER_TOPIC};
 use domain::{BusinessCommand, Domains};
 use leader::driver::{Driver, Proposal};
 use leader::dues::{DueTracker, NextEntry};
@@ -26,10 +26,10 @@ use scheduler::reply::Reply;
 use scheduler::shares::Coordinator;
 use scheduler::time::{Now, Timestamp, Uptime};
 
-use crate::series::{Calendar, coming, plan};
-use crate::verdict::AHEAD_MS;
+use crate::series::{RuleCalendar, plan, upcoming};
+use crate::verdict::LOOKAHEAD_MS;
+use crate::verdict::evidence::{self, EvidenceQuery, PartitionEvidence};
 use crate::verdict::load::{self, ClusterEvidence, ClusterLoad};
-use crate::verdict::part::{self, EvidenceQuery, PartitionEvidence};
 
 pub const NAMESPACE: &str = "shop";
 pub const DEFAULT_TARGET: Duration = Duration::from_secs(300);
@@ -80,11 +80,11 @@ struct Worker {
 }
 
 fn clock(ms: u64) -> Now {
-    Now { time: Timestamp::from_millis(ms), up: Uptime::from_millis(ms) }
+    Now { time: Timestamp::from_millis(ms), uptime: Uptime::from_millis(ms) }
 }
 
 fn series_command(id: &str, kind: SeriesKind) -> bytes::Bytes {
-    commands::encode(domain::Kind::Own(BusinessCommand::of::<Recurring>(&SeriesCommand {
+    commands::encode_business_command(domain::Kind::Business(BusinessCommand::wrap::<SeriesBusiness>(&SeriesCommand {
         series: id.into(),
         kind: Some(kind),
     })))
@@ -112,8 +112,8 @@ impl Partition {
     /// Applies one entry.
     fn apply(&mut self, now: u64, commands: Vec<Kind>) -> Vec<Reply> {
         let commands = commands.into_iter().map(|kind| Command { kind: Some(kind) }).collect();
-        let entry = Entry { time: now, commands, level: FEATURE_LEVEL }.encode_to_vec().into();
-        let index = self.machine.applied() + 1;
+        let entry = Entry { time: now, commands, feature_level: FEATURE_LEVEL }.encode_to_vec().into();
+        let index = self.machine.applied_index() + 1;
         let mut applied = self.store.apply(&mut self.machine, index, entry).unwrap();
         let replies = std::mem::take(&mut applied.replies);
         let fed = self.dues.handle_entry(applied, |_, _| {});
@@ -125,7 +125,7 @@ impl Partition {
         self.driver.handle_entry(clock(now), fed, topic).unwrap();
         while let splits @ [_, ..] = &self.dues.begin_splits()[..] {
             for split in splits {
-                self.dues.finish_split(*split, split.count(&self.store).unwrap());
+                self.dues.finish_split(*split, split.count_due_triggers(&self.store).unwrap());
             }
         }
         replies
@@ -136,21 +136,21 @@ impl Partition {
             dispatcher: self.driver.dispatcher.status(clock(now)),
             polled_topics: Vec::new(),
             lateness: Default::default(),
-            targets: Default::default(),
-            applied_index: self.machine.applied(),
+            lateness_targets: Default::default(),
+            applied_index: self.machine.applied_index(),
             is_proposing: false,
             renewals: 0,
             next_wake: None,
         };
         let query = EvidenceQuery { namespace: "*".into() };
-        let dues = part::WheelCounts::of(self.dues.wheel(), now);
+        let dues = evidence::WheelCounts::of(self.dues.wheel(), now);
         let topics =
             query.read(&self.store, &read::topics(&self.store).unwrap(), &dues, &dispatch_status, now).unwrap();
         PartitionEvidence { topics: topics.into_values().collect(), has_new_leader: false }
     }
 
     fn next_entry(&self) -> Option<u64> {
-        match self.dues.next_entry() {
+        match self.dues.next_entry_needed() {
             NextEntry::Soon => Some(0),
             NextEntry::At(at) => Some(at.as_millis()),
             NextEntry::Never => None,
@@ -194,8 +194,9 @@ impl World {
             bytes_max: usize::MAX,
             ..Hello::default()
         };
-        let open =
-            |it: &mut Partition| it.driver.dispatcher.open(clock(self.now), hello.clone(), &StoreRows(&it.store));
+        let open = |it: &mut Partition| {
+            it.driver.dispatcher.open_session(clock(self.now), hello.clone(), &StoreRows(&it.store))
+        };
         let sessions = self.partitions.iter_mut().map(open).map(|welcome| welcome.unwrap().session).collect();
         self.workers.push(Worker { name: name.into(), free: handlers, sessions });
     }
@@ -207,8 +208,8 @@ impl World {
     }
 
     pub fn put_series(&mut self, partition: usize, id: &str, settings: Settings) {
-        let calendar = Calendar::of(&settings.rule, &self.zones).unwrap();
-        let body = series_command(id, SeriesKind::Put(Box::new(plan::put(settings, 0, &calendar, self.now))));
+        let calendar = RuleCalendar::from_rule(&settings.rule, &self.zones).unwrap();
+        let body = series_command(id, SeriesKind::Put(Box::new(plan::put_command(settings, 0, &calendar, self.now))));
         self.ask(partition, vec![Kind::Business(Business { namespace: NAMESPACE.into(), body })]);
     }
 
@@ -217,10 +218,20 @@ impl World {
         let now = self.now;
         let parts = self.partitions.iter().map(|partition| Some(partition.evidence(now))).collect();
         let summaries = self.history.summaries(|_| true).into_iter();
-        let recent = summaries.map(|it| ((it.namespace.clone(), it.topic.clone()), it.into_recent())).collect();
-        load::combine(ClusterEvidence { now, parts, recent, is_partial: false }, DEFAULT_TARGET, |namespace, series| {
-            coming::dates(&self.partitions[0].store, &self.zones, (namespace, series), (now, now + AHEAD_MS))
-        })
+        let recent =
+            summaries.map(|it| ((it.namespace.clone(), it.topic.clone()), it.into_recent_activity())).collect();
+        load::combine(
+            ClusterEvidence { now, by_partition: parts, recent_activity: recent, is_activity_incomplete: false },
+            DEFAULT_TARGET,
+            |namespace, series| {
+                upcoming::run_timestamps(
+                    &self.partitions[0].store,
+                    &self.zones,
+                    (namespace, series),
+                    (now, now + LOOKAHEAD_MS),
+                )
+            },
+        )
     }
 
     /// Runs the clock from event to event.
@@ -259,13 +270,18 @@ impl World {
             worker.free += 1;
             let origin = Origin::Session(worker.sessions[partition]);
             let outcomes = vec![Outcome { sequence, lease, result }];
-            self.partitions[partition].driver.dispatcher.report(now, origin, &worker.name.as_str().into(), outcomes);
+            self.partitions[partition].driver.dispatcher.report_outcomes(
+                now,
+                origin,
+                &worker.name.as_str().into(),
+                outcomes,
+            );
         }
         let mut has_more = false;
         for number in self.turn..self.turn + self.partitions() {
             has_more |= self.dispatch(number % self.partitions());
         }
-        for assignment in self.coordinator.plan(now.up) {
+        for assignment in self.coordinator.plan(now.uptime) {
             has_more = true;
             self.partitions[assignment.partition as usize].driver.dispatcher.assign_share(assignment);
         }
@@ -280,18 +296,18 @@ impl World {
         if partition.next_entry().is_some_and(|at| at <= self.now) && partition.machine.watermark() < now.time {
             partition.apply(self.now, Vec::new());
         }
-        partition.driver.raise_floors(elapsed, FEATURE_LEVEL);
+        partition.driver.raise_floors_if_due(elapsed, FEATURE_LEVEL);
         let dispatcher = &mut partition.driver.dispatcher;
         for worker in &self.workers {
-            dispatcher.resize(worker.sessions[number], 0, u32::MAX);
+            dispatcher.resize_session(worker.sessions[number], 0, u32::MAX);
             if worker.free > 0 {
-                dispatcher.credit(now, worker.sessions[number], worker.free);
+                dispatcher.grant_credit(now, worker.sessions[number], worker.free);
             }
         }
         let mut actions = Vec::new();
         let has_more = dispatcher.poll(now, &StoreRows(&partition.store), &mut actions).unwrap() || !actions.is_empty();
-        for report in dispatcher.share_reports(false) {
-            self.coordinator.receive(now.up, report);
+        for report in dispatcher.take_share_reports(false) {
+            self.coordinator.receive_report(now.uptime, report);
         }
         for action in actions {
             let partition = &mut self.partitions[number];
@@ -302,10 +318,11 @@ impl World {
                     deliveries.into_iter().for_each(|it| self.start(number, session, it));
                 }
                 Action::Propose { ticket, command } => {
-                    let proposal = Proposal::of(ticket, &command);
+                    let proposal = Proposal::new(ticket, &command);
                     let reply = partition.apply(self.now, vec![command]).remove(0);
-                    let decision = Decision::Applied { index: partition.machine.applied(), time: now.time, reply };
-                    partition.driver.decided(now, elapsed, proposal, decision);
+                    let decision =
+                        Decision::Applied { index: partition.machine.applied_index(), time: now.time, reply };
+                    partition.driver.handle_proposal_result(now, elapsed, proposal, decision);
                 }
                 _ => {}
             }
@@ -319,7 +336,7 @@ impl World {
         self.sequence += 1;
         let mean_ms = self.run_ms.get(&*delivery.topic.name).copied().unwrap_or(0);
         let ended = self.now + mean_ms * (90 + self.sequence * 13 % 21) / 100;
-        let due = delivery.row.position.due.as_millis() - delivery.row.blocked.as_millis();
+        let due = delivery.row.position.due.as_millis() - delivery.row.delay_by_links.as_millis();
         self.jobs.entry(delivery.topic.name.to_string()).or_default().push(Job { due, dispatched: self.now, ended });
         self.running.insert((ended, self.sequence), (partition, worker, delivery));
     }
@@ -333,7 +350,10 @@ impl World {
             return WorkResult::success(bytes::Bytes::new());
         };
         let series = series::get(&self.partitions[partition].store, NAMESPACE, id).unwrap().unwrap();
-        let calendar = Calendar::of(&series.settings.rule, &self.zones).unwrap();
-        WorkResult::success(series_command(id, SeriesKind::Occur(Box::new(plan::occur(&series, &calendar, self.now)))))
+        let calendar = RuleCalendar::from_rule(&series.settings.rule, &self.zones).unwrap();
+        WorkResult::success(series_command(
+            id,
+            SeriesKind::Advance(Box::new(plan::advance_command(&series, &calendar, self.now))),
+        ))
     }
 }

@@ -10,7 +10,7 @@ use openraft::storage::ApplyResponder;
 use openraft_rt::AsyncRuntime;
 use parking_lot::Mutex;
 use raft_tuning::fitness::FitnessMonitor;
-use raft_tuning::leadership::{Acks, HeartbeatSchedule};
+use raft_tuning::leadership::{FollowerAcks, HeartbeatSchedule};
 use raft_tuning::timing::Timing;
 use scheduler::memory::MemoryStore;
 use scheduler::reply::Reply;
@@ -74,7 +74,7 @@ pub struct Host {
     pub raft: Option<Core>,
     /// The contact with the leader, once the core has started.
     pub contact: Option<Arc<Contact>>,
-    pub acks: Arc<Acks>,
+    pub acks: Arc<FollowerAcks>,
     /// The newest term in which a leadership transfer was requested.
     pub handing_over: Arc<AtomicU64>,
     /// The leadership on which the node acts.

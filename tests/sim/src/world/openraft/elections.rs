@@ -1,7 +1,7 @@
 //! Applies the product's rules of leadership to a replica: when it may start an election, and when it sends heartbeats.
 
 use openraft_rt::AsyncRuntime;
-use raft_tuning::leadership::{allow_elections, steps_aside};
+use raft_tuning::leadership::{allow_elections, should_pause_appends};
 
 use super::cluster::Happening;
 use super::port::Leadership;
@@ -18,7 +18,7 @@ impl World {
         let timing = &cluster.setting.timing;
         let host = &mut cluster.hosts[number];
         let late = duration(now - due);
-        host.heartbeats.tick(timing, late);
+        host.heartbeats.record_tick(timing, late);
         if let (Some(raft), Some(contact)) = (&host.raft, &host.contact) {
             runtime::within(number, || {
                 if late >= timing.heartbeat {
@@ -40,7 +40,9 @@ impl World {
     /// Publishes a new leader whose messages have arrived, even if the core still waits for its disk.
     fn follow_contact(&mut self, number: usize) {
         let Some(host) = self.host(number) else { return };
-        let Some((term, node)) = host.contact.as_ref().and_then(|contact| contact.leader()) else { return };
+        let Some((term, node)) = host.contact.as_ref().and_then(|contact| contact.leader_term_and_node()) else {
+            return;
+        };
         let leader = Some(replica_id(node as usize, 1));
         if term >= host.leadership.term && leader != host.leadership.leader {
             self.coverage.leaders_known_before_core += 1;
@@ -56,11 +58,11 @@ impl World {
         let timing = &cluster.setting.timing;
         let alone = host.leadership.we_lead.then(|| {
             let led_for = duration(now - host.leadership_since);
-            let since_quorum = runtime::within(number, || cluster.lease(number)?.since_quorum());
+            let since_quorum = runtime::within(number, || cluster.lease(number)?.time_since_quorum_ack());
             since_quorum.map_or(led_for, |since| since.min(led_for))
         });
-        let pauses =
-            alone.is_some_and(|alone| steps_aside(timing, alone, age(host.unfit_since), age(host.writing_since)));
+        let pauses = alone
+            .is_some_and(|alone| should_pause_appends(timing, alone, age(host.unfit_since), age(host.writing_since)));
         if pauses && !host.port.is_silent() {
             match host.unfit_since {
                 Some(_) => self.coverage.pauses_while_unfit += 1,

@@ -1,6 +1,6 @@
 //! Feeds the product's fitness monitor with probes and disk latencies, and moves leadership away from an unfit node.
 
-use raft_tuning::fitness::{Candidacy, Cause, LocalState, Port};
+use raft_tuning::fitness::{Candidacy, LocalState, Port, UnfitCause};
 
 use super::cluster::{Happening, Host};
 use super::frame::{Body, Frame, Lane, ProbeId};
@@ -37,10 +37,10 @@ impl World {
         let has_changed = candidacy != previous_candidacy;
         if has_changed {
             host.unfit_since = (candidacy == Candidacy::Unfit).then_some(now);
-            match host.monitor.cause(number as u64) {
-                Some(Cause::Disk) => self.coverage.unfit_disks += 1,
-                Some(Cause::Network) => self.coverage.unfit_networks += 1,
-                Some(Cause::Link(_)) => self.coverage.unfit_links += 1,
+            match host.monitor.unfit_cause(number as u64) {
+                Some(UnfitCause::Disk) => self.coverage.unfit_disks += 1,
+                Some(UnfitCause::Network) => self.coverage.unfit_networks += 1,
+                Some(UnfitCause::ConnectionToPeer(_)) => self.coverage.unfit_links += 1,
                 _ => self.coverage.recoveries += u64::from(candidacy == Candidacy::Willing),
             }
         }
@@ -48,7 +48,7 @@ impl World {
         let from = host.id;
         let skips_probes = host.monitor.skips_probes();
         let probe =
-            Body::Probe(ProbeId { boot: self.nodes[number].boot, round, sent: now }, host.monitor.report().clone());
+            Body::Probe(ProbeId { boot: self.nodes[number].boot, round, sent: now }, host.monitor.own_report().clone());
         for other in (0..NODES).filter(|other| *other != number && !skips_probes) {
             let frame = Frame { from, to: replica_id(other, 1), session: 0, number: 0, body: probe.clone() };
             self.send_frame(number, Lane::Control, frame);
@@ -69,7 +69,7 @@ impl World {
         match &frame.body {
             Body::Probe(id, report) => {
                 monitor.record_report(peer, report.clone());
-                let response = frame.answer(Body::Probed(*id, monitor.report().clone()));
+                let response = frame.answer(Body::Probed(*id, monitor.own_report().clone()));
                 self.send_frame(number, Lane::Control, response);
             }
             Body::Probed(id, report) if id.boot == boot => {

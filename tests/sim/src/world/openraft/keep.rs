@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use openraft::RaftMetrics;
 use openraft_rt::WatchReceiver;
-use raft_tuning::leadership::leads;
+use raft_tuning::leadership::is_elected_leader;
 
 use super::cluster::Happening;
 use super::runtime::{self, Runtime};
@@ -24,7 +24,7 @@ impl World {
         if let Some(raft) = host.raft.clone() {
             let figures = raft.metrics().borrow_watched().clone();
             let term = figures.vote.leader_id.term;
-            if !leads(&figures) {
+            if !is_elected_leader(&figures) {
                 host.led = None;
             } else if host.led.is_none_or(|(known, _)| known != term) {
                 host.led = Some((term, now));

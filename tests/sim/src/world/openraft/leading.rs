@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use openraft_rt::{AsyncRuntime, WatchReceiver};
-use scheduler::planted::{self, Bug};
+use scheduler::injected_bugs::{self, Bug};
 
 use super::cluster::{Cluster, Happening};
 use super::port::{Barrier, Leadership, Outcome};
@@ -27,7 +27,7 @@ impl Cluster {
     pub fn lease(&self, node: usize) -> Option<Lease> {
         let host = &self.hosts[node];
         let raft = host.raft.clone()?;
-        if planted::is(Bug::LeaseByOpenraft) {
+        if injected_bugs::is_enabled(Bug::LeaseByOpenraft) {
             let metrics = raft.metrics();
             let figures = metrics.borrow_watched();
             if let Some(acked) = &figures.last_quorum_acked {
@@ -39,7 +39,7 @@ impl Cluster {
         Some(Lease {
             raft,
             acks: host.acks.clone(),
-            handing_over: host.handing_over.clone(),
+            last_transfer_term: host.handing_over.clone(),
             duration: self.setting.timing.leader_lease(),
         })
     }
@@ -181,7 +181,7 @@ impl World {
         let error = match outcome {
             Outcome::Applied(index, Answers(Some((time, replies)))) => {
                 let now = self.elapsed();
-                self.nodes[number].rounds.decided(now, began);
+                self.nodes[number].rounds.record_entry_decided(now, began);
                 let (to, replies) = to.into_iter().zip(replies).filter(|(to, _)| counts(to)).unzip();
                 self.answer_all(number, index, time, to, replies);
                 return self.propose_soon(number);

@@ -9,7 +9,7 @@ use futures::{Stream, stream};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
-use scheduler::planted::{self, Bug};
+use scheduler::injected_bugs::{self, Bug};
 use tokio::sync::oneshot;
 
 use super::disk::{Disk, Frame, Waiting};
@@ -101,7 +101,7 @@ impl RaftLogStorage<TypeConfig> for Log {
             disk.wait(Waiting::Vote(tell));
         }
         self.port.ask(Effect::Write);
-        if planted::is(Bug::VoteNotSynced) {
+        if injected_bugs::is_enabled(Bug::VoteNotSynced) {
             return Ok(());
         }
         told.await.map_err(io::Error::other)
@@ -121,7 +121,7 @@ impl RaftLogStorage<TypeConfig> for Log {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let early = planted::is(Bug::FlushReportedEarly);
+        let early = injected_bugs::is_enabled(Bug::FlushReportedEarly);
         {
             let mut disk = self.disk.lock();
             for entry in entries {

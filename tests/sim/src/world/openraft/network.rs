@@ -22,7 +22,7 @@ use super::port::{Effect, Met, OnReply, Port};
 use super::runtime::Runtime;
 use super::types::{TypeConfig, Vote, node_of};
 use raft_tuning::commits::{CommitBeat, batch_commits};
-use raft_tuning::leadership::{Acks, LeaseClock, reply_or_earlier};
+use raft_tuning::leadership::{FollowerAcks, LeaseClock, await_reply_or_heartbeat_ack};
 
 /// The maximum number of appends in flight in one session.
 const PIPELINE: usize = 32;
@@ -38,7 +38,7 @@ pub struct Network {
     pub port: Port,
     /// The replica's id.
     pub me: u64,
-    pub acks: Arc<Acks>,
+    pub acks: Arc<FollowerAcks>,
 }
 
 impl Network {
@@ -70,8 +70,8 @@ pub struct Client {
     me: u64,
     target: u64,
     appends: Lane,
-    acks: Arc<Acks>,
-    /// See [`reply_or_earlier`].
+    acks: Arc<FollowerAcks>,
+    /// See [`await_reply_or_heartbeat_ack`].
     heartbeat_accepted: Option<Arc<Notify>>,
 }
 
@@ -211,7 +211,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
                     async move {
                         let mut answer = answer.map_err(unreachable)?;
                         let reply = Runtime::timeout(APPEND_DEADLINE, &mut answer);
-                        let Some(reply) = reply_or_earlier(reply, heartbeat_accepted).await else {
+                        let Some(reply) = await_reply_or_heartbeat_ack(reply, heartbeat_accepted).await else {
                             if answer.is_empty() {
                                 port.ask(Effect::Met(Met::LateReply));
                             }

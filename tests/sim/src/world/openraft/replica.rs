@@ -10,7 +10,7 @@ use openraft::raft::ClientWriteResult;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
 use openraft::{Config, EmptyNode, Raft};
 use openraft_rt::{AsyncRuntime, WatchReceiver};
-use raft_tuning::leadership::{self, Acks};
+use raft_tuning::leadership::{self, FollowerAcks};
 use raft_tuning::timing::Timing;
 use tokio::sync::{mpsc, oneshot};
 
@@ -24,7 +24,7 @@ use super::types::{CommittedLeaderId, Payload, TypeConfig};
 /// openraft's core.
 pub type Core = Raft<TypeConfig, Machine>;
 pub type Lease = leadership::Lease<TypeConfig, Machine>;
-pub type Contact = leadership::Contact<Instant>;
+pub type Contact = leadership::LeaderContact<Instant>;
 
 /// The parameters for starting a replica.
 pub struct Start {
@@ -34,7 +34,7 @@ pub struct Start {
     /// The product's configuration of openraft.
     pub config: Arc<Config>,
     pub timing: Timing,
-    pub acks: Arc<Acks>,
+    pub acks: Arc<FollowerAcks>,
     /// If set, the replica bootstraps the group with these members, unless the group is already initialized.
     pub founds: Option<Vec<u64>>,
     /// Receives the running core, and its contact with the leader. The core contains the port, so it is not
@@ -160,7 +160,7 @@ fn forwarded(forward: &ForwardToLeader<TypeConfig>) -> Barrier {
 /// outcome under `number`.
 pub async fn confirm(lease: Lease, port: Port, number: u64, deadline: Duration) {
     let was_valid = lease.is_valid();
-    let confirmed = Runtime::timeout(deadline, lease.confirm()).await;
+    let confirmed = Runtime::timeout(deadline, lease.read_barrier()).await;
     let outcome = match confirmed {
         Ok(Ok(index)) => Barrier::Passed(index),
         Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => forwarded(&forward),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::Config;
-use scheduler::planted::{self, Bug};
+use scheduler::injected_bugs::{self, Bug};
 
 use crate::events::{MS, Micros};
 use crate::rng::Rng;
@@ -44,7 +44,7 @@ impl Setting {
         let timing = Timing::default();
         let mut config =
             raft_config("simulated", &timing, beat(&timing) * 2 * 7 / 8).expect("a configuration of the product");
-        if planted::is(Bug::LeaderRestore) {
+        if injected_bugs::is_enabled(Bug::LeaderRestore) {
             config.enable_leader_restore = Some(true);
         }
         Setting {

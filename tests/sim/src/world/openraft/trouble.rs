@@ -10,8 +10,8 @@
 use std::sync::atomic::Ordering;
 
 use openraft_rt::{AsyncRuntime, WatchReceiver};
-use raft_tuning::leadership::leads;
-use scheduler::planted::{self, Bug};
+use raft_tuning::leadership::is_elected_leader;
+use scheduler::injected_bugs::{self, Bug};
 
 use super::runtime::{self, Runtime};
 use super::types::{node_of, replica_id};
@@ -193,10 +193,10 @@ impl World {
         let target = replica_id(to, 1);
         let matched = figures.replication.as_ref().and_then(|all| *all.get(&target)?);
         let lacks = figures.last_log_index.unwrap_or(0).saturating_sub(matched.map_or(0, |id| id.index));
-        if !leads(&figures) || lacks > LAG_MAX {
+        if !is_elected_leader(&figures) || lacks > LAG_MAX {
             return false;
         }
-        if !planted::is(Bug::TrustsAfterHandOver) {
+        if !injected_bugs::is_enabled(Bug::TrustsAfterHandOver) {
             host.handing_over.fetch_max(figures.vote.leader_id.term, Ordering::SeqCst);
         }
         self.coverage.handed_over += 1;

@@ -142,13 +142,13 @@ impl Topics {
                 jitter_percent_plus_one: rng.between(1, 51) as u32,
             }),
             rate_milli_per_second: rng.pick(&RATES).copied().unwrap_or(0),
-            concurrency_max: rng.below(5) as u32,
+            concurrency_per_partition: rng.below(5) as u32,
             retention_ms: rng.between(1, 400) * DAY_MS,
             rate_per_second_total: 0,
             max_run_ms: if rng.chance(400_000) { rng.between(1_000, 4_000) } else { 0 },
             concurrency_total: 0,
             pause: None,
-            target_ms: 0,
+            lateness_target_ms: 0,
             pause_stamp: 0,
         }
     }
@@ -171,7 +171,7 @@ impl World {
             let leader = self.nodes.iter().find(|node| node.office.is_some());
             leader.and_then(|leader| topics.let_go(&leader.machine))
         } else {
-            let level = self.nodes.iter().map(|node| node.machine.level()).max().unwrap_or(0);
+            let level = self.nodes.iter().map(|node| node.machine.feature_level()).max().unwrap_or(0);
             topics.rng.coin().then(|| topics.change_any(level))
         };
         match ask {
@@ -200,7 +200,7 @@ impl World {
         topics.seen = index;
         let node = &self.nodes[number];
         for topic in node.machine.topics().iter() {
-            let released = topic.lanes.map(|marks| marks.released);
+            let released = topic.lane_marks.map(|marks| marks.released);
             let begin = || Pace { version: topic.version, since: now, term, released, fired: 0 };
             let pace = topics.paces.entry(topic.id).or_insert_with(begin);
             if pace.version != topic.version {
@@ -238,8 +238,8 @@ impl World {
         let node = &self.nodes[leader];
         let due = Position::end_of(node.machine.watermark());
         node.machine.topics().iter().find_map(|topic| {
-            let waits = Class::DELIVERED.into_iter().any(|class| {
-                let released = topic.lanes[class as usize].released;
+            let waits = Class::DELIVERABLE.into_iter().any(|class| {
+                let released = topic.lane_marks[class as usize].released;
                 let lane = LaneId::new(topic.id, class);
                 released.is_some_and(|from| {
                     read::due_positions(&node.store, lane, from, due, 1).is_ok_and(|waiting| !waiting.is_empty())

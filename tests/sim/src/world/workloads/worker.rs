@@ -10,7 +10,7 @@ use checkers::{convert, links};
 use executor::Outcome;
 use executor::engine::{Action, Engine, Event, Settings, Settled};
 use proto::v1::{self, delivery_outcome, work_request, work_response};
-use scheduler::planted::{self, Bug};
+use scheduler::injected_bugs::{self, Bug};
 
 use crate::events::{MS, Micros};
 use crate::rng::Rng;
@@ -318,7 +318,7 @@ impl World {
         let key = Key::new(delivery.namespace.clone(), delivery.id.clone());
         let snoozes = !quiet && self.rng.chance(self.swarm.snooze_ppm);
         let snooze = snoozes.then(|| Duration::from_millis(self.rng.between(1, 2_000)));
-        let early = planted::is(Bug::ReportsBeforeEffect) && outcome == Outcome::Success && !snoozes;
+        let early = injected_bugs::is_enabled(Bug::ReportsBeforeEffect) && outcome == Outcome::Success && !snoozes;
         let (generation, is_untouched) = (delivery.generation, delivery.first || delivery.no_earlier_effect);
         if delivery.no_earlier_effect && self.handovers.has_earlier_effect(delivery) {
             self.broke(format!("{} was delivered as having had no effect, but it had one", delivery.id));

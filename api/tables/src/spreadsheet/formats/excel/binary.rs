@@ -1,7 +1,7 @@
 //! The fields and values that the records of xls and xlsb have in common.
 
 use crate::message::Message;
-use crate::spreadsheet::formats::unreadable;
+use crate::spreadsheet::formats::damaged_file_error;
 
 /// The unread bytes of a record. Numbers are little-endian.
 pub struct FieldReader<'a>(pub &'a [u8]);
@@ -43,7 +43,7 @@ impl<'a> FieldReader<'a> {
 }
 
 pub fn too_short() -> Message {
-    unreadable("a workbook", "a record is too short")
+    damaged_file_error("a workbook", "a record is too short")
 }
 
 pub fn utf16_units(bytes: &[u8]) -> impl Iterator<Item = u16> {

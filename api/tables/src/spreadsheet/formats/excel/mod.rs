@@ -10,19 +10,19 @@ pub mod xlsx;
 use std::sync::Arc;
 
 use super::chooser::{self, SheetChooser};
-use super::unreadable;
+use super::damaged_file_error;
 use crate::message::Message;
 use crate::spreadsheet::shared_texts::SharedTexts;
 use crate::spreadsheet::sheet::Sheet;
 use styles::Styles;
 
-pub use styles::{clock_text, number_text};
+pub use styles::{format_hh_mm_ss, number_text};
 
 /// The parts of a workbook that all its sheets refer to.
 #[derive(Default)]
 struct Workbook {
     styles: Styles,
-    texts: Arc<SharedTexts>,
+    shared_texts: Arc<SharedTexts>,
     sheets: Vec<SheetEntry>,
     /// Whether the program that opens it must calculate its formulas. A library that cannot calculate sets this, and
     /// saves 0 or an empty text in place of each result.
@@ -52,20 +52,27 @@ impl Workbook {
     ) -> Result<(), Message> {
         chooser.has_several_visible = self.sheets.iter().filter(|sheet| !sheet.is_hidden).count() > 1;
         for entry in &self.sheets {
-            let mut sheet = chooser.start(&entry.name, entry.is_hidden);
-            sheet.counts_from_1904 = self.styles.counts_from_1904;
+            let mut sheet = chooser.start_sheet(&entry.name, entry.is_hidden);
+            sheet.uses_1904_epoch = self.styles.uses_1904_epoch;
             if sheet.error.is_none() {
-                let location = entry.location.ok_or_else(|| unreadable("a workbook", "a sheet is missing"));
+                let location = entry.location.ok_or_else(|| damaged_file_error("a workbook", "a sheet is missing"));
                 sheet.error = location.and_then(|location| fill(location, &mut sheet)).err();
             }
-            chooser.add(sheet)?;
+            chooser.finish_sheet(sheet)?;
         }
         Ok(())
     }
 
-    fn put_shared(&self, sheet: &mut Sheet<'_>, (row, column): (u32, u32), number: u32) -> Result<(), Message> {
-        self.texts.get(number).ok_or_else(|| unreadable("a workbook", "the text of a cell is missing"))?;
-        sheet.put_shared(row, column, &self.texts, number)
+    fn put_shared_text(
+        &self,
+        sheet: &mut Sheet<'_>,
+        (row, column): (u32, u32),
+        text_index: u32,
+    ) -> Result<(), Message> {
+        self.shared_texts
+            .get(text_index)
+            .ok_or_else(|| damaged_file_error("a workbook", "the text of a cell is missing"))?;
+        sheet.put_shared_text(row, column, &self.shared_texts, text_index)
     }
 }
 

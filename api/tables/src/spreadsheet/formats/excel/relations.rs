@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::Workbook;
 use crate::message::Message;
 use crate::spreadsheet::formats::archive::Archive;
-use crate::spreadsheet::formats::unreadable;
+use crate::spreadsheet::formats::damaged_file_error;
 use crate::spreadsheet::formats::xml::{self, XmlEvent, attributes};
 
 /// The memory of an entry, without its id.
@@ -24,7 +24,7 @@ enum Target {
 impl Relations {
     /// Reads the relationships of the part `workbook` in `folder`. The folder is empty or ends with a slash.
     pub fn read(archive: &mut Archive<'_>, folder: &str, workbook: &str) -> Result<Relations, Message> {
-        let part = archive.require(&format!("{folder}_rels/{workbook}.rels"))?;
+        let part = archive.require_part(&format!("{folder}_rels/{workbook}.rels"))?;
         let budget = archive.budget;
         let mut paths = BTreeMap::new();
         xml::walk(archive, part, |event| {
@@ -36,7 +36,8 @@ impl Relations {
             paths.insert(id.into_owned(), path);
             Ok(())
         })?;
-        let target = |path: Option<String>| path.map_or(Target::Other, |path| Target::Worksheet(archive.find(&path)));
+        let target =
+            |path: Option<String>| path.map_or(Target::Other, |path| Target::Worksheet(archive.find_part(&path)));
         Ok(Relations(paths.into_iter().map(|(id, path)| (id, target(path))).collect()))
     }
 
@@ -45,14 +46,14 @@ impl Relations {
         match self.0.get(id) {
             Some(Target::Worksheet(part)) => workbook.add_sheet(name, is_hidden, *part),
             Some(Target::Other) => Ok(()),
-            None => Err(unreadable("a workbook", "a sheet has no part")),
+            None => Err(damaged_file_error("a workbook", "a sheet has no part")),
         }
     }
 }
 
 /// Returns the path of the workbook's part.
 pub fn workbook_path(archive: &mut Archive<'_>) -> Result<String, Message> {
-    let part = archive.require("_rels/.rels")?;
+    let part = archive.require_part("_rels/.rels")?;
     let mut path = None;
     xml::walk(archive, part, |event| {
         if let XmlEvent::Start("Relationship", element) = event
@@ -63,5 +64,5 @@ pub fn workbook_path(archive: &mut Archive<'_>) -> Result<String, Message> {
         }
         Ok(())
     })?;
-    path.ok_or_else(|| unreadable("xlsx", "it has no workbook"))
+    path.ok_or_else(|| damaged_file_error("xlsx", "it has no workbook"))
 }

@@ -22,11 +22,11 @@ const DAY_MILLIS: i64 = 86_400_000;
 /// The number format of each style of a workbook.
 #[derive(Default)]
 pub struct Styles {
-    pub counts_from_1904: bool,
+    pub uses_1904_epoch: bool,
     /// The formats that the workbook defines, by their id.
     formats: BTreeMap<u32, NumberFormat>,
     /// The id of each style's format.
-    styles: Vec<u32>,
+    format_id_by_style: Vec<u32>,
     /// The number of formats and styles that were added.
     count: usize,
 }
@@ -47,14 +47,14 @@ impl Styles {
 
     pub fn add_style(&mut self, format_id: u32, budget: &Budget) -> Result<(), Message> {
         self.charge_entry(2 * size_of::<u32>(), budget)?;
-        self.styles.push(format_id);
+        self.format_id_by_style.push(format_id);
         Ok(())
     }
 
     /// Returns the text of a number, which may be a date or a time.
-    pub fn text(&self, number: f64, style: u32) -> String {
-        let clock = || clock_text((number * 86_400.0).round() as i64);
-        match self.format(style) {
+    pub fn format_number(&self, number: f64, style: u32) -> String {
+        let clock = || format_hh_mm_ss((number * 86_400.0).round() as i64);
+        match self.number_format_of(style) {
             NumberFormat::Duration => clock(),
             NumberFormat::Date if number <= 1.0 => clock(),
             NumberFormat::Date => self.date_text(number).unwrap_or_else(|| number_text(number)),
@@ -63,19 +63,19 @@ impl Styles {
     }
 
     /// Returns the displayed text of a number whose format is a pattern of digits.
-    pub fn code(&self, number: f64, style: u32) -> Option<String> {
-        let NumberFormat::Code(pattern) = self.format(style) else { return None };
+    pub fn format_with_digit_pattern(&self, number: f64, style: u32) -> Option<String> {
+        let NumberFormat::Code(pattern) = self.number_format_of(style) else { return None };
         pattern.apply(&number_text(number))
     }
 
     fn charge_entry(&mut self, bytes: usize, budget: &Budget) -> Result<(), Message> {
         self.count += 1;
-        budget.check_styles(self.count)?;
+        budget.check_style_count(self.count)?;
         budget.charge_memory(bytes)
     }
 
-    fn format(&self, style: u32) -> &NumberFormat {
-        let Some(id) = self.styles.get(style as usize) else { return &NumberFormat::Number };
+    fn number_format_of(&self, style: u32) -> &NumberFormat {
+        let Some(id) = self.format_id_by_style.get(style as usize) else { return &NumberFormat::Number };
         // The other ids are built in. Those from 27 to 36 and from 50 are East Asian.
         self.formats.get(id).unwrap_or(match id {
             14..=22 | 27..=36 | 45 | 47 | 50..=58 => &NumberFormat::Date,
@@ -85,7 +85,7 @@ impl Styles {
     }
 
     fn date_text(&self, days: f64) -> Option<String> {
-        let epoch = match self.counts_from_1904 {
+        let epoch = match self.uses_1904_epoch {
             true => date(1904, 1, 1),
             // Excel wrongly treats 1900 as a leap year, so the days before its 29 February (day 60) have another epoch.
             false if days < 60.0 => date(1899, 12, 31),
@@ -93,7 +93,7 @@ impl Styles {
         };
         let millis = (days < DAYS_END).then(|| (days.fract() * DAY_MILLIS as f64).round() as i64)?;
         let day = epoch.checked_add(Span::new().try_days(days as i64 + millis / DAY_MILLIS).ok()?).ok()?;
-        let clock = || clock_text(millis / 1_000);
+        let clock = || format_hh_mm_ss(millis / 1_000);
         Some(match (millis % DAY_MILLIS, millis % 1_000) {
             (0, _) => day.to_string(),
             (_, 0) => format!("{day} {}", clock()),
@@ -192,7 +192,7 @@ pub fn number_text(number: f64) -> String {
     }
 }
 
-pub fn clock_text(seconds: i64) -> String {
+pub fn format_hh_mm_ss(seconds: i64) -> String {
     format!("{:02}:{:02}:{:02}", seconds / 3_600, seconds / 60 % 60, seconds % 60)
 }
 
@@ -201,10 +201,10 @@ mod tests {
     use super::*;
 
     fn text(format: &str, number: f64, counts_from_1904: bool) -> String {
-        let mut styles = Styles { counts_from_1904, ..Styles::default() };
+        let mut styles = Styles { uses_1904_epoch: counts_from_1904, ..Styles::default() };
         let budget = Budget::with_memory_mib(1);
         styles.add_format(164, format, &budget).and_then(|()| styles.add_style(164, &budget)).expect("a style");
-        styles.text(number, 0)
+        styles.format_number(number, 0)
     }
 
     #[test]

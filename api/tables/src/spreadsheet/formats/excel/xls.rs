@@ -11,7 +11,7 @@ use super::{Workbook, boolean_text, ignored_formatting_warning};
 use crate::message::Message;
 use crate::spreadsheet::budget::Budget;
 use crate::spreadsheet::formats::chooser::SheetChooser;
-use crate::spreadsheet::formats::{password_error, unreadable};
+use crate::spreadsheet::formats::{damaged_file_error, password_error};
 use crate::spreadsheet::shared_texts::SharedTexts;
 use crate::spreadsheet::sheet::Sheet;
 
@@ -27,7 +27,7 @@ const PACKED_NUMBERS: u32 = 0x00bd;
 const RICH_TEXT: u32 = 0x00d6;
 const STYLE: u32 = 0x00e0;
 const MERGED: u32 = 0x00e5;
-const SHARED_TEXTS: u32 = 0x00fc;
+const SHARED_TEXT_TABLE: u32 = 0x00fc;
 const SHARED_TEXT: u32 = 0x00fd;
 const NUMBER: u32 = 0x0203;
 const TEXT: u32 = 0x0204;
@@ -63,7 +63,7 @@ pub fn read(bytes: &[u8], chooser: &mut SheetChooser<'_>) -> Result<(), Message>
 }
 
 fn workbook_stream(bytes: &[u8]) -> Result<Vec<u8>, Message> {
-    let to_message = |error: io::Error| unreadable("xls", error);
+    let to_message = |error: io::Error| damaged_file_error("xls", error);
     // The library rejects loops in the chains of sectors, and its tables are proportional to the file.
     let mut file = cfb::CompoundFile::open(Cursor::new(bytes)).map_err(to_message)?;
     // An xlsx file with a password has the same container.
@@ -97,7 +97,7 @@ fn read_workbook(mut stream: &[u8], budget: &Budget) -> Result<(Workbook, TextEn
                 let encoding = codepage::to_encoding(fields.u16_as_u32()? as u16);
                 text_encoding.encoding = encoding.filter(|encoding| encoding.is_ascii_compatible());
             }
-            DATE_SYSTEM => workbook.styles.counts_from_1904 = fields.u16_as_u32()? == 1,
+            DATE_SYSTEM => workbook.styles.uses_1904_epoch = fields.u16_as_u32()? == 1,
             FORMAT => {
                 let mut read_format = || -> Result<_, Message> {
                     let id = record.fields.u16_as_u32()?;
@@ -106,7 +106,7 @@ fn read_workbook(mut stream: &[u8], budget: &Budget) -> Result<(Workbook, TextEn
                     } else {
                         record.fields.u16_as_u32()?
                     };
-                    Ok((id, record.text(length, text_encoding)?))
+                    Ok((id, record.read_text(length, text_encoding)?))
                 };
                 // Some programs write formats that are too short.
                 if let Ok((id, format)) = read_format() {
@@ -123,11 +123,11 @@ fn read_workbook(mut stream: &[u8], budget: &Budget) -> Result<(Workbook, TextEn
                 let [visibility, kind, length] = fields.array()?;
                 // The other kinds are charts and macros.
                 if kind == 0 {
-                    let name = record.text(length.into(), text_encoding)?.replace('\0', "");
+                    let name = record.read_text(length.into(), text_encoding)?.replace('\0', "");
                     workbook.add_sheet(&name, visibility & 3 != 0, Some(offset as usize))?;
                 }
             }
-            SHARED_TEXTS => workbook.texts = Arc::new(read_shared_texts(record, budget)?),
+            SHARED_TEXT_TABLE => workbook.shared_texts = Arc::new(read_shared_texts(record, budget)?),
             _ => {}
         }
     }
@@ -138,7 +138,7 @@ fn read_shared_texts(mut record: Record<'_>, budget: &Budget) -> Result<SharedTe
     let mut texts = SharedTexts::default();
     // Skip the two counts at the start, which are often wrong.
     record.fields.bytes(8)?;
-    while record.has_more() {
+    while record.advance_to_unread_bytes() {
         let fields = &mut record.fields;
         let length = fields.u16_as_u32()?;
         let flags = fields.u8()?;
@@ -186,7 +186,7 @@ fn find_cells(records: &[u8], sheet: &mut Sheet<'_>) -> Result<Vec<CellRecord>, 
                     let last_row = fields.u16_as_u32()?;
                     let column = fields.u16_as_u32()?;
                     let _ = fields.u16_as_u32()?;
-                    sheet.merge((row, column), last_row)?;
+                    sheet.record_merged_area((row, column), last_row)?;
                 }
             }
             FORMULA_TEXT => cell_records.push(CellRecord { row: last_formula.0, column: last_formula.1, offset }),
@@ -220,19 +220,19 @@ fn put_cells(
         style = fields.bytes(4).and_then(|_position| fields.u16_as_u32())?;
     }
     let text = match record.kind {
-        NUMBER => styles.text(fields.f64()?, style),
-        PACKED_NUMBER => styles.text(fields.packed_number()?, style),
+        NUMBER => styles.format_number(fields.f64()?, style),
+        PACKED_NUMBER => styles.format_number(fields.packed_number()?, style),
         PACKED_NUMBERS => loop {
-            let text = styles.text(fields.packed_number()?, style);
+            let text = styles.format_number(fields.packed_number()?, style);
             // The record ends with its last column.
             if fields.0.len() <= 2 {
                 break text;
             }
-            sheet.put(row, column, &text)?;
+            sheet.put_cell(row, column, &text)?;
             column += 1;
             style = fields.u16_as_u32()?;
         },
-        SHARED_TEXT => return sheet.put_shared(row, column, &workbook.texts, fields.u32()?),
+        SHARED_TEXT => return sheet.put_shared_text(row, column, &workbook.shared_texts, fields.u32()?),
         BOOLEAN_OR_ERROR => match fields.array()? {
             [value, 0] => boolean_text(value != 0).to_owned(),
             [code, _] => error_text(code).to_owned(),
@@ -244,14 +244,14 @@ fn put_cells(
             [2, _, code, .., 0xff, 0xff] => error_text(code).to_owned(),
             // The result is empty, or a text in the next record.
             [.., 0xff, 0xff] => return Ok(()),
-            bits => styles.text(f64::from_le_bytes(bits), style),
+            bits => styles.format_number(f64::from_le_bytes(bits), style),
         },
         _ => {
             let length = fields.u16_as_u32()?;
-            record.text(length, text_encoding)?
+            record.read_text(length, text_encoding)?
         }
     };
-    sheet.put(row, column, &text)
+    sheet.put_cell(row, column, &text)
 }
 
 /// A record, whose content may continue in the following ones.
@@ -271,7 +271,7 @@ impl<'a> Record<'a> {
     }
 
     /// Moves to a continuation if this record has been read. Returns whether any bytes are left.
-    fn has_more(&mut self) -> bool {
+    fn advance_to_unread_bytes(&mut self) -> bool {
         while self.fields.0.is_empty() && self.rest.starts_with(&CONTINUATION.to_le_bytes()[..2]) {
             let Ok(next) = Record::parse_first(self.rest) else { break };
             self.fields = next.fields;
@@ -281,7 +281,7 @@ impl<'a> Record<'a> {
     }
 
     fn skip(&mut self, mut count: usize) {
-        while count > 0 && self.has_more() {
+        while count > 0 && self.advance_to_unread_bytes() {
             count -= self.take(count).len();
         }
     }
@@ -294,7 +294,7 @@ impl<'a> Record<'a> {
     }
 
     /// Reads a text of up to `length` characters, or bytes in an old file.
-    fn text(&mut self, length: u32, text_encoding: TextEncoding) -> Result<String, Message> {
+    fn read_text(&mut self, length: u32, text_encoding: TextEncoding) -> Result<String, Message> {
         if length == 0 {
             Ok(String::new())
         } else if text_encoding.is_before_97 {
@@ -318,7 +318,7 @@ impl<'a> Record<'a> {
                 0 => units.extend(self.take(missing).iter().copied().map(u16::from)),
                 _ => units.extend(utf16_units(self.take(2 * missing))),
             }
-            if units.len() == count || !self.has_more() {
+            if units.len() == count || !self.advance_to_unread_bytes() {
                 return units;
             }
             // A continuation states the flags again.

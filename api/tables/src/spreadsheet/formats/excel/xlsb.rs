@@ -8,10 +8,10 @@ use super::relations::Relations;
 use super::styles::Styles;
 use super::{Workbook, boolean_text, ignored_formatting_warning};
 use crate::message::Message;
-use crate::spreadsheet::budget::check_piece_size;
+use crate::spreadsheet::budget::check_buffered_item_size;
 use crate::spreadsheet::formats::archive::{Archive, read_error_message};
 use crate::spreadsheet::formats::chooser::SheetChooser;
-use crate::spreadsheet::formats::unreadable;
+use crate::spreadsheet::formats::damaged_file_error;
 use crate::spreadsheet::shared_texts::SharedTexts;
 use crate::spreadsheet::sheet::Sheet;
 
@@ -47,11 +47,11 @@ const STYLES_END: usize = 0x26a;
 
 pub fn read(archive: &mut Archive<'_>, chooser: &mut SheetChooser<'_>) -> Result<(), Message> {
     let relations = Relations::read(archive, "xl/", "workbook.bin")?;
-    let part = archive.require("xl/workbook.bin")?;
+    let part = archive.require_part("xl/workbook.bin")?;
     let mut workbook = Workbook::default();
     for_each_record(archive, part, |kind, mut fields| {
         if kind == PROPERTIES {
-            workbook.styles.counts_from_1904 = fields.u8()? & 1 == 1;
+            workbook.styles.uses_1904_epoch = fields.u8()? & 1 == 1;
         } else if kind == SHEET {
             let visibility = fields.u32()?;
             let _tab = fields.u32()?;
@@ -68,11 +68,11 @@ pub fn read(archive: &mut Archive<'_>, chooser: &mut SheetChooser<'_>) -> Result
         }
         Ok(())
     })?;
-    if let Some(part) = archive.find("xl/styles.bin") {
+    if let Some(part) = archive.find_part("xl/styles.bin") {
         read_styles(archive, part, &mut workbook.styles)?;
     }
-    if let Some(part) = archive.find("xl/sharedStrings.bin") {
-        workbook.texts = Arc::new(read_shared_texts(archive, part)?);
+    if let Some(part) = archive.find_part("xl/sharedStrings.bin") {
+        workbook.shared_texts = Arc::new(read_shared_texts(archive, part)?);
     }
     workbook.read_sheets(chooser, |part, sheet| read_sheet(archive, part, &workbook, sheet))
 }
@@ -127,7 +127,7 @@ fn read_sheet(
                 let first_row = fields.u32()?;
                 let last_row = fields.u32()?;
                 let column = fields.u32()?;
-                sheet.merge((first_row, column), last_row)?;
+                sheet.record_merged_area((first_row, column), last_row)?;
             }
             _ if !is_in_cells => {}
             ROW => {
@@ -146,7 +146,7 @@ fn read_sheet(
         }
         Ok(())
     })?;
-    if is_in_cells { Err(unreadable("xlsb", "it ends inside a sheet")) } else { Ok(()) }
+    if is_in_cells { Err(damaged_file_error("xlsb", "it ends inside a sheet")) } else { Ok(()) }
 }
 
 fn put_cell(
@@ -162,15 +162,15 @@ fn put_cell(
     // The last byte has flags.
     let style = fields.u32()? & 0x00ff_ffff;
     let text = match kind {
-        PACKED_NUMBER => workbook.styles.text(fields.packed_number()?, style),
-        NUMBER | FORMULA_NUMBER => workbook.styles.text(fields.f64()?, style),
+        PACKED_NUMBER => workbook.styles.format_number(fields.packed_number()?, style),
+        NUMBER | FORMULA_NUMBER => workbook.styles.format_number(fields.f64()?, style),
         ERROR | FORMULA_ERROR => error_text(fields.u8()?).to_owned(),
         BOOLEAN | FORMULA_BOOLEAN => boolean_text(fields.u8()? != 0).to_owned(),
         TEXT | FORMULA_TEXT => read_text(&mut fields)?,
-        SHARED_TEXT => return workbook.put_shared(sheet, (row, column), fields.u32()?),
+        SHARED_TEXT => return workbook.put_shared_text(sheet, (row, column), fields.u32()?),
         _ => read_rich_text(&mut fields)?,
     };
-    sheet.put(row, column, &text)
+    sheet.put_cell(row, column, &text)
 }
 
 fn read_text(fields: &mut FieldReader<'_>) -> Result<String, Message> {
@@ -190,13 +190,13 @@ fn for_each_record(
     mut visit: impl FnMut(usize, FieldReader<'_>) -> Result<(), Message>,
 ) -> Result<(), Message> {
     let to_message = |error: io::Error| read_error_message(&error);
-    let mut part = archive.part(part)?;
+    let mut part = archive.open_part(part)?;
     let mut record = Vec::new();
     while !part.fill_buf().map_err(to_message)?.is_empty() {
-        part.get_mut().start_piece();
+        part.get_mut().start_buffered_item();
         let kind = read_varint(&mut part, 2).map_err(to_message)?;
         let length = read_varint(&mut part, 4).map_err(to_message)?;
-        check_piece_size(length, "a record")?;
+        check_buffered_item_size(length, "a record")?;
         record.resize(length, 0);
         part.read_exact(&mut record).map_err(to_message)?;
         visit(kind, FieldReader(&record))?;

@@ -8,11 +8,11 @@ use super::relations::{self, Relations};
 use super::styles::{Styles, number_text};
 use super::{Workbook, boolean_text};
 use crate::message::Message;
-use crate::spreadsheet::budget::check_piece_size;
+use crate::spreadsheet::budget::check_buffered_item_size;
 use crate::spreadsheet::cell::NOT_CALCULATED;
 use crate::spreadsheet::formats::archive::Archive;
 use crate::spreadsheet::formats::chooser::SheetChooser;
-use crate::spreadsheet::formats::unreadable;
+use crate::spreadsheet::formats::damaged_file_error;
 use crate::spreadsheet::formats::xml::{self, XmlEvent, attribute, attributes};
 use crate::spreadsheet::shared_texts::SharedTexts;
 use crate::spreadsheet::sheet::Sheet;
@@ -21,7 +21,7 @@ pub fn read(archive: &mut Archive<'_>, chooser: &mut SheetChooser<'_>) -> Result
     let path = relations::workbook_path(archive)?;
     let (folder, name) = path.split_at(path.rfind('/').map_or(0, |slash| slash + 1));
     let relations = Relations::read(archive, folder, name)?;
-    let part = archive.require(&path)?;
+    let part = archive.require_part(&path)?;
     let mut workbook = Workbook::default();
     xml::walk(archive, part, |event| match event {
         XmlEvent::Start("sheet", sheet) => {
@@ -29,7 +29,7 @@ pub fn read(archive: &mut Archive<'_>, chooser: &mut SheetChooser<'_>) -> Result
             relations.add_sheet(&mut workbook, &id, &name, matches!(&*state, "hidden" | "veryHidden"))
         }
         XmlEvent::Start("workbookPr", properties) => {
-            workbook.styles.counts_from_1904 |= is_true(attribute(properties, "date1904").as_deref());
+            workbook.styles.uses_1904_epoch |= is_true(attribute(properties, "date1904").as_deref());
             Ok(())
         }
         XmlEvent::Start("calcPr", properties) => {
@@ -38,11 +38,11 @@ pub fn read(archive: &mut Archive<'_>, chooser: &mut SheetChooser<'_>) -> Result
         }
         _ => Ok(()),
     })?;
-    if let Some(part) = archive.find(&format!("{folder}styles.xml")) {
+    if let Some(part) = archive.find_part(&format!("{folder}styles.xml")) {
         read_styles(archive, part, &mut workbook.styles)?;
     }
-    if let Some(part) = archive.find(&format!("{folder}sharedStrings.xml")) {
-        workbook.texts = Arc::new(read_shared_texts(archive, part)?);
+    if let Some(part) = archive.find_part(&format!("{folder}sharedStrings.xml")) {
+        workbook.shared_texts = Arc::new(read_shared_texts(archive, part)?);
     }
     workbook.read_sheets(chooser, |part, sheet| {
         let mut cells = SheetReader::default();
@@ -106,7 +106,7 @@ impl RichText {
                 self.keeps_spaces = attribute(run, "space").as_deref() == Some("preserve");
             }
             XmlEvent::Text(text) if self.is_in_run => {
-                check_piece_size(self.text.len() + self.run.len() + text.len(), "a text")?;
+                check_buffered_item_size(self.text.len() + self.run.len() + text.len(), "a text")?;
                 self.run.push_str(text);
             }
             XmlEvent::End("t") => {
@@ -156,14 +156,17 @@ impl SheetReader {
                 if let Some((first, last)) = attribute(area, "ref").unwrap_or_default().split_once(':') {
                     let (first_row, first_column) = parse_cell_name(first)?;
                     let (last_row, last_column) = parse_cell_name(last)?;
-                    sheet.merge((first_row.min(last_row), first_column.min(last_column)), first_row.max(last_row))?;
+                    sheet.record_merged_area(
+                        (first_row.min(last_row), first_column.min(last_column)),
+                        first_row.max(last_row),
+                    )?;
                 }
             }
             _ if !self.is_in_data => {}
             XmlEvent::Start("row", row) => {
                 let [number, hidden] = attributes(row, ["r", "hidden"]);
                 self.row = number.map_or(Ok(self.row), |number| row_index(&number))?;
-                sheet.hides_rows = is_true(hidden.as_deref());
+                sheet.are_new_rows_hidden = is_true(hidden.as_deref());
             }
             XmlEvent::End("row") => {
                 self.row = self.row.saturating_add(1);
@@ -177,7 +180,7 @@ impl SheetReader {
                 *cell = OpenCell { position, style, kind, ..OpenCell::default() };
                 self.column = position.1.saturating_add(1);
             }
-            XmlEvent::End("c") => std::mem::take(cell).put(workbook, sheet)?,
+            XmlEvent::End("c") => std::mem::take(cell).put_into_sheet(workbook, sheet)?,
             XmlEvent::Start("f", _) => cell.has_formula = true,
             XmlEvent::Start("v", _) => {
                 cell.value = Some(String::new());
@@ -187,7 +190,7 @@ impl SheetReader {
             XmlEvent::Start("is", _) => cell.inline = Some(RichText::default()),
             XmlEvent::Text(text) if cell.is_in_value => {
                 let value = cell.value.get_or_insert_default();
-                check_piece_size(value.len() + text.len(), "a text")?;
+                check_buffered_item_size(value.len() + text.len(), "a text")?;
                 value.push_str(text);
             }
             event => cell.inline.as_mut().map_or(Ok(()), |inline| inline.visit(event))?,
@@ -197,11 +200,12 @@ impl SheetReader {
 }
 
 impl OpenCell {
-    fn put(self, workbook: &Workbook, sheet: &mut Sheet<'_>) -> Result<(), Message> {
+    fn put_into_sheet(self, workbook: &Workbook, sheet: &mut Sheet<'_>) -> Result<(), Message> {
         let (row, column) = self.position;
-        let invalid_value = || unreadable("xlsx", format!("a cell in row {} has a wrong value", row.saturating_add(1)));
+        let invalid_value =
+            || damaged_file_error("xlsx", format!("a cell in row {} has a wrong value", row.saturating_add(1)));
         if let Some(inline) = &self.inline {
-            return sheet.put(row, column, &inline.text);
+            return sheet.put_cell(row, column, &inline.text);
         }
         let text = match (self.kind.as_str(), self.value.as_deref().map(str::trim_ascii)) {
             ("" | "n" | "str", Some("0" | "")) if self.has_formula && workbook.needs_calculation => {
@@ -216,23 +220,26 @@ impl OpenCell {
             ("inlineStr" | "is", _) | (_, None | Some("")) if self.has_formula => NOT_CALCULATED.to_owned(),
             ("inlineStr" | "is", _) | (_, None | Some("")) => return Ok(()),
             ("s", Some(value)) => {
-                return workbook.put_shared(sheet, self.position, value.parse().map_err(|_| invalid_value())?);
+                return workbook.put_shared_text(sheet, self.position, value.parse().map_err(|_| invalid_value())?);
             }
             ("b", Some(value)) => match value.to_ascii_lowercase().as_str() {
                 value @ ("0" | "1" | "false" | "true") => boolean_text(is_true(Some(value))).to_owned(),
                 _ => return Err(invalid_value()),
             },
             (kind @ ("" | "n"), Some(value)) => match value.parse() {
-                Ok(number) => workbook.styles.code(number, self.style.unwrap_or(0)).unwrap_or_else(|| {
-                    self.style.map_or_else(|| number_text(number), |style| workbook.styles.text(number, style))
-                }),
+                Ok(number) => {
+                    workbook.styles.format_with_digit_pattern(number, self.style.unwrap_or(0)).unwrap_or_else(|| {
+                        self.style
+                            .map_or_else(|| number_text(number), |style| workbook.styles.format_number(number, style))
+                    })
+                }
                 // Some programs write a text without its type.
                 Err(_) if kind.is_empty() => value.to_owned(),
                 Err(_) => return Err(invalid_value()),
             },
             _ => return Err(invalid_value()),
         };
-        sheet.put(row, column, &text)
+        sheet.put_cell(row, column, &text)
     }
 }
 
@@ -244,7 +251,7 @@ fn is_true(value: Option<&str>) -> bool {
 fn parse_cell_name(name: &str) -> Result<(u32, u32), Message> {
     let (letters, number) = name.split_at(name.bytes().take_while(u8::is_ascii_alphabetic).count());
     if !(1..=3).contains(&letters.len()) {
-        return Err(unreadable("xlsx", format!("{name} is not the name of a cell")));
+        return Err(damaged_file_error("xlsx", format!("{name} is not the name of a cell")));
     }
     let column = letters.bytes().fold(0, |column, letter| 26 * column + u32::from(letter.to_ascii_uppercase() - b'@'));
     Ok((row_index(number)?, column - 1))
@@ -252,7 +259,7 @@ fn parse_cell_name(name: &str) -> Result<(u32, u32), Message> {
 
 fn row_index(number: &str) -> Result<u32, Message> {
     let index = number.parse::<u32>().ok().and_then(|number| number.checked_sub(1));
-    index.ok_or_else(|| unreadable("xlsx", format!("{number} is not the number of a row")))
+    index.ok_or_else(|| damaged_file_error("xlsx", format!("{number} is not the number of a row")))
 }
 
 /// Appends a text in which `_x000D_` stands for a UTF-16 code unit.

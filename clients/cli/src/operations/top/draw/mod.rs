@@ -10,23 +10,23 @@ use ratatui::text::{Line, Span as TextSpan};
 use ratatui::widgets::{Block, Clear, Paragraph, Sparkline};
 use unicode_width::UnicodeWidthStr;
 
-use super::round::{ClusterSnapshot, PartitionHealth, PartitionSummary, if_known};
+use super::snapshot::{ClusterSnapshot, PartitionHealth, PartitionSummary, text_or_question_mark};
 use super::view::{ForecastSpan, View};
-use crate::common::table::{sanitize, truncate};
-use crate::common::{duration, fit, timestamp};
+use crate::common::table::{escape_controls, truncate_to_width};
+use crate::common::{duration, text_fit, timestamp};
 
 /// The maximum number of notes (alarms and polling errors) on the screen. Further notes are only counted.
 const NOTES_MAX: usize = 4;
 /// The maximum number of lines of one note.
 const NOTE_LINES_MAX: usize = 2;
 /// The number of partition rows that take priority over the executors and the forecast.
-const PARTITIONS_MIN: usize = 4;
+const PARTITION_ROWS_MIN: usize = 4;
 /// The height of the forecast, including its title.
 const FORECAST_LINES: u16 = 4;
 /// The maximum height of the executor table, including its header.
-const EXECUTORS_MAX: u16 = 8;
+const EXECUTOR_LINES_MAX: u16 = 8;
 /// The minimum screen height at which the forecast is shown.
-const FORECAST_FROM_HEIGHT: u16 = 16;
+const FORECAST_SCREEN_HEIGHT_MIN: u16 = 16;
 
 /// The columns of the partitions: the title, and the title on a narrow terminal. The short titles fill 80 columns.
 const PARTITION_COLUMNS: [(&str, &str); 12] = [
@@ -78,10 +78,10 @@ pub fn draw(view: &View, colour: bool, frame: &mut Frame<'_>) {
     let header = header_lines(view, snapshot, &style, width);
     let height = |lines: usize| u16::try_from(lines).unwrap_or(u16::MAX);
     // The 2 lines are the header of the partition table and the footer.
-    let reserved_lines = header.len() + notes.len() + snapshot.partitions.len().min(PARTITIONS_MIN) + 2;
+    let reserved_lines = header.len() + notes.len() + snapshot.partitions.len().min(PARTITION_ROWS_MIN) + 2;
     let spare_lines = area.height.saturating_sub(height(reserved_lines));
-    let executors_height = height(snapshot.executors.len() + 2).min(EXECUTORS_MAX).min(spare_lines);
-    let has_forecast = area.height >= FORECAST_FROM_HEIGHT && spare_lines - executors_height >= FORECAST_LINES;
+    let executors_height = height(snapshot.executors.len() + 2).min(EXECUTOR_LINES_MAX).min(spare_lines);
+    let has_forecast = area.height >= FORECAST_SCREEN_HEIGHT_MIN && spare_lines - executors_height >= FORECAST_LINES;
     let forecast_height = if has_forecast { FORECAST_LINES } else { 0 };
     let [header_area, notes_area, forecast_area, partitions_area, executors_area, footer_area] = Layout::vertical([
         Constraint::Length(height(header.len())),
@@ -102,7 +102,7 @@ pub fn draw(view: &View, colour: bool, frame: &mut Frame<'_>) {
     frame.render_widget(Paragraph::new(lines), partitions_area);
     frame.render_widget(Paragraph::new(executor_lines(snapshot, &style, executors_area)), executors_area);
     frame.render_widget(Paragraph::new(footer(view, &scroll_position, &style, width)), footer_area);
-    if view.help {
+    if view.shows_help {
         draw_help(frame, area);
     }
 }
@@ -133,7 +133,7 @@ impl Styles {
 
 fn note_lines(view: &View, width: usize) -> Vec<String> {
     let mut notes = match &view.snapshot {
-        Some(snapshot) if view.poll_error.is_empty() => snapshot.notes(),
+        Some(snapshot) if view.poll_error.is_empty() => snapshot.problem_notes(),
         Some(_) => vec![format!("no node answers: {}", view.poll_error)],
         None => Vec::from_iter(Some(view.poll_error.clone()).filter(|reason| !reason.is_empty())),
     };
@@ -145,10 +145,10 @@ fn note_lines(view: &View, width: usize) -> Vec<String> {
     let width = width.saturating_sub(2);
     let mut lines = Vec::new();
     for note in notes {
-        let mut wrapped = fit::wrap(&sanitize(&note), " ", width);
+        let mut wrapped = text_fit::wrap(&escape_controls(&note), " ", width);
         if wrapped.len() > NOTE_LINES_MAX {
             let rest = wrapped.split_off(NOTE_LINES_MAX - 1).join(" ");
-            wrapped.push(truncate(&rest, width));
+            wrapped.push(truncate_to_width(&rest, width));
         }
         lines.extend(
             wrapped.iter().enumerate().map(|(index, line)| format!("{} {line}", if index == 0 { '!' } else { ' ' })),
@@ -158,26 +158,31 @@ fn note_lines(view: &View, width: usize) -> Vec<String> {
 }
 
 fn header_lines<'a>(view: &View, snapshot: &ClusterSnapshot, style: &Styles, width: usize) -> Vec<Line<'a>> {
-    let state = if view.paused { "PAUSED".to_owned() } else { format!("every {}", duration::show(view.interval)) };
-    let answering = if view.poll_error.is_empty() { snapshot.responding_nodes() } else { 0 };
+    let state = if view.paused { "PAUSED".to_owned() } else { format!("every {}", duration::format(view.interval)) };
+    let answering = if view.poll_error.is_empty() { snapshot.responding_node_count() } else { 0 };
     let nodes = format!("{answering} of {} nodes answer", snapshot.nodes.len());
-    let details = format!("  version {}  {state}", sanitize(&snapshot.version));
+    let details = format!("  version {}  {state}", escape_controls(&snapshot.version));
     let room = width.saturating_sub(format!("bosingak top    {nodes}{details}").width());
-    let cluster = truncate(&sanitize(&snapshot.cluster), room);
+    let cluster = truncate_to_width(&escape_controls(&snapshot.cluster), room);
 
-    let is_current = snapshot.is_current();
-    let is_from_leaders = snapshot.is_from_leaders();
-    let sum = |value_of: fn(&PartitionSummary) -> u64| if_known(is_current, grouped(snapshot.sum(value_of)));
-    let rate =
-        |value_of: fn(&PartitionSummary) -> Option<f64>| if_known(is_current, per_second(snapshot.rate(value_of)));
-    let oldest =
-        snapshot.oldest().filter(|_| is_from_leaders).map(|oldest| format!(", the oldest for {}", format_age(oldest)));
+    let has_current_counts = snapshot.has_current_counts();
+    let all_leaders_responded = snapshot.all_leaders_responded();
+    let sum = |value_of: fn(&PartitionSummary) -> u64| {
+        text_or_question_mark(has_current_counts, grouped(snapshot.sum(value_of)))
+    };
+    let rate = |value_of: fn(&PartitionSummary) -> Option<f64>| {
+        text_or_question_mark(has_current_counts, format_rate(snapshot.total_rate(value_of)))
+    };
+    let oldest = snapshot
+        .oldest_overdue_age()
+        .filter(|_| all_leaders_responded)
+        .map(|oldest| format!(", the oldest for {}", format_age(oldest)));
     let counts = format!(
         "pending {}  overdue {}{}  dead {}  fired {}/s  completed {}/s",
         sum(|partition| partition.pending),
         sum(|partition| partition.overdue),
         oldest.unwrap_or_default(),
-        sum(|partition| partition.dead),
+        sum(|partition| partition.dead_letters),
         rate(|partition| partition.fired_per_s),
         rate(|partition| partition.completed_per_s),
     );
@@ -187,25 +192,31 @@ fn header_lines<'a>(view: &View, snapshot: &ClusterSnapshot, style: &Styles, wid
     };
     let delivery = format!(
         "lateness {}  executors {}  in flight {}  credit {}",
-        if_known(is_from_leaders, lateness),
-        if_known(is_from_leaders, snapshot.executors.len().to_string()),
-        if_known(is_from_leaders, grouped(snapshot.executors.iter().map(|executor| executor.in_flight).sum::<u64>())),
-        if_known(is_from_leaders, grouped(snapshot.executors.iter().map(|executor| executor.credit).sum::<u64>())),
+        text_or_question_mark(all_leaders_responded, lateness),
+        text_or_question_mark(all_leaders_responded, snapshot.executors.len().to_string()),
+        text_or_question_mark(
+            all_leaders_responded,
+            grouped(snapshot.executors.iter().map(|executor| executor.in_flight).sum::<u64>())
+        ),
+        text_or_question_mark(
+            all_leaders_responded,
+            grouped(snapshot.executors.iter().map(|executor| executor.credit).sum::<u64>())
+        ),
     );
     let title = Line::from(vec![
         TextSpan::styled(format!("bosingak top  {cluster}  {nodes}"), style.bold()),
         TextSpan::styled(details, style.faint()),
     ]);
-    let figures = [counts, delivery].into_iter().flat_map(|text| fit::wrap(&text, "  ", width));
+    let figures = [counts, delivery].into_iter().flat_map(|text| text_fit::wrap(&text, "  ", width));
     std::iter::once(title).chain(figures.map(Line::from)).collect()
 }
 
 fn draw_forecast(view: &View, snapshot: &ClusterSnapshot, style: &Styles, frame: &mut Frame<'_>, area: Rect) {
-    let (span_name, step_name, cells) = match view.span {
-        ForecastSpan::Hour => ("hour", "minute", &snapshot.hour),
-        ForecastSpan::Day => ("day", "quarter of an hour", &snapshot.day),
+    let (span_name, step_name, cells) = match view.forecast_span {
+        ForecastSpan::Hour => ("hour", "minute", &snapshot.hour_forecast),
+        ForecastSpan::Day => ("day", "quarter of an hour", &snapshot.day_forecast),
     };
-    let cells: &[u64] = if snapshot.is_current() { cells } else { &[] };
+    let cells: &[u64] = if snapshot.has_current_counts() { cells } else { &[] };
     let largest = cells.iter().max().copied().unwrap_or(0);
     let total: u64 = cells.iter().sum();
     let title = match cells.is_empty() {
@@ -236,13 +247,13 @@ fn resample(cells: &[u64], columns: usize) -> Vec<u64> {
 
 /// Returns the visible lines of the partition table, and the scroll position as text if some are hidden.
 fn partition_lines<'a>(view: &View, style: &Styles, area: Rect) -> (Vec<Line<'a>>, String) {
-    let partitions = view.partitions();
+    let partitions = view.sorted_partitions();
     let table = partition_table(&partitions, usize::from(area.width));
     let is_unhealthy = |index: usize| partitions[index].health > PartitionHealth::Good;
-    let mut lines = styled(table, style, is_unhealthy);
+    let mut lines = highlight_table(table, style, is_unhealthy);
     let shown = usize::from(area.height).saturating_sub(1);
     // Do not scroll past the last full page.
-    let first = view.scrolled.min(partitions.len().saturating_sub(shown));
+    let first = view.scroll_offset.min(partitions.len().saturating_sub(shown));
     lines.drain(1..=first);
     let scroll_position = if first == 0 && lines.len() <= shown + 1 {
         String::new()
@@ -277,45 +288,46 @@ fn partition_table(partitions: &[&PartitionSummary], width: usize) -> Vec<String
 /// Returns the cells in the order of [`PARTITION_COLUMNS`]. Narrow cells are no wider than their short titles, but
 /// the lag has four columns and the health has nine.
 fn partition_cells(partition: &PartitionSummary, is_narrow: bool) -> Vec<String> {
-    let number =
-        |value: u64, columns: usize| if is_narrow { fit::abbreviate_count(value, columns) } else { value.to_string() };
+    let number = |value: u64, columns: usize| {
+        if is_narrow { text_fit::abbreviate_count(value, columns) } else { value.to_string() }
+    };
     let count = |value: u64, columns: usize| match grouped(value) {
-        text if is_narrow && text.len() > columns => fit::abbreviate_count(value, columns),
+        text if is_narrow && text.len() > columns => text_fit::abbreviate_count(value, columns),
         text => text,
     };
     let rate = |rate: Option<f64>, columns: usize| match rate {
         #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "rates are not negative")]
         Some(rate) if rate >= 10.0 => count(rate.round() as u64, columns),
-        rate => per_second(rate),
+        rate => format_rate(rate),
     };
-    let oldest = match partition.oldest.map_or_else(|| "-".to_owned(), format_age) {
+    let oldest = match partition.oldest_overdue_age.map_or_else(|| "-".to_owned(), format_age) {
         text if is_narrow && text.len() > 6 => text.split(' ').next().unwrap_or_default().to_owned(),
         text => text,
     };
     let health = match &partition.health {
-        PartitionHealth::TimeHeld(_) if is_narrow => "TIME HELD".to_owned(),
-        health => sanitize(&health.label()),
+        PartitionHealth::TimeStopped(_) if is_narrow => "TIME HELD".to_owned(),
+        health => escape_controls(&health.label()),
     };
     let answered = partition.health != PartitionHealth::Unknown;
     vec![
         partition.partition.to_string(),
-        if_known(answered, if partition.leader == 0 { "-".into() } else { partition.leader.to_string() }),
-        if_known(answered, number(partition.term, 4)),
-        if_known(answered, number(partition.applied, 7)),
-        if_known(partition.is_from_leader, number(partition.lag, 4)),
-        if_known(partition.is_current, count(partition.pending, 7)),
-        if_known(partition.is_current, count(partition.overdue, 7)),
-        if_known(partition.is_from_leader, oldest),
-        if_known(partition.is_from_leader, count(partition.in_flight, 4)),
-        if_known(partition.is_current, rate(partition.fired_per_s, 7)),
-        if_known(partition.is_current, rate(partition.completed_per_s, 6)),
+        text_or_question_mark(answered, if partition.leader == 0 { "-".into() } else { partition.leader.to_string() }),
+        text_or_question_mark(answered, number(partition.term, 4)),
+        text_or_question_mark(answered, number(partition.applied_index, 7)),
+        text_or_question_mark(partition.is_from_leader, number(partition.lag, 4)),
+        text_or_question_mark(partition.has_current_counts, count(partition.pending, 7)),
+        text_or_question_mark(partition.has_current_counts, count(partition.overdue, 7)),
+        text_or_question_mark(partition.is_from_leader, oldest),
+        text_or_question_mark(partition.is_from_leader, count(partition.in_flight, 4)),
+        text_or_question_mark(partition.has_current_counts, rate(partition.fired_per_s, 7)),
+        text_or_question_mark(partition.has_current_counts, rate(partition.completed_per_s, 6)),
         health,
     ]
 }
 
 fn executor_lines<'a>(snapshot: &ClusterSnapshot, style: &Styles, area: Rect) -> Vec<Line<'a>> {
     if snapshot.executors.is_empty() {
-        let text = if snapshot.is_from_leaders() { "no executor is connected" } else { "executors are unknown" };
+        let text = if snapshot.all_leaders_responded() { "no executor is connected" } else { "executors are unknown" };
         return vec![Line::from(""), Line::styled(text, style.faint())];
     }
     let width = usize::from(area.width);
@@ -325,17 +337,17 @@ fn executor_lines<'a>(snapshot: &ClusterSnapshot, style: &Styles, area: Rect) ->
         .map(|executor| {
             let topics: Vec<&str> = executor.topics.iter().map(String::as_str).collect();
             vec![
-                truncate(&sanitize(&executor.executor), (width / 3).min(32)),
-                executor.partitions.to_string(),
+                truncate_to_width(&escape_controls(&executor.executor), (width / 3).min(32)),
+                executor.partition_count.to_string(),
                 grouped(executor.in_flight),
                 grouped(executor.credit),
-                sanitize(&topics.join(",")),
+                escape_controls(&topics.join(",")),
             ]
         })
         .collect();
     let mut lines = vec![Line::from("")];
     let table = align_table(&["EXECUTOR", "PARTITIONS", "IN FLIGHT", "CREDIT", "TOPICS"], &rows, "  ");
-    lines.extend(styled(table.iter().map(|line| truncate(line, width)).collect(), style, |_| false));
+    lines.extend(highlight_table(table.iter().map(|line| truncate_to_width(line, width)).collect(), style, |_| false));
     let room = usize::from(area.height);
     if lines.len() > room {
         let more = (lines.len() - room + 1).min(snapshot.executors.len());
@@ -375,7 +387,7 @@ fn align_table(header: &[&str], rows: &[Vec<String>], gap: &str) -> Vec<String> 
 }
 
 /// Highlights the header of a table, and the rows that show a problem.
-fn styled<'a>(table: Vec<String>, style: &Styles, has_problem: impl Fn(usize) -> bool) -> Vec<Line<'a>> {
+fn highlight_table<'a>(table: Vec<String>, style: &Styles, has_problem: impl Fn(usize) -> bool) -> Vec<Line<'a>> {
     let line = |(index, text): (usize, String)| match index.checked_sub(1) {
         None => Line::styled(text, style.bold()),
         Some(row) if has_problem(row) => Line::styled(text, style.alarm()),
@@ -401,15 +413,15 @@ fn draw_help(frame: &mut Frame<'_>, area: Rect) {
 
 /// Formats an upper bound of lateness. `None` means above the histogram's last bucket.
 fn format_upper_bound(bound: Option<Duration>) -> String {
-    bound.map_or_else(|| "> 10m".into(), |bound| format!("≤ {}", duration::show(bound)))
+    bound.map_or_else(|| "> 10m".into(), |bound| format!("≤ {}", duration::format(bound)))
 }
 
 /// Formats a duration compactly. From one second on, milliseconds are dropped.
 fn format_age(length: Duration) -> String {
-    duration::show(timestamp::drop_millis(length))
+    duration::format(timestamp::drop_millis(length))
 }
 
-fn per_second(rate: Option<f64>) -> String {
+fn format_rate(rate: Option<f64>) -> String {
     match rate {
         None => "-".into(),
         Some(rate) if rate < 10.0 && rate > 0.0 => format!("{rate:.1}"),

@@ -4,8 +4,8 @@ use std::time::Duration;
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
 
-use super::super::fixture::{next_round, round};
-use super::super::round::PollRound;
+use super::super::fixture::{first_poll, second_poll};
+use super::super::snapshot::PollRound;
 use super::super::view::{Event, Key};
 use super::*;
 
@@ -62,23 +62,23 @@ fn press(letter: char) -> Event {
 /// Fails if anything changes on a screen of 100 columns.
 #[test]
 fn a_cluster_at_work() {
-    let view = after([answered(round()), answered(next_round())]);
+    let view = after([answered(first_poll()), answered(second_poll())]);
     same_as("at_work.txt", &frame(&view, (100, 24)));
 }
 
 #[test]
 fn the_first_round_has_no_rates() {
-    same_as("first_round.txt", &frame(&after([answered(round())]), (100, 24)));
+    same_as("first_round.txt", &frame(&after([answered(first_poll())]), (100, 24)));
 }
 
 /// Fails if a node that is down is not named, or if its partitions' numbers are not marked as second-hand.
 #[test]
 fn a_node_is_down() {
-    let mut second = next_round();
+    let mut second = second_poll();
     second.responses[0].1 = Err("Connection refused".into());
     let alarm = "node 1 is silent for 7 s in partition 0".to_owned();
     second.responses[1].1.as_mut().unwrap().alarms.push(alarm);
-    same_as("node_down.txt", &frame(&after([answered(round()), answered(second)]), (100, 24)));
+    same_as("node_down.txt", &frame(&after([answered(first_poll()), answered(second)]), (100, 24)));
 }
 
 /// Fails if stale numbers are shown, or if the reason is missing.
@@ -89,27 +89,34 @@ fn no_node_responds() {
         ..PollRound::default()
     };
     same_as("never_answered.txt", &frame(&after([answered(silent())]), (100, 6)));
-    same_as("no_answer_any_more.txt", &frame(&after([answered(round()), answered(silent())]), (100, 24)));
+    same_as("no_answer_any_more.txt", &frame(&after([answered(first_poll()), answered(silent())]), (100, 24)));
 }
 
 /// Fails if the help does not fit on the screen.
 #[test]
 fn the_keys_are_explained() {
-    same_as("help.txt", &frame(&after([answered(round()), press('?')]), (100, 24)));
+    same_as("help.txt", &frame(&after([answered(first_poll()), press('?')]), (100, 24)));
 }
 
 /// Fails if the pause, the forecast's span or the sort order is not visible.
 #[test]
 fn keys_show() {
-    let view =
-        after([answered(round()), answered(next_round()), press('p'), press('f'), press('s'), press('s'), press('r')]);
+    let view = after([
+        answered(first_poll()),
+        answered(second_poll()),
+        press('p'),
+        press('f'),
+        press('s'),
+        press('s'),
+        press('r'),
+    ]);
     same_as("keys.txt", &frame(&view, (100, 24)));
 }
 
 /// Fails if rows are hidden without a hint, or if scrolling leaves empty lines.
 #[test]
 fn many_partitions_scroll() {
-    let mut many = round();
+    let mut many = first_poll();
     for (_, answer) in &mut many.responses {
         let status = answer.as_mut().unwrap();
         let last = status.partitions[2].clone();
@@ -133,7 +140,7 @@ fn changed(mut round: PollRound, change: impl Fn(&mut proto::admin::v1::Partitio
 
 #[test]
 fn every_column_fits_80_by_24_with_large_numbers_and_many_alarms() {
-    let mut busy = changed(next_round(), |one| {
+    let mut busy = changed(second_poll(), |one| {
         (one.term, one.applied_index, one.in_flight) = (12_345, 98_765_432_100, 123_456);
         (one.scheduled, one.fired, one.completed_total) = (123_456_789, 12_345_678, 9_876_543);
         one.lag.insert(3, 54_321);
@@ -142,7 +149,7 @@ fn every_column_fits_80_by_24_with_large_numbers_and_many_alarms() {
     });
     let alarm = |number| format!("alarm {number}: {}", "a long explanation, ".repeat(5));
     busy.responses[0].1.as_mut().unwrap().alarms.extend((1..=6).map(alarm));
-    let view = after([answered(round()), answered(busy)]);
+    let view = after([answered(first_poll()), answered(busy)]);
     let shown = frame(&view, (80, 24));
     for (_, title) in PARTITION_COLUMNS {
         assert!(shown.contains(title), "{title}:\n{shown}");
@@ -155,23 +162,23 @@ fn every_column_fits_80_by_24_with_large_numbers_and_many_alarms() {
 
 #[test]
 fn metrics_are_unknown_without_a_quorum() {
-    let mut alone = changed(next_round(), |one| one.leader = 0);
+    let mut alone = changed(second_poll(), |one| one.leader = 0);
     for (_, answer) in &mut alone.responses[1..] {
         *answer = Err("Connection refused".into());
     }
-    let mut view = after([answered(round()), answered(alone)]);
+    let mut view = after([answered(first_poll()), answered(alone)]);
     let shown = frame(&view, (80, 24));
     assert!(shown.contains("pending ?  overdue ?") && !shown.contains("398,800"), "{shown}");
     same_as("no_quorum.txt", &shown);
 
-    view.handle_event(answered(PollRound { at: Duration::from_secs(14), ..next_round() }));
+    view.handle_event(answered(PollRound { since_start: Duration::from_secs(14), ..second_poll() }));
     assert!(frame(&view, (80, 24)).contains("pending 1,196,400"));
 }
 
 /// Fails if a small terminal causes a panic.
 #[test]
 fn any_size_is_drawn() {
-    let view = after([answered(round()), answered(next_round()), press('?')]);
+    let view = after([answered(first_poll()), answered(second_poll()), press('?')]);
     for columns in [1, 2, 5, 20, 79, 300] {
         for lines in [1, 2, 5, 10, 15, 16, 17, 60] {
             frame(&view, (columns, lines));
@@ -188,8 +195,8 @@ fn keys_work_as_the_help_describes() {
     assert!(!after([press('?'), Event::Key(Key::Escape)]).has_quit());
     assert!(after([press('p')]).paused && !after([press('p'), press(' ')]).paused);
     let order = |keys: &str| {
-        let view = after([answered(next_round())].into_iter().chain(keys.chars().map(press)));
-        view.partitions().iter().map(|one| one.partition).collect::<Vec<_>>()
+        let view = after([answered(second_poll())].into_iter().chain(keys.chars().map(press)));
+        view.sorted_partitions().iter().map(|one| one.partition).collect::<Vec<_>>()
     };
     assert_eq!(order(""), [0, 1, 2]);
     assert_eq!(order("r"), [2, 1, 0]);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use input::rrule::Rrule;
 use jiff::civil::{Date, DateTime, date};
 
-use super::super::days::{DayCollector, YEARS, days_between};
+use super::super::days::{DayCollector, SUPPORTED_YEARS, days_between};
 use super::syntax::Event;
 use super::value;
 
@@ -28,21 +28,26 @@ pub fn start_days(
     if event.value("EXRULE").is_some() {
         return Err("EXRULE is not supported: list the days in EXDATE".to_owned());
     }
-    let name = event.text("SUMMARY");
+    let name = event.unescaped_text("SUMMARY");
     let mut starts = BTreeSet::new();
-    let mut rules = event.all("RRULE").map(|rule| rule.value).filter(|rule| !rule.is_empty());
+    let mut rules = event.properties_named("RRULE").map(|rule| rule.value).filter(|rule| !rule.is_empty());
     match (rules.next(), rules.next()) {
         (None, _) => starts.extend([start]),
         (Some(rule), None) => starts.extend(expand(&parse_rule(rule, start)?, (&name, start), this_year, days)?),
         (Some(_), Some(_)) => return Err("expected at most one RRULE".to_owned()),
     }
-    let list =
-        |name| event.all(name).flat_map(|list| list.value.split(',')).map(str::trim).filter(|text| !text.is_empty());
+    let list = |name| {
+        event
+            .properties_named(name)
+            .flat_map(|list| list.value.split(','))
+            .map(str::trim)
+            .filter(|text| !text.is_empty())
+    };
     for text in list("RDATE") {
-        starts.insert(value::whole_day(text).map_err(|error| format!("RDATE: {error}"))?);
+        starts.insert(value::parse_whole_day(text).map_err(|error| format!("RDATE: {error}"))?);
     }
     for text in list("EXDATE") {
-        starts.remove(&value::occurrence("EXDATE", text)?);
+        starts.remove(&value::parse_occurrence_day("EXDATE", text)?);
     }
     Ok(starts)
 }
@@ -61,26 +66,34 @@ fn expand(
     this_year: i16,
     days: &mut DayCollector,
 ) -> Result<Vec<Date>, String> {
-    let last_supported_day = date(*YEARS.end(), 12, 31);
+    let last_supported_day = date(*SUPPORTED_YEARS.end(), 12, 31);
     let last = match rule.until_utc() {
-        Some(until) => value::local_day(until).unwrap_or(last_supported_day),
-        None => rule.last(DateTime::from(last_supported_day)).date(),
+        Some(until) => value::infer_local_day(until).unwrap_or(last_supported_day),
+        None => rule.last_allowed_time(DateTime::from(last_supported_day)).date(),
     };
     if !rule.is_endless() {
         // Finding the end of a rule with COUNT has examined these days.
-        days.count_examined(start, last.min(last_supported_day))?;
+        days.charge_day_budget(start, last.min(last_supported_day))?;
     }
     // Some programs write the year 9999 for "never".
     let (first, last) = if last >= last_supported_day {
         let last = date((this_year.max(start.year()) + YEARS_AHEAD).min(last_supported_day.year()), 12, 31);
-        days.warn("events that repeat without an end are listed from last year until the day shown", name, last);
+        days.add_to_warning(
+            "events that repeat without an end are listed from last year until the day shown",
+            name,
+            last,
+        );
         (start.max(date(this_year - 1, 1, 1)), last)
     } else {
-        (start.max(date(*YEARS.start(), 1, 1)), last)
+        (start.max(date(*SUPPORTED_YEARS.start(), 1, 1)), last)
     };
     if first == start && !rule.matches(start) {
-        days.warn("events whose start does not match their rule begin with the first day that does", name, start);
+        days.add_to_warning(
+            "events whose start does not match their rule begin with the first day that does",
+            name,
+            start,
+        );
     }
-    days.count_examined(first, last)?;
+    days.charge_day_budget(first, last)?;
     Ok(days_between(first, last).filter(|day| rule.matches(*day)).collect())
 }

@@ -1,6 +1,6 @@
 //! Splits an iCalendar file into its events and their properties, in one pass and without recursion.
 
-use tables::text::{sanitize, truncate};
+use tables::text::{escape_controls, truncate_to_width};
 
 /// The deepest nesting of components. An alarm of an event is at depth 3.
 const DEPTH_MAX: usize = 16;
@@ -21,16 +21,16 @@ pub struct Property<'a> {
 }
 
 impl<'a> Event<'a> {
-    pub fn all(&self, name: &'static str) -> impl Iterator<Item = &Property<'a>> {
+    pub fn properties_named(&self, name: &'static str) -> impl Iterator<Item = &Property<'a>> {
         self.properties.iter().filter(move |property| property.name.eq_ignore_ascii_case(name))
     }
 
     pub fn value(&self, name: &'static str) -> Option<&'a str> {
-        self.all(name).next().map(|property| property.value)
+        self.properties_named(name).next().map(|property| property.value)
     }
 
     /// Returns a property of the type TEXT without its escapes, or an empty text.
-    pub fn text(&self, name: &'static str) -> String {
+    pub fn unescaped_text(&self, name: &'static str) -> String {
         let mut chars = self.value(name).unwrap_or_default().chars();
         let mut text = String::new();
         while let Some(c) = chars.next() {
@@ -44,12 +44,12 @@ impl<'a> Event<'a> {
     }
 
     /// Prefixes an error with the summary, the start and the first line of the event.
-    pub fn locate_error(&self, error: &str) -> String {
-        let start = self.value("DTSTART").map(|text| match super::value::date(text) {
+    pub fn error_with_location(&self, error: &str) -> String {
+        let start = self.value("DTSTART").map(|text| match super::value::parse_leading_date(text) {
             Some(day) => format!("{day}, "),
-            None => format!("{:?}, ", truncate(text, 20)),
+            None => format!("{:?}, ", truncate_to_width(text, 20)),
         });
-        let summary = truncate(&input::text::normalize_line(&self.text("SUMMARY")), 40);
+        let summary = truncate_to_width(&input::text::normalize_line(&self.unescaped_text("SUMMARY")), 40);
         format!("event {summary:?} ({}line {}): {error}", start.unwrap_or_default(), self.line)
     }
 }
@@ -57,7 +57,7 @@ impl<'a> Event<'a> {
 /// Decodes a file and joins its folded lines: a line that starts with a space or a tab continues the previous one. An
 /// empty line replaces each continuation, so that errors have the right line numbers.
 pub fn unfold(bytes: &[u8]) -> Result<String, String> {
-    let decode = |bytes: &[u8]| input::file::decode(bytes).map_err(|error| error.to_string());
+    let decode = |bytes: &[u8]| input::file::decode_text(bytes).map_err(|error| error.to_string());
     // Some programs fold in the middle of a character, so lines are joined before decoding. Only UTF-16 is decoded
     // first.
     let utf16 = matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]).then(|| decode(bytes)).transpose()?;
@@ -86,7 +86,7 @@ pub fn unfold(bytes: &[u8]) -> Result<String, String> {
 }
 
 /// Returns the events of all calendars in an unfolded text. Adds a warning if lines of events are not properties.
-pub fn events<'a>(text: &'a str, warnings: &mut Vec<String>) -> Result<Vec<Event<'a>>, String> {
+pub fn parse_events<'a>(text: &'a str, warnings: &mut Vec<String>) -> Result<Vec<Event<'a>>, String> {
     let mut parser = Parser::default();
     let mut first_stray_line = None;
     for (number, line) in (1..).zip(text.lines()) {
@@ -95,18 +95,16 @@ pub fn events<'a>(text: &'a str, warnings: &mut Vec<String>) -> Result<Vec<Event
         let joins_two_files = line.strip_prefix("END:VCALENDAR").is_some_and(|rest| rest.ends_with("BEGIN:VCALENDAR"));
         match parse_property(line) {
             _ if line.is_empty() || (joins_two_files && parser.open_components.len() == 1) => {}
-            Some(property) => {
-                parser.push(number, property).map_err(|error| parser.locate_line_error(number, &error))?
-            }
+            Some(property) => parser.push(number, property).map_err(|error| parser.error_at_line(number, &error))?,
             None if parser.open_components.is_empty() => {
-                return Err(parser.locate_line_error(number, EXPECTED_CALENDAR));
+                return Err(parser.error_at_line(number, EXPECTED_CALENDAR));
             }
             None if parser.event.is_some() => first_stray_line = first_stray_line.or(Some(number)),
             None => {}
         }
     }
     if let Some(name) = parser.open_components.last() {
-        return Err(parser.locate_line_error(text.lines().count(), &expected_end(name, "the end of the file")));
+        return Err(parser.error_at_line(text.lines().count(), &missing_end_error(name, "the end of the file")));
     }
     if !parser.has_calendar {
         return Err(EXPECTED_CALENDAR.to_owned());
@@ -130,7 +128,10 @@ impl<'a> Parser<'a> {
         let has_name = |name: &str| property.name.eq_ignore_ascii_case(name);
         let begins = |component: &str| has_name("BEGIN") && property.value.eq_ignore_ascii_case(component);
         let unexpected = |component| {
-            Err(expected_end(component, &format!("{}:{}", property.name, sanitize(&truncate(property.value, 20)))))
+            Err(missing_end_error(
+                component,
+                &format!("{}:{}", property.name, escape_controls(&truncate_to_width(property.value, 20))),
+            ))
         };
         match self.open_components.last().copied() {
             None if begins("VCALENDAR") => self.has_calendar = true,
@@ -158,16 +159,16 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    fn locate_line_error(&self, line: usize, error: &str) -> String {
+    fn error_at_line(&self, line: usize, error: &str) -> String {
         match &self.event {
-            Some(event) => event.locate_error(&format!("{error} in line {line}")),
+            Some(event) => event.error_with_location(&format!("{error} in line {line}")),
             None => format!("line {line}: {error}"),
         }
     }
 }
 
-fn expected_end(component: &str, got: &str) -> String {
-    format!("expected END:{}, got {got}", sanitize(&truncate(component, 20)))
+fn missing_end_error(component: &str, got: &str) -> String {
+    format!("expected END:{}, got {got}", escape_controls(&truncate_to_width(component, 20)))
 }
 
 /// Splits `NAME;PARAMETERS:VALUE`. A colon in quotation marks belongs to a parameter.

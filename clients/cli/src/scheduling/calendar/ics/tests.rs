@@ -7,7 +7,7 @@ fn file(events: &[&str]) -> String {
 }
 
 fn days(text: impl AsRef<[u8]>) -> Result<(String, Vec<String>), String> {
-    read(text.as_ref(), 2027).map(DayCollector::shown)
+    read(text.as_ref(), 2027).map(DayCollector::into_text_and_warnings)
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Finds the columns of a calendar table that decide its days.
 
-use tables::spreadsheet::{self, Choices, Field, Table, normalize_header};
+use tables::spreadsheet::{self, Field, ReadOptions, Table, normalize_header};
 
 use super::super::notation::DateNotation;
 
@@ -14,13 +14,13 @@ pub enum DayField {
     /// The year of dates that have none.
     Year,
     /// The number of days of a row that has no end.
-    Length,
+    DayCount,
     StartTime,
     EndTime,
     IsAllDay,
     IsDayOff,
     IsWorkingDay,
-    IsInUse,
+    IsEnabled,
     IsCancelled,
     Repeats,
     /// A kind or a state, of which some values mean that the row is no day off.
@@ -34,7 +34,7 @@ impl Field for DayField {
         (DayField::Name, &["name", "holiday", "이름", "명칭", "휴일명", "공휴일명", "사유"]),
         (DayField::Weekday, &["weekday", "요일"]),
     ];
-    const DATES: &'static [DayField] = &[DayField::Date, DayField::End];
+    const DATE_FIELDS: &'static [DayField] = &[DayField::Date, DayField::End];
 }
 
 /// Further headers of the first day. Like all headers below, they are normalized and separated by spaces.
@@ -54,7 +54,7 @@ const SECONDARY_HEADERS: [(DayField, &str); 13] = [
          종료일시 끝 끝날짜 끝일자 끝나는날 마지막날 마지막일 까지 휴무종료일 휴일종료일 휴가종료일 휴무종료일자",
     ),
     (DayField::Year, "year 연도 년도 년"),
-    (DayField::Length, "days duration numberofdays period 일수 휴무일수 휴일일수 기간 휴무기간"),
+    (DayField::DayCount, "days duration numberofdays period 일수 휴무일수 휴일일수 기간 휴무기간"),
     (DayField::StartTime, "starttime time 시작시간 시작시각 시간 시각"),
     (DayField::EndTime, "endtime 끝시간 종료시간 종료시각"),
     (DayField::IsAllDay, "allday alldayevent isallday 하루종일 종일 종일여부 종일일정"),
@@ -68,7 +68,7 @@ const SECONDARY_HEADERS: [(DayField, &str); 13] = [
         "businessday isbusinessday workingday isworkingday workday isworkday open isopen 영업여부 영업일여부 근무여부 \
          근무일여부 개장여부 개장일여부",
     ),
-    (DayField::IsInUse, "active isactive enabled useyn 사용여부 적용여부"),
+    (DayField::IsEnabled, "active isactive enabled useyn 사용여부 적용여부"),
     (DayField::IsCancelled, "cancelled canceled deleted delyn 취소 취소여부 삭제여부"),
     (DayField::Repeats, "repeat repeats recurrence recurring rrule yearly annual 반복 반복여부 반복주기 매년 매년반복"),
     (
@@ -87,12 +87,19 @@ const WORKING_KINDS: &str = "cancelled canceled observance workday workingday bu
 pub fn read_table(bytes: &[u8], sheet: Option<&str>, ignored: &[String]) -> Result<Table<DayField>, String> {
     let read = |date_headers: &str| {
         let columns = date_headers.split_whitespace().map(|header| (DayField::Date, header.to_owned())).collect();
-        Table::from_bytes(bytes, &Choices { columns, ignored: ignored.to_vec(), ..Choices::sheet(sheet) })
-            .map_err(String::from)
+        Table::from_bytes(
+            bytes,
+            &ReadOptions {
+                column_mappings: columns,
+                ignored_headers: ignored.to_vec(),
+                ..ReadOptions::for_sheet(sheet)
+            },
+        )
+        .map_err(String::from)
     };
     let has_date = |table: &Table<DayField>| table.columns.for_field(DayField::Date).is_some();
     // Try only the standard headers first, and then the further headers of the date column.
-    let mut table = match read("").and_then(|table| table.require(&[DayField::Date]).map(|()| table)) {
+    let mut table = match read("").and_then(|table| table.require_columns(&[DayField::Date]).map(|()| table)) {
         Ok(table) => table,
         Err(error) => [START_HEADERS, VAGUE_START_HEADERS]
             .into_iter()
@@ -129,7 +136,7 @@ fn detect_fields(table: &Table<DayField>) -> Vec<(DayField, usize)> {
                     .find(|(_, headers)| contains_word(headers, &header))
                     .map(|(field, _)| *field);
                 // A column "days" may also name the weekdays.
-                field.filter(|field| *field != DayField::Length || values.any(|cell| cell.contains(char::is_numeric)))
+                field.filter(|field| *field != DayField::DayCount || values.any(|cell| cell.contains(char::is_numeric)))
             }
             Some(_) => None,
         };
@@ -144,15 +151,15 @@ fn check_columns_agree(
     first: &spreadsheet::Column<DayField>,
     index: usize,
 ) -> Result<(), String> {
-    let meaning = |text: &str| (parse_flag(text), DateNotation::default().day(text).ok());
+    let meaning = |text: &str| (parse_flag(text), DateNotation::default().parse_day(text).ok());
     let is_same =
         |left: &str, right: &str| left == right || (meaning(left) != (None, None) && meaning(left) == meaning(right));
     let Some(row) = table.rows.iter().find(|row| !is_same(row.cell(first.index), row.cell(index))) else {
         return Ok(());
     };
     let right = table.columns.all().iter().find(|column| column.index == index).map_or("", |column| &column.header);
-    let left = tables::text::truncate(&first.header, 40);
-    let right = tables::text::truncate(right, 40);
+    let left = tables::text::truncate_to_width(&first.header, 40);
+    let right = tables::text::truncate_to_width(right, 40);
     let row = row.number;
     Err(format!("the columns {left:?} and {right:?} differ in row {row}: leave out one with --ignore-column"))
 }
@@ -174,7 +181,7 @@ pub fn parse_field_flag(field: DayField, text: &str) -> Option<bool> {
     let (yes, no) = match field {
         DayField::IsDayOff => (OFF, WORKING),
         DayField::IsWorkingDay => (WORKING, OFF),
-        DayField::IsInUse => ("사용 적용", "미사용 사용안함 미적용"),
+        DayField::IsEnabled => ("사용 적용", "미사용 사용안함 미적용"),
         DayField::IsCancelled => ("취소 삭제 cancelled canceled", "정상"),
         DayField::Repeats => ("", ONCE),
         _ => ("종일", ""),

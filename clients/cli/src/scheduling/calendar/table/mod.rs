@@ -4,14 +4,14 @@
 mod columns;
 #[cfg(test)]
 mod tests;
-mod unused;
+mod unread_columns;
 
-use input::date_formats::Order;
+use input::date_formats::DateOrder;
 use jiff::SignedDuration;
 use jiff::civil::Date;
 use tables::spreadsheet::{LunarColumns, Record, Table, cell, normalize_header};
 
-use super::days::{DayCollector, YEARS};
+use super::days::{DayCollector, SUPPORTED_YEARS};
 use super::notation::{self, DateNotation, Error};
 use columns::{DayField, parse_field_flag};
 
@@ -40,18 +40,22 @@ pub fn read(
         table: &table,
         lunar: &lunar,
         notation: DateNotation { order: notation.order.or_else(|| infer_date_order(&table)), ..notation },
-        fields_with_explicit_no: [DayField::IsDayOff, DayField::IsInUse]
+        fields_with_explicit_no: [DayField::IsDayOff, DayField::IsEnabled]
             .into_iter()
             .filter(|field| has_explicit_no(*field))
             .collect(),
         has_inclusive_ends: has_inclusive_ends(&table),
     };
-    for column in table.columns.all().iter().filter(|column| column.field.is_none() && !lunar.uses(column)) {
-        unused::check(&table, column, reader.notation)?;
+    for column in
+        table.columns.all().iter().filter(|column| column.field.is_none() && !lunar.applies_or_warns_about(column))
+    {
+        unread_columns::check_safe_to_ignore(&table, column, reader.notation)?;
     }
     let mut days = DayCollector::default();
-    table.parse(|row| reader.add(&row, &mut days))?;
-    days.warnings = [table.warnings(|column| column.field.is_some() || lunar.uses(column)), lunar.warnings()].concat();
+    table.parse_rows(|row| reader.add_row_days(&row, &mut days))?;
+    days.warnings =
+        [table.warnings(|column| column.field.is_some() || lunar.applies_or_warns_about(column)), lunar.warnings()]
+            .concat();
     Ok(days)
 }
 
@@ -64,16 +68,20 @@ fn has_inclusive_ends(table: &Table<DayField>) -> bool {
         return false;
     };
     let mut single_day_rows = table.rows.iter().filter(|row| row.cell(date.index) == row.cell(end.index));
-    single_day_rows.any(|row| cell::time_of_day(row.cell(time.index)).is_some_and(|time| time.is_zero()))
+    single_day_rows.any(|row| cell::parse_time_of_day(row.cell(time.index)).is_some_and(|time| time.is_zero()))
 }
 
 /// Returns the one order of day and month in which all dates of a table exist, if some are ambiguous by themselves.
-fn infer_date_order(table: &Table<DayField>) -> Option<Order> {
+fn infer_date_order(table: &Table<DayField>) -> Option<DateOrder> {
     let columns = || [DayField::Date, DayField::End].into_iter().filter_map(|field| table.columns.for_field(field));
     let cells = || columns().flat_map(|column| table.rows.iter().map(|row| row.cell(column.index)));
     let error = |text: &str, order| {
         let notation = DateNotation { order, year: None };
-        if notation::is_period(text) { notation.period(text).err() } else { notation.day_and_time(text).err() }
+        if notation::is_period(text) {
+            notation.parse_period(text).err()
+        } else {
+            notation.parse_day_and_time(text).err()
+        }
     };
     // With a year of two digits, a mistyped date such as 27.02.30 would exist in another order.
     let has_year = |text: &str| text.split(|c: char| !c.is_ascii_digit()).any(|digits| digits.len() == 4);
@@ -81,7 +89,7 @@ fn infer_date_order(table: &Table<DayField>) -> Option<Order> {
     if ambiguous.peek().is_none() || !ambiguous.all(has_year) {
         return None;
     }
-    let orders = [Order::DayMonthYear, Order::MonthDayYear].into_iter();
+    let orders = [DateOrder::DayMonthYear, DateOrder::MonthDayYear].into_iter();
     let mut fitting = orders.filter(|order| cells().all(|text| text.is_empty() || error(text, Some(*order)).is_none()));
     fitting.next().filter(|_| fitting.next().is_none())
 }
@@ -104,26 +112,30 @@ struct RowDates {
 }
 
 impl DayReader<'_> {
-    fn add(&self, row: &Row<'_>, days: &mut DayCollector) -> Result<(), String> {
+    fn add_row_days(&self, row: &Row<'_>, days: &mut DayCollector) -> Result<(), String> {
         let name = row.text(DayField::Name)?;
         let dates = self.read_dates(row)?;
         if !self.is_day_off(row)? {
-            days.warn("rows that are marked as no day off are left out", name, dates.first);
+            days.add_to_warning("rows that are marked as no day off are left out", name, dates.first);
             return Ok(());
         }
         let repeats = row.text(DayField::Repeats)?;
         if !repeats.is_empty() && parse_field_flag(DayField::Repeats, repeats) != Some(false) {
             let expected = format!("no repetition (list each year or use an iCalendar file, {IGNORE_ADVICE})");
-            return Err(row.wrong(DayField::Repeats, &expected));
+            return Err(row.invalid_value_error(DayField::Repeats, &expected));
         }
         let first = dates.first;
         let last = self.last_day(row, &dates)?;
         if last > first && self.has_column(DayField::IsAllDay) && dates.end_time.is_none() {
-            days.warn("all-day rows without an end time include their end date", name, last);
+            days.add_to_warning("all-day rows without an end time include their end date", name, last);
         } else if last > first && self.has_inclusive_ends {
-            days.warn("rows include their end date, because a row of one day ends at 00:00 of that day", name, last);
+            days.add_to_warning(
+                "rows include their end date, because a row of one day ends at 00:00 of that day",
+                name,
+                last,
+            );
         }
-        days.add([(first, last)], name)
+        days.add_periods([(first, last)], name)
     }
 
     fn has_column(&self, field: DayField) -> bool {
@@ -133,26 +145,29 @@ impl DayReader<'_> {
     fn read_dates(&self, row: &Row<'_>) -> Result<RowDates, String> {
         // 년 and 년도 are Korean for "year".
         let year = row.text(DayField::Year)?.trim_end_matches(['년', '도', ' ']).parse().ok();
-        let notation =
-            DateNotation { year: year.filter(|year| YEARS.contains(year)).or(self.notation.year), ..self.notation };
+        let notation = DateNotation {
+            year: year.filter(|year| SUPPORTED_YEARS.contains(year)).or(self.notation.year),
+            ..self.notation
+        };
         let text = |field| {
-            let (lunar_prefix, text) = self.lunar.read(row, field)?;
+            let (lunar_prefix, text) = self.lunar.prefix_and_date(row, field)?;
             Ok::<_, String>(format!("{lunar_prefix}{}", cell::expand_scientific(text)))
         };
-        let to_row_error = |field| move |error: Error| row.wrong(field, &error.expected());
+        let to_row_error = |field| move |error: Error| row.invalid_value_error(field, &error.expected_input());
         let start = text(DayField::Date)?;
         let (first, mut last, start_time) = if notation::is_period(&start) {
-            let (first, last) = notation.period(&start).map_err(to_row_error(DayField::Date))?;
+            let (first, last) = notation.parse_period(&start).map_err(to_row_error(DayField::Date))?;
             (first, Some(last), None)
         } else {
-            let (first, time) = notation.day_and_time(&start).map_err(to_row_error(DayField::Date))?;
+            let (first, time) = notation.parse_day_and_time(&start).map_err(to_row_error(DayField::Date))?;
             (first, None, time)
         };
         let mut end_time = None;
         if !["", "-"].contains(&row.text(DayField::End)?) {
-            let (end, time) = notation.day_and_time(&text(DayField::End)?).map_err(to_row_error(DayField::End))?;
+            let (end, time) =
+                notation.parse_day_and_time(&text(DayField::End)?).map_err(to_row_error(DayField::End))?;
             if last.replace(end).is_some_and(|last| last != end) {
-                return Err(row.wrong(DayField::End, "the last day of the row's period"));
+                return Err(row.invalid_value_error(DayField::End, "the last day of the row's period"));
             }
             // Databases add 00:00 to every date. Only in a table of events does it mean the start of the day.
             end_time = time.filter(|time| !time.is_zero() || self.has_column(DayField::IsAllDay));
@@ -167,8 +182,8 @@ impl DayReader<'_> {
         let is_all_day = optional_flag(row, DayField::IsAllDay)?;
         let last = match last {
             Some(last) => last,
-            None if row.text(DayField::Length)?.is_empty() => first,
-            None => row.value(DayField::Length, &format!("a number of days ({IGNORE_ADVICE})"), |text| {
+            None if row.text(DayField::DayCount)?.is_empty() => first,
+            None => row.parse_field(DayField::DayCount, &format!("a number of days ({IGNORE_ADVICE})"), |text| {
                 let count: i64 = text.trim_end_matches(char::is_alphabetic).trim_end().parse::<u16>().ok()?.into();
                 let is_in_days = ["", "일", "일간", "d", "day", "days"]
                     .contains(&normalize_header(text).trim_start_matches(char::is_numeric));
@@ -195,9 +210,10 @@ impl DayReader<'_> {
     fn is_day_off(&self, row: &Row<'_>) -> Result<bool, String> {
         // "Weekday" counts as a working day here.
         let mut is_off = !columns::is_working_kind(row.text(DayField::Kind)?, true);
-        for field in [DayField::IsDayOff, DayField::IsInUse].into_iter().filter(|field| self.has_column(*field)) {
+        for field in [DayField::IsDayOff, DayField::IsEnabled].into_iter().filter(|field| self.has_column(*field)) {
             let if_empty = (!self.fields_with_explicit_no.contains(&field)).then_some(false);
-            is_off &= optional_flag(row, field)?.or(if_empty).ok_or_else(|| row.wrong(field, "Y or N"))?;
+            is_off &=
+                optional_flag(row, field)?.or(if_empty).ok_or_else(|| row.invalid_value_error(field, "Y or N"))?;
         }
         for field in [DayField::IsWorkingDay, DayField::IsCancelled] {
             is_off &= optional_flag(row, field)? != Some(true);
@@ -210,7 +226,7 @@ fn optional_flag(row: &Row<'_>, field: DayField) -> Result<Option<bool>, String>
     if row.text(field)?.is_empty() {
         return Ok(None);
     }
-    row.value(field, &format!("Y or N ({IGNORE_ADVICE})"), |text| parse_field_flag(field, text)).map(Some)
+    row.parse_field(field, &format!("Y or N ({IGNORE_ADVICE})"), |text| parse_field_flag(field, text)).map(Some)
 }
 
 fn read_time(row: &Row<'_>, field: DayField) -> Result<Option<SignedDuration>, String> {
@@ -218,5 +234,5 @@ fn read_time(row: &Row<'_>, field: DayField) -> Result<Option<SignedDuration>, S
     if ["", "종일", "하루종일", "전일", "allday"].contains(&normalize_header(row.text(field)?).as_str()) {
         return Ok(None);
     }
-    row.value(field, &format!("a time such as 00:00 ({IGNORE_ADVICE})"), cell::time_of_day).map(Some)
+    row.parse_field(field, &format!("a time such as 00:00 ({IGNORE_ADVICE})"), cell::parse_time_of_day).map(Some)
 }

@@ -13,50 +13,50 @@ use node::wire::RetryHorizon;
 use prost::Message as _;
 use proto::v1::{Execution, GetRequest, IfExists, ScheduleRequest, Trigger, TriggerState};
 use tables::import::due::DueTime;
-use tables::import::entry::{Outcome, ReportEntry, RowResult, ready_indexes, set_all, time_warnings};
+use tables::import::entry::{Outcome, ReportEntry, RowResult, ready_indexes, set_results, time_warnings};
 use tables::import::sending::{BatchResults, BatchSender, send_rows};
-use tables::import::triggers::Triggers;
+use tables::import::triggers::TriggerImport;
 
-use super::form::{allowed_topics, audience, sentence};
+use super::form::{allowed_topics, message_language, translate_message};
 use super::rows::{ImportFile, ImportRows};
-use crate::calls::{error_reason, if_found, retry};
+use crate::cache;
+use crate::calls::{error_reason, none_if_not_found, retry};
 use crate::context::Cx;
-use crate::memo;
 use crate::worker::ImportWorker;
 
-const CALLS_AT_ONCE: usize = 128;
+const CONCURRENT_CALLS_MAX: usize = 128;
 
 /// Finds the rows that exist already, and those that the cluster would reject.
-pub async fn compare(cx: &Cx, rows: &mut ImportRows, worker: &mut ImportWorker) -> Result<(), Error> {
+pub async fn compare_with_cluster(cx: &Cx, rows: &mut ImportRows, worker: &mut ImportWorker) -> Result<(), Error> {
     cx.caller()?.check_namespace(&cx.namespace)?;
-    let builder = rows.source.row_builder();
-    for chunk in ready_indexes(&rows.entries).chunks(CALLS_AT_ONCE) {
-        let requests = rows.source.requests(&rows.entries, chunk, worker).await?;
+    let builder = rows.file.request_builder();
+    for chunk in ready_indexes(&rows.entries).chunks(CONCURRENT_CALLS_MAX) {
+        let requests = rows.file.build_requests(&rows.entries, chunk, worker).await?;
         let lookups: Vec<_> = chunk
             .iter()
             .zip(&requests)
-            .map(|(index, request)| look_up(cx, &builder, &rows.entries[*index], request))
+            .map(|(index, request)| check_row_in_cluster(cx, &builder, &rows.entries[*index], request))
             .collect();
         let answers = join_all(lookups).await;
         for ((index, request), answer) in chunk.iter().zip(requests).zip(answers) {
             let ((outcome, detail), stored) = answer?;
             match (outcome, stored) {
-                (Outcome::Ready, Some(stored)) => _ = rows.restarts.insert(*index, stored.generation),
-                (Outcome::Exists, Some(stored)) if stored.state() == TriggerState::DeadLettered => {
+                (Outcome::Ready, Some(stored)) => _ = rows.restartable_rows.insert(*index, stored.generation),
+                (Outcome::AlreadyExists, Some(stored)) if stored.state() == TriggerState::DeadLettered => {
                     rows.dead_letter_count += 1
                 }
-                (Outcome::Wrong, Some(mut stored)) if stored.state() == TriggerState::Scheduled => {
+                (Outcome::Invalid, Some(mut stored)) if stored.state() == TriggerState::Scheduled => {
                     let conflict = stored.labels.remove("campaign").map(|campaign| (campaign, stored.topic));
-                    rows.conflict = rows.conflict.take().or(conflict);
+                    rows.conflicting_campaign = rows.conflicting_campaign.take().or(conflict);
                 }
                 _ => {}
             }
-            if outcome.is_good() {
+            if outcome.is_ready_or_imported() {
                 let payload = || input::text::truncate(&String::from_utf8_lossy(&request.payload), 300).to_owned();
                 rows.first_payload.get_or_insert_with(payload);
                 rows.topics.insert(request.topic);
             }
-            rows.entries[*index].set((outcome, detail));
+            rows.entries[*index].set_result((outcome, detail));
         }
     }
     rows.warnings.extend(time_warnings(&rows.entries));
@@ -64,15 +64,15 @@ pub async fn compare(cx: &Cx, rows: &mut ImportRows, worker: &mut ImportWorker) 
 }
 
 /// Returns the result of a row, and the trigger that has its id.
-async fn look_up(
+async fn check_row_in_cluster(
     cx: &Cx,
-    builder: &Triggers,
+    builder: &TriggerImport,
     entry: &ReportEntry,
     request: &ScheduleRequest,
 ) -> Result<(RowResult, Option<Trigger>), Error> {
     let Some(due) = &entry.due else { return Ok(((entry.outcome, entry.detail.clone()), None)) };
     if cx.caller()?.check_schedule(request).is_err() {
-        return Ok(((Outcome::Wrong, forbidden_topic_text(cx, &request.topic)), None));
+        return Ok(((Outcome::Invalid, forbidden_topic_text(cx, &request.topic)), None));
     }
     let stored = match find_trigger(cx, &request.id).await {
         Err(error) if error_reason(&error) == "PERMISSION_DENIED" => {
@@ -80,13 +80,13 @@ async fn look_up(
                 "이 키로 쓸 수 없는 토픽에서 이미 사용 중인 ID입니다. ‘ID 접두사’를 입력하세요.",
                 "The id is in use in a topic that your key may not use. Enter a ‘Prefix for ids’.",
             );
-            return Ok(((Outcome::Wrong, why.into()), None));
+            return Ok(((Outcome::Invalid, why.into()), None));
         }
         stored => stored?,
     };
-    let row_result = match (&stored, builder.check_due(due.timestamp().duration_since(cx.now()))) {
+    let row_result = match (&stored, builder.due_range_error(due.timestamp().duration_since(cx.now()))) {
         (Some(stored), _) if !can_restart(stored) => result_for_existing(cx, stored, request, due),
-        (_, Some(why)) => (Outcome::Wrong, sentence(cx, &why)),
+        (_, Some(why)) => (Outcome::Invalid, translate_message(cx, &why)),
         (Some(Trigger { topic, due, .. }), None) => {
             let time = cx.format_time(*due);
             let note = tr!(
@@ -103,7 +103,7 @@ async fn look_up(
 
 async fn find_trigger(cx: &Cx, id: &str) -> Result<Option<Trigger>, Error> {
     let stored = retry(|| cx.call_unaudited(GetRequest { id: id.to_owned(), ..Default::default() })).await;
-    Ok(if_found(stored)?.and_then(|stored| stored.trigger))
+    Ok(none_if_not_found(stored)?.and_then(|stored| stored.trigger))
 }
 
 /// Returns whether a trigger was cancelled before any executor received it.
@@ -132,10 +132,10 @@ fn forbidden_topic_text(cx: &Cx, topic: &str) -> String {
 
 /// Returns the result of a row whose trigger is waiting, or may have been delivered.
 fn result_for_existing(cx: &Cx, stored: &Trigger, request: &ScheduleRequest, due: &DueTime) -> RowResult {
-    let difference = Triggers::difference(stored, request, due);
+    let difference = TriggerImport::first_differing_field(stored, request, due);
     let state = stored.state();
     let campaign = stored.labels.get("campaign");
-    let why = match (difference.as_ref().map(|field| field.text(audience(cx))), campaign) {
+    let why = match (difference.as_ref().map(|field| field.text(message_language(cx))), campaign) {
         // Do not advise cancelling a trigger without a campaign: no import created it.
         (_, None) if state == TriggerState::Scheduled => tr!(
             cx,
@@ -177,16 +177,18 @@ fn result_for_existing(cx: &Cx, stored: &Trigger, request: &ScheduleRequest, due
                 "발동된 뒤에 중단되어 이미 발송되었을 수 있습니다. 한 번 더 보내려면 새 ID가 필요합니다.",
                 "It was stopped after it had fired, and may have been sent. To send it again, give it a new id.",
             );
-            return (Outcome::Aborted, why.into());
+            return (Outcome::AbortedEarlier, why.into());
         }
-        (None, _) => return (Outcome::Exists, cx.state_name(state).into()),
+        (None, _) => return (Outcome::AlreadyExists, cx.state_name(state).into()),
     };
-    (Outcome::Wrong, why)
+    (Outcome::Invalid, why)
 }
 
 /// Takes the cancelled rows out of the import.
 pub fn skip_cancelled_rows(cx: &Cx, rows: &mut ImportRows) {
-    std::mem::take(&mut rows.restarts).into_keys().for_each(|index| rows.entries[index].set(cancelled_result(cx)));
+    std::mem::take(&mut rows.restartable_rows)
+        .into_keys()
+        .for_each(|index| rows.entries[index].set_result(cancelled_result(cx)));
 }
 
 fn cancelled_result(cx: &Cx) -> RowResult {
@@ -194,15 +196,16 @@ fn cancelled_result(cx: &Cx) -> RowResult {
         "이전에 취소되어 예약하지 않았습니다. 다시 예약하려면 파일을 다시 검사하세요.",
         "It was cancelled, and is not scheduled. To schedule it again, check the file again.",
     );
-    (Outcome::Cancelled, why.into())
+    (Outcome::CancelledEarlier, why.into())
 }
 
 /// Schedules the rows that are ready. Stops if the cluster does not answer, and returns the first error.
-pub async fn send(cx: &Cx, rows: &mut ImportRows, worker: &mut ImportWorker) -> Result<(), Error> {
+pub async fn schedule_ready_rows(cx: &Cx, rows: &mut ImportRows, worker: &mut ImportWorker) -> Result<(), Error> {
     let ready = ready_indexes(&rows.entries);
     let advice = cx.t("같은 파일을 다시 가져오세요.", "Import the same file again.");
-    set_all(&mut rows.entries, &ready, Outcome::NotSent, advice);
-    let mut sender = GatewaySender { cx, file: &rows.source, restarts: &rows.restarts, worker, first_error: None };
+    set_results(&mut rows.entries, &ready, Outcome::NotSent, advice);
+    let mut sender =
+        GatewaySender { cx, file: &rows.file, restartable_rows: &rows.restartable_rows, worker, first_error: None };
     let sent = send_rows(&mut sender, &mut rows.entries, &ready).await;
     sender.first_error.map_or(sent, Err)
 }
@@ -212,35 +215,36 @@ struct GatewaySender<'a> {
     cx: &'a Cx,
     file: &'a Arc<ImportFile>,
     /// See [`ImportRows::restartable_rows`].
-    restarts: &'a BTreeMap<usize, u64>,
+    restartable_rows: &'a BTreeMap<usize, u64>,
     worker: &'a mut ImportWorker,
     first_error: Option<Error>,
 }
 
 impl BatchSender for GatewaySender<'_> {
     type Error = Error;
-    const BATCH_ROWS: usize = CALLS_AT_ONCE;
+    const BATCH_ROWS: usize = CONCURRENT_CALLS_MAX;
 
     async fn send(&mut self, entries: &[ReportEntry], batch: &[usize]) -> BatchResults<Error> {
-        let requests = self.file.requests(entries, batch, self.worker).await?;
-        let call = |(index, request): (&usize, _)| schedule(self.cx, request, self.restarts.get(index).copied());
+        let requests = self.file.build_requests(entries, batch, self.worker).await?;
+        let call =
+            |(index, request): (&usize, _)| schedule_row(self.cx, request, self.restartable_rows.get(index).copied());
         let calls: Vec<_> = batch.iter().zip(requests).map(call).collect();
         Ok(join_all(calls).await)
     }
 
     fn handle_error(&mut self, error: &Error) -> RowResult {
         self.first_error.get_or_insert_with(|| error.clone());
-        let outcome = if Self::is_fatal(error) { Outcome::Unknown } else { Outcome::Refused };
+        let outcome = if Self::is_fatal(error) { Outcome::Unknown } else { Outcome::Rejected };
         (outcome, self.cx.error_text(error))
     }
 
     fn is_fatal(error: &Error) -> bool {
-        error.may_retry(RetryHorizon::Soon)
+        error.may_retry(RetryHorizon::ForSeconds)
     }
 }
 
 /// Schedules one row. `cancelled_generation` is the generation of the cancelled trigger that the row may replace.
-async fn schedule(
+async fn schedule_row(
     cx: &Cx,
     mut request: ScheduleRequest,
     cancelled_generation: Option<u64>,
@@ -256,7 +260,7 @@ async fn schedule(
         // time.
         let generation = stored.generation.to_be_bytes();
         let content = request.encode_to_vec();
-        request.request_id = hex::encode(memo::hash_parts([&generation[..], &content[..]]));
+        request.request_id = hex::encode(cache::hash_parts([&generation[..], &content[..]]));
         request.set_if_exists(IfExists::Restart);
     }
     Ok(match retry(|| cx.call_unaudited(request.clone())).await?.state() {

@@ -3,12 +3,12 @@
 use node::error::Error;
 use pages::Language;
 use tables::import::columns::{self, Field};
-use tables::import::{Settings, date_order};
+use tables::import::{Settings, parse_date_order};
 use tables::message::{Audience, Message};
-use tables::spreadsheet::{Choices, cell};
+use tables::spreadsheet::{ReadOptions, cell};
 
+use crate::cache;
 use crate::context::Cx;
-use crate::memo;
 use crate::view::{Form, Input, Page, Reply, Section};
 
 /// The length to which messages are cut, because one may quote a column header of any length.
@@ -16,7 +16,7 @@ pub const MESSAGE_CHARS_MAX: usize = 2_000;
 /// The limit on an option that applies to every row.
 const OPTION_BYTES_MAX: usize = 255;
 /// The fields of the form, without the file.
-const FIELDS: [&str; 11] = [
+const OPTION_FIELDS: [&str; 11] = [
     "campaign",
     "topic",
     "at",
@@ -41,7 +41,7 @@ pub fn page(cx: &Cx, result: Option<Section>) -> Reply {
         ("dmy", cx.t("일, 월, 연", "Day, month, year")),
         ("mdy", cx.t("월, 일, 연", "Month, day, year")),
     ];
-    let more = vec![
+    let advanced_fields = vec![
         cx.field("at", cx.t("기본 발송일시", "Default due time"))
             .example("YYYY-MM-DD HH:MM")
             .hint(cx.t("날짜가 없는 행에 적용됩니다.", "For rows without a date.")),
@@ -61,7 +61,7 @@ pub fn page(cx: &Cx, result: Option<Section>) -> Reply {
         cx.checkbox("skip-wrong", "yes", cx.t("잘못된 행은 건너뛰기", "Skip wrong rows")),
         cx.checkbox("allow-past", "yes", cx.t("지난 시각은 바로 발동", "Fire past times at once")),
     ];
-    let form = cx.post_form("import", &[], cx.t("파일 검사", "Check file")).in_row().fields([
+    let form = cx.post_form("import", &[], cx.t("파일 검사", "Check file")).side_by_side().fields([
         cx.field("file", cx.t("파일", "File"))
             .input(Input::File)
             .required()
@@ -75,7 +75,7 @@ pub fn page(cx: &Cx, result: Option<Section>) -> Reply {
             tr!(cx, "토픽이 없는 행에 적용됩니다. 허용: {allowed}", "For rows without a topic. Allowed: {allowed}")
         }),
     ]);
-    let form = Form { more: Some((cx.t("추가 옵션", "More options"), more)), is_in_place: true, ..form };
+    let form = Form { more: Some((cx.t("추가 옵션", "More options"), advanced_fields)), is_in_place: true, ..form };
     let note = tr!(
         cx,
         "id(주문번호)와 due(발송일시) 열이 필요하고, 나머지 열은 페이로드가 됩니다. 시각은 {zone} 기준입니다.",
@@ -96,10 +96,14 @@ pub fn page(cx: &Cx, result: Option<Section>) -> Reply {
 
 /// Returns the names and prefixes of the topics that the person's API key lists.
 pub fn allowed_topics(cx: &Cx) -> &[String] {
-    cx.person.as_ref().and_then(|caller| caller.scope()).map(|scope| &scope.topics[..]).unwrap_or_default()
+    cx.signed_in_caller
+        .as_ref()
+        .and_then(|caller| caller.key_scope())
+        .map(|scope| &scope.topics[..])
+        .unwrap_or_default()
 }
 
-pub fn audience(cx: &Cx) -> Audience {
+pub fn message_language(cx: &Cx) -> Audience {
     match cx.language {
         Language::Korean => Audience::Korean,
         Language::English => Audience::English,
@@ -107,8 +111,8 @@ pub fn audience(cx: &Cx) -> Audience {
 }
 
 /// Returns a message in the person's language, with a final period.
-pub fn sentence(cx: &Cx, message: &Message) -> String {
-    let text = message.sentence(audience(cx));
+pub fn translate_message(cx: &Cx, message: &Message) -> String {
+    let text = message.sentence(message_language(cx));
     let short = input::text::truncate(&text, MESSAGE_CHARS_MAX);
     if short.len() < text.len() { format!("{short}...") } else { text }
 }
@@ -132,7 +136,7 @@ pub fn read_settings(cx: &Cx) -> Result<Settings, Error> {
     let columns: Result<_, _> =
         lines("column").iter().map(|line| columns::parse_mapping(line.trim_matches('"'))).collect();
     let time = |text: String| {
-        cell::time_of_day(&text)
+        cell::parse_time_of_day(&text)
             .ok_or_else(|| cx.invalid_field("time", "09:30과 같이 입력하세요.", "Enter a time such as 09:30."))
     };
     let defaults = [
@@ -148,36 +152,36 @@ pub fn read_settings(cx: &Cx) -> Result<Settings, Error> {
         ));
     }
     Ok(Settings {
-        choices: Choices {
+        read_options: ReadOptions {
             sheet: optional_text("sheet"),
-            columns: columns.map_err(|error| Error::invalid("column", sentence(cx, &error)))?,
-            ignored: lines("ignore-column"),
+            column_mappings: columns.map_err(|error| Error::invalid("column", translate_message(cx, &error)))?,
+            ignored_headers: lines("ignore-column"),
         },
         defaults: defaults.into_iter().filter_map(|(field, value)| Some((field, value?))).collect(),
         id_prefix: cx.param("id-prefix").to_owned(),
-        date_order: date_order(cx.param("date-order")).ok(),
-        time: optional_text("time").map(time).transpose()?,
-        audience: audience(cx),
+        date_order: parse_date_order(cx.param("date-order")).ok(),
+        default_time_of_day: optional_text("time").map(time).transpose()?,
+        audience: message_language(cx),
     })
 }
 
 /// Returns a hash of the file and the options, which shows whether they have changed since the dry run.
-pub fn digest(cx: &Cx) -> String {
-    let values = FIELDS.iter().chain(&["ns", "zone"]).map(|name| cx.param(name).as_bytes());
-    hex::encode(memo::hash_parts(values.chain([&cx.file.sha256[..]])))
+pub fn file_and_options_hash(cx: &Cx) -> String {
+    let values = OPTION_FIELDS.iter().chain(&["ns", "zone"]).map(|name| cx.param(name).as_bytes());
+    hex::encode(cache::hash_parts(values.chain([&cx.uploaded_file.sha256[..]])))
 }
 
 /// Returns the token that a confirm button sends as the parameter `checked`. With an empty `restarts`, the button
 /// schedules only the new rows. With the fingerprint of the previously cancelled rows, it schedules those too.
-pub fn button_value(digest: &str, restarts: &str) -> String {
+pub fn confirmation_token(digest: &str, restarts: &str) -> String {
     if restarts.is_empty() { digest.to_owned() } else { format!("{digest}-{restarts}") }
 }
 
 /// Returns the fingerprint of the cancelled rows from the pressed button's [`confirmation_token`]: `Some("")` if only
 /// the new rows were confirmed, and `None` in a dry run. Fails if the file or the options have changed.
-pub fn confirmed_fingerprint<'a>(cx: &'a Cx, digest: &str) -> Result<Option<&'a str>, Error> {
-    let (checked, restarts) = cx.param("checked").split_once('-').unwrap_or((cx.param("checked"), ""));
-    if cx.has_param("checked") && checked != digest {
+pub fn confirmed_restarts_fingerprint<'a>(cx: &'a Cx, input_hash: &str) -> Result<Option<&'a str>, Error> {
+    let (dry_run_hash, restarts) = cx.param("checked").split_once('-').unwrap_or((cx.param("checked"), ""));
+    if cx.has_param("checked") && dry_run_hash != input_hash {
         return Err(cx.invalid_field(
             "file",
             "검사한 뒤에 파일이나 옵션이 바뀌었습니다. 다시 검사하세요.",

@@ -28,74 +28,80 @@ pub fn show(cx: &Cx) -> Reply {
 pub async fn submit(cx: &Cx) -> ScreenResult {
     let campaign = form::read_campaign(cx)?;
     let settings = form::read_settings(cx)?;
-    let digest = form::digest(cx);
+    let input_hash = form::file_and_options_hash(cx);
     // `None` in a dry run, and `Some("")` if only the new rows are confirmed. Any other value identifies the cancelled
     // rows that are confirmed as well.
-    let confirmed = form::confirmed_fingerprint(cx, &digest)?;
+    let confirmed_fingerprint = form::confirmed_restarts_fingerprint(cx, &input_hash)?;
     // This task goes on if the browser disconnects, so the lock is held for as long as the rows are in memory.
-    let mut worker = cx.console.import.try_lock().map_err(|_| upload::BUSY)?;
-    let file = cx.file.clone();
+    let mut worker = cx.console.import_worker.try_lock().map_err(|_| upload::IMPORT_BUSY_ERROR)?;
+    let file = cx.uploaded_file.clone();
     let name = campaign.clone();
     let allow_past = cx.has_param("allow-past");
     let rows = worker.run(move || ImportRows::read(&file.bytes, settings, name, allow_past)).await?;
-    let mut rows = rows.map_err(|error| Error::invalid("file", form::sentence(cx, &error)))?;
-    calls::compare(cx, &mut rows, &mut worker).await?;
+    let mut rows = rows.map_err(|error| Error::invalid("file", form::translate_message(cx, &error)))?;
+    calls::compare_with_cluster(cx, &mut rows, &mut worker).await?;
 
-    let wrong_count = rows.count(Outcome::Wrong);
-    let stage = match confirmed {
-        _ if wrong_count > 0 && !cx.has_param("skip-wrong") => ImportStage::HasWrongRows,
+    let wrong_count = rows.count(Outcome::Invalid);
+    let stage = match confirmed_fingerprint {
+        _ if wrong_count > 0 && !cx.has_param("skip-wrong") => ImportStage::HasInvalidRows,
         // Rows that were cancelled after the dry run change the fingerprint, and need a new confirmation. Otherwise a
         // form that is sent twice would undo their cancellation.
         Some(fingerprint)
-            if fingerprint.is_empty() || rows.restarts.is_empty() || fingerprint == rows.restarts_fingerprint() =>
+            if fingerprint.is_empty()
+                || rows.restartable_rows.is_empty()
+                || fingerprint == rows.restarts_fingerprint() =>
         {
             ImportStage::Sent
         }
-        _ => ImportStage::Checked,
+        _ => ImportStage::AwaitingConfirmation,
     };
-    let topic_warning = topics::warning(cx, &rows.topics).await;
+    let topic_warning = topics::undeliverable_warning(cx, &rows.topics).await;
     if stage == ImportStage::Sent {
-        if confirmed == Some("") {
+        if confirmed_fingerprint == Some("") {
             calls::skip_cancelled_rows(cx, &mut rows);
         }
-        let sha256 = hex::encode(cx.file.sha256);
-        let existing = rows.count(Outcome::Exists);
-        let new = rows.count(Outcome::Ready) - rows.restarts.len();
-        let restarts = rows.restarts.len();
+        let sha256 = hex::encode(cx.uploaded_file.sha256);
+        let existing = rows.count(Outcome::AlreadyExists);
+        let new = rows.count(Outcome::Ready) - rows.restartable_rows.len();
+        let restarts = rows.restartable_rows.len();
         let repeated = if restarts == 0 { String::new() } else { format!(" repeated={restarts}") };
         let subject =
             format!("sha256={sha256} new={new}{repeated} existing={existing} wrong={wrong_count} campaign={campaign}");
         // A failure to send is already in the results of the rows, so the returned error is only audited.
-        let _ = cx.with_audit_entry("Import", &subject, calls::send(cx, &mut rows, &mut worker)).await;
+        let _ = cx.with_audit_entry("Import", &subject, calls::schedule_ready_rows(cx, &mut rows, &mut worker)).await;
     }
     let mut blocks = report::blocks(cx, &rows, stage, topic_warning);
-    if stage == ImportStage::Checked {
-        blocks.extend(confirm_buttons(cx, &rows, &digest));
+    if stage == ImportStage::AwaitingConfirmation {
+        blocks.extend(confirm_buttons(cx, &rows, &input_hash));
     }
 
     let topic = rows.topics.first().filter(|_| rows.topics.len() == 1).cloned().unwrap_or_default();
-    let has_triggers = rows.count(Outcome::Scheduled) + rows.count(Outcome::Unknown) + rows.count(Outcome::Exists) > 0;
+    let has_triggers =
+        rows.count(Outcome::Scheduled) + rows.count(Outcome::Unknown) + rows.count(Outcome::AlreadyExists) > 0;
     let link = |text, screen, name| cx.link(text, screen, &[name, ("topic", topic.as_str())]).filter(|_| has_triggers);
     let label = format!("campaign={campaign}");
     let progress = link(cx.t("진행 상황 보기", "Show progress"), "campaigns", ("name", campaign.as_str()));
     let change = link(cx.t("이 캠페인 취소 또는 옮기기", "Cancel or shift this campaign"), "bulk", ("label", &label));
-    let href = worker.run(move || report::file_url(rows)).await?.map_err(|error| Error::Internal(error.to_string()))?;
+    let href = worker
+        .run(move || report::result_csv_data_url(rows))
+        .await?
+        .map_err(|error| Error::Internal(error.to_string()))?;
     let download = Link {
         download: "import-result.csv",
         ..Link::new(cx.t("결과 내려받기 (CSV)", "Download result (CSV)"), href)
     };
     let title = match stage {
         ImportStage::Sent => cx.t("가져오기 결과", "Result of the import"),
-        ImportStage::Checked | ImportStage::HasWrongRows => cx.t("검사 결과", "Result of the check"),
+        ImportStage::AwaitingConfirmation | ImportStage::HasInvalidRows => cx.t("검사 결과", "Result of the check"),
     };
     let result = Section::new(title, blocks).actions([progress, Some(download), change]);
     Ok(form::page(cx, Some(Section { is_result: true, ..result })))
 }
 
 /// Returns the buttons that confirm a check. Cancelled rows have their own, so that they are never sent by accident.
-fn confirm_buttons(cx: &Cx, rows: &ImportRows, digest: &str) -> Vec<Block> {
+fn confirm_buttons(cx: &Cx, rows: &ImportRows, input_hash: &str) -> Vec<Block> {
     let ready = rows.count(Outcome::Ready);
-    let restarts = rows.restarts.len();
+    let restarts = rows.restartable_rows.len();
     let [all, new, restarted] = [ready, ready - restarts, restarts].map(|count| cx.format_trigger_count(count as u64));
     let fingerprint = rows.restarts_fingerprint();
     // Each button is a fingerprint and a text. An empty fingerprint confirms only the new rows.
@@ -114,7 +120,7 @@ fn confirm_buttons(cx: &Cx, rows: &ImportRows, digest: &str) -> Vec<Block> {
     let button = |(fingerprint, button)| Block::Resubmit {
         screen: "import",
         // The token of this dry run, which the browser sends back with the file.
-        checked: form::button_value(digest, fingerprint),
+        checked: form::confirmation_token(input_hash, fingerprint),
         button,
     };
     texts.into_iter().map(button).collect()

@@ -4,26 +4,26 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use input::number::grouped;
-use tables::import::entry::{Outcome, ReportEntry, result_file, translated_result_file};
-use tables::import::triggers::Triggers;
+use tables::import::entry::{Outcome, ReportEntry, to_csv, to_translated_csv};
+use tables::import::triggers::TriggerImport;
 use tables::message::Audience;
 
-use super::form::{MESSAGE_CHARS_MAX, sentence};
+use super::form::{MESSAGE_CHARS_MAX, translate_message};
 use super::rows::ImportRows;
 use crate::context::Cx;
 use crate::format::to_proto_time;
 use crate::view::{Block, Cell, Figure, Notice, NoticeLine, Tone};
 
-const ROWS_SHOWN: usize = 50;
+const PROBLEM_ROWS_SHOWN_MAX: usize = 50;
 /// The limit on the ids and error texts of invalid rows in the result file, which is embedded in the page.
-const CAUSES_BYTES_MAX: usize = 16 << 20;
+const ERROR_DETAILS_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum ImportStage {
     /// Nothing is sent, because some rows are invalid.
-    HasWrongRows,
+    HasInvalidRows,
     /// The dry run has passed.
-    Checked,
+    AwaitingConfirmation,
     Sent,
 }
 
@@ -36,26 +36,29 @@ pub fn blocks(cx: &Cx, rows: &ImportRows, stage: ImportStage, topic_warning: Opt
     if !rows.warnings.is_empty() {
         let title =
             cx.t("파일을 이렇게 읽었습니다. 의도와 맞는지 확인하세요.", "Check that the file was read as you intend.");
-        blocks
-            .push(Notice::new(Tone::Warning, title, rows.warnings.iter().map(|warning| sentence(cx, warning))).into());
+        blocks.push(
+            Notice::new(Tone::Warning, title, rows.warnings.iter().map(|warning| translate_message(cx, warning)))
+                .into(),
+        );
     }
-    blocks.extend([figures(cx, rows, stage), facts(cx, rows)]);
-    let problem_rows: Vec<&ReportEntry> = rows.entries.iter().filter(|entry| !entry.outcome.is_good()).collect();
+    blocks.extend([outcome_counts_block(cx, rows, stage), file_details_block(cx, rows)]);
+    let problem_rows: Vec<&ReportEntry> =
+        rows.entries.iter().filter(|entry| !entry.outcome.is_ready_or_imported()).collect();
     if !problem_rows.is_empty() {
         let row = |entry: &&ReportEntry| {
             let cells = [
-                Cell::text(entry.row.to_string()),
+                Cell::text(entry.row_number.to_string()),
                 Cell::Id(input::text::truncate(&entry.id, 60).into()),
                 Cell::Badge(Tone::Bad, outcome_name(cx, entry.outcome).into()),
                 Cell::text(&entry.detail),
             ];
-            (entry.row.to_string(), cells)
+            (entry.row_number.to_string(), cells)
         };
         let headers = [cx.t("행", "Row"), "ID", cx.t("결과", "Result"), cx.t("원인", "Cause")];
         let label = cx.t("문제가 있는 행", "Rows with problems");
-        blocks.push(Block::table(label, headers, problem_rows.iter().take(ROWS_SHOWN).map(row), ""));
+        blocks.push(Block::table(label, headers, problem_rows.iter().take(PROBLEM_ROWS_SHOWN_MAX).map(row), ""));
     }
-    if problem_rows.len() > ROWS_SHOWN {
+    if problem_rows.len() > PROBLEM_ROWS_SHOWN_MAX {
         let text = cx.t("나머지 행은 결과 파일에 있습니다.", "The result file lists the other rows.");
         blocks.push(Block::Text(text.into()));
     }
@@ -73,7 +76,7 @@ fn summary(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Notice {
                 "Scheduled only {count}. Import the same file again for the rest."
             ),
         ),
-        ImportStage::Sent if rows.count(Outcome::Refused) > 0 => (
+        ImportStage::Sent if rows.count(Outcome::Rejected) > 0 => (
             Tone::Bad,
             tr!(
                 cx,
@@ -82,7 +85,7 @@ fn summary(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Notice {
             ),
         ),
         ImportStage::Sent => (Tone::Good, tr!(cx, "{count}를 예약했습니다.", "Scheduled {count}.")),
-        ImportStage::HasWrongRows => (
+        ImportStage::HasInvalidRows => (
             Tone::Bad,
             tr!(
                 cx,
@@ -90,10 +93,10 @@ fn summary(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Notice {
                 "Nothing is scheduled. Correct the wrong rows, and choose the file again."
             ),
         ),
-        ImportStage::Checked if rows.count(Outcome::Ready) == 0 => {
+        ImportStage::AwaitingConfirmation if rows.count(Outcome::Ready) == 0 => {
             (Tone::Info, tr!(cx, "새로 예약할 행이 없습니다.", "The file has no new rows."))
         }
-        ImportStage::Checked => (
+        ImportStage::AwaitingConfirmation => (
             Tone::Info,
             tr!(
                 cx,
@@ -102,7 +105,7 @@ fn summary(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Notice {
             ),
         ),
     };
-    let conflict = rows.conflict.as_ref().map(|(name, topic)| {
+    let conflict = rows.conflicting_campaign.as_ref().map(|(name, topic)| {
         let text = tr!(
             cx,
             "이 파일의 ID가 {name} 캠페인에 이미 예약되어 있습니다. 그 캠페인을 이 파일로 바꾸려면 먼저 취소하세요.",
@@ -116,8 +119,8 @@ fn summary(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Notice {
 
 /// Returns the warning about rows that were cancelled, with the history of the first.
 fn restarts_warning(cx: &Cx, rows: &ImportRows) -> Option<Notice> {
-    let ReportEntry { row, detail, .. } = &rows.entries[*rows.restarts.keys().next()?];
-    let count = cx.format_count(rows.restarts.len() as u64, "개", "row");
+    let ReportEntry { row_number: row, detail, .. } = &rows.entries[*rows.restartable_rows.keys().next()?];
+    let count = cx.format_count(rows.restartable_rows.len() as u64, "개", "row");
     let title = tr!(cx, "이전에 취소된 행: {count}", "Cancelled before: {count}");
     let advice = tr!(
         cx,
@@ -143,21 +146,21 @@ fn dead_letters_warning(cx: &Cx, rows: &ImportRows) -> Option<Notice> {
     (rows.dead_letter_count > 0).then(|| Notice::new(Tone::Warning, title, [advice]))
 }
 
-fn figures(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Block {
-    let main = if stage == ImportStage::Sent { Outcome::Scheduled } else { Outcome::Ready };
-    let mut counts = BTreeMap::from([(main, 0), (Outcome::Exists, 0), (Outcome::Wrong, 0)]);
+fn outcome_counts_block(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Block {
+    let success_outcome = if stage == ImportStage::Sent { Outcome::Scheduled } else { Outcome::Ready };
+    let mut counts = BTreeMap::from([(success_outcome, 0), (Outcome::AlreadyExists, 0), (Outcome::Invalid, 0)]);
     for (index, entry) in rows.entries.iter().enumerate() {
-        let is_cancelled = entry.outcome == Outcome::Ready && rows.restarts.contains_key(&index);
-        *counts.entry(if is_cancelled { Outcome::Cancelled } else { entry.outcome }).or_default() += 1;
+        let is_cancelled = entry.outcome == Outcome::Ready && rows.restartable_rows.contains_key(&index);
+        *counts.entry(if is_cancelled { Outcome::CancelledEarlier } else { entry.outcome }).or_default() += 1;
     }
     Block::figures(counts.into_iter().map(|(outcome, count)| Figure::new(outcome_name(cx, outcome), grouped(count))))
 }
 
-fn facts(cx: &Cx, rows: &ImportRows) -> Block {
-    let good_rows = || rows.entries.iter().filter(|entry| entry.outcome.is_good());
+fn file_details_block(cx: &Cx, rows: &ImportRows) -> Block {
+    let good_rows = || rows.entries.iter().filter(|entry| entry.outcome.is_ready_or_imported());
     let due_times = || good_rows().filter_map(|entry| Some(entry.due.as_ref()?.timestamp()));
     let truncated_cell = |text: &str| Cell::text(input::text::truncate(text, MESSAGE_CHARS_MAX));
-    let list = &rows.source.list;
+    let table = &rows.file.table;
     let topics = Vec::from_iter(rows.topics.iter().map(String::as_str));
     Block::facts([
         (cx.t("토픽", "Topics"), Cell::text(input::text::truncate(&topics.join(", "), 300))),
@@ -168,15 +171,15 @@ fn facts(cx: &Cx, rows: &ImportRows) -> Block {
         ),
         (
             cx.t("시각을 읽은 열", "Column with the time of day"),
-            truncated_cell(list.detected_time_header.as_deref().unwrap_or_default()),
+            truncated_cell(table.detected_time_header.as_deref().unwrap_or_default()),
         ),
         (
             cx.t("음력 여부를 읽은 열", "Columns that mark lunar dates"),
-            truncated_cell(&list.lunar_columns().join(", ")),
+            truncated_cell(&table.lunar_marker_headers().join(", ")),
         ),
         (
             cx.t("페이로드가 되는 열", "Columns of the payload"),
-            truncated_cell(&list.payload_columns::<Triggers>().join(", ")),
+            truncated_cell(&table.payload_headers::<TriggerImport>().join(", ")),
         ),
         (
             cx.t("첫 행의 페이로드", "Payload of the first row"),
@@ -193,28 +196,28 @@ fn outcome_name(cx: &Cx, outcome: Outcome) -> &'static str {
 fn outcome_names(outcome: Outcome) -> (&'static str, &'static str) {
     match outcome {
         Outcome::Ready => ("예약 가능", "Ready"),
-        Outcome::Scheduled | Outcome::Reserved => ("예약됨", "Scheduled"),
-        Outcome::Exists => ("이미 있음", "Existing"),
-        Outcome::Cancelled => ("이전에 취소됨", "Cancelled before"),
-        Outcome::Aborted => ("중단됨", "Aborted"),
-        Outcome::Wrong => ("잘못됨", "Wrong"),
-        Outcome::Refused | Outcome::Failed => ("거부됨", "Rejected"),
-        Outcome::Unknown | Outcome::Pending => ("알 수 없음", "Unknown"),
+        Outcome::Scheduled | Outcome::GiftReserved => ("예약됨", "Scheduled"),
+        Outcome::AlreadyExists => ("이미 있음", "Existing"),
+        Outcome::CancelledEarlier => ("이전에 취소됨", "Cancelled before"),
+        Outcome::AbortedEarlier => ("중단됨", "Aborted"),
+        Outcome::Invalid => ("잘못됨", "Wrong"),
+        Outcome::Rejected | Outcome::GiftFailed => ("거부됨", "Rejected"),
+        Outcome::Unknown | Outcome::PaymentPending => ("알 수 없음", "Unknown"),
         Outcome::NotSent => ("보내지 않음", "Not sent"),
     }
 }
 
 /// Returns the result file as a `data:` URL. In English, it has the same columns and values as the CLI's result file.
-pub fn file_url(rows: ImportRows) -> std::io::Result<String> {
-    let ImportRows { source, mut entries, .. } = rows;
+pub fn result_csv_data_url(rows: ImportRows) -> std::io::Result<String> {
+    let ImportRows { file: source, mut entries, .. } = rows;
     let is_korean = source.settings.audience == Audience::Korean;
     drop(source);
-    drop_causes_beyond(&mut entries, CAUSES_BYTES_MAX);
+    limit_error_details(&mut entries, ERROR_DETAILS_BYTES_MAX);
     let file = match is_korean {
-        true => translated_result_file(&entries, ["행", "ID", "결과", "발송일시", "설명"], |outcome| {
+        true => to_translated_csv(&entries, ["행", "ID", "결과", "발송일시", "설명"], |outcome| {
             outcome_names(outcome).0
         })?,
-        false => result_file(&entries)?,
+        false => to_csv(&entries)?,
     };
     let mut url = "data:text/csv;base64,".to_owned();
     base64::engine::general_purpose::STANDARD.encode_string(file, &mut url);
@@ -222,9 +225,9 @@ pub fn file_url(rows: ImportRows) -> std::io::Result<String> {
 }
 
 /// Clears the ids and error texts of the failed rows, once those before them have used up `bytes_max`.
-fn drop_causes_beyond(entries: &mut [ReportEntry], bytes_max: usize) {
+fn limit_error_details(entries: &mut [ReportEntry], bytes_max: usize) {
     let mut bytes = 0;
-    for entry in entries.iter_mut().filter(|entry| !entry.outcome.is_good()) {
+    for entry in entries.iter_mut().filter(|entry| !entry.outcome.is_ready_or_imported()) {
         bytes += entry.id.len() + entry.detail.len();
         if bytes > bytes_max {
             entry.id = String::new();
@@ -239,9 +242,11 @@ mod tests {
 
     #[test]
     fn only_late_causes_of_wrong_rows_are_left_out_of_the_result() {
-        let entry = |outcome| ReportEntry { row: 2, id: "id".into(), due: None, outcome, detail: "cause".into() };
-        let mut entries = [Outcome::Wrong, Outcome::Exists, Outcome::Wrong, Outcome::Wrong, Outcome::Ready].map(entry);
-        drop_causes_beyond(&mut entries, 14);
+        let entry =
+            |outcome| ReportEntry { row_number: 2, id: "id".into(), due: None, outcome, detail: "cause".into() };
+        let mut entries =
+            [Outcome::Invalid, Outcome::AlreadyExists, Outcome::Invalid, Outcome::Invalid, Outcome::Ready].map(entry);
+        limit_error_details(&mut entries, 14);
         assert_eq!(entries.map(|entry| entry.id.len() + entry.detail.len()), [7, 7, 7, 0, 7]);
     }
 }

@@ -6,17 +6,17 @@ use std::sync::Arc;
 use node::error::Error;
 use proto::v1::ScheduleRequest;
 use tables::import::entry::{Outcome, ReportEntry};
-use tables::import::triggers::Triggers;
+use tables::import::triggers::TriggerImport;
 use tables::import::{ImportTable, Settings};
 use tables::message::Message;
 
-use crate::memo;
+use crate::cache;
 use crate::worker::ImportWorker;
 
 /// A parsed file. Its requests are built only when needed, because all payloads together may be far larger than the
 /// file.
 pub struct ImportFile {
-    pub list: ImportTable,
+    pub table: ImportTable,
     pub settings: Settings,
     campaign: String,
     allow_past: bool,
@@ -24,16 +24,16 @@ pub struct ImportFile {
 
 /// The rows of a file, and what the person should know about them.
 pub struct ImportRows {
-    pub source: Arc<ImportFile>,
+    pub file: Arc<ImportFile>,
     pub entries: Vec<ReportEntry>,
     pub warnings: Vec<Message>,
     /// The ready rows whose trigger was cancelled before any executor received it. Maps the row's index to that
     /// trigger's generation.
-    pub restarts: BTreeMap<usize, u64>,
+    pub restartable_rows: BTreeMap<usize, u64>,
     /// The number of rows that exist already as dead letters.
     pub dead_letter_count: u64,
     /// The campaign and the topic of the first scheduled trigger that must be cancelled before its row can replace it.
-    pub conflict: Option<(String, String)>,
+    pub conflicting_campaign: Option<(String, String)>,
     /// The topics of the rows that passed the check.
     pub topics: BTreeSet<String>,
     /// The start of the payload of the first such row.
@@ -41,13 +41,13 @@ pub struct ImportRows {
 }
 
 impl ImportFile {
-    pub fn row_builder(&self) -> Triggers {
+    pub fn request_builder(&self) -> TriggerImport {
         let labels = BTreeMap::from([("campaign".to_owned(), self.campaign.clone())]);
-        Triggers { labels, allow_past: self.allow_past }
+        TriggerImport { labels, allow_past: self.allow_past }
     }
 
     /// Builds the requests of the rows with these indexes.
-    pub async fn requests(
+    pub async fn build_requests(
         self: &Arc<Self>,
         entries: &[ReportEntry],
         indexes: &[usize],
@@ -56,10 +56,10 @@ impl ImportFile {
         let entries = Vec::from_iter(indexes.iter().map(|index| (*index, entries[*index].clone())));
         let source = self.clone();
         let build = move || {
-            let mut builder = source.row_builder();
+            let mut builder = source.request_builder();
             entries
                 .iter()
-                .map(|(index, entry)| source.list.request(&mut builder, &source.settings, *index, entry))
+                .map(|(index, entry)| source.table.build_request(&mut builder, &source.settings, *index, entry))
                 .collect()
         };
         worker.run(build).await
@@ -68,14 +68,15 @@ impl ImportFile {
 
 impl ImportRows {
     pub fn read(file: &[u8], settings: Settings, campaign: String, allow_past: bool) -> Result<ImportRows, Message> {
-        let source = Arc::new(ImportFile { list: ImportTable::read(file, &settings)?, settings, campaign, allow_past });
+        let source =
+            Arc::new(ImportFile { table: ImportTable::read(file, &settings)?, settings, campaign, allow_past });
         Ok(ImportRows {
-            entries: source.list.check(&mut source.row_builder(), &source.settings)?,
-            warnings: source.list.warnings::<Triggers>(),
-            source,
-            restarts: BTreeMap::new(),
+            entries: source.table.check_rows(&mut source.request_builder(), &source.settings)?,
+            warnings: source.table.warnings::<TriggerImport>(),
+            file: source,
+            restartable_rows: BTreeMap::new(),
             dead_letter_count: 0,
-            conflict: None,
+            conflicting_campaign: None,
             topics: BTreeSet::new(),
             first_payload: None,
         })
@@ -87,7 +88,7 @@ impl ImportRows {
 
     /// Returns a fingerprint of the cancelled triggers. It changes if one is scheduled and cancelled again.
     pub fn restarts_fingerprint(&self) -> String {
-        let numbers = self.restarts.iter().flat_map(|(index, generation)| [*index as u64, *generation]);
-        hex::encode(memo::hash_parts([&Vec::from_iter(numbers.flat_map(u64::to_be_bytes))[..]]))
+        let numbers = self.restartable_rows.iter().flat_map(|(index, generation)| [*index as u64, *generation]);
+        hex::encode(cache::hash_parts([&Vec::from_iter(numbers.flat_map(u64::to_be_bytes))[..]]))
     }
 }

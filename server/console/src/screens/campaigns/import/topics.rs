@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use node::config::suggest::distance;
+use node::config::suggest::edit_distance;
 use proto::v1::{CampaignTopic, ListCampaignsRequest};
 
 use crate::context::Cx;
@@ -11,10 +11,10 @@ use crate::view::{Notice, Tone};
 
 const LINES_MAX: usize = 10;
 /// The largest edit distance at which the name of an existing topic is suspected to be a typo of another.
-const TYPO_CHANGES_MAX: usize = 2;
+const TYPO_EDIT_DISTANCE_MAX: usize = 2;
 
 /// Returns a warning if one of the topics was never used, has no executor, or is paused.
-pub async fn warning(cx: &Cx, names: &BTreeSet<String>) -> Option<Notice> {
+pub async fn undeliverable_warning(cx: &Cx, names: &BTreeSet<String>) -> Option<Notice> {
     if names.is_empty() {
         return None;
     }
@@ -42,10 +42,10 @@ pub async fn warning(cx: &Cx, names: &BTreeSet<String>) -> Option<Notice> {
 }
 
 fn problem_text(cx: &Cx, name: &str, existing_topics: &[CampaignTopic]) -> Option<String> {
-    let (text, changes_max) = match existing_topics.iter().find(|topic| topic.name == name) {
+    let (text, edit_distance_max) = match existing_topics.iter().find(|topic| topic.name == name) {
         Some(topic) if topic.has_executor => return undeliverable_reason(cx, name, existing_topics),
         // The topic exists without an executor. An earlier import may have created it with the same typo.
-        Some(_) => (undeliverable_reason(cx, name, existing_topics)?, TYPO_CHANGES_MAX),
+        Some(_) => (undeliverable_reason(cx, name, existing_topics)?, TYPO_EDIT_DISTANCE_MAX),
         None => {
             let text = tr!(
                 cx,
@@ -56,8 +56,8 @@ fn problem_text(cx: &Cx, name: &str, existing_topics: &[CampaignTopic]) -> Optio
         }
     };
     let with_executor = existing_topics.iter().filter(|topic| topic.has_executor);
-    let nearest = with_executor.map(|topic| (distance(name, &topic.name), &topic.name)).min();
-    Some(match nearest.filter(|(changes, _)| *changes <= changes_max) {
+    let nearest = with_executor.map(|topic| (edit_distance(name, &topic.name), &topic.name)).min();
+    Some(match nearest.filter(|(changes, _)| *changes <= edit_distance_max) {
         Some((_, nearest)) => tr!(cx, "{text} 혹시 {nearest} 토픽인가요?", "{text} Did you mean {nearest}?"),
         None => text,
     })

@@ -13,7 +13,7 @@ const RECENT: usize = 40;
 impl World {
     /// Returns such a call now and then, once the cluster has feature level 3.
     pub(super) fn invent_control(&mut self, number: usize) -> Option<(Rpc, Option<(Key, Request)>)> {
-        let is_available = self.nodes.iter().any(|node| node.machine.level() >= LEVEL_0_3);
+        let is_available = self.nodes.iter().any(|node| node.machine.feature_level() >= LEVEL_0_3);
         if !is_available || !self.callers[number].rng.chance(self.swarm.control_ppm) {
             return None;
         }
@@ -31,10 +31,10 @@ impl World {
         let expected_generation = if caller.rng.chance(250_000) { known } else { 0 };
         let (namespace, id, request) = (NAMESPACE.to_owned(), key.id.clone(), caller.request_id(true_ms));
         let (kind, recorded) = if choice > 2 && caller.rng.chance(700_000) {
-            let command = RetryNow { namespace, id, expected_generation, request };
+            let command = RetryNow { namespace, id, expected_generation, request_id: request };
             (Kind::RetryNow(command), Request::RetryNow { expected_generation })
         } else {
-            let command = Abort { namespace, id, expected_generation, request, undelivered_generation: 0 };
+            let command = Abort { namespace, id, expected_generation, request_id: request, undelivered_generation: 0 };
             (Kind::Abort(command), Request::Abort { expected_generation })
         };
         Some((Rpc::Decide(kind), Some((key, recorded))))

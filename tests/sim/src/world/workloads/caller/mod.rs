@@ -11,7 +11,7 @@ use client::leaders::Leaders;
 use client::retry::{Attempts, Next, Policy, Target};
 use client::{Error, Repeat, route};
 use scheduler::command::{Kind, Schedule, When};
-use scheduler::planted::{self, Bug};
+use scheduler::injected_bugs::{self, Bug};
 
 use self::outcome::outcome;
 use crate::events::{MS, Micros, SECOND};
@@ -205,7 +205,7 @@ impl World {
             self.draw_again(number);
         }
         let caller = &mut self.callers[number];
-        if attempt > 1 && planted::is(Bug::RetriesWithNewRequest) {
+        if attempt > 1 && injected_bugs::is_enabled(Bug::RetriesWithNewRequest) {
             let request = caller.request_id(true_ms);
             if let Some(Current { ask: Rpc::Decide(kind), .. }) = &mut caller.current {
                 set_request(kind, request);
@@ -392,14 +392,14 @@ fn id_of(kind: &Kind) -> Option<&str> {
 
 /// Returns the final error of a call, which depends on the last failure and on the earlier ones.
 fn verdict(attempts: &Attempts, last: Error) -> Error {
-    if planted::is(Bug::ForgetsTimeOut) { last } else { attempts.verdict(last) }
+    if injected_bugs::is_enabled(Bug::ForgetsTimeOut) { last } else { attempts.verdict(last) }
 }
 
 fn set_request(kind: &mut Kind, request: Bytes) {
     match kind {
-        Kind::Cancel(command) => command.request = request,
-        Kind::Reschedule(command) => command.request = request,
-        Kind::RunNow(command) => command.request = request,
+        Kind::Cancel(command) => command.request_id = request,
+        Kind::Reschedule(command) => command.request_id = request,
+        Kind::RunNow(command) => command.request_id = request,
         _ => {}
     }
 }

@@ -57,7 +57,7 @@ impl World {
                     namespace: NAMESPACE.into(),
                     id,
                     expected_generation: expected,
-                    request,
+                    request_id: request,
                     when: Some(When::At(due)),
                     ..Reschedule::default()
                 };
@@ -66,7 +66,8 @@ impl World {
             }
             74..77 => {
                 let request = caller.request_id(true_ms);
-                let command = RunNow { namespace: NAMESPACE.into(), id, expected_generation: expected, request };
+                let command =
+                    RunNow { namespace: NAMESPACE.into(), id, expected_generation: expected, request_id: request };
                 let asked = Request::RunNow { expected_generation: expected };
                 (Rpc::Decide(Kind::RunNow(command)), Some((key, asked)))
             }
@@ -80,7 +81,7 @@ impl World {
             self.callers[number].request_id(true_ms)
         };
         let key = Key::new(NAMESPACE, id.clone());
-        let command = Cancel { namespace: NAMESPACE.into(), id, expected_generation: expected, request };
+        let command = Cancel { namespace: NAMESPACE.into(), id, expected_generation: expected, request_id: request };
         (Rpc::Decide(Kind::Cancel(command)), Some((key, Request::Cancel { expected_generation: expected })))
     }
 
@@ -168,13 +169,13 @@ impl Caller {
                 jitter_percent_plus_one: 21,
             }),
             rate_milli_per_second: if topic == "limited" { 5_000 + self.rng.below(20_000) } else { 0 },
-            concurrency_max: if topic == "bulk" { 3 } else { 0 },
+            concurrency_per_partition: if topic == "bulk" { 3 } else { 0 },
             retention_ms,
             rate_per_second_total: 0,
             max_run_ms: if self.rng.chance(400_000) { self.rng.between(1_000, 3_000) } else { 0 },
             concurrency_total: 0,
             pause: None,
-            target_ms: 0,
+            lateness_target_ms: 0,
             pause_stamp: 0,
         };
         let (namespace, topic) = (NAMESPACE.to_owned(), topic.to_owned());

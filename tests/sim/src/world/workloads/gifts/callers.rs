@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use checkers::gifts::history::{self, Outcome, Request, State};
 use client::Error;
-use domain::gift::{Accept, Cancel, Edit, Party, Redeem, Reserve, Support, SupportCommand, SupportKind, Transfer};
+use domain::gift::{Accept, Cancel, Edit, Party, Redeem, Reserve, Support, SupportAction, SupportCommand, Transfer};
 use domain::payment::PaymentAuthorization as Payment;
 use domain::product::Product;
 use domain::{Business as _, BusinessCommand, Command, Kind, Refusal, Reply};
@@ -25,7 +25,7 @@ impl World {
     /// Returns a caller's next gift call and its form in the history, or `None` if the caller does something else.
     pub fn invent_gift(&mut self, number: usize) -> Option<(Rpc, About)> {
         let now_ms = self.true_ms();
-        let has_support = self.nodes.iter().any(|node| node.machine.level() >= LEVEL_0_3);
+        let has_support = self.nodes.iter().any(|node| node.machine.feature_level() >= LEVEL_0_3);
         let request = {
             let gifts = self.gifts.as_mut()?;
             gifts.rng.chance(550_000).then(|| request_id(gifts))?
@@ -42,9 +42,9 @@ impl World {
         } else if what < 55 {
             gifts.edit(request, now_ms)
         } else if has_support && what < 57 {
-            gifts.support(request, Request::Resend, SupportKind::Resend(()))
+            gifts.support(request, Request::Resend, SupportAction::Resend(()))
         } else if has_support && what < 59 {
-            gifts.support(request, Request::Refund, SupportKind::Refund(()))
+            gifts.support(request, Request::Refund, SupportAction::Refund(()))
         } else if what < 78 {
             gifts.accept(request)
         } else if what < 84 {
@@ -110,7 +110,7 @@ impl Gifts {
             amount_won: WON,
         };
         let command = Reserve {
-            gift: id.clone(),
+            gift_id: id.clone(),
             sender: Some(Party { id: format!("s{number}"), push_token: "p".to_owned(), ..self.person(0) }),
             recipient: {
                 let place = self.rng.below(10);
@@ -119,8 +119,8 @@ impl Gifts {
             message: "생일 축하해 🎂".to_owned(),
             product: Some(product()),
             send_at,
-            local: None,
-            fingerprint: send_at,
+            send_at_local: None,
+            reservation_fingerprint: send_at,
             payment: Some(payment),
         };
         self.known.push(id.clone());
@@ -139,12 +139,17 @@ impl Gifts {
     fn person(&mut self, place: u64) -> Party {
         let phone = if place < 7 { "+821012345678" } else { "" };
         let email = if place < 9 { "minji@example.com" } else { "" };
-        Party { phone: phone.to_owned(), email: email.to_owned(), zone: "Asia/Seoul".to_owned(), ..Party::default() }
+        Party {
+            phone: phone.to_owned(),
+            email: email.to_owned(),
+            time_zone: "Asia/Seoul".to_owned(),
+            ..Party::default()
+        }
     }
 
     fn cancel(&mut self, request: Bytes) -> Chosen {
         let gift = self.any()?;
-        let command = Cancel { gift: gift.clone(), request, ..Cancel::default() };
+        let command = Cancel { gift_id: gift.clone(), request_id: request, ..Cancel::default() };
         Some((gift, Request::Cancel, Kind::Cancel(command)))
     }
 
@@ -152,7 +157,7 @@ impl Gifts {
         let gift = self.any()?;
         let send_at = now_ms + 660_000 + self.rng.below(2 * MIDNIGHT_MS);
         let recipient = self.rng.coin().then(|| self.person(0));
-        let command = Edit { gift: gift.clone(), request, send_at, recipient, ..Edit::default() };
+        let command = Edit { gift_id: gift.clone(), request_id: request, send_at, recipient, ..Edit::default() };
         Some((gift, Request::Edit { send_at_ms: Some(send_at as i64) }, Kind::Edit(command)))
     }
 
@@ -172,21 +177,26 @@ impl Gifts {
     fn accept(&mut self, request: Bytes) -> Chosen {
         let (gift, link) = self.link()?;
         let asked = Request::Accept { link: super::digest(&link) };
-        Some((gift, asked, Kind::Accept(Accept { link, request })))
+        Some((gift, asked, Kind::Accept(Accept { link_hash: link, request_id: request })))
     }
 
-    fn support(&mut self, request: Bytes, asked: Request, kind: SupportKind) -> Chosen {
+    fn support(&mut self, request: Bytes, asked: Request, kind: SupportAction) -> Chosen {
         let (gift, _) = self.link()?;
-        let command =
-            SupportCommand { gift: gift.clone(), request, expected_version: 0, kind: Some(kind), secrets: None };
-        Some((gift, asked, Kind::Own(BusinessCommand::of::<Support>(&command))))
+        let command = SupportCommand {
+            gift_id: gift.clone(),
+            request_id: request,
+            expected_version: 0,
+            kind: Some(kind),
+            secrets: None,
+        };
+        Some((gift, asked, Kind::Business(BusinessCommand::wrap::<Support>(&command))))
     }
 
     fn transfer(&mut self, request: Bytes) -> Chosen {
         let (gift, link) = self.link()?;
         let asked = Request::Transfer { link: super::digest(&link) };
         let (to, draw) = (Some(self.person(0)), Some(self.draw()));
-        Some((gift, asked, Kind::Transfer(Transfer { link, request, to, secrets: draw })))
+        Some((gift, asked, Kind::Transfer(Transfer { link_hash: link, request_id: request, to, secrets: draw })))
     }
 
     fn redeem(&mut self, request: Bytes, number: usize) -> Chosen {
@@ -194,7 +204,7 @@ impl Gifts {
         let (gift, code) = self.rng.pick(&self.codes[recent..]).cloned()?;
         let shop = format!("shop-{number}");
         let asked = Request::Redeem { code: super::digest(&code), shop: shop.clone() };
-        Some((gift, asked, Kind::Redeem(Redeem { code, request, shop, ..Redeem::default() })))
+        Some((gift, asked, Kind::Redeem(Redeem { code_hash: code, request_id: request, shop, ..Redeem::default() })))
     }
 }
 
@@ -202,7 +212,7 @@ impl Gifts {
 #[must_use]
 pub fn is_support(command: &Business) -> bool {
     let kind = Command::decode(command.body.clone()).ok().and_then(|command| command.kind);
-    matches!(kind, Some(Kind::Own(own)) if own.business == Support::NUMBER)
+    matches!(kind, Some(Kind::Business(own)) if own.business == Support::NUMBER)
 }
 
 fn request_id(gifts: &mut Gifts) -> Bytes {
@@ -241,7 +251,7 @@ pub fn outcome(request: &Request, answer: &Result<Response, Error>, otherwise: O
 fn done(request: &Request, reply: Reply) -> (Outcome, Option<Bytes>) {
     let (log_index, replayed) = (reply.log_index, reply.replayed);
     let gift = match request {
-        Request::Resend | Request::Refund => reply.own::<Support>().unwrap_or_default().answer,
+        Request::Resend | Request::Refund => reply.decode_business_answer::<Support>().unwrap_or_default().answer,
         _ => reply.gift.unwrap_or_default(),
     };
     let shown = match request {
@@ -261,7 +271,7 @@ fn name(reason: domain::Reason) -> String {
         domain::Reason::TooLate => "TOO_LATE",
         domain::Reason::WrongState => "WRONG_STATE",
         domain::Reason::NotFound => "NOT_FOUND",
-        domain::Reason::Stale => "STALE",
+        domain::Reason::StaleLink => "STALE",
         _ => "REFUSED",
     }
     .to_owned()

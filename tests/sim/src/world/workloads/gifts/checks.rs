@@ -109,7 +109,7 @@ fn read(rows: &dyn Read, now: Timestamp) -> Result<(Vec<FinalGift>, Books), Stor
 }
 
 fn last(gift: Gift, captured_won: u64) -> FinalGift {
-    let sent = gift.sending.as_ref().and_then(|sending| sending.sent.as_ref());
+    let sent = gift.send_progress.as_ref().and_then(|sending| sending.accepted_attempt.as_ref());
     FinalGift {
         gift: super::key(&gift.id),
         state: State::from_name(gift.state().name()).unwrap_or(State::Absent),
@@ -117,7 +117,7 @@ fn last(gift: Gift, captured_won: u64) -> FinalGift {
         send_at_ms: gift.send_at as i64,
         transferred: gift.transferred,
         expired: gift.events.iter().any(|event| event.state == gift::State::Expired as i32),
-        attention: gift.attention,
+        attention: gift.needs_review,
         by_sender: sent.is_some_and(|sent| sent.channel() == Channel::Unspecified),
         shop: gift.shop,
     }

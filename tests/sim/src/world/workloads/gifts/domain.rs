@@ -22,7 +22,7 @@ impl Domain for Composed {
         }
     }
 
-    fn dead_lettered(&self, cx: &mut DomainContext<'_, '_, '_>, namespace: &str, id: &str) -> Result<(), DomainError> {
-        Domains.dead_lettered(cx, namespace, id)
+    fn on_dead_letter(&self, cx: &mut DomainContext<'_, '_, '_>, namespace: &str, id: &str) -> Result<(), DomainError> {
+        Domains.on_dead_letter(cx, namespace, id)
     }
 }

@@ -111,19 +111,23 @@ impl Next {
 fn task(delivery: &v1::Delivery, missing: Vec<Channel>) -> Option<Task> {
     let payload = || delivery.payload.clone();
     Some(match delivery.topic.as_str() {
-        triggers::PAYMENT_CONFIRM => Task::Pay(Paying::Confirm(PayWork::decode(payload()).ok()?)),
-        triggers::PAYMENT_QUERY => Task::Pay(Paying::Query(PayWork::decode(payload()).ok()?)),
-        triggers::REMOTE => Task::Pay(Paying::Wallet(domain::remote::Step::of(&delivery.id, &delivery.payload)?)),
-        triggers::PAYMENT_REFUND | triggers::PAYMENT_REFUND_PART => {
+        triggers::PAYMENT_CONFIRM_TOPIC => Task::Pay(Paying::Confirm(PayWork::decode(payload()).ok()?)),
+        triggers::PAYMENT_QUERY_TOPIC => Task::Pay(Paying::Query(PayWork::decode(payload()).ok()?)),
+        triggers::REMOTE_STEP_TOPIC => {
+            Task::Pay(Paying::Wallet(domain::remote::Step::from_trigger(&delivery.id, &delivery.payload)?))
+        }
+        triggers::PAYMENT_REFUND_TOPIC | triggers::PARTIAL_REFUND_TOPIC => {
             Task::Pay(Paying::refund(RefundWork::decode(payload()).ok()?))
         }
-        triggers::GIFT_SEND => Task::Send(Sending::new(SendWork::decode(payload()).ok()?, delivery.attempt, missing)),
-        triggers::GIFT_FIND => Task::Find(Finding::new(SendWork::decode(payload()).ok()?, missing)),
+        triggers::GIFT_SEND_TOPIC => {
+            Task::Send(Sending::new(SendWork::decode(payload()).ok()?, delivery.attempt, missing))
+        }
+        triggers::GIFT_SEND_CHECK_TOPIC => Task::Find(Finding::new(SendWork::decode(payload()).ok()?, missing)),
         sales::APPROVAL_TOPIC => {
-            let order = domain::subject::parse_order(&triggers::parse(&delivery.id)?.subject)?.1.to_owned();
+            let order = domain::subject::parse_order(&triggers::parse_id(&delivery.id)?.subject)?.1.to_owned();
             Task::Approve(order, delivery.due.map(|due| due.seconds as u64 * 1_000 + due.nanos as u64 / 1_000_000)?)
         }
-        super::EVENT_TOPIC => Task::Event(triggers::parse(&delivery.id)?, delivery.labels.get("event")?.clone()),
+        super::EVENT_TOPIC => Task::Event(triggers::parse_id(&delivery.id)?, delivery.labels.get("event")?.clone()),
         topic if topic.starts_with("notify.") => {
             let notice = Box::new(Notice::decode(payload()).ok()?);
             let channel = notice.channels().find(|channel| !missing.contains(channel));
@@ -285,7 +289,7 @@ fn news(notice: &Notice, name: &str, channel: Channel, what: Happened) -> Next {
         Happened::Begun if has_link => Next::Gift(notice.gift.clone()),
         Happened::Begun => send(None),
         Happened::Read(Ok(gift)) => {
-            let link = gift.filter(|gift| gift.state().is_held()).and_then(|gift| gift.secrets?.link);
+            let link = gift.filter(|gift| gift.state().is_held_by_recipient()).and_then(|gift| gift.secrets?.link);
             // If the gift has ended, there is nothing to notify about.
             link.map_or(Next::End(Outcome::Success), |link| send(Some(link.hash)))
         }

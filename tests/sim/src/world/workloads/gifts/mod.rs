@@ -118,7 +118,7 @@ impl Gifts {
     pub fn draw(&mut self) -> GiftSecrets {
         let mut secret = || Secret {
             hash: Bytes::copy_from_slice(&self.rng.draw().to_be_bytes()),
-            sealed: Bytes::from_static(b"sealed"),
+            ciphertext: Bytes::from_static(b"sealed"),
         };
         GiftSecrets { link: Some(secret()), code: Some(secret()) }
     }
@@ -210,7 +210,7 @@ impl World {
         let Some(leader) = (0..NODES).find(|&node| self.nodes[node].office.is_some()) else {
             return Some(0);
         };
-        if ::domain::gift::prepared::unsettled(&self.nodes[leader].store, 0, 1) != Ok(Vec::new()) {
+        if ::domain::gift::prepared::list_unsettled(&self.nodes[leader].store, 0, 1) != Ok(Vec::new()) {
             return Some(0);
         }
         let query = ListQuery {
@@ -221,7 +221,7 @@ impl World {
             due_to: None,
             labels: Vec::new(),
             limit: 500,
-            bytes: 1 << 24,
+            page_bytes_max: 1 << 24,
             ..ListQuery::default()
         };
         let (mut next, mut after) = (None::<u64>, None);
@@ -229,7 +229,7 @@ impl World {
             let Ok(page) = read::list(&self.nodes[leader].store, &query, after) else { return Some(0) };
             // Ignore the housekeeping trigger of a sale, which never ends.
             let ends =
-                |id: &str| triggers::parse(id).is_some_and(|named| named.purpose != triggers::Purpose::Housekeeping);
+                |id: &str| triggers::parse_id(id).is_some_and(|named| named.purpose != triggers::Purpose::Housekeeping);
             for view in page.items.iter().filter(|view| ends(&view.id)) {
                 let due = match view.state {
                     Standing::Fired => 0,

@@ -4,7 +4,7 @@
 use domain::Kind;
 use domain::payment::{Outcome as Paid, PayWork, RefundOutcome, RefundWork, SettlePayment, SettleRefund};
 use domain::remote::Step;
-use scheduler::planted::{self, Bug};
+use scheduler::injected_bugs::{self, Bug};
 
 use super::executors::{Happened, Next};
 use super::provider::{ProviderResponse, Request};
@@ -39,10 +39,10 @@ impl Paying {
             Paying::Confirm(work) => confirm(work, is_first, what),
             Paying::Query(work) => query(work, attempt, what),
             Paying::Wallet(step) => match what {
-                Happened::Begun => Next::Command(Box::new(step.command())),
-                Happened::Decided(Ok(reply)) => {
-                    step.result(*reply).map_or_else(|error| Next::again(&error.to_string(), None), Next::report)
-                }
+                Happened::Begun => Next::Command(Box::new(step.target_command())),
+                Happened::Decided(Ok(reply)) => step
+                    .completion_command(*reply)
+                    .map_or_else(|error| Next::again(&error.to_string(), None), Next::report),
                 _ => Next::again("no answer", None),
             },
             Paying::Refund(work, asked) => refund(work, asked, attempt, what),
@@ -73,7 +73,9 @@ fn confirm(work: &PayWork, is_first: bool, what: Happened) -> Next {
         ProviderResponse::Captured(won) => settle(work, Paid::Captured, won),
         ProviderResponse::Declined => settle(work, Paid::Declined, 0),
         ProviderResponse::NotReached if is_first => settle(work, Paid::NotReached, 0),
-        ProviderResponse::Nothing if planted::is(Bug::TakesSilenceForAbsence) => settle(work, Paid::NotReached, 0),
+        ProviderResponse::Nothing if injected_bugs::is_enabled(Bug::TakesSilenceForAbsence) => {
+            settle(work, Paid::NotReached, 0)
+        }
         // The payment may have been captured. Even after `NotReached`, an earlier delivery may have reached the
         // provider.
         _ => settle(work, Paid::Unknown, 0),

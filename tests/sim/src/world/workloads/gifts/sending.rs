@@ -6,12 +6,12 @@ use bytes::Bytes;
 use checkers::gifts::history::Kind as Sort;
 use domain::Kind;
 use domain::gift::{
-    BeginSend, Gift, NextChannel, ResolveSend, SendAttempt, SendCheckResult, SendLater, SendUnknown, SendWork, Sent,
-    prepared,
+    BeginSend, Gift, NextChannel, ReportSent, ResolveSend, SendAttempt, SendCheckResult, SendLater, SendUnknown,
+    SendWork, prepared,
 };
 use domain::notification::Channel;
 use executor::Outcome;
-use scheduler::planted::{self, Bug};
+use scheduler::injected_bugs::{self, Bug};
 
 use super::Gifts;
 use super::executors::{Happened, Next, Refused};
@@ -115,15 +115,22 @@ impl Sending {
     fn ask_first(&mut self, gifts: &mut Gifts, true_ms: u64) -> Next {
         let prepared = gifts.prepared.get(&self.work.gift).filter(|_| self.work.round == 1);
         let next = prepared.map(|gift| (gift.version, gift.next_channel(self.named_missing())));
-        let Some((version, NextChannel { channel: Some(channel), passed_over })) = next else {
+        let Some((version, NextChannel { channel: Some(channel), skipped_channels: passed_over })) = next else {
             return self.ask(gifts, Place::Asks, true_ms);
         };
         (self.at, self.requested_ms, self.nonce) = (Place::AsksPrepared, true_ms, nonce(gifts));
         let (expires_at, remind_at) = validity(gifts, true_ms);
         let (gift, channel) = (self.work.gift.clone(), channel.into());
         let passed_over = passed_over.into_iter().map(i32::from).collect();
-        let begin =
-            vec![prepared::Begin { gift, version, expires_at, remind_at, passed_over, channel, nonce: self.nonce }];
+        let begin = vec![prepared::BeginFirstTurn {
+            gift_id: gift,
+            expected_version: version,
+            expires_at,
+            remind_at,
+            skipped_channels: passed_over,
+            channel,
+            nonce: self.nonce,
+        }];
         Next::Command(Box::new(super::upkeep::kind(&prepared::Command { begin, ..Default::default() })))
     }
 
@@ -134,14 +141,17 @@ impl Sending {
         reply: domain::Reply,
         true_ms: u64,
     ) -> Next {
-        let granted = reply.own::<prepared::Preparation>().ok().and_then(|mut reply| reply.answer.granted.pop());
+        let granted = reply
+            .decode_business_answer::<prepared::Preparation>()
+            .ok()
+            .and_then(|mut reply| reply.answer.granted.pop());
         let Some((granted, mut gift)) = granted.zip(gifts.prepared.get(&self.work.gift).cloned()) else {
             return self.ask(gifts, Place::Asks, true_ms);
         };
         coverage.turns_prepared += 1;
         self.at = Place::Asks;
-        let turn = Some(granted.turn());
-        gift.sending.get_or_insert_default().round = 1;
+        let turn = Some(granted.to_send_turn());
+        gift.send_progress.get_or_insert_default().round = 1;
         gift.secrets.get_or_insert_default().link = granted.link;
         self.begin(gifts, coverage, domain::Reply { turn, gift: Some(gift), ..Default::default() }, true_ms)
     }
@@ -154,7 +164,7 @@ impl Sending {
         (self.at, self.requested_ms) = (at, true_ms);
         let (expires_at, remind_at) = validity(gifts, true_ms);
         Next::Command(Box::new(Kind::BeginSend(BeginSend {
-            gift: self.work.gift.clone(),
+            gift_id: self.work.gift.clone(),
             round: self.work.round,
             rejected: self.rejected.clone(),
             secrets: Some(gifts.draw()),
@@ -168,7 +178,7 @@ impl Sending {
 
     /// Returns the channels that a request for a turn asks to pass over.
     fn named_missing(&self) -> &[Channel] {
-        if planted::is(Bug::RetriesMissingChannel) { &[] } else { &self.missing }
+        if injected_bugs::is_enabled(Bug::RetriesMissingChannel) { &[] } else { &self.missing }
     }
 
     fn begin(&mut self, gifts: &mut Gifts, coverage: &mut Coverage, reply: domain::Reply, true_ms: u64) -> Next {
@@ -200,7 +210,7 @@ impl Sending {
             };
         }
         let remembers = gifts.provider.class(channel) == Class::Keyed;
-        if turn.resumed && !is_renewal && !remembers && !planted::is(Bug::SendsAgainUnseen) {
+        if turn.resumed && !is_renewal && !remembers && !injected_bugs::is_enabled(Bug::SendsAgainUnseen) {
             return self.look(Place::LooksFirst);
         }
         let expires = turn.number != 0 && gifts.provider.class(channel) != Class::Blind;
@@ -216,7 +226,7 @@ impl Sending {
 
     /// Handles a channel without a provider, on which an executor with other settings may have sent the gift.
     fn resume_missing(&mut self, gifts: &Gifts, channel: Channel) -> Next {
-        if planted::is(Bug::RetriesMissingChannel) {
+        if injected_bugs::is_enabled(Bug::RetriesMissingChannel) {
             Next::again("no provider", None)
         } else if can_search(gifts, &self.missing, channel) {
             self.look(Place::LooksFirst)
@@ -289,7 +299,7 @@ impl Sending {
 
     fn sent(&self, channel: Channel) -> Next {
         let SendWork { gift, round, .. } = self.work.clone();
-        Next::report(Kind::Sent(Sent { gift, round, channel: channel.into(), provider_id: String::new() }))
+        Next::report(Kind::Sent(ReportSent { gift, round, channel: channel.into(), provider_id: String::new() }))
     }
 
     fn later(&self, outage: bool) -> Next {
@@ -362,7 +372,7 @@ impl Finding {
     }
 
     fn look(&mut self, gifts: &Gifts, attempt: u32, gift: Gift) -> Next {
-        let begun = gift.sending.as_ref().and_then(|sending| sending.begun.clone());
+        let begun = gift.send_progress.as_ref().and_then(|sending| sending.attempt_in_flight.clone());
         let Some(channel) = begun.map(|begun| begun.channel()).filter(|channel| *channel != Channel::Unspecified)
         else {
             return self.found(SendCheckResult::Nothing);
@@ -389,9 +399,9 @@ impl Finding {
         let (gift, by) = (self.work.gift.clone(), "provider".to_owned());
         Next::report(Kind::ResolveSend(ResolveSend {
             gift,
-            found: found.into(),
+            check_result: found.into(),
             provider_id: String::new(),
-            by,
+            reported_by: by,
             ..Default::default()
         }))
     }
@@ -399,6 +409,6 @@ impl Finding {
 
 /// Returns the idempotency key, which is the same for all attempts of one gift, channel and round.
 fn key_of(gift: &Gift, channel: Channel) -> String {
-    let round = gift.sending.as_ref().map_or(0, |sending| sending.round);
+    let round = gift.send_progress.as_ref().map_or(0, |sending| sending.round);
     format!("{}/{}/{}/send/{}/{round}", super::NAMESPACE, gift.id, gift.created_generation, channel.name())
 }

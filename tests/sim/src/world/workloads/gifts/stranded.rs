@@ -12,8 +12,8 @@ pub const PROMISE: &str = "a gift that can be sent is sent";
 /// Describes the violation if sending this gift began, and ended without a message for no good reason.
 #[must_use]
 pub fn check(gift: &Gift, provider: &Provider) -> Option<String> {
-    let (sending, shop) = (gift.sending.as_ref()?, &provider.shop);
-    if sending.sent.is_some() {
+    let (sending, shop) = (gift.send_progress.as_ref()?, &provider.shop);
+    if sending.accepted_attempt.is_some() {
         return None;
     }
     let takes = |channel: &Channel| !shop.missing.contains(channel) && !provider::rejects(*channel, &gift.id);
@@ -23,7 +23,7 @@ pub fn check(gift: &Gift, provider: &Provider) -> Option<String> {
         true => shop.is_mixed,
         false => provider.class(begun) == Class::Blind,
     };
-    let begun = sending.begun.as_ref().map(SendAttempt::channel);
+    let begun = sending.attempt_in_flight.as_ref().map(SendAttempt::channel);
     let was_unknown = gift.events.iter().any(|event| event.state() == State::SendUnknown);
     if was_unknown && begun.is_some_and(is_unknowable) {
         return None;

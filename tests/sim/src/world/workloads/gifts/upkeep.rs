@@ -1,7 +1,7 @@
 //! The leader's work on prepared gifts, as in `server/commerce/src/gift/{prepare,settle}.rs`.
 //!
-//! Every second gift is prepared as soon as it is paid, so that edits and cancellations meet prepared gifts. Settling is
-//! slow, so that recipients meet unsettled ones.
+//! Every second gift is prepared as soon as it is paid, so that edits and cancellations meet prepared gifts. Settling
+//! is slow, so that recipients meet unsettled ones.
 
 use ::domain::gift::prepared::{self, Command, GIFTS_MAX, Preparation, Prepare, PreparedGift};
 use ::domain::gift::{self, State};
@@ -21,7 +21,7 @@ const RECENT: usize = 24;
 /// Wraps a command for prepared gifts.
 #[must_use]
 pub fn kind(command: &Command) -> Kind {
-    Kind::Own(BusinessCommand::of::<Preparation>(command))
+    Kind::Business(BusinessCommand::wrap::<Preparation>(command))
 }
 
 impl World {
@@ -29,7 +29,7 @@ impl World {
     pub fn tend_gifts(&mut self) {
         for number in 0..NODES {
             let node = &self.nodes[number];
-            if node.up && node.office.is_some() && node.machine.level() >= LEVEL_0_3 {
+            if node.up && node.office.is_some() && node.machine.feature_level() >= LEVEL_0_3 {
                 self.tend_gifts_at(number);
             }
         }
@@ -40,14 +40,14 @@ impl World {
     fn tend_gifts_at(&mut self, number: usize) {
         let Some(gifts) = &mut self.gifts else { return };
         let (rows, now) = (&self.nodes[number].store, self.nodes[number].machine.watermark());
-        let waiting = prepared::unsettled(rows, 0, GIFTS_MAX).unwrap_or_default();
+        let waiting = prepared::list_unsettled(rows, 0, GIFTS_MAX).unwrap_or_default();
         let mut command =
-            Command { settle: waiting.into_iter().map(|(_, one)| one.gift).collect(), ..Command::default() };
+            Command { settle: waiting.into_iter().map(|(_, one)| one.gift_id).collect(), ..Command::default() };
         for index in (gifts.known.len().saturating_sub(RECENT)..gifts.known.len()).filter(|index| index % 2 == 0) {
             let Ok(Some(gift)) = gift::get(rows, NAMESPACE, &gifts.known[index]) else { continue };
             let waits = gift.state() == State::Reserved && gift.send_at > now.as_millis();
             if waits && PreparedGift::exists(rows, NAMESPACE, &gift.id) == Ok(false) {
-                command.prepare.push(Prepare { gift: gift.id.clone(), secrets: Some(gifts.draw()) });
+                command.prepare.push(Prepare { gift_id: gift.id.clone(), secrets: Some(gifts.draw()) });
                 gifts.prepared.insert(gift.id.clone(), gift);
             }
         }

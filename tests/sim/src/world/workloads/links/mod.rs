@@ -80,30 +80,43 @@ impl Links {
         // The generation keeps a late duplicate of the request from changing a later version.
         let expected_generation = generation;
         Some(match what {
-            0..9 => Kind::Requeue(Requeue { namespace, id, expected_generation, request }),
-            9..14 => Kind::Drop(command::Drop { namespace, id, expected_generation, request }),
-            14..22 => Kind::CloseChildren(CloseChildren { namespace, id, expected_generation: 0, request }),
+            0..9 => Kind::Requeue(Requeue { namespace, id, expected_generation, request_id: request }),
+            9..14 => Kind::Drop(command::Drop { namespace, id, expected_generation, request_id: request }),
+            14..22 => Kind::CloseChildren(CloseChildren { namespace, id, expected_generation: 0, request_id: request }),
             22..25 => {
                 let restart = Schedule { id, if_exists: IfExists::Restart as i32, ..self.linked(now_ms, None) };
                 Kind::Schedule(fingerprinted(restart))
             }
-            25..28 => Kind::Abort(Abort { namespace, id, expected_generation, request, undelivered_generation: 0 }),
+            25..28 => Kind::Abort(Abort {
+                namespace,
+                id,
+                expected_generation,
+                request_id: request,
+                undelivered_generation: 0,
+            }),
             28..31 => Kind::Skip(Skip { namespace, id, generation }),
-            31..35 => Kind::Cancel(Cancel { namespace, id, expected_generation, request }),
+            31..35 => Kind::Cancel(Cancel { namespace, id, expected_generation, request_id: request }),
             35..40 => {
                 let when = Some(self.when(now_ms));
-                Kind::Reschedule(Reschedule { namespace, id, expected_generation, request, when, ..Default::default() })
+                Kind::Reschedule(Reschedule {
+                    namespace,
+                    id,
+                    expected_generation,
+                    request_id: request,
+                    when,
+                    ..Default::default()
+                })
             }
-            40..44 => Kind::RunNow(RunNow { namespace, id, expected_generation, request }),
+            40..44 => Kind::RunNow(RunNow { namespace, id, expected_generation, request_id: request }),
             44..47 => Kind::Schedule(self.replacement(now_ms, earlier)),
             47..53 => {
                 let first = self.linked(now_ms, None);
                 let second = self.linked(now_ms, Some(&first));
-                let cancel = Change::Cancel(Cancel { namespace, id, expected_generation, request: Bytes::new() });
+                let cancel = Change::Cancel(Cancel { namespace, id, expected_generation, request_id: Bytes::new() });
                 let changes = [Change::Schedule(first), Change::Schedule(second)];
                 let changes = changes.into_iter().chain(self.rng.chance(300_000).then_some(cancel));
                 let operations = changes.map(|change| Operation { change: Some(change) }).collect();
-                Kind::Transact(Transact { operations, request })
+                Kind::Transact(Transact { operations, request_id: request })
             }
             _ => return None,
         })
@@ -194,13 +207,14 @@ impl World {
         if links.rng.coin() {
             return None;
         }
-        if self.nodes.iter().all(|node| node.machine.level() < LEVEL_0_4) {
+        if self.nodes.iter().all(|node| node.machine.feature_level() < LEVEL_0_4) {
             let command = Kind::Schedule(links.plain(now_ms, false));
             return links.rng.chance(300_000).then_some((Rpc::Decide(command), About::Nothing));
         }
         let command = links.command(now_ms);
         // Callers seldom share an entry, so the leader sometimes adds several commands at once, as for a bulk change.
-        let leader = self.nodes.iter().position(|node| node.office.is_some() && node.machine.level() >= LEVEL_0_4);
+        let leader =
+            self.nodes.iter().position(|node| node.office.is_some() && node.machine.feature_level() >= LEVEL_0_4);
         if let Some(leader) = leader.filter(|_| links.rng.chance(100_000)) {
             let together: Vec<Kind> = (0..6).map(|_| links.command(now_ms)).collect();
             for kind in together.into_iter().filter(|kind| !matches!(kind, Kind::Abort(_))) {

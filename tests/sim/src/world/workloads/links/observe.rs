@@ -23,7 +23,7 @@ impl Links {
             return;
         }
         self.seen = applied.index;
-        self.model.has_level_5 = applied.level >= LEVEL_0_5;
+        self.model.has_level_5 = applied.feature_level >= LEVEL_0_5;
         let now_ms = applied.watermark.as_millis() as i64;
         let commands = Entry::decode(payload.clone()).unwrap_or_default().commands;
         for (kind, reply) in commands.into_iter().filter_map(|command| command.kind).zip(&applied.replies) {
@@ -123,10 +123,8 @@ fn get(rows: &dyn Read, id: &str) -> v1::Trigger {
         state: state(view.state).into(),
         due: Some(wire::moment(view.due)),
         output: view.output,
-        blocked: view.blocked.map(|read::Obstacles { dependencies, children, key_holders }| v1::Blocked {
-            dependencies,
-            children,
-            key_holders,
+        blocked: view.blocked_by.map(|read::Obstacles { dependencies, waits_for_children: children, key_holders }| {
+            v1::Blocked { dependencies, children, key_holders }
         }),
         child_counts: view.child_counts.map(counts),
         dependencies: view.content.as_ref().map(dependencies).unwrap_or_default(),
@@ -152,7 +150,7 @@ pub fn dependencies(row: &Trigger) -> Vec<v1::Dependency> {
 /// Converts the final counts of a parent.
 #[must_use]
 pub fn child_counts(row: &Trigger) -> Option<v1::ChildCounts> {
-    row.links.as_ref()?.final_counts.map(counts)
+    row.links.as_ref()?.final_child_counts.map(counts)
 }
 
 fn counts(counts: ChildCounts) -> v1::ChildCounts {

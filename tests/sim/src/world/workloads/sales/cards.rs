@@ -74,7 +74,7 @@ impl Cards {
         let order = self.rng.pick(orders)?;
         let voucher = self.rng.below(order.units.into()) as usize;
         // Callers seldom try a card that they see as empty or revoked.
-        let is_usable = |card: &&Voucher| card.revoked == 0 && card.balance_won() > 0;
+        let is_usable = |card: &&Voucher| card.revoked_at == 0 && card.balance_won() > 0;
         let card = order.vouchers.get(voucher).filter(|card| is_usable(card) || self.rng.chance(100_000))?;
         let action =
             action(if self.rng.chance(100_000) { card.balance_won().max(1) } else { self.rng.between(1, 300) });
@@ -87,13 +87,20 @@ impl Cards {
         let Request { order, voucher, code, .. } = &self.requests[number];
         let (code, request) = (code.clone(), Bytes::copy_from_slice(&(number as u128).to_be_bytes()));
         let kind = match action {
-            CardAction::Use(amount_won) => {
-                Kind::UseVoucher(UseVoucher { code, request, amount_won, ..UseVoucher::default() })
-            }
-            CardAction::Return => Kind::ReturnVoucher(ReturnVoucher { code, request, ..ReturnVoucher::default() }),
+            CardAction::Use(amount_won) => Kind::UseVoucher(UseVoucher {
+                code_hash: code,
+                request_id: request,
+                amount_won,
+                ..UseVoucher::default()
+            }),
+            CardAction::Return => Kind::ReturnVoucher(ReturnVoucher {
+                code_hash: code,
+                use_request_id: request,
+                ..ReturnVoucher::default()
+            }),
             CardAction::Refund(won) => {
                 let (sale, order, voucher) = (SHOP.into(), order.clone(), *voucher as u32 + 1);
-                Kind::RefundOrder(RefundOrder { sale, order, won, voucher, request })
+                Kind::RefundOrder(RefundOrder { sale, order, won, voucher, request_id: request })
             }
         };
         (kind, Asked::Card(Sent { request: number, action }))
@@ -131,7 +138,7 @@ impl Sent {
         let counter = match (self.action, answer) {
             (CardAction::Use(_), Ok(done)) if done.replayed => &mut coverage.card_uses_repeated,
             (CardAction::Use(_), Ok(_)) => &mut coverage.card_uses,
-            (CardAction::Use(_), Err(refusal)) if refusal.name == "USE_RETURNED" => {
+            (CardAction::Use(_), Err(refusal)) if refusal.reason_name == "USE_RETURNED" => {
                 &mut coverage.card_uses_after_return
             }
             (CardAction::Return, Ok(done)) if done.replayed => return,
@@ -146,6 +153,6 @@ impl Sent {
 
 /// Returns whether the reason of a rejection lasts: the use was returned, or the card has expired or is revoked.
 fn is_final(refusal: &Refusal) -> bool {
-    ["USE_RETURNED", "TOO_LATE"].contains(&refusal.name.as_str())
+    ["USE_RETURNED", "TOO_LATE"].contains(&refusal.reason_name.as_str())
         || refusal.details.iter().any(|detail| detail.name == "revokedAt")
 }

@@ -24,9 +24,9 @@ impl World {
         let ended_us = self.recorded_us();
         let Some(sales) = &mut self.sales else { return };
         let answer = match answer {
-            Ok(Response::Decided(Answer::Business(body))) => {
-                Some(Ok(Reply::decode(body.clone()).and_then(Reply::own::<sale::Sales>).expect("an answer of sales")))
-            }
+            Ok(Response::Decided(Answer::Business(body))) => Some(Ok(Reply::decode(body.clone())
+                .and_then(Reply::decode_business_answer::<sale::Sales>)
+                .expect("an answer of sales"))),
             Ok(Response::Decided(Answer::Refused(Refused::Business(body)))) => {
                 Some(Err(Refusal::decode(body.clone()).expect("a refusal of sales")))
             }
@@ -40,7 +40,7 @@ impl World {
         match (asked, &answer) {
             (Asked::Card(sent), _) => sent.count(&answer, &mut self.coverage),
             (Asked::FullRefundOfCard, Ok(done)) if !done.replayed => self.coverage.cards_refunded_in_full += 1,
-            (Asked::SeatOfOtherClass, Err(refusal)) if refusal.name == "SEAT_TAKEN" => {
+            (Asked::SeatOfOtherClass, Err(refusal)) if refusal.reason_name == "SEAT_TAKEN" => {
                 self.coverage.seats_taken_in_other_class += 1;
             }
             _ => {}
@@ -55,9 +55,9 @@ impl World {
     #[must_use]
     pub fn changed_sales(&self, writes: &[Write]) -> Vec<&'static str> {
         let changes = |id: &&str| {
-            let tables = [keys::ITEM, keys::COUNTS, keys::ORDER, keys::PLACE];
+            let tables = [keys::ITEM, keys::ITEM_COUNTS, keys::ORDER, keys::PLACE_IN_LINE];
             let (starts, line) =
-                (tables.map(|tag| keys::first_field_range(tag, NAMESPACE, id).0), keys::line(NAMESPACE, id));
+                (tables.map(|tag| keys::first_field_range(tag, NAMESPACE, id).0), keys::line_counters(NAMESPACE, id));
             let is_own = |key: &[u8]| key == line || starts.iter().any(|start| key.starts_with(start));
             writes.iter().any(|write| matches!(write, Write::Put { key, .. } if is_own(key)))
         };

@@ -3,7 +3,7 @@
 
 use checkers::sales::Seen;
 use domain::sale::{
-    self, Block, CancelOrder, CardTerms, Item, Kind, Order, OrderState, PlaceOrder, PutSale, RefundOrder, Sale,
+    self, CancelOrder, GiftCardTerms, Item, Kind, Order, OrderState, PlaceOrder, PutSale, RefundOrder, Sale, SeatBlock,
     UseVoucher,
 };
 use executor::Outcome;
@@ -77,7 +77,7 @@ impl Shop {
         let (cards, others): (Vec<&Order>, Vec<&Order>) = orders
             .iter()
             .filter(|order| matches!(order.state(), OrderState::Pending | OrderState::Completed))
-            .partition(|order| order.item == CARD && order.has_vouchers());
+            .partition(|order| order.item == CARD && order.may_show_vouchers());
         let request = match self.rng.below(100) {
             0..55 => self.cards.next_request(&cards),
             55..61 => self.rng.pick(&cards).map(|order| self.cancel(order)),
@@ -99,9 +99,9 @@ impl Shop {
             pay_within: HOLD_MS,
             ..Item::default()
         };
-        let terms = CardTerms { full_within_days: 7, spent_percent: 60, expired_percent: 90 };
-        let card = Item { card: Some(terms), price_won: self.rng.between(900, 1_100), ..item(CARD, 20) };
-        let seats = vec![Block { seats_per_row: SEATS, ..Block::default() }];
+        let terms = GiftCardTerms { full_within_days: 7, spent_percent: 60, expired_percent: 90 };
+        let card = Item { gift_card: Some(terms), price_won: self.rng.between(900, 1_100), ..item(CARD, 20) };
+        let seats = vec![SeatBlock { seats_per_row: SEATS, ..SeatBlock::default() }];
         let adult = Item { show: "friday".into(), seats, user_limit: 2, ..item(CLASSES[0], SEATS) };
         let youth = Item { id: CLASSES[1].into(), price_won: 300, ..adult.clone() };
         let bundle = Item { approval_topic: APPROVAL_TOPIC.into(), ..item(APPROVED[1], 5) };
@@ -138,13 +138,14 @@ impl Shop {
         let code = self.rng.pick(&order.vouchers).and_then(|voucher| voucher.code.clone());
         let request = request_id(&mut self.rng);
         match (self.rng.below(10), code) {
-            (0..2, Some(code)) => {
-                (Kind::UseVoucher(UseVoucher { code: code.hash, request, ..UseVoucher::default() }), Asked::Other)
-            }
+            (0..2, Some(code)) => (
+                Kind::UseVoucher(UseVoucher { code_hash: code.hash, request_id: request, ..UseVoucher::default() }),
+                Asked::Other,
+            ),
             // A card that is still being paid may be issued meanwhile, and only `Cards` records its refunds.
             (2, Some(_)) if order.item != CARD => {
                 let (sale, order, won) = (SHOP.into(), order.id.clone(), self.rng.between(1, 200));
-                (Kind::RefundOrder(RefundOrder { sale, order, won, voucher: 0, request }), Asked::Other)
+                (Kind::RefundOrder(RefundOrder { sale, order, won, voucher: 0, request_id: request }), Asked::Other)
             }
             _ => self.cancel(order),
         }
@@ -155,7 +156,17 @@ impl Shop {
         let request = request_id(&mut self.rng);
         let asked = if in_full && order.item == CARD { Asked::FullRefundOfCard } else { Asked::Other };
         let (sale, order) = (SHOP.into(), order.id.clone());
-        (Kind::CancelOrder(CancelOrder { sale, order, units, in_full, request, ..CancelOrder::default() }), asked)
+        (
+            Kind::CancelOrder(CancelOrder {
+                sale,
+                order,
+                units,
+                in_full,
+                request_id: request,
+                ..CancelOrder::default()
+            }),
+            asked,
+        )
     }
 
     /// Returns the next step of an executor that decides about an order of this age.

@@ -3,8 +3,8 @@
 
 use bytes::Bytes;
 use domain::sale::{
-    self, Block, CancelOrder, Item, Kind, LineTerms, Move, MoveInLine, Order, OrderState, PayOrder, PlaceOrder,
-    PlaceState, PutSale, RefundStep, Sale,
+    self, CancelOrder, Item, Kind, LineAction, LineSettings, MoveInLine, Order, OrderState, PayOrder, PlaceOrder,
+    PlaceState, PutSale, RefundStep, Sale, SeatBlock,
 };
 use domain::secret::Secret;
 use domain::{BusinessCommand, payment, wallet};
@@ -30,7 +30,7 @@ impl World {
         let (sales, began_ms) = (self.sales.as_mut()?, self.gifts.as_ref()?.began_ms);
         let node = &self.nodes[sales.rng.below(NODES as u64) as usize];
         // Like the server, propose the shop's commands and fields only at this feature level.
-        let at_shop = sales.rng.coin() && node.machine.level() >= LEVEL_0_3;
+        let at_shop = sales.rng.coin() && node.machine.feature_level() >= LEVEL_0_3;
         let (own, about) = if sales.rng.chance(80_000) {
             if self.link.is_some() {
                 return self.invent_top_up();
@@ -38,7 +38,7 @@ impl World {
             let user = if at_shop { buyer(sales.rng.below(BUYERS)) } else { user(sales.rng.below(USERS)) };
             let (kind, id) = (wallet::Kind::Charge.into(), "once".into());
             let charge = wallet::Command { kind, user, id, won: CHARGE_WON, ..Default::default() };
-            (BusinessCommand::of::<wallet::Wallets>(&charge), About::Nothing)
+            (BusinessCommand::wrap::<wallet::Wallets>(&charge), About::Nothing)
         } else {
             let (kind, asked) = if at_shop {
                 sales.shop.next_request(&node.store, began_ms)
@@ -46,16 +46,16 @@ impl World {
                 let kind = (0..20).find_map(|_| sales.next_request(&node.store)).filter(|_| !sales.rng.chance(20_000));
                 (kind.unwrap_or_else(|| sales.put(began_ms)), Asked::Other)
             };
-            (BusinessCommand::of::<sale::Sales>(&sale::Command { kind: Some(kind) }), About::Sale(asked))
+            (BusinessCommand::wrap::<sale::Sales>(&sale::Command { kind: Some(kind) }), About::Sale(asked))
         };
-        let business = Business { namespace: NAMESPACE.to_owned(), body: encoded(domain::Kind::Own(own)) };
+        let business = Business { namespace: NAMESPACE.to_owned(), body: encoded(domain::Kind::Business(own)) };
         Some((Rpc::Decide(Proposed::Business(business)), about))
     }
 }
 
 impl Sales {
     fn put(&mut self, began_ms: u64) -> Kind {
-        let line = Some(LineTerms { active_max: 6, active_for: 10_000, waiting_max: 12, ..LineTerms::USUAL });
+        let line = Some(LineSettings { active_max: 6, active_for: 10_000, waiting_max: 12, ..LineSettings::DEFAULT });
         let (opens_at, closes_at) = (began_ms + 2_000, began_ms + YEAR_MS);
         let mug = Item {
             id: "mug".into(),
@@ -67,7 +67,7 @@ impl Sales {
             pay_within: HOLD_MS,
             ..Item::default()
         };
-        let seats = vec![Block { seats_per_row: SEATS, ..Block::default() }];
+        let seats = vec![SeatBlock { seats_per_row: SEATS, ..SeatBlock::default() }];
         let refund_steps = vec![RefundStep { days_before: 1, percent: 90 }];
         let show = Item { id: "show".into(), stock: SEATS, seats, starts_at: closes_at, refund_steps, ..mug.clone() };
         let sale = Some(Sale { id: SALE.into(), opens_at, closes_at, line, ..Sale::default() });
@@ -83,17 +83,17 @@ impl Sales {
         let place = status.place.unwrap_or_default();
         let what =
             match (self.rng.below(100), newest(OrderState::Pending), newest(OrderState::Completed), place.state()) {
-                (0..3, ..) => Move::Leave,
-                (3..5, ..) => Move::Join,
-                (5..7, ..) => Move::Enter,
+                (0..3, ..) => LineAction::Leave,
+                (3..5, ..) => LineAction::Join,
+                (5..7, ..) => LineAction::Enter,
                 (7..10, Some(order), ..) | (70.., _, Some(order), _) => return Some(self.cancel(order)),
                 (10..70, Some(order), ..) if order.paying_since == 0 => {
                     return Some(pay(&mut self.rng, order, self.seen.from_wallet.contains(&order.id)));
                 }
                 (.., PlaceState::Active) => return Some(self.order(user)),
                 (.., PlaceState::Waiting) if status.line.position(&place) > 0 => return None,
-                (.., PlaceState::Waiting) => Move::Enter,
-                _ => Move::Join,
+                (.., PlaceState::Waiting) => LineAction::Enter,
+                _ => LineAction::Join,
             };
         Some(Kind::MoveInLine(MoveInLine {
             sale: SALE.into(),
@@ -129,7 +129,7 @@ impl Sales {
             sale: SALE.into(),
             order: order.id.clone(),
             units,
-            request,
+            request_id: request,
             ..CancelOrder::default()
         })
     }
@@ -138,16 +138,16 @@ impl Sales {
 /// Returns the command that pays an order. Every tenth card is declined.
 pub(super) fn pay(rng: &mut Rng, order: &Order, from_wallet: bool) -> Kind {
     let (provider, payment_key) = match from_wallet {
-        true => (payment::WALLET, order.user.clone()),
+        true => (payment::WALLET_PROVIDER, order.user.clone()),
         false => {
             let end = if order.number.is_multiple_of(10) { "-declined" } else { "" };
-            ("money", format!("key-{}{end}", order.subject()))
+            ("money", format!("key-{}{end}", order.qualified_id()))
         }
     };
     let payment = payment::PaymentAuthorization {
         provider: provider.into(),
         payment_key,
-        order_id: order.subject(),
+        order_id: order.qualified_id(),
         amount_won: order.price_won,
     };
     let codes = (0..order.units).map(|_| code(rng)).collect();
@@ -155,7 +155,7 @@ pub(super) fn pay(rng: &mut Rng, order: &Order, from_wallet: bool) -> Kind {
 }
 
 pub(super) fn code(rng: &mut Rng) -> Secret {
-    Secret { hash: request_id(rng), sealed: Bytes::new() }
+    Secret { hash: request_id(rng), ciphertext: Bytes::new() }
 }
 
 pub(super) fn request_id(rng: &mut Rng) -> Bytes {

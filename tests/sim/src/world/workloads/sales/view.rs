@@ -15,8 +15,8 @@ pub(super) fn snapshot(rows: &dyn Read, id: &str, now: Timestamp) -> Snapshot {
     let counters = found.line.unwrap_or_default();
     let line = found.sale.and_then(|sale| sale.line).map(|terms| v1::Line {
         active_max: terms.active_max,
-        waiting: counters.waiting() as u32,
-        offered: counters.offers() as u32,
+        waiting: counters.waiting_count() as u32,
+        offered: counters.open_offer_count() as u32,
         active: counters.active as u32,
         entered: counters.entered,
         ..v1::Line::default()
@@ -30,15 +30,15 @@ pub(super) fn snapshot(rows: &dyn Read, id: &str, now: Timestamp) -> Snapshot {
 }
 
 fn item(stocked: ItemStock) -> v1::Item {
-    let free = stocked.free();
+    let free = stocked.free_units();
     let (item, counts) = (stocked.item.unwrap_or_default(), stocked.counts.unwrap_or_default());
-    let block = |sale::Block { section, rows, seats_per_row, first_row }| v1::SeatBlock {
+    let block = |sale::SeatBlock { section, rows, seats_per_row, first_row }| v1::SeatBlock {
         section,
         rows,
         seats_per_row,
         first_row,
     };
-    let terms = |card: sale::CardTerms| v1::GiftCardTerms {
+    let terms = |card: sale::GiftCardTerms| v1::GiftCardTerms {
         expired_percent: Some(card.expired_percent),
         ..v1::GiftCardTerms::default()
     };
@@ -48,7 +48,7 @@ fn item(stocked: ItemStock) -> v1::Item {
         user_limit: item.user_limit,
         show: item.show,
         seats: item.seats.into_iter().map(block).collect(),
-        gift_card: item.card.map(terms),
+        gift_card: item.gift_card.map(terms),
         approval_topic: item.approval_topic,
         free,
         held: counts.held,
@@ -56,7 +56,7 @@ fn item(stocked: ItemStock) -> v1::Item {
         used: counts.used,
         spent_won: counts.spent_won,
         results: Some(v1::Results {
-            completed: counts.completed(),
+            completed: counts.completed_orders(),
             pending: counts.pending,
             failed: counts.failed,
             cancelled: counts.cancelled,
@@ -70,9 +70,9 @@ pub(super) fn order(order: Order, now: Timestamp) -> v1::Order {
     let event = |one: &sale::Event| v1::OrderEvent { at: at(one.at), state: state(one.state()), what: String::new() };
     v1::Order {
         state: state(order.state_at(now)),
-        vouchers: order.vouchers.iter().filter(|_| order.has_vouchers()).map(voucher).collect(),
+        vouchers: order.vouchers.iter().filter(|_| order.may_show_vouchers()).map(voucher).collect(),
         events: order.events.iter().map(event).collect(),
-        payment_order_id: order.subject(),
+        payment_order_id: order.qualified_id(),
         cancelled_units: order.cancelled_units(),
         expires_at: at(order.expires_at),
         id: order.id,
@@ -89,14 +89,14 @@ pub(super) fn order(order: Order, now: Timestamp) -> v1::Order {
 }
 
 fn voucher(voucher: &sale::Voucher) -> v1::Voucher {
-    let (state, balance_won, forfeited_won) = match voucher.revoked {
+    let (state, balance_won, forfeited_won) = match voucher.revoked_at {
         0 => (v1::VoucherState::Issued, voucher.balance_won(), 0),
         _ => (v1::VoucherState::Revoked, 0, voucher.balance_won()),
     };
     v1::Voucher {
         state: state.into(),
         expires_at: at(voucher.expires_at),
-        used_at: voucher.used().and_then(|used| at(used.at)),
+        used_at: voucher.last_unreturned_use().and_then(|used| at(used.at)),
         value_won: voucher.value_won,
         spent_won: voucher.spent_won,
         refunded_won: voucher.refunded_won,

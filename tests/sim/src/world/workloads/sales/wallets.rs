@@ -33,8 +33,8 @@ impl World {
         let here: Vec<String> = users().filter(|user| of_wallet(user, PARTITIONS) == link.partition).collect();
         let (user, id) = (link.rng.pick(&here)?.clone(), format!("top-up-{}", link.rng.below(periods)));
         let (kind, reference) = (Kind::Charge.into(), id.clone());
-        let command = wallet::Command { kind, user, id, part: 0, reference, won: TOP_UP_WON };
-        let body = encoded(domain::Kind::Own(BusinessCommand::of::<wallet::Wallets>(&command)));
+        let command = wallet::Command { kind, user, id, refund_number: 0, reference, won: TOP_UP_WON };
+        let body = encoded(domain::Kind::Business(BusinessCommand::wrap::<wallet::Wallets>(&command)));
         Some((Rpc::Decide(Proposed::Business(Business { namespace: NAMESPACE.to_owned(), body })), About::Nothing))
     }
 }
@@ -85,7 +85,7 @@ pub(super) fn check(replicas: &[&Node]) -> Vec<(String, String)> {
     }
     let rows = &replicas[FIRST].store;
     let orders = [SALE, SHOP].into_iter().flat_map(|id| sale::orders(rows, NAMESPACE, id, "", usize::MAX).expect(READ));
-    let payments = orders.filter_map(|order| payment::get(rows, NAMESPACE, &order.subject()).expect(READ));
+    let payments = orders.filter_map(|order| payment::get(rows, NAMESPACE, &order.qualified_id()).expect(READ));
     for payment in payments.filter(|payment| payment.is_from_wallet() && payment.captured_won > 0) {
         let refunded_won = payment.refunded_won();
         kept += payment.captured_won.cast_signed() - refunded_won.cast_signed();

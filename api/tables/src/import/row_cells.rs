@@ -1,0 +1,145 @@
+//! Reads the values of one row. Errors are recorded instead of returned, so that all errors of a row are reported
+//! together.
+
+use input::text::{normalize_ascii, normalize_line};
+
+use super::columns::{Column, Columns, Field};
+use super::settings::Settings;
+use crate::message::{Audience, Message};
+use crate::spreadsheet::cell::{self, expand_scientific, has_lost_digits};
+use crate::spreadsheet::{Field as _, Row};
+use crate::text::truncate_to_width;
+
+// Every row keeps its errors until the import ends, so they are limited.
+const ERRORS_MAX: usize = 5;
+const HEADER_CHARS_MAX: usize = 60;
+const DETAIL_CHARS_MAX: usize = 400;
+
+/// The cells of one row, and the errors that were found in them so far.
+pub struct RowCells<'a> {
+    pub columns: &'a Columns,
+    pub(super) row: &'a Row,
+    settings: &'a Settings,
+    /// The header and the first error of each column that has one.
+    errors: Vec<(String, String)>,
+}
+
+impl<'a> RowCells<'a> {
+    pub fn new(columns: &'a Columns, row: &'a Row, settings: &'a Settings) -> Self {
+        RowCells { columns, row, settings, errors: Vec::new() }
+    }
+
+    /// Returns all recorded errors as one text, or `None` if there are none.
+    pub fn into_error_text(self) -> Option<String> {
+        let descriptions: Vec<String> =
+            self.errors.iter().map(|(column, error)| format!("{column}: {error}")).collect();
+        let separator = if self.settings.audience == Audience::Korean { " / " } else { "; " };
+        (!descriptions.is_empty())
+            .then(|| input::text::truncate(&descriptions.join(separator), DETAIL_CHARS_MAX).to_owned())
+    }
+
+    /// Records an error in a column, unless it has one already.
+    pub fn record_error(&mut self, column: &str, error: &Message) {
+        let column = input::text::truncate(column, HEADER_CHARS_MAX);
+        if self.errors.len() < ERRORS_MAX && !self.errors.iter().any(|(other, _)| other == column) {
+            self.errors.push((column.to_owned(), error.text(self.settings.audience).to_owned()));
+        }
+    }
+
+    /// Records that a field does not hold the expected value. In English, `expected` continues the word "expected".
+    pub fn reject(&mut self, field: Field, expected: Message) {
+        let text = self.read_field(field);
+        let name = self.columns.for_field(field).map_or(field.name(), |column| &column.header);
+        self.record_error(name, &unexpected_value(&expected, text));
+    }
+
+    /// Rejects the field, unless `is_valid`.
+    pub fn require(&mut self, is_valid: bool, field: Field, expected: Message) {
+        if !is_valid {
+            self.reject(field, expected);
+        }
+    }
+
+    /// Returns the text in a column, or an empty text if the cell has only invisible characters.
+    pub fn read_column(&mut self, column: &Column) -> &'a str {
+        let text = self.row.cell(column.index);
+        if let Some(defect) = cell::bad_value_error(text) {
+            self.record_error(&column.header, &defect);
+        } else if has_lost_digits(text) {
+            self.record_error(&column.header, &unexpected_value(&cell::expected_all_digits(), text));
+        }
+        text
+    }
+
+    /// Returns the text of a field, or else its default from the settings.
+    pub fn read_field(&mut self, field: Field) -> &'a str {
+        let cell_text =
+            self.columns.for_field(field).map(|column| self.read_column(column)).filter(|text| !text.is_empty());
+        cell_text.or_else(|| self.settings.defaults.get(&field).map(String::as_str)).unwrap_or_default()
+    }
+
+    /// Reads an id or key of 1 to `length_max` printable ASCII characters.
+    pub fn read_identifier(&mut self, field: Field, length_max: usize) -> String {
+        let code = expand_scientific(&normalize_ascii(self.read_field(field))).into_owned();
+        if !(1..=length_max).contains(&code.len()) || !code.bytes().all(|byte| byte.is_ascii_graphic()) {
+            let expected = message!(
+                "1 to {length_max} ASCII characters without blanks",
+                "공백 없이 영문, 숫자, 기호로 1~{length_max}자를 입력하세요.",
+            );
+            self.reject(field, expected);
+        }
+        input::text::truncate(&code, length_max + 1).to_owned()
+    }
+
+    /// Reads a text of at most `chars_max` characters, normalized by `normalize`.
+    pub fn read_limited_text(&mut self, field: Field, chars_max: usize, normalize: fn(&str) -> String) -> String {
+        let text = normalize(self.read_field(field));
+        if input::text::grapheme_count(&text) > chars_max {
+            self.reject(field, message!("at most {chars_max} characters", "{chars_max}자 이내로 입력하세요."));
+        }
+        text
+    }
+
+    /// Reads a person's name as a single line.
+    pub fn read_person_name(&mut self, field: Field) -> String {
+        self.read_limited_text(field, 60, normalize_line)
+    }
+
+    /// Reads a phone number and returns it in E.164 form. An empty cell gives an empty text.
+    pub fn read_phone(&mut self, field: Field) -> String {
+        let text = expand_scientific(self.read_field(field));
+        // +8210 begins a Korean mobile number, which has 8 more digits.
+        let is_complete_number = |phone: &String| match phone.strip_prefix("+8210") {
+            Some(rest) => rest.len() == 8,
+            None => phone.is_empty() || (9..=16).contains(&phone.len()) && !phone.starts_with("+0"),
+        };
+        let phone = input::contact::normalize_phone_in_cell(&text).filter(is_complete_number);
+        let expected = message!(
+            "a phone number such as 010-1234-5678 or +821012345678",
+            "010-1234-5678 또는 +821012345678 형식의 전화번호를 입력하세요.",
+        );
+        self.require(phone.is_some(), field, expected);
+        phone.unwrap_or_default()
+    }
+
+    /// Reads an e-mail address. An empty cell gives an empty text.
+    pub fn read_email(&mut self, field: Field) -> String {
+        let is_address = |email: &String| {
+            let has_host = email.split_once('@').is_some_and(|(_, host)| host.contains('.') && !host.contains('@'));
+            email.is_empty()
+                || has_host && email.bytes().all(|byte| byte.is_ascii_graphic() && !b"<>,;".contains(&byte))
+        };
+        let email = input::contact::normalize_email(self.read_field(field)).filter(is_address);
+        let expected =
+            message!("an address such as kim@example.com", "kim@example.com 형식의 이메일 주소를 입력하세요.");
+        self.require(email.is_some(), field, expected);
+        email.unwrap_or_default()
+    }
+}
+
+fn unexpected_value(expected: &Message, text: &str) -> Message {
+    match truncate_to_width(text, 40).as_str() {
+        "" => message!([expected] "expected {expected}, got an empty cell", "값이 비어 있습니다. {expected}"),
+        got => message!([expected] "expected {expected}, got {got:?}", "{expected} (입력값: {got:?})"),
+    }
+}

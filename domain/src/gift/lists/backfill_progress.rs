@@ -1,0 +1,37 @@
+//! The progress of the one-time [passes](super::backfill) over a partition's gifts. Queries use an index only after its
+//! pass is complete.
+
+use bytes::Bytes;
+use scheduler::store::{Read, StoreError};
+
+use crate::base::{keys, stored};
+
+/// The key of the progress of [`IndexBackfill`](crate::gift::IndexBackfill).
+pub(super) const BACKFILL_KEY: &[u8] = &[keys::GIFT_BACKFILL];
+
+/// The key of the progress of [`Level4Cleanup`](crate::gift::Level4Cleanup).
+pub(super) const CLEANUP_KEY: &[u8] = &[keys::GIFT_BACKFILL, 1];
+
+/// The stored progress of a pass.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub(super) struct PassProgress {
+    /// The key of the next gift. Empty: the first gift.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub next_key: Bytes,
+    #[prost(bool, tag = "2")]
+    pub is_complete: bool,
+}
+
+pub(super) fn read_progress(rows: &dyn Read, key: &[u8]) -> Result<PassProgress, StoreError> {
+    Ok(stored::read(rows, "gift backfill", key)?.unwrap_or_default())
+}
+
+/// Returns whether every gift of the partition is in the indexes, now and from now on.
+pub fn is_index_backfill_complete(rows: &dyn Read) -> Result<bool, StoreError> {
+    Ok(read_progress(rows, BACKFILL_KEY)?.is_complete)
+}
+
+/// Returns whether [`Level4Cleanup`](crate::gift::Level4Cleanup) has finished in the partition.
+pub fn is_level_4_cleanup_complete(rows: &dyn Read) -> Result<bool, StoreError> {
+    Ok(read_progress(rows, CLEANUP_KEY)?.is_complete)
+}

@@ -1,0 +1,110 @@
+//! Looks up the delivery status of accepted messages. A carrier may report a wrong number only minutes after SOLAPI has
+//! accepted the message. Lookups that are made at nearly the same time share one call ([`Batcher`]).
+
+use std::collections::BTreeMap;
+use std::time::SystemTime;
+
+use futures::future::join_all;
+use tokio::time::Instant;
+
+use super::index::TagSearch;
+use super::list::{self, Tag};
+use super::status::DeliveryState;
+use super::{Solapi, responses};
+use crate::providers::address::Address;
+use crate::providers::batching::{Batcher, QueuedItem};
+use crate::providers::message::{DeliveryStatus, FindOutcome};
+
+/// The maximum number of message ids in one call. They are part of its URL.
+pub(super) const IDS_MAX: usize = 100;
+
+/// The message ids that wait for the next call.
+pub(super) type StatusLookups = Batcher<String, DeliveryStatus>;
+
+impl Solapi {
+    /// Returns the status of the message with this id. For a failed KakaoTalk notification (AlimTalk), it is the status
+    /// of the text message that SOLAPI sends instead.
+    pub(super) async fn delivery_status(&self, provider_id: &str) -> DeliveryStatus {
+        let account = self.clone();
+        let outcome = self
+            .0
+            .status_lookups
+            .submit(provider_id.to_owned(), move |batch| account.clone().look_up_batch(batch))
+            .await;
+        outcome.unwrap_or_else(|| FindOutcome::CannotTell { reason: "the call was cut off".to_owned() }.into())
+    }
+
+    /// Answers a batch that has waited for the rate limit.
+    async fn look_up_batch(self, lookups: Vec<QueuedItem<String, DeliveryStatus>>) {
+        let ids: serde_json::Value = lookups.iter().map(|lookup| lookup.item.as_str()).collect();
+        let ids = ids.to_string();
+        let limit = lookups.len().to_string();
+        let response = self.get_after_rate_limit(&["list"], &[("messageIds", &ids), ("limit", &limit)]).await;
+        // The address is a placeholder: this query contains no phone number that must be redacted from an error text.
+        let page = response.and_then(|response| list::parse_page(&response, &Address::operators()));
+        let mut replaced = Vec::new();
+        let mut queued = BTreeMap::<&str, Vec<_>>::new();
+        for QueuedItem { item, reply } in lookups {
+            let outcome = match &page {
+                Ok(page) => match page.status_of(&item) {
+                    Some(list::MessageStatus::Plain(delivery_state)) => found_status(item, delivery_state, false),
+                    Some(list::MessageStatus::AccountFailure) => found_status(item, DeliveryState::Failed, true),
+                    Some(list::MessageStatus::Queued { group_id: group }) => {
+                        queued.entry(group).or_default().push((item, reply));
+                        continue;
+                    }
+                    Some(list::MessageStatus::ReplacedByText { to, tag, since }) => {
+                        replaced.push((item, reply, (to, tag, since)));
+                        continue;
+                    }
+                    None => FindOutcome::CannotTell { reason: "SOLAPI does not list the message".to_owned() }.into(),
+                },
+                Err(reason) => FindOutcome::CannotTell { reason: reason.clone() }.into(),
+            };
+            // A caller that has stopped waiting will ask again.
+            let _ = reply.send(outcome);
+        }
+        // A message that is still queued at SOLAPI is never sent if its group (all messages of its send call) has
+        // failed. That counts as a failure of the account.
+        for (group, messages) in queued {
+            let delivery_state =
+                if self.has_group_failed(group).await { DeliveryState::Failed } else { DeliveryState::Pending };
+            for (provider_id, reply) in messages {
+                let _ = reply.send(found_status(provider_id, delivery_state, true));
+            }
+        }
+        // These need a search, and come last so that they delay no other lookup.
+        let mut searches = Vec::new();
+        for (id, reply, (to, tag, since)) in replaced {
+            let search = self.replacement_status(id, to, tag, since);
+            searches.push(async move { reply.send(search.await).unwrap_or(()) });
+        }
+        join_all(searches).await;
+    }
+
+    /// Returns whether SOLAPI reports that this group failed. Without such a report its messages are still pending.
+    pub(super) async fn has_group_failed(&self, group: &str) -> bool {
+        self.rate_limited_get(&["groups", group], &[]).await.is_ok_and(|response| responses::is_failed_group(&response))
+    }
+
+    /// Returns the status of the text message that SOLAPI sends instead of a failed AlimTalk.
+    async fn replacement_status(&self, provider_id: String, to: &str, tag: Tag, since: SystemTime) -> DeliveryStatus {
+        let tag_search = TagSearch::new(vec![tag], since, Instant::now());
+        match self.search_list(tag_search, to, &Address::phone_for_redaction(to)).await {
+            Ok(listed) => {
+                let is_about_account = listed.iter().any(|message| message.is_account_failure);
+                let delivery_state =
+                    list::combined_status(listed).map_or(DeliveryState::Pending, |(_, delivery_state)| delivery_state);
+                found_status(provider_id, delivery_state, is_about_account)
+            }
+            Err(reason) => FindOutcome::CannotTell { reason }.into(),
+        }
+    }
+}
+
+/// Returns the status of a listed message. `is_about_account` tells whether a failure, if the state is one, was caused
+/// by the account or by SOLAPI.
+fn found_status(provider_id: String, delivery_state: DeliveryState, is_about_account: bool) -> DeliveryStatus {
+    let outcome = FindOutcome::Found { provider_id, delivered: delivery_state.delivered() };
+    DeliveryStatus { outcome, is_account_failure: is_about_account && delivery_state == DeliveryState::Failed }
+}

@@ -1,0 +1,47 @@
+//! Limits repeated log lines to one per minute, because a rejected peer retries many times a second.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+const INTERVAL: Duration = Duration::from_secs(60);
+/// Most subjects logged per interval.
+const SUBJECTS_MAX: usize = 64;
+
+/// When each subject was last logged.
+#[derive(Debug, Default)]
+pub(super) struct LogThrottle(Mutex<HashMap<String, Instant>>);
+
+impl LogThrottle {
+    /// Returns whether a line about `subject` may be logged now.
+    pub(super) fn should_log(&self, subject: &str, now: Instant) -> bool {
+        let mut logged = self.0.lock();
+        logged.retain(|_, at| now.duration_since(*at) < INTERVAL);
+        let due = logged.len() < SUBJECTS_MAX && !logged.contains_key(subject);
+        if due {
+            logged.insert(subject.to_owned(), now);
+        }
+        due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_subject_is_logged_once_a_minute() {
+        let throttle = LogThrottle::default();
+        let start = Instant::now();
+        for (second, subject, logged) in
+            [(0, "a", true), (1, "b", true), (59, "a", false), (60, "a", true), (60, "b", false)]
+        {
+            assert_eq!(
+                throttle.should_log(subject, start + Duration::from_secs(second)),
+                logged,
+                "{subject} at {second}"
+            );
+        }
+    }
+}

@@ -1,0 +1,92 @@
+//! Looks up the triggers whose leases executors claim to hold.
+
+use crate::keys::{self, IdHash};
+use crate::lane::{Generation, LaneId, Position};
+use crate::record::{IdRecord, Stage, corrupt};
+use crate::state::trigger_state::FireRecordReader;
+use crate::store::{Read, StoreError};
+
+use super::dispatch::{DueRow, completed_in_runs, decode_due_row};
+use super::{lane as lane_marks, meta, sparse};
+
+/// Maximum number of rows in memory at a time.
+const ROWS_MAX: usize = 1_024;
+
+/// Visits those of the given triggers that have fired and not ended, each with its index in `leased`. A trigger that
+/// now has another generation is skipped.
+///
+/// The lookup is batched, because each single lookup would read the same runs (rows of many successes) again. An
+/// executor that reconnects with thousands of deliveries from a burst would then block the dispatcher for minutes.
+pub fn visit_leased_rows(
+    store: &dyn Read,
+    namespace: &str,
+    leased: &[(&str, Generation)],
+    mut visit: impl FnMut(usize, &DueRow),
+) -> Result<(), StoreError> {
+    let watermark = meta(store)?.watermark();
+    let locations = locate(store, namespace, leased)?;
+    for lane_locations in locations.chunk_by(|(one, ..), (next, ..)| one == next) {
+        let lane = lane_locations[0].0;
+        let marks = lane_marks(store, lane)?;
+        for locations in lane_locations.chunks(ROWS_MAX) {
+            let is_deliverable =
+                |position: &Position| *position >= marks.floor && marks.has_fired(*position, watermark);
+            let mut positions: Vec<Position> =
+                locations.iter().map(|&(_, position, _)| position).filter(is_deliverable).collect();
+            positions.dedup();
+            let rows = unfinished_rows(store, lane, &positions)?;
+            for (_, position, leased_index) in locations {
+                if let Ok(row_index) = rows.binary_search_by_key(position, |row| row.position) {
+                    visit(*leased_index, &rows[row_index]);
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the lane, position and index in `leased` of the triggers that still have this generation and wait for an
+/// attempt, sorted.
+fn locate(
+    store: &dyn Read,
+    namespace: &str,
+    leased: &[(&str, Generation)],
+) -> Result<Vec<(LaneId, Position, usize)>, StoreError> {
+    let keys: Vec<Vec<u8>> = leased.iter().map(|(id, _)| keys::id(IdHash::of(namespace, id)).to_vec()).collect();
+    let values = match store.get_many(&keys)? {
+        Some(values) => values,
+        None => keys.iter().map(|key| store.get(key)).collect::<Result<_, _>>()?,
+    };
+    let mut locations = Vec::new();
+    for (leased_index, (value, (_, generation))) in values.iter().zip(leased).enumerate() {
+        let Some(value) = value else { continue };
+        let record = IdRecord::decode(value)?;
+        if matches!(record.stage, Stage::Live | Stage::Retry) && record.position.generation == *generation {
+            locations.push((record.lane, record.position, leased_index));
+        }
+    }
+    locations.sort_unstable();
+    Ok(locations)
+}
+
+/// Returns the rows at these sorted positions, except those that have ended.
+fn unfinished_rows(store: &dyn Read, lane: LaneId, positions: &[Position]) -> Result<Vec<DueRow>, StoreError> {
+    let ended = completed_in_runs(store, lane, positions)?;
+    let unfinished: Vec<Position> =
+        positions.iter().zip(ended).filter(|(_, ended)| !ended).map(|(position, _)| *position).collect();
+    let mut values = Vec::with_capacity(unfinished.len());
+    sparse::visit_triggers(store, lane, unfinished.iter().copied(), |_, _, value| {
+        values.push(bytes::Bytes::copy_from_slice(value));
+        Ok(())
+    })?;
+    // An id row refers to each of these rows, so they must exist.
+    if values.len() != unfinished.len() {
+        return Err(corrupt("trigger"));
+    }
+    let mut fire_records = FireRecordReader::new(lane);
+    unfinished
+        .into_iter()
+        .zip(values)
+        .map(|(position, value)| decode_due_row(store, &mut fire_records, lane, position, &value))
+        .collect()
+}

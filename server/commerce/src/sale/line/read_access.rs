@@ -1,0 +1,101 @@
+//! Enforces the setting `restrict_reads` of a sale's waiting line: users may read its dates and seats only while their
+//! place (their entry in the line) is ACTIVE, which means that they have been let in.
+
+use domain::sale::{self, PlaceState, State};
+use node::call::Call;
+use node::error::Error;
+use node::wire::status::Reason;
+use proto::sale::v1;
+use rpc::auth::caller::Caller;
+
+use super::token::PlaceRef;
+use crate::sale::SaleHandler;
+
+/// Stands for a caller without a key or a session. No user id has a space.
+const PUBLIC_USER: &str = "public caller";
+
+/// The user for whom a request reads. Both fields are empty if the seller reads.
+#[derive(Clone, Copy)]
+pub(crate) struct SaleReader<'a> {
+    pub user: &'a str,
+    pub line_token: &'a str,
+}
+
+/// Fills the field `user_id` of a customer's request, so that it cannot pass for the seller's or another user's.
+pub(crate) fn bind_reader_id(caller: &Caller, user_id: &mut String) -> Result<(), Error> {
+    if matches!(caller, Caller::Public(_)) {
+        PUBLIC_USER.clone_into(user_id);
+    }
+    caller.bind_user_id(user_id)
+}
+
+impl SaleHandler {
+    /// Rejects a reader who may not see the dates and seats of a sale.
+    pub(crate) async fn check_read_access(
+        &self,
+        namespace: &str,
+        sale: &str,
+        reader: SaleReader<'_>,
+        call: Call,
+    ) -> Result<(), Error> {
+        let Some(state) = self.place_state_if_denied(namespace, sale, reader, call).await? else { return Ok(()) };
+        let partition = self.node.partition_of(namespace, sale).number();
+        Err(Error::Domain { partition, refusal: sale::not_admitted_error(state) })
+    }
+
+    /// Returns the state of the reader's place if the reader may not see the dates and seats of a sale, and otherwise
+    /// `None`. The state is `Unspecified` for a reader who has no place.
+    pub(crate) async fn place_state_if_denied(
+        &self,
+        namespace: &str,
+        sale: &str,
+        SaleReader { user, line_token: token }: SaleReader<'_>,
+        call: Call,
+    ) -> Result<Option<PlaceState>, Error> {
+        if (user.is_empty() && token.is_empty()) || !self.restricts_reads(namespace, sale, call).await? {
+            return Ok(None);
+        }
+        let place_ref = match (user, token) {
+            (PUBLIC_USER, "") => return Ok(Some(PlaceState::Unspecified)),
+            (PUBLIC_USER, _) => self.identify_place(namespace, sale, token, "")?,
+            _ => self.identify_place(namespace, sale, token, user)?,
+        };
+        let state = Box::pin(self.newest_place_state(namespace, sale, place_ref.user, call)).await?;
+        Ok(Some(state).filter(|state| *state != PlaceState::Active))
+    }
+
+    async fn restricts_reads(&self, namespace: &str, sale: &str, call: Call) -> Result<bool, Error> {
+        let read = || async move {
+            // Only the sale's settings are needed, so the user is empty.
+            let (now, status) =
+                self.query_line_status(self.node.partition_of(namespace, sale), namespace, sale, "", call).await?;
+            let sale = status.map(|status| status.sale).filter(|sale| sale.state(now) != State::Closed);
+            Ok(sale.and_then(|sale| sale.line).is_some_and(|line| line.restrict_reads))
+        };
+        self.memory.restricts_reads.get_or_read(&[namespace, sale], read).await
+    }
+
+    /// Returns the state of a user's newest place. Any replica can confirm that it is ACTIVE. Only the leader can deny
+    /// it, because the user may have entered just now.
+    async fn newest_place_state(
+        &self,
+        namespace: &str,
+        sale: &str,
+        user: String,
+        call: Call,
+    ) -> Result<PlaceState, Error> {
+        let (now, status) =
+            self.query_line_status(self.node.partition_of(namespace, sale), namespace, sale, &user, call).await?;
+        if status.and_then(|status| status.place).is_some_and(|place| place.state_at(now) == PlaceState::Active) {
+            return Ok(PlaceState::Active);
+        }
+        let sale_id = sale.to_owned();
+        let user_id = user.clone();
+        let request = v1::GetPlaceRequest { namespace: namespace.to_owned(), sale_id, user_id, ..Default::default() };
+        let state = match self.read_place(namespace, &PlaceRef { user, created_generation: 0 }, &request, call).await {
+            Err(error) if Reason::NotFound.matches(&error) => v1::PlaceState::Unspecified,
+            place => place?.state(),
+        };
+        Ok(same_variant!(state, v1::PlaceState => PlaceState, [Unspecified, Waiting, Active, Completed, Expired]))
+    }
+}

@@ -1,0 +1,99 @@
+//! Reports the gifts and orders that need manual review, in alarms and metrics.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use domain::review::ReviewList;
+
+use super::report::Survey;
+use crate::metrics::gauges::MetricsPage;
+use crate::node::Node;
+use crate::partition::Replica;
+use crate::time::clock::sleep_until_aligned_tick;
+
+const COUNT_EVERY: Duration = Duration::from_secs(1);
+/// The most records of a list that are counted in one partition.
+const RECORDS_MAX: usize = 10_000;
+/// The most namespaces of a list in a node's health report, which must stay small.
+const NAMESPACES_MAX: usize = 64;
+
+/// Returns an alarm for each list and namespace, with its number of records in the whole cluster.
+pub fn alarms(survey: &Survey) -> Vec<String> {
+    let mut totals: BTreeMap<_, u64> = BTreeMap::new();
+    for report in survey.values().flatten() {
+        let lists = [(ReviewList::Gifts, &report.gifts_in_review), (ReviewList::Orders, &report.orders_in_review)];
+        for (list, counts) in lists {
+            for (namespace, count) in counts {
+                *totals.entry((list, namespace)).or_default() += count;
+            }
+        }
+    }
+    totals.into_iter().map(|((list, namespace), count)| alarm(list, namespace, count)).collect()
+}
+
+fn alarm(list: ReviewList, namespace: &str, count: u64) -> String {
+    let (records, command) = match list {
+        ReviewList::Gifts => ("gifts", "gift attention"),
+        ReviewList::Orders => ("orders", "order list --attention"),
+    };
+    format!(
+        "{records} of namespace {namespace} need manual review: {count} waiting; run `bosingak -n {namespace} {command}`"
+    )
+}
+
+/// Keeps the counts for this node's health report current, because a report must not wait for the disk.
+pub(crate) async fn keep_counts_current(node: Node) {
+    loop {
+        sleep_until_aligned_tick(COUNT_EVERY).await;
+        let led_replicas = node.led_replicas();
+        let gifts = count_by_namespace(ReviewList::Gifts, &led_replicas);
+        let orders = count_by_namespace(ReviewList::Orders, &led_replicas);
+        let mut reports = node.cluster().reports.lock();
+        reports.gifts_in_review = gifts.into_iter().take(NAMESPACES_MAX).collect();
+        reports.orders_in_review = orders.into_iter().take(NAMESPACES_MAX).collect();
+    }
+}
+
+/// Writes the counts of the partitions that this node leads.
+pub fn write_gauges(page: &mut MetricsPage, led_replicas: &[Replica]) {
+    let gifts_help = "Gifts that need manual review (`bosingak gift attention`). Labels: namespace.";
+    let orders_help = "Orders that need manual review (`bosingak order list --attention`). Labels: namespace.";
+    for (list, name, help) in [
+        (ReviewList::Gifts, "bosingak_gifts_attention", gifts_help),
+        (ReviewList::Orders, "bosingak_orders_attention", orders_help),
+    ] {
+        page.begin_gauge(name, help);
+        for (namespace, count) in count_by_namespace(list, led_replicas) {
+            page.add_sample(&[("namespace", namespace)], count as f64);
+        }
+    }
+}
+
+fn count_by_namespace(list: ReviewList, led_replicas: &[Replica]) -> BTreeMap<String, u64> {
+    let mut totals = BTreeMap::new();
+    for partition in led_replicas {
+        // A replica that is being opened cannot be read, and is skipped.
+        for (namespace, count) in
+            partition.read_local(|rows| list.count_by_namespace(rows, RECORDS_MAX)).unwrap_or_default()
+        {
+            *totals.entry(namespace).or_default() += count;
+        }
+    }
+    totals
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::health::report::HealthReport;
+
+    #[test]
+    fn all_nodes_share_one_alarm() {
+        let report =
+            |count| HealthReport { orders_in_review: [("shop".to_owned(), count)].into(), ..HealthReport::default() };
+        let survey = Survey::from([(1, Ok(report(10))), (2, Ok(report(20)))]);
+        let text =
+            "orders of namespace shop need manual review: 30 waiting; run `bosingak -n shop order list --attention`";
+        assert_eq!(alarms(&survey), [text]);
+    }
+}

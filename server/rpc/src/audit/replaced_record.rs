@@ -1,0 +1,114 @@
+//! Reads the record that an audited call replaces, so that its entry can show what differs. The request alone does not
+//! show a field that it clears, and the one change in a long list would not fit.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use node::call::Call;
+use node::error::Error;
+use prost::{Message, Name};
+use proto::calls::Request;
+use proto::product::v1::{GetProductRequest, Product, PutProductRequest};
+use proto::sale::v1::{GetSaleRequest, PutSaleRequest};
+use proto::series::v1::{
+    DayOff, GetCalendarRequest, GetSeriesRequest, Missed, Overlap, PutCalendarRequest, PutSeriesRequest, Series,
+};
+use proto::v1::{LocalTimePolicy, Priority};
+use protojson::prost_reflect::{DynamicMessage, ReflectMessage};
+
+use super::subject::Replacement;
+use super::{AuditLog, to_dynamic};
+use crate::calls::CallHandler;
+
+/// The timeout of the read. Without a result, the entry summarizes the request.
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl AuditLog {
+    /// Returns the record that a request replaces and its new form, or `None` for any other request.
+    pub(super) async fn read_replacement(
+        &self,
+        request: &DynamicMessage,
+        calls: &[Arc<CallHandler>],
+        call: Call,
+    ) -> Option<Replacement> {
+        match request.descriptor().name() {
+            "PutSaleRequest" => {
+                let mut put: PutSaleRequest = request.transcode_to().ok()?;
+                let after = self.commerce.normalized_sale_settings(put.sale.take()?)?;
+                let get = GetSaleRequest {
+                    namespace: put.namespace.clone(),
+                    sale_id: after.id.clone(),
+                    ..Default::default()
+                };
+                let before = read_stored(calls, get, call)
+                    .await?
+                    .sale
+                    .and_then(|sale| self.commerce.normalized_sale_settings(sale));
+                Replacement::from_records(before, after, |sale| PutSaleRequest { sale: Some(sale), ..put.clone() })
+            }
+            "PutProductRequest" => {
+                let mut put: PutProductRequest = request.transcode_to().ok()?;
+                let after = self.commerce.normalized_product_settings(put.product.take()?);
+                let get = GetProductRequest { namespace: put.namespace.clone(), id: after.id.clone() };
+                Replacement::from_records(read_stored(calls, get, call).await?.product, after, |product| {
+                    PutProductRequest { product: Some(Product { version: 0, ..product }), ..put.clone() }
+                })
+            }
+            "PutSeriesRequest" => {
+                let mut put: PutSeriesRequest = request.transcode_to().ok()?;
+                let after = with_defaults(put.series.take()?);
+                let get = GetSeriesRequest { namespace: put.namespace.clone(), id: after.id.clone() };
+                Replacement::from_records(read_stored(calls, get, call).await?.series, after, |series| {
+                    PutSeriesRequest { series: Some(Series { status: None, ..series }), ..put.clone() }
+                })
+            }
+            "PutCalendarRequest" => {
+                let mut put: PutCalendarRequest = request.transcode_to().ok()?;
+                let after = std::mem::take(&mut put.days);
+                // Year 0 returns the added days of all years.
+                let get = GetCalendarRequest { namespace: put.namespace.clone(), id: put.id.clone(), year: 0 };
+                let before = read_stored(calls, get, call).await?.calendar;
+                let before = before.map(|calendar| calendar.days.into_iter().filter(|day| !day.built_in).collect());
+                Replacement::from_records(before, after, |days| PutCalendarRequest { days, ..put.clone() })
+            }
+            _ => None,
+        }
+    }
+}
+
+impl Replacement {
+    fn from_records<T, R: Name>(before: Option<T>, after: T, to_request: impl Fn(T) -> R) -> Option<Replacement> {
+        let before = before.and_then(|before| to_dynamic(&to_request(before)));
+        Some(Replacement { before, after: to_dynamic(&to_request(after))? })
+    }
+}
+
+/// Fills in the defaults that `series.proto` states. A stored series has them, so an omitted field is not a change.
+fn with_defaults(mut series: Series) -> Series {
+    let or_default = |given: i32, default: i32| if given == 0 { default } else { given };
+    series.clock_change = or_default(series.clock_change, LocalTimePolicy::Compatible.into());
+    series.missed = or_default(series.missed, Missed::Latest.into());
+    series.overlap = or_default(series.overlap, Overlap::Skip.into());
+    if let Some(trigger) = &mut series.trigger {
+        trigger.priority = or_default(trigger.priority, Priority::Normal.into());
+    }
+    if !series.calendars.is_empty() || !series.weekend.is_empty() {
+        series.day_off = or_default(series.day_off, DayOff::Skip.into());
+    }
+    if series.day_off != 0 && series.weekend.is_empty() {
+        series.weekend = if series.day_off() == DayOff::Skip { "NONE" } else { "SAT,SUN" }.to_owned();
+    }
+    series
+}
+
+/// Makes a call. Returns an empty response if the record does not exist, and `None` after any other error.
+async fn read_stored<R: Request>(calls: &[Arc<CallHandler>], request: R, call: Call) -> Option<R::Response> {
+    let handler = calls.iter().find(|handler| handler.declaration.path == R::CALL.path)?;
+    let timeout = READ_TIMEOUT.min(call.time_left() / 4);
+    let answer = handler.answer(request.encode_to_vec().into(), Call::with_timeout(timeout));
+    let is_missing = |error: Error| tonic::Status::from(error).code() == tonic::Code::NotFound;
+    match tokio::time::timeout(timeout, answer).await.ok()? {
+        Ok(response) => R::Response::decode(response).ok(),
+        Err(error) => is_missing(error).then(R::Response::default),
+    }
+}

@@ -1,0 +1,42 @@
+//! The lookups that authentication and the audit log need from the commerce handlers.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use node::call::Call;
+use node::error::Error;
+
+use super::caller::Caller;
+use super::session_token::SessionToken;
+
+/// Access to users, sessions and vouchers. This is a trait, because its implementation is in a higher crate.
+#[tonic::async_trait]
+pub trait CommerceLookups: Send + Sync {
+    /// Fails if the session of a token has ended.
+    async fn check_session(&self, token: &SessionToken) -> Result<(), Error>;
+
+    /// Rejects one more stream of a user who has too many on this node.
+    fn check_stream_limit(&self, token: &SessionToken) -> Result<(), Error>;
+
+    /// Resolves when a session has ended, or can no longer be checked.
+    fn wait_for_session_end(&self, token: Arc<SessionToken>) -> BoxFuture<'static, Error>;
+
+    /// Restricts the request of a user, or of a caller in a public namespace, to that caller's own records.
+    async fn restrict_to_own_records(&self, caller: &Caller, method: &str, message: Bytes) -> Result<Bytes, Error>;
+
+    /// Returns the id of the user with this login or id. Returns `None` if there is none, or no replica responds.
+    async fn find_user_id(&self, namespace: &str, login_or_id: &str, call: Call) -> Option<String>;
+
+    /// Returns the hash under which a voucher code is stored.
+    fn voucher_code_hash(&self, namespace: &str, code: &str) -> Result<Bytes, Error>;
+
+    /// Returns the hash under which a gift code is stored.
+    fn gift_code_hash(&self, namespace: &str, code: &str) -> Result<Bytes, Error>;
+
+    /// Returns the settings of a sale with all defaults and without counters, or `None` if they are invalid.
+    fn normalized_sale_settings(&self, sale: proto::sale::v1::Sale) -> Option<proto::sale::v1::Sale>;
+
+    /// Returns the settings of a product with all defaults.
+    fn normalized_product_settings(&self, product: proto::product::v1::Product) -> proto::product::v1::Product;
+}

@@ -1,0 +1,59 @@
+//! Releases up to 0.3.0 [rounded](protojson::legacy_rounded_payload) the numbers in `payloadJson` before storing it. A
+//! retry after an upgrade has the exact numbers, and would look like a different request. This module recognizes such
+//! retries of transactions and series. [`EncodedRequest`](super::EncodedRequest) does the same for single triggers.
+
+use bytes::Bytes;
+use node::admission::TriggerIntake;
+use node::error::Error;
+use node::time::zones::TimeZones;
+use proto::v1;
+use proto::v1::operation::Operation as ProtoOperation;
+use rpc::calls::LeaderContext;
+use scheduler::command::{Change, Transact};
+
+/// Returns the command of a transaction with its exact payloads, but with the fingerprints of the rounded ones. Returns
+/// `None` if rounding changes no payload.
+pub(crate) fn transact_with_rounded_fingerprints(exact: v1::TransactRequest, zones: &TimeZones) -> Option<Transact> {
+    let mut rounded = exact.clone();
+    for operation in &mut rounded.operations {
+        if let Some(ProtoOperation::Schedule(request)) = &mut operation.operation
+            && let Some(payload) = protojson::legacy_rounded_payload(&request.payload)
+        {
+            request.payload = payload.into();
+        }
+    }
+    if rounded == exact {
+        return None;
+    }
+    let mut command = super::transact_command(exact, zones).ok()?;
+    let rounded = super::transact_command(rounded, zones).ok()?;
+    for (operation, rounded) in command.operations.iter_mut().zip(rounded.operations) {
+        if let (Some(Change::Schedule(schedule)), Some(Change::Schedule(rounded))) =
+            (&mut operation.change, rounded.change)
+        {
+            schedule.fingerprint = rounded.fingerprint;
+        }
+    }
+    Some(command)
+}
+
+/// Encrypts the payload of a series, if its namespace requires that. If the expected version is outdated, the request
+/// can only be a retry, and takes the stored payload if that is the rounded form of its own. Any other request stores
+/// the exact payload.
+pub(crate) fn encrypt_series_payload(
+    intake: &TriggerIntake<'_>,
+    leader: LeaderContext<'_>,
+    id: &str,
+    expected_version: u64,
+    payload: &mut Bytes,
+) -> Result<(), Error> {
+    let rounded = if expected_version == 0 { None } else { protojson::legacy_rounded_payload(payload) };
+    intake.encrypt_payload(id, payload)?;
+    let Some(mut rounded) = rounded.map(Bytes::from) else { return Ok(()) };
+    intake.encrypt_payload(id, &mut rounded)?;
+    let stored = leader.replica.point_read_local(|rows| domain::series::get(rows, leader.namespace, id))?;
+    if stored.is_some_and(|series| series.version > expected_version && series.settings.template.payload == rounded) {
+        *payload = rounded;
+    }
+    Ok(())
+}

@@ -1,0 +1,135 @@
+//! The occurrences that series will run in the near future. Series with the same dates are calculated only once.
+
+use std::collections::BTreeMap;
+
+use domain::series::{self, Series, Settings, State, Template};
+use node::time::zones::TimeZones;
+use prost::Message;
+use scheduler::store::{Read, StoreError};
+
+use super::calendar::RuleCalendar;
+use super::days_off::CalendarSnapshot;
+use super::plan;
+
+/// Active series of one namespace that differ in nothing but their ids and payloads.
+#[derive(Clone, prost::Message)]
+pub(crate) struct SeriesGroup {
+    /// Only the rule, the overlap policy, the topic, the priority and the exclusions are set.
+    #[prost(message, required, tag = "1")]
+    pub series: Series,
+    #[prost(uint64, tag = "2")]
+    pub series_count: u64,
+    /// The number of them that have a date which is due and has not run yet.
+    #[prost(uint64, tag = "3")]
+    pub overdue_count: u64,
+}
+
+/// Returns the series of a partition that have a date up to `until`, each with its namespace.
+pub(crate) fn read_series_groups(
+    rows: &dyn Read,
+    is_wanted: impl Fn(&str) -> bool,
+    (now, until): (u64, u64),
+) -> Result<Vec<(String, SeriesGroup)>, StoreError> {
+    let mut groups = BTreeMap::new();
+    series::for_each(rows, |namespace, series| {
+        let next = series.next_date.as_ref().map_or(0, |next| next.at);
+        let is_overdue =
+            series.buffered_date.is_some() || series.date_from_previous_rule.is_some() || (1..=now).contains(&next);
+        if is_wanted(namespace) && series.state() == State::Active && (is_overdue || next <= until) {
+            let Settings { rule, overlap, template: Template { topic, priority, .. }, .. } = series.settings;
+            let template = Template { topic, priority, ..Template::default() };
+            let settings = Settings { rule, overlap, template, ..Settings::default() };
+            let series = Series { settings, excluded: series.excluded, ..Series::default() };
+            let key = (namespace.to_owned(), series.encode_to_vec());
+            let group = groups.entry(key).or_insert(SeriesGroup { series, series_count: 0, overdue_count: 0 });
+            group.series_count += 1;
+            group.overdue_count += u64::from(is_overdue);
+        }
+        Ok(())
+    })?;
+    Ok(groups.into_iter().map(|((namespace, _), group)| (namespace, group)).collect())
+}
+
+/// Returns the timestamps of the dates that run after `now` and up to `until`. `rows` must have the calendars of the
+/// namespace. Returns `None` if this node cannot calculate them.
+pub(crate) fn run_timestamps(
+    rows: &dyn Read,
+    zones: &TimeZones,
+    (namespace, series): (&str, &Series),
+    (now, until): (u64, u64),
+) -> Option<Vec<u64>> {
+    let rule = &series.settings.rule;
+    let calendar = RuleCalendar::from_rule(rule, zones)
+        .ok()?
+        .with_named_calendars(CalendarSnapshot::read(rows, namespace, rule).ok()?);
+    let mut timestamps = Vec::new();
+    let mut after = now;
+    while let Some(first) = calendar.dates(after, until).next().map(|first| first.date) {
+        let last = calendar.day_bounds(calendar.day_of(first.at)).1.clamp(first.at, until);
+        match calendar.regular_day_timestamps(first.at, last) {
+            // The whole day is off or excluded.
+            Some(_)
+                if first.is_day_off || series.excluded.iter().any(|day| calendar.belongs_to_day(&first, &day.name)) => {
+            }
+            Some(mut day) => {
+                series.excluded.iter().for_each(|date| day.retain(|at| *at != date.at));
+                timestamps.append(&mut day);
+            }
+            None => {
+                let day = calendar
+                    .dates(after, last)
+                    .filter(|occurrence| plan::will_run(series, &calendar, &occurrence.date));
+                timestamps.extend(day.map(|occurrence| occurrence.date.at));
+            }
+        }
+        after = last;
+    }
+    Some(timestamps)
+}
+
+#[cfg(test)]
+mod tests {
+    use domain::series::{Date, DaysOff, Rule};
+    use proto::series::v1::DayOff;
+    use scheduler::memory::MemoryStore;
+
+    use super::*;
+
+    /// The days cover a clock change in each direction, weekends and an exclusion.
+    #[test]
+    fn the_dates_are_those_that_the_timer_runs() {
+        let zones = TimeZones::bundled();
+        let rows = MemoryStore::default();
+        let rules = ["*/20 * * * *", "30 2 * * *", "0 9-17 * * 1-5", ""].map(|cron| Rule {
+            cron: cron.into(),
+            every_s: if cron.is_empty() { 5_000 } else { 0 },
+            zone: "Europe/Berlin".into(),
+            ..Rule::default()
+        });
+        let weekend = |policy: DayOff| Some(DaysOff { calendars: Vec::new(), weekend: 0x60, policy: policy.into() });
+        let mut compared = 0;
+        for (rule, days_off) in rules.iter().flat_map(|rule| [None, weekend(DayOff::Skip)].map(|off| (rule, off))) {
+            for (start, hours) in ["2036-03-27T10:07:00Z", "2036-10-23T10:07:00Z"].iter().flat_map(|start| {
+                (0..120).step_by(17).map(move |hours: u64| (start.parse::<jiff::Timestamp>().unwrap(), hours))
+            }) {
+                let now = start.as_millisecond() as u64 + hours * 3_600_000;
+                let mut series = Series { handled_until: now, ..Series::default() };
+                let until = now + 86_400_000;
+                series.settings.rule = Rule { days_off: days_off.clone(), ..rule.clone() };
+                let calendar = RuleCalendar::from_rule(&series.settings.rule, &zones).unwrap();
+                let second = calendar.dates(now, until).nth(1).map(|found| found.date);
+                series.excluded =
+                    second.into_iter().chain([Date { name: "2036-03-28".into(), ..Date::default() }]).collect();
+                let running = plan::next_runs(&series, &calendar, now, 80).into_iter().map(|found| found.date.at);
+                let expected: Vec<u64> = running.filter(|at| *at <= until).collect();
+                compared += expected.len();
+                assert_eq!(
+                    run_timestamps(&rows, &zones, ("shop", &series), (now, until)),
+                    Some(expected),
+                    "{series:?}"
+                );
+            }
+        }
+        assert!(compared > 1_000, "{compared}");
+    }
+}

@@ -1,0 +1,356 @@
+//! Reads one partition's input to the verdict on the next 24 hours, its *evidence*: each topic's expected work,
+//! settings and executors. The leader takes it from the wheel, the counters and the dispatcher's status, so its cost
+//! does not grow with the number of triggers.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+
+use node::cluster::queries::Query;
+use node::error::Error;
+use node::leadership::canary;
+use node::leadership::dispatch::DispatchStatus;
+use node::partition::{Replica, backlog};
+use node::validate::RESERVED_PREFIX;
+use proto::v1::Pause;
+use scheduler::command::TopicSettings;
+use scheduler::lane::{Class, LaneId, Position, TopicId};
+use scheduler::read::ListQuery;
+use scheduler::record::{EVERY_NAMESPACE, Topic};
+use scheduler::store::{Read, StoreError};
+use scheduler::time::Timestamp;
+use scheduler::wheel::Wheel;
+use scheduler::{keys, read};
+
+use super::{LOOKAHEAD_MS, follow_on};
+use crate::series::upcoming::{self, SeriesGroup};
+use crate::topics::{delivery, pause};
+
+/// The most wheel slots of a partition whose rows are read for more exact due times.
+const NARROWED_SLOTS_MAX: usize = 64;
+/// The most dead letters of a topic that are read in a partition with blocked work.
+const DEAD_LETTERS_MAX: usize = 1_000;
+
+/// A namespace and the name of a topic.
+pub(super) type NamespacedTopic = (String, String);
+
+/// Asks for the evidence on one namespace, or on all.
+#[derive(prost::Message)]
+pub(super) struct EvidenceQuery {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+}
+
+#[derive(prost::Message)]
+pub(super) struct PartitionEvidence {
+    #[prost(message, repeated, tag = "1")]
+    pub topics: Vec<TopicEvidence>,
+    /// Its leader is so new that executors may not have connected yet.
+    #[prost(bool, tag = "2")]
+    pub has_new_leader: bool,
+}
+
+/// A topic in one partition. It may not exist there until its first trigger is scheduled.
+#[derive(prost::Message)]
+pub(super) struct TopicEvidence {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub name: String,
+    #[prost(message, required, tag = "3")]
+    pub settings: TopicSettings,
+    #[prost(uint64, tag = "4")]
+    pub settings_version: u64,
+    #[prost(message, optional, tag = "5")]
+    pub pause: Option<Pause>,
+    /// The work that has not been dispatched, whether or not it is due.
+    #[prost(message, repeated, tag = "6")]
+    pub cells: Vec<DueCell>,
+    #[prost(message, repeated, tag = "7")]
+    pub series: Vec<SeriesGroup>,
+    /// The number of triggers that each trigger of this topic creates in other topics.
+    #[prost(btree_map = "string, double", tag = "8")]
+    pub follow_on_per_trigger: BTreeMap<String, f64>,
+    /// A bit for each class of lane that has work.
+    #[prost(uint32, tag = "9")]
+    pub lane_class_bits: u32,
+    #[prost(uint64, tag = "10")]
+    pub running: u64,
+    /// The triggers that are due and have not been dispatched, and for how long the oldest has been due.
+    #[prost(uint64, tag = "11")]
+    pub waiting: u64,
+    #[prost(uint64, tag = "12")]
+    pub longest_wait_ms: u64,
+    /// The blocked triggers that are due in the next 24 hours or before, and for how long the oldest has been due.
+    #[prost(uint64, tag = "13")]
+    pub blocked: u64,
+    #[prost(uint64, tag = "14")]
+    pub longest_blocked_ms: u64,
+    /// Also true for a worker between two polls.
+    #[prost(bool, tag = "15")]
+    pub has_executor: bool,
+    /// The connected executors, each with the number of deliveries that it accepts at once.
+    #[prost(btree_map = "string, uint32", tag = "16")]
+    pub credit_by_executor: BTreeMap<String, u32>,
+    /// The number of jobs that each executor runs at once. Field 17 is retired.
+    #[prost(btree_map = "string, uint32", tag = "18")]
+    pub handlers_by_executor: BTreeMap<String, u32>,
+    /// The dead letters and the triggers that are being retried.
+    #[prost(uint64, tag = "19")]
+    pub dead_or_retrying: u64,
+    /// The dead letters that other triggers wait for.
+    #[prost(uint64, tag = "20")]
+    pub blocking_dead_letters: u64,
+}
+
+/// Triggers that are due from `from` up to and including `to`.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub(super) struct DueCell {
+    #[prost(uint64, tag = "1")]
+    pub from: u64,
+    #[prost(uint64, tag = "2")]
+    pub to: u64,
+    #[prost(uint64, tag = "3")]
+    pub certain_count: u64,
+    /// The number of triggers that may come in addition.
+    #[prost(uint64, tag = "4")]
+    pub possible_count: u64,
+}
+
+impl DueCell {
+    pub fn worst_case_count(&self) -> u64 {
+        self.certain_count + self.possible_count
+    }
+}
+
+/// The counts that are taken from the wheel, while it is locked.
+pub(super) struct WheelCounts {
+    /// For each topic, the first and the last due time of each wheel slot, and its number of triggers.
+    deliverable_slots: BTreeMap<TopicId, Vec<(u64, u64, u64)>>,
+    /// The number of triggers in each lane that are not due yet.
+    not_due_by_lane: BTreeMap<LaneId, u64>,
+    blocked_slots: BTreeMap<TopicId, Vec<(u64, u64, u64)>>,
+}
+
+impl WheelCounts {
+    pub fn of(wheel: &Wheel, now: u64) -> WheelCounts {
+        let until = Timestamp::from_millis(now + LOOKAHEAD_MS);
+        WheelCounts {
+            deliverable_slots: wheel.count_by_slot(until, |lane| lane.class().is_deliverable()),
+            not_due_by_lane: wheel.pending_by_lane().iter().collect(),
+            blocked_slots: wheel.count_by_slot(until, |lane| lane.class() == Class::Blocked),
+        }
+    }
+
+    fn not_due_in_lane(&self, lane: LaneId) -> u64 {
+        self.not_due_by_lane.get(&lane).copied().unwrap_or(0)
+    }
+}
+
+impl Query for EvidenceQuery {
+    const NAME: &'static str = "verdict.part";
+    const LEADER_ONLY: bool = true;
+    type Response = PartitionEvidence;
+
+    async fn run(&self, replica: &Replica) -> Result<PartitionEvidence, Error> {
+        let now = replica.current_time().as_millis();
+        let (wheel_counts, topics, snapshot) = replica.with_wheel(|wheel| WheelCounts::of(wheel, now)).await?;
+        let dispatch_state = backlog::dispatch_status(replica).await.ok_or_else(|| replica.not_leader_error())?;
+        let mut evidence =
+            replica.read_snapshot(&snapshot, |rows| self.read(rows, &topics, &wheel_counts, &dispatch_state, now))?;
+        for topic in topics.iter().filter(|topic| !topic.deleted) {
+            let part = evidence.get_mut(&(topic.namespace.clone(), topic.name.clone()));
+            if let Some(part) = part.filter(|part| part.blocked > 0) {
+                part.longest_blocked_ms =
+                    replica.longest_blocked(topic.id)?.map_or(0, |(past_due, _)| past_due.as_millis());
+            }
+        }
+        Ok(PartitionEvidence {
+            topics: evidence.into_values().collect(),
+            has_new_leader: dispatch_state.dispatcher.in_grace,
+        })
+    }
+}
+
+impl EvidenceQuery {
+    /// Returns the topics that exist or will get work. `wheel_counts` must have applied the same entries as `rows`.
+    pub fn read(
+        &self,
+        rows: &dyn Read,
+        topics: &[Topic],
+        wheel_counts: &WheelCounts,
+        dispatch_state: &DispatchStatus,
+        now: u64,
+    ) -> Result<BTreeMap<NamespacedTopic, TopicEvidence>, StoreError> {
+        let is_wanted_namespace = |namespace: &str| [EVERY_NAMESPACE, namespace].contains(&&*self.namespace);
+        let is_internal = |topic: &Topic| canary::is_canary_topic(topic) || topic.name.starts_with(RESERVED_PREFIX);
+        let topics = topics
+            .iter()
+            .filter(|topic| is_wanted_namespace(&topic.namespace) && !topic.deleted && !is_internal(topic));
+        let mut stored = Vec::new();
+        for topic in topics {
+            stored.push((topic, topic_evidence(rows, topic, wheel_counts, dispatch_state, now)?));
+        }
+        narrow_cells(rows, wheel_counts, &mut stored)?;
+
+        let mut evidence = BTreeMap::<NamespacedTopic, TopicEvidence>::new();
+        let has_blocked = stored.iter().any(|(_, part)| part.blocked > 0);
+        for (topic, mut part) in stored {
+            if has_blocked && part.dead_or_retrying > 0 {
+                let all = ListQuery::of_dead_letters(&topic.namespace);
+                let query = ListQuery { topic: Some(topic.name.clone()), limit: DEAD_LETTERS_MAX, ..all };
+                part.blocking_dead_letters =
+                    read::list(rows, &query, None)?.items.iter().filter(|letter| letter.blocks_others).count() as u64;
+            }
+            part.follow_on_per_trigger = follow_on::estimate_triggers_per_gift(rows, topic, &part.cells)?;
+            for name in part.follow_on_per_trigger.keys() {
+                evidence.entry((topic.namespace.clone(), name.clone())).or_default();
+            }
+            evidence.insert((topic.namespace.clone(), topic.name.clone()), part);
+        }
+        for (namespace, group) in upcoming::read_series_groups(rows, is_wanted_namespace, (now, now + LOOKAHEAD_MS))? {
+            evidence.entry((namespace, group.series.settings.template.topic.clone())).or_default().series.push(group);
+        }
+        for (name, cell) in follow_on::estimate_sale_triggers(rows, is_wanted_namespace, now)? {
+            evidence.entry(name).or_default().cells.push(cell);
+        }
+
+        add_executors(&mut evidence, dispatch_state);
+        let served = delivery::topics_with_executor(dispatch_state);
+        for ((namespace, name), part) in &mut evidence {
+            part.pause = pause::effective_pause(&part.settings, read::paused_namespace(rows, namespace, name)?);
+            part.has_executor = served.contains(&(namespace.as_str(), name.as_str()));
+            part.namespace = namespace.clone();
+            part.name = name.clone();
+        }
+        Ok(evidence)
+    }
+}
+
+/// Adds the credit and the handlers of each executor to the topics that it subscribes to.
+fn add_executors(evidence: &mut BTreeMap<NamespacedTopic, TopicEvidence>, dispatch_state: &DispatchStatus) {
+    for session in dispatch_state.dispatcher.sessions.iter().filter(|session| !session.draining) {
+        for (topic, handlers) in session.subscribed.iter().zip(&session.handlers) {
+            if let Some(part) = evidence.get_mut(&(session.namespace.to_string(), topic.to_string())) {
+                *part.credit_by_executor.entry(session.executor.to_string()).or_default() +=
+                    session.credit + session.in_flight;
+                part.handlers_by_executor.insert(session.executor.to_string(), *handlers);
+            }
+        }
+    }
+}
+
+fn topic_evidence(
+    rows: &dyn Read,
+    topic: &Topic,
+    wheel_counts: &WheelCounts,
+    dispatch_state: &DispatchStatus,
+    now: u64,
+) -> Result<TopicEvidence, StoreError> {
+    let mut part =
+        TopicEvidence { settings: topic.settings.clone(), settings_version: topic.version, ..TopicEvidence::default() };
+    for class in Class::ALL {
+        let lane = topic.lane(class);
+        let (live, _) = read::unfinished_and_completed_counts(rows, lane)?;
+        let due = live.saturating_sub(wheel_counts.not_due_in_lane(lane));
+        if class == Class::Dead || class.is_retry() {
+            part.dead_or_retrying += live;
+        }
+        if class == Class::Blocked {
+            part.blocked = due
+                + wheel_counts.blocked_slots.get(&topic.id).into_iter().flatten().map(|(.., count)| count).sum::<u64>();
+        } else if live > 0 && class.is_deliverable() {
+            part.lane_class_bits |= 1 << class as u32;
+            let status = dispatch_state.dispatcher.lanes.iter().find(|status| status.lane == lane);
+            let in_flight = status.map_or(0, |status| status.held as u64);
+            part.running += in_flight;
+            // Without a status, the dispatcher has finished this work since the snapshot.
+            let Some(status) = status.filter(|_| due > in_flight) else { continue };
+            let oldest = match status.oldest_ready {
+                Some(ready) => Some(ready.due.as_millis()),
+                None => oldest_waiting_due_from_rows(rows, lane, in_flight, now)?,
+            };
+            let from = oldest.unwrap_or(now).min(now);
+            part.cells.push(DueCell { from, to: now, certain_count: due - in_flight, possible_count: 0 });
+            part.waiting = part.waiting + due - in_flight;
+            part.longest_wait_ms = part.longest_wait_ms.max(now - from);
+        }
+    }
+    let slots = wheel_counts.deliverable_slots.get(&topic.id).into_iter().flatten();
+    part.cells.extend(slots.map(|&(from, to, certain)| DueCell {
+        from: from.max(now).min(to),
+        to,
+        certain_count: certain,
+        possible_count: 0,
+    }));
+    Ok(part)
+}
+
+/// Returns the due time of the oldest waiting trigger of a lane in which the dispatcher has no ready row.
+fn oldest_waiting_due_from_rows(
+    rows: &dyn Read,
+    lane: LaneId,
+    in_flight: u64,
+    now: u64,
+) -> Result<Option<u64>, StoreError> {
+    /// Rows of ended triggers may precede it.
+    const ROWS: usize = 64;
+    let end = Position::end_of(Timestamp::from_millis(now));
+    // The rows that executors hold are usually the first. Otherwise the result is too late, never too early.
+    if in_flight < ROWS as u64
+        && let Some(row) =
+            read::due_rows(rows, lane, Position::MIN, end, ROWS, usize::MAX)?.rows.get(in_flight as usize)
+    {
+        return Ok(Some(row.position.due.as_millis()));
+    }
+    let Some(released) = read::lane(rows, lane)?.released else { return Ok(None) };
+    first_due(rows, lane, released.next(), end)
+}
+
+/// Makes the time spans of the fullest cells more exact. Beyond the next hour the wheel counts by minute, so many
+/// triggers with one due time would look like steady work. A cell is cut to begin at its first trigger, and to last at
+/// most a second if all its triggers are due by then.
+fn narrow_cells(
+    rows: &dyn Read,
+    wheel_counts: &WheelCounts,
+    topics: &mut [(&Topic, TopicEvidence)],
+) -> Result<(), StoreError> {
+    let mut coarse = Vec::new();
+    for (topic, part) in topics {
+        let first_wheel_cell = part.cells.len() - wheel_counts.deliverable_slots.get(&topic.id).map_or(0, Vec::len);
+        coarse.extend(
+            part.cells[first_wheel_cell..].iter_mut().filter(|cell| cell.to > cell.from).map(|cell| (*topic, cell)),
+        );
+    }
+    if coarse.len() > NARROWED_SLOTS_MAX {
+        coarse.select_nth_unstable_by_key(NARROWED_SLOTS_MAX, |(_, cell)| Reverse(cell.certain_count));
+    }
+    for (topic, cell) in coarse.into_iter().take(NARROWED_SLOTS_MAX) {
+        let lanes = Class::ALL.into_iter().filter(|class| class.is_deliverable()).map(|class| topic.lane(class));
+        let lanes: Vec<_> = lanes.filter(|lane| wheel_counts.not_due_in_lane(*lane) > 0).collect();
+        let end = Position::end_of(Timestamp::from_millis(cell.to));
+        let first_due_from = |from: u64| -> Result<Option<u64>, StoreError> {
+            let from = Position { due: Timestamp::from_millis(from), ..Position::MIN };
+            let first_dues: Result<Vec<_>, _> = lanes.iter().map(|lane| first_due(rows, *lane, from, end)).collect();
+            Ok(first_dues?.into_iter().flatten().min())
+        };
+        let Some(from) = first_due_from(cell.from)? else { continue };
+        cell.from = from;
+        match first_due_from(from + 1)? {
+            None => cell.to = from,
+            Some(_) if first_due_from(from + 1_000)?.is_none() => cell.to = cell.to.min(from + 999),
+            Some(_) => {}
+        }
+    }
+    Ok(())
+}
+
+/// Returns the due time of the first row of a lane in a range.
+fn first_due(rows: &dyn Read, lane: LaneId, from: Position, to: Position) -> Result<Option<u64>, StoreError> {
+    let mut first = None;
+    rows.scan(&keys::trigger(lane, from.min(to)), &keys::trigger(lane, to), &mut |key, _| {
+        first = keys::position_of(key).map(|position| position.due.as_millis());
+        ControlFlow::Break(())
+    })?;
+    Ok(first)
+}
