@@ -153,6 +153,7 @@ fn place_expression(call: &DynamicMessage) -> String {
     let places = [("Record", "record"), ("Code", "code"), ("Link", "link")];
     let routing_option = places.iter().find(|(_, option)| !string_field(call, option).is_empty());
     match routing_option {
+        // The option `replica` lets any node handle the call.
         _ if bool_field(call, "replica") => "Place::Anywhere".to_owned(),
         Some((place, option)) => format!("Place::{place}({})", field_expression(&string_field(call, option))),
         None if !string_field(call, "payment").is_empty() => {
@@ -161,6 +162,7 @@ fn place_expression(call: &DynamicMessage) -> String {
         None if bool_field(call, "first_operation") => {
             "Place::Record(self.operations.first().map_or(\"\", |first| first.id()))".to_owned()
         }
+        // `Settings` is the leader of partition 0.
         None if bool_field(call, "settings") => "Place::Settings".to_owned(),
         None => "Place::Anywhere".to_owned(),
     }

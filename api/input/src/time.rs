@@ -16,6 +16,7 @@ pub const DEFAULT_ZONE: &str = "Asia/Seoul";
 pub fn parse_timestamp(input: &str) -> Option<Timestamp> {
     let text = normalize_ascii(input);
     text.parse().ok().or_else(|| {
+        // Check the syntax with the same time one year earlier, which is in range.
         format!("9998-12-{}", text.strip_prefix("9999-12-")?).parse::<Timestamp>().ok()?;
         Timestamp::from_second(Timestamp::MAX.as_second()).ok()
     })

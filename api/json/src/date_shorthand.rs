@@ -22,6 +22,7 @@ pub(crate) fn expand_to_local_time(object: RawJson<'_>) -> Result<Option<String>
         return Err(Error::without_path("expected one of date, local, at, got several"));
     }
     let text = date.decode_string().ok().flatten().unwrap_or_default();
+    // Converts a lunar date to the Gregorian calendar. `None` means that the date is not lunar.
     let solar = input::lunar_formats::to_solar(&text).map_err(|error| Error::for_field("date", error.to_string()))?;
     let day = input::time::parse_date(solar.as_deref().unwrap_or(&text))
         .ok_or_else(|| date.expected_error("a date such as 2027-02-14").with_path_prefix("date"))?;

@@ -1,4 +1,4 @@
-//! Tables with what the reader and the writer need to know about each message. They are derived once from the
+//! Lookup tables that describe each protobuf message to the JSON reader and writer. They are derived once from the
 //! descriptors.
 
 use std::collections::HashMap;
@@ -76,6 +76,7 @@ pub(crate) enum ValueKind {
     Int64,
     String,
     Bytes,
+    /// The name and the number of each value.
     Enum(Vec<(String, i32)>),
     Timestamp,
     Duration,

@@ -67,6 +67,7 @@ impl RequestReader {
     pub fn count_item(&mut self, field: &FieldLayout, count: usize) -> Result<(), Error> {
         self.items_total += 1;
         match field.items_max {
+            // Only the text of `Exceeded` is used, so its field name is empty. The callers add the path.
             Some(max) if count > max => Err(Error::without_path(Exceeded::items("", max).expected)),
             _ => self.check_total_items(),
         }
@@ -99,6 +100,7 @@ impl RequestReader {
             }
             let value_start = self.out.len();
             let field = self.encode_field(layout, key, value).map_err(|error| error.with_path_prefix(&name))?;
+            // A field outside any oneof is a group of its own.
             let oneof_group = layout.fields[field].oneof_group;
             let current = EncodedField { key, written_field_index: field, bytes: value_start..self.out.len() };
             match encoded_fields.iter_mut().find(|other| {
@@ -198,6 +200,7 @@ impl RequestReader {
                 .map_err(|error| error.with_path_prefix(&format!("[{index}]")))?;
         }
         if field.options.zero_means_none && self.out.len() == start {
+            // Protobuf cannot distinguish an empty list from an absent one, so a sentinel marks an explicit `[]`.
             wire::put_varint(&mut self.out, field.number, proto::NONE.into());
         }
         Ok(())
@@ -230,12 +233,13 @@ impl RequestReader {
         Ok(())
     }
 
-    /// Writes one value of a field. `number` differs from that of the field in a map entry.
+    /// Writes one value of a field under the field number `number`: the field's own, or 2 inside a map entry.
     fn encode_value(&mut self, field: &FieldLayout, number: u32, value: RawJson<'_>) -> Result<(), Error> {
         let ValueKind::Message(index) = field.kind else { return scalar::write(field, number, value, &mut self.out) };
         let layout = layout::by_index(index);
         let start = wire::begin_delimited(&mut self.out, number);
         if field.options.accepts_date_shorthand {
+            // The shorthand `{"date": "2027-02-14", "time": "09:30"}` becomes the member `local`.
             let local = date_shorthand::expand_to_local_time(value)?;
             let local = local.as_deref().map(|local| (Cow::Borrowed("local"), RawJson(local)));
             self.encode_message(layout, &mut value.members_except(date_shorthand::KEYS)?.chain(local))?;

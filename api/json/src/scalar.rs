@@ -67,6 +67,7 @@ fn parse_unsigned(field: &FieldLayout, value: RawJson<'_>, text: Option<&str>, m
         None => value.0.parse().ok().filter(is_whole).map(|number| number as u64),
     });
     match number.filter(|number| *number <= max) {
+        // Protobuf cannot tell an explicit 0 from an unset field, so this 0 is sent as the sentinel `proto::NONE`.
         Some(0) if field.options.zero_means_none && field.cardinality == Cardinality::Single => Ok(proto::NONE.into()),
         Some(number) => Ok(number),
         None if is_money() => Err(value.expected_error("a whole number of won such as 4500")),

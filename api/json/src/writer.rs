@@ -33,6 +33,7 @@ struct ResponseWriter<'a, 'o> {
 
 impl<'a> ResponseWriter<'a, '_> {
     fn write_message(&mut self, layout: &MessageLayout, bytes: &'a [u8]) -> Option<()> {
+        // The well-known types of `google.protobuf` have special JSON forms.
         if layout.is_well_known {
             return None;
         }
@@ -45,6 +46,7 @@ impl<'a> ResponseWriter<'a, '_> {
             if field.is_optional && matches!(raw, WireValue::Absent) {
                 continue;
             }
+            // A key such as `payloadText` repeats a bytes field as a string, if it is valid UTF-8.
             if key.spelling == KeySpelling::Text {
                 if let Ok(text) = std::str::from_utf8(raw.bytes()?) {
                     self.write_key(&key.name);
@@ -64,6 +66,8 @@ impl<'a> ResponseWriter<'a, '_> {
         Some(())
     }
 
+    /// Splits an encoded message into its fields, and pushes an entry for each onto `value_stack`. Returns `None` for
+    /// an unknown field, or for a singular one that occurs twice.
     fn push_values(&mut self, layout: &MessageLayout, mut bytes: &'a [u8]) -> Option<()> {
         let stack_start = self.value_stack.len();
         self.value_stack.resize(stack_start + layout.fields.len(), WireValue::Absent);

@@ -1,4 +1,5 @@
-//! Metadata of the declared calls: the unary calls that have the option of `bosingak/call/v1/call.proto`.
+//! Metadata of the *declared* calls: the unary calls whose .proto file gives their roles, routing and HTTP route, in
+//! the method option of `bosingak/call/v1/call.proto`.
 
 /// A declared call.
 #[derive(Clone, Copy, Debug)]

@@ -7,8 +7,8 @@
 //! # Invariants
 //!
 //! - Released field numbers, names and meanings never change.
-//! - A declared call has its route, roles and handling node only in its `.proto` file. The server and the client derive
-//!   everything else from that.
+//! - A *declared call* is a unary call with the option of `bosingak/call/v1/call.proto`. Its route, roles and handling
+//!   node are only in its `.proto` file. The server and the client derive everything else from that.
 //! - Every list and map that a request can contain declares `max_items`, or the build fails.
 //!
 //! # Modules, in reading order

@@ -1,6 +1,6 @@
 //! Writes CSV that Excel displays without changing its values.
 
-/// The byte order mark. Without it, Excel reads UTF-8 as CP949.
+/// The byte order mark. Without it, Korean Excel reads UTF-8 as the legacy encoding CP949.
 pub const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// Encodes rows as lines of CSV that end with CRLF.

@@ -40,6 +40,7 @@ pub fn to_csv_row(order: &Order) -> [String; 15] {
         escape_for_excel(&order.id),
         escape_for_excel(&order.item_id),
         escape_for_excel(&order.user_id),
+        // The sequence number among the orders of the item.
         order.number.to_string(),
         order_state(order),
         order.units.to_string(),
@@ -49,6 +50,7 @@ pub fn to_csv_row(order: &Order) -> [String; 15] {
         order.price_won.to_string(),
         order.refund_won.to_string(),
         placed_kst.unwrap_or_default().replace('T', " ").replace('Z', ""),
+        // The person who issued the order manually and free of charge, if any.
         escape_for_excel(&order.given_by),
         order.vouchers.iter().filter(|voucher| is_used(voucher)).count().to_string(),
         order.vouchers.iter().map(|voucher| voucher.spent_won).sum::<u64>().to_string(),

@@ -11,6 +11,7 @@ use crate::{Connector, Error, Pem};
 #[derive(Clone, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Access {
+    /// The path of the file, for error messages.
     #[serde(skip)]
     pub(crate) file: String,
     pub(crate) addresses: Vec<String>,
@@ -40,7 +41,7 @@ impl Access {
         Ok(Access { file, ..access })
     }
 
-    /// Returns the addresses of the seed nodes.
+    /// Returns the addresses of the nodes that a client contacts first.
     pub fn addresses(&self) -> &[String] {
         &self.addresses
     }

@@ -149,10 +149,11 @@ fn dns_names(certificate: &CertificateDer<'_>) -> Vec<String> {
 fn not_after(certificate: &CertificateDer<'_>) -> yasna::ASN1Result<i64> {
     let field = |sequence: &[u8], index: usize| {
         let fields = yasna::parse_der(sequence, |reader| reader.collect_sequence_of(|field| field.read_der()))?;
-        // The version is optional, so it is not counted.
+        // The version, whose tag is 0xa0, is optional, so it is not counted.
         let mut fields = fields.into_iter().filter(|field| field.first() != Some(&0xa0));
         fields.nth(index).ok_or(yasna::ASN1Error::new(yasna::ASN1ErrorKind::Eof))
     };
+    // `tbsCertificate` is field 0 of the certificate, `validity` is its field 3, and `notAfter` is field 1 of that.
     let validity = field(&field(certificate, 0)?, 3)?;
     yasna::parse_der(&field(&validity, 1)?, |time| match time.lookahead_tag()? {
         yasna::tags::TAG_UTCTIME => Ok(time.read_utctime()?.datetime().unix_timestamp()),

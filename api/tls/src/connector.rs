@@ -18,6 +18,7 @@ use crate::{Error, Pem, crypto_provider};
 #[derive(Clone)]
 pub struct Connector {
     inner: TlsConnector,
+    /// The source of the trusted CAs, such as a file name, for error messages.
     ca_origin: Arc<str>,
 }
 

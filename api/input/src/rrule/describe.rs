@@ -1,4 +1,4 @@
-//! Describes a rule in words.
+//! Describes a recurrence rule (RRULE) in words.
 
 use jiff::civil::Date;
 
@@ -46,7 +46,8 @@ impl Rrule {
 
     /// Describes what happens to the dates of the rule that do not always exist.
     fn describe_skip(&self) -> String {
-        // Release 0.2.0 described such rules without this text, and their descriptions must not change.
+        // Release 0.2.0 described rules without BYSETPOS, RSCALE and SKIP without this text, and their descriptions
+        // must not change.
         if self.has_only_basic_parts {
             return String::new();
         }

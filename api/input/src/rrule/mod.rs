@@ -31,6 +31,7 @@ pub struct Rrule {
     weekdays: Vec<(i32, Weekday)>,
     /// BYSETPOS. Negative positions count from the end of the period.
     set_positions: Vec<i32>,
+    /// RSCALE: the calendar in which months and years are counted.
     scale: CalendarScale,
     skip_policy: SkipPolicy,
     end: RuleEnd,
@@ -124,6 +125,7 @@ impl Rrule {
             };
             range.is_some_and(|range| {
                 let position = range.position(day);
+                // Such a weekday has two ordinals: one from the start of the range, and a negative one from its end.
                 [(position + 6) / 7, -((range.length - position) / 7 + 1)].contains(&number)
             })
         };

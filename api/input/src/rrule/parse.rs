@@ -1,4 +1,4 @@
-//! Parses the text of a rule.
+//! Parses the text of an RFC 5545 recurrence rule. `RSCALE=DANGI` selects the Korean lunar calendar.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;

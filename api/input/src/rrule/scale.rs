@@ -1,4 +1,4 @@
-//! The calendars in which a rule counts its months and years: the values of RSCALE.
+//! The calendars in which a recurrence rule counts its months and years: the values of RSCALE (RFC 7529).
 
 use jiff::civil::Date;
 

@@ -1,4 +1,5 @@
-//! The table of stored texts. Keep a row when the domain stops writing its text, because old records still have it.
+//! Translates the texts that gifts, orders and payments store, such as their events, into the English and Korean that
+//! staff read. Keep a row when `domain` stops writing its text, because old records still have it.
 
 /// The stored name of each channel, its English name and its Korean name.
 pub(super) const CHANNELS: &[[&str; 3]] = &[

@@ -85,7 +85,8 @@ pub fn parse_mapping(text: &str) -> Result<(Field, String), Message> {
     Ok((named_field.ok_or(unknown_field)?.0, header.to_owned()))
 }
 
-/// Returns the advice for a column that only seems to change the due date. It continues a sentence after "or".
+/// Returns the advice for a column that looks like a part of the due date, but may be ordinary data. It continues a
+/// sentence after "or".
 pub(super) fn advice_to_map_as_plain_data(header: &str) -> Message {
     message!(
         cli: "pass --column \"other={header}\" if it does not concern the due date",

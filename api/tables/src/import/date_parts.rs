@@ -67,6 +67,8 @@ pub fn check_zones(table: &Table, rows: &[&Row], date_field: Field, settings: &S
                 Some(_) => Message::verbatim(""),
             };
             let alternative = advice_to_map_as_plain_data(header);
+            // The brackets list the nested messages. The texts are for the CLI, the English console and the Korean
+            // console.
             return Err(message!(
                 [fix, alternative]
                 cli: "the time in row {number} would be read in {used_zone}, but {header:?} holds {text:?}: {fix}use \

@@ -52,6 +52,7 @@ impl DueTime {
         if let Some(moment) = input::time::parse_human_timestamp(&text) {
             let has_single_time = field == Field::Time || cells.read_field(Field::Time).is_empty();
             cells.require(has_single_time, Field::Time, expected_single_time());
+            // In `22:00-06:00`, the offset looks like the end of a range, because it has the same form as the time.
             let range_ends = text.split_once(' ').and_then(|(_, time)| time.split_once('-'));
             let ambiguity =
                 range_ends.filter(|(start, end)| start.len() == end.len()).map(|_| Ambiguity::OffsetOrRange);
@@ -111,7 +112,7 @@ impl std::fmt::Display for DueTime {
     }
 }
 
-/// Returns the warnings about due times that the file does not determine. Each due time comes with its row number.
+/// Returns the warnings about due times that had to be guessed. Each due time comes with its row number.
 pub fn ambiguity_warnings<'a>(rows: impl Iterator<Item = (u32, &'a DueTime)> + Clone) -> Vec<Message> {
     let warning = |ambiguity| {
         let text = match ambiguity {

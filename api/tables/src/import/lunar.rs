@@ -39,6 +39,7 @@ let cause = error.message();
 /// lunar date is invalid.
 pub fn to_solar(cells: &mut RowCells<'_>, lunar_columns: &LunarColumns, field: Field) -> Option<String> {
     let date_text = cells.read_field(field);
+    // The prefix marks the date as lunar for the parser, or is empty.
     let (prefix, text) = match cells
         .columns
         .for_field(field)

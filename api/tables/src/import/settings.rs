@@ -17,7 +17,7 @@ pub struct Settings {
     pub date_order: Option<DateOrder>,
     /// The time of day for dates that have none.
     pub default_time_of_day: Option<SignedDuration>,
-    /// The audience for which the errors of rows are worded.
+    /// Whether the errors of rows are worded for the CLI or the console, and in which language.
     pub audience: Audience,
 }
 

@@ -48,6 +48,8 @@ impl ImportTable {
     /// Reads a file, and finds the columns that make up the due time. The rows are checked later.
     pub fn read(bytes: &[u8], settings: &Settings) -> Result<ImportTable, Message> {
         let ReadOptions { sheet, column_mappings: columns, ignored_headers: ignored } = &settings.read_options;
+        // The mappings `lunar=HEADER` and `other=HEADER` may each name several columns. They are set aside as
+        // declarations, and applied after the table is read.
         let is_declared = |(field, _): &(Field, String)| MAPPING_ONLY_FIELDS.iter().any(|(other, _)| other == field);
         let (declared, columns): (Vec<_>, Vec<_>) = columns.iter().cloned().partition(is_declared);
         let read_options =
@@ -115,7 +117,8 @@ impl ImportTable {
         Ok(())
     }
 
-    /// Applies `--column other=HEADER`, and returns the indexes of the columns of `--column lunar=HEADER`.
+    /// Marks the columns of `--column other=HEADER` as plain data. Returns the indexes of the columns of `--column
+    /// lunar=HEADER`, which say whether a date is lunar.
     fn apply_declarations(&mut self, declared: &[(Field, String)]) -> Result<Vec<usize>, Message> {
         let mut indexes_by_header = BTreeMap::<String, Vec<usize>>::new();
         for column in self.table.columns.all().iter().filter(|_| !declared.is_empty()) {
@@ -160,6 +163,7 @@ impl ImportTable {
     /// Returns the warnings about rows and columns that may not be read as intended.
     pub fn warnings<K: RowKind>(&self) -> Vec<Message> {
         let has_payload = K::builds_payload_from_columns(&self.table.columns);
+        // The closure returns whether a column is used.
         let mut warnings = self.table.warning_messages(|column| {
             has_payload || K::is_request_column(column) || self.lunar_columns.applies_or_warns_about(column)
         });
@@ -196,7 +200,7 @@ impl ImportTable {
         others.filter(|_| has_payload).map(|column| column.header.as_str()).collect()
     }
 
-    /// Returns an entry and a request for each row. The request of an invalid row must not be used.
+    /// Returns a report entry and a request for each row. The request of an invalid row must not be used.
     pub fn entries_and_requests<K: RowKind>(
         &self,
         kind: &mut K,
@@ -265,6 +269,7 @@ impl ImportTable {
         let mut rows_by_id = BTreeMap::new();
         let read_row = move |row: &Row| {
             let mut cells = RowCells::new(&self.table.columns, row, settings);
+            // 128 is the length limit.
             let id = format!("{}{}", settings.id_prefix, cells.read_identifier(Field::Id, 128));
             let first_row = *rows_by_id.entry(id.clone()).or_insert(row.number);
             if first_row != row.number {

@@ -2,6 +2,8 @@
 //!
 //! A date without a time is due at midnight. If the time is in a column whose header is not known, a whole campaign
 //! would be sent at night. So a column that clearly holds the time is used, and one that may hold it is an error.
+//!
+//! In Korean, 시 is "hour" or "o'clock", 분 is "minute", and 시각 and 시간 are "time".
 
 use jiff::SignedDuration;
 
@@ -120,6 +122,7 @@ fn find_time_column<'a>(table: &'a Table, dates: &DateSource<'_>) -> Result<Opti
                 None => message!("write times such as 18:30 and ", "값을 18:30 형식으로 고치고 "),
                 Some(_) => Message::verbatim(""),
             };
+            // `[fix]` lists the nested messages. The texts are for the CLI, and for the console in English and Korean.
             return Err(message!(
                 [fix]
                 cli: "the date in row {number} has no time of day, but {header:?} holds {text:?}: {fix}use that \

@@ -1,4 +1,7 @@
-//! Imports rows as triggers.
+//! Imports the rows of a spreadsheet as triggers.
+//!
+//! `message!` takes an English and a Korean text. Before them, `cli:` gives another text for the command line, and
+//! brackets list the variables that are messages themselves.
 
 use std::collections::BTreeMap;
 

@@ -33,6 +33,7 @@ pub(super) fn is_digits(text: &str) -> bool {
 
 /// Returns the reason if a cell holds something else than the value that its author meant.
 pub fn bad_value_error(text: &str) -> Option<Message> {
+    // `#####` is a value that was too wide for its column, and `Err:5NN` is an error of LibreOffice.
     let is_error = ERRORS.contains(&text)
         || text.len() >= 5 && text.bytes().all(|byte| byte == b'#')
         || text.strip_prefix("Err:5").is_some_and(|code| code.len() == 2 && is_digits(code));

@@ -117,7 +117,7 @@ impl<F: Field> Columns<F> {
             };
             let field = fields_by_header.field(&header);
             let has_note = field.is_some() && !fields_by_header.0.contains_key(&normalize_header(&header));
-            // Exports often start with a running number that has no header.
+            // Exports often start with a column of row numbers that has no header. It is left out.
             if has_header || field.is_some() || index > 0 || !is_running_number(rows) {
                 columns.push(Column { index, header, has_header, has_bracketed_note: has_note, field });
             }
@@ -174,7 +174,7 @@ impl<F: Field> Columns<F> {
         &self.0
     }
 
-    /// Gives a field to the column with this index, for a command that recognizes it by its values.
+    /// Gives a field to the column with this index, for a caller that recognizes the column by its values.
     pub fn assign(&mut self, index: usize, field: F) {
         self.0.iter_mut().filter(|column| column.index == index).for_each(|column| column.field = Some(field));
     }

@@ -9,8 +9,9 @@ use workbooks::{ods, xls, xlsb};
 use super::budget::Budget;
 use super::{Field, ReadOptions, Table};
 
-/// The reader's budget is only 1 MiB, so that small inputs reach it. The allocation limit is higher, because a single
-/// binary record may still have 8 MiB.
+/// `rounds` is the number of generated inputs, and `allocates` is the allocation limit for each. The reader's budget is
+/// only 1 MiB, so that small inputs reach it. The allocation limit is higher, because a single binary record may still
+/// have 8 MiB.
 pub const TARGETS: &[Target] = &[Target::new("tables-reader", read).rounds(2_000).allocates(16 << 20)];
 /// It separates the parts of a workbook in an input.
 const SEPARATOR: u8 = b'~';
@@ -62,6 +63,7 @@ fn read(input: &[u8]) -> bool {
         assert!(cells.filter(|cell| !cell.is_empty()).eq(row.filled_cells()), "{row:?}");
         assert!(row.filled_cells().all(|cell| cell == cell.trim()), "{row:?}");
     }
+    // The closure declares every column unused.
     assert!(table.warnings(|_| false).iter().all(|warning| !warning.contains(char::is_control)));
     let _ = table.parse_rows(|row| row.text(Column::Id).and(row.text(Column::Due)).map(drop));
     true

@@ -22,9 +22,10 @@ struct MergedArea {
     last_row: u32,
 }
 
-/// A sheet of a workbook, a table of a web page, or a whole CSV file. Positions count from 0.
+/// A sheet of a workbook, a table of a web page, or a whole CSV file. Positions count from 0, but `Row::number` counts
+/// from 1.
 ///
-/// A reader stops at the first error of these methods, and stores it in `error`.
+/// The parser of a file stops at the first error of these methods, and stores it in `error`.
 pub struct Sheet<'a> {
     pub name: String,
     pub is_hidden: bool,
@@ -74,6 +75,7 @@ impl<'a> Sheet<'a> {
         self.put_content(row, column, CellContent::Inline(trim_visible(text)))
     }
 
+    /// Adds a cell that refers to the text `number` in the workbook's table of shared strings.
     pub fn put_shared_text(
         &mut self,
         row: u32,

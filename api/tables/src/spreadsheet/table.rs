@@ -100,6 +100,7 @@ impl<F: Field> Table<F> {
         let unused = warning_with_list(text, unused.map(|column| &column.header));
         let is_labeled =
             |row: &&Row| totals::has_total_label(&self.columns, row) && !totals::is_totals(&self.columns, row);
+        // These rows have a word such as "total", but also values that only an ordinary row has.
         let labeled = self.rows.iter().filter(is_labeled).map(|row| row.number);
         let text =
             message!("rows with a word for a total are read like all others", "합계처럼 보이지만 함께 가져오는 행");
@@ -168,7 +169,7 @@ impl<F: Field> Table<F> {
         }
     }
 
-    /// Returns whether a date is a number such as 46432, rather than 20270214 or a fraction of a day.
+    /// Returns whether a date is a spreadsheet's day number such as 46432, rather than 20270214 or a fraction of a day.
     fn has_serial_date(&self, row: &Row) -> bool {
         let mut dates = F::DATE_FIELDS.iter().filter_map(|field| self.columns.for_field(*field));
         dates.any(|column| row.cell(column.index).parse::<f64>().is_ok_and(|number| (3e4..8e4).contains(&number)))
@@ -247,8 +248,8 @@ fn layout_warnings<F: Field>(rows_above: &[Row], header: &Row, rows: &[Row], col
     warnings
 }
 
-/// Charges the budget in advance for the caller's work on the rows: it visits every column of each row, and may copy
-/// the column's header for each value.
+/// Charges the file's resource budget in advance for the caller's work on the rows: it visits every column of each row,
+/// and may copy the column's header for each value.
 fn charge_row_processing(
     header: &Row,
     rows: &[Row],

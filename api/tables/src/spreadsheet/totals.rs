@@ -24,6 +24,7 @@ fn has_label_in_name(name: &str) -> bool {
     name.split([' ', '(', '[']).any(|word| is_label(word) || ends_with_label(word))
 }
 
+/// Returns the cell of the first field in `F::HEADERS`, which is the field that identifies a row.
 fn identifying_cell<'a, F: Field>(columns: &Columns<F>, row: &'a Row) -> &'a str {
     columns.for_field(F::HEADERS[0].0).map_or("", |column| row.cell(column.index))
 }
@@ -33,7 +34,8 @@ pub fn has_total_label<F: Field>(columns: &Columns<F>, row: &Row) -> bool {
     has_label_in_name(identifying_cell(columns, row)) || row.filled_cells().next().is_some_and(is_label)
 }
 
-/// Returns whether a row has a label, and none of its fields has a value that only a record has, such as a date.
+/// Returns whether a row is labeled as totals, and either its identifying cell is empty or none of its fields has a
+/// value that only a record has, such as a date.
 pub fn is_totals<F: Field>(columns: &Columns<F>, row: &Row) -> bool {
     let is_record_value = |field: F, text: &str| {
         let is_date = F::DATE_FIELDS.contains(&field) && cell::parse_date_and_time(text, None).is_ok();

@@ -14,7 +14,8 @@ use crate::message::{Audience, Message};
 use crate::spreadsheet::budget::{BUFFERED_ITEM_BYTES_MAX, Budget, check_buffered_item_size};
 
 const PARTS_MAX: u64 = 65_535;
-/// The work that is charged for a compressed byte. Reading it takes time even if it unpacks to nothing.
+/// The work that is charged to the file's resource [`Budget`] for a compressed byte. Reading it takes time even if it
+/// unpacks to nothing.
 const WORK_PER_PACKED_BYTE: usize = 4;
 
 pub struct Archive<'a> {
@@ -42,7 +43,8 @@ impl<'a> Archive<'a> {
         let format = if is_ods { "ods" } else { "xlsx" };
         let bytes_left = Rc::new(Cell::new(BUFFERED_ITEM_BYTES_MAX));
         let zip = ZipArchive::new(LimitedSource { bytes: Cursor::new(bytes), bytes_left: bytes_left.clone() });
-        // The read limit is only for the directory, so lift it now. 0 means that the directory used it up.
+        // The read limit is only for the zip's central directory, so lift it now. 0 means that the directory used it
+        // up.
         if bytes_left.replace(usize::MAX) == 0 {
             return Err(damaged_file_error(format, "the directory of its archive is too large"));
         }

@@ -11,10 +11,12 @@ const NAME_CHARS_MAX: usize = 255;
 
 /// Receives the sheets of a file one by one, and keeps the cells of only the best one.
 pub struct SheetChooser<'a> {
+    /// The limits on the resources that reading the file may use.
     pub budget: &'a Budget,
     /// Whether the file is known to have several visible sheets before they are read.
     pub has_several_visible: bool,
     wanted_name: Option<&'a str>,
+    /// Returns the number of known columns in the best header among some rows.
     score_header: HeaderScorer<'a>,
     rows_max: usize,
     sheets: Vec<SheetSummary>,
@@ -79,7 +81,8 @@ impl<'a> SheetChooser<'a> {
     /// Takes a sheet that has been read, and keeps it if it is the best so far.
     pub fn finish_sheet(&mut self, sheet: Sheet<'a>) -> Result<(), Message> {
         check_sheet_count(self.sheets.len() + 1)?;
-        // Comparing a text with the known headers takes longer than storing it.
+        // Comparing a text with the known headers takes longer than storing it, so it costs more of the budget than its
+        // length in bytes.
         let head = sheet.rows.iter().take(HEADER_SEARCH_ROWS).flat_map(|row| row.filled_cells());
         self.budget.charge_work(head.map(|text| 16 + 4 * text.len().min(1_000)).sum())?;
         self.budget.check_work_left()?;

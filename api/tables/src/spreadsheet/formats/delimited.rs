@@ -12,7 +12,7 @@ use crate::spreadsheet::sheet::{HEADER_SEARCH_ROWS, HeaderScorer, Sheet};
 /// The width of a sheet in Excel, which may save that many empty cells in a line.
 const CELLS_MAX: u16 = 16_384;
 
-/// Reads the text with the separator that gives the best header.
+/// Reads the text with the separator for which `score_header` rates the header highest.
 pub fn read<'a>(
     text: &str,
     rows_max: usize,
@@ -79,7 +79,8 @@ impl CsvRowReader<'_> {
         }
     }
 
-    /// Reads a cell into the buffer. Returns its length, and whether it is the last of its row.
+    /// Reads a cell into the buffer. Returns its length and whether it is the last of its row, or `None` at the end of
+    /// the text.
     fn read_cell(&mut self, length_max: usize) -> Result<Option<(usize, bool)>, Message> {
         let mut length = 0;
         loop {

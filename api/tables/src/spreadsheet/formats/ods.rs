@@ -17,7 +17,7 @@ use crate::spreadsheet::sheet::{COLUMNS_MAX, Sheet};
 /// The limit on the text of a cell, far above that of a payload. The format stores a run of spaces as a count, so a
 /// small file could otherwise expand into a huge cell.
 const CELL_BYTES_MAX: usize = 1 << 20;
-/// The memory of a hidden style, without its name.
+/// The estimated memory for remembering one style that hides a sheet, without the style's name.
 const STYLE_BYTES: usize = 128;
 
 /// Returns whether an archive is an ods file with a password. Other formats have no manifest.
@@ -110,6 +110,7 @@ impl SheetReader {
                 self.is_in_paragraph = false;
                 self.displayed_text.push('\n');
             }
+            // `<text:s text:c="N"/>` stands for N spaces.
             XmlEvent::Start("s", spaces) => {
                 let spaces = CELL_BYTES_MAX.min(count_attribute(spaces, "c") as usize);
                 sheet.budget.charge_work(spaces)?;
@@ -130,7 +131,7 @@ impl SheetReader {
 
     fn end_cell(&mut self, sheet: &mut Sheet<'_>) -> Result<(), Message> {
         let Some(cell) = self.cell.take() else { return Ok(()) };
-        // An empty result has a type or an empty paragraph.
+        // A formula that was calculated has a value type or a paragraph, even if its result is empty.
         let has_result = !self.displayed_text.is_empty() || attribute(&cell, "value-type").is_some();
         let text = match attribute(&cell, "formula") {
             Some(_) if !has_result => NOT_CALCULATED.to_owned(),
@@ -162,7 +163,8 @@ fn cell_text(cell: &BytesStart<'_>, displayed_text: &str) -> String {
     let typed_value = || match attribute(cell, "value-type")?.as_ref() {
         "float" | "percentage" | "currency" => {
             let number = number_text(attribute(cell, "value")?.parse().ok()?);
-            // A format such as 00000 or 000-0000-0000 shows a code.
+            // With a format such as 00000 or 000-0000-0000, the number is a postal code or a phone number. The
+            // displayed text is then used, because it has the leading zeros.
             let is_code = displayed_text.replace('-', "").trim_start_matches('0') == number;
             (!is_code).then_some(number)
         }

@@ -23,8 +23,8 @@ pub enum XmlEvent<'a> {
 
 /// Calls `visit` for each piece of a part, and stops at its first error.
 ///
-/// Hancell and other programs write some elements twice: with their own extensions in `mc:Choice`, and without them in
-/// `mc:Fallback`. Only the latter are visited.
+/// Hancell, a Korean spreadsheet program, and others write some elements twice: with their own extensions in
+/// `mc:Choice`, and without them in `mc:Fallback`. Only the latter are visited.
 pub fn walk(
     archive: &mut Archive<'_>,
     part: usize,
@@ -47,6 +47,7 @@ pub fn walk(
     let mut depth = 0;
     loop {
         buffer.clear();
+        // The size limit applies to each tag or text, so restart its count.
         reader.get_mut().get_mut().start_buffered_item();
         match reader.read_event_into(&mut buffer) {
             Ok(Event::Start(element)) => {

@@ -68,7 +68,7 @@ pub enum MarkerSubject {
     Calendar,
     /// The kind of month, ordinary or leap, as under 평/윤.
     Month,
-    /// None: the header is neutral, such as 구분 or 비고, and only some of its values may be markers.
+    /// None: the header is neutral, such as 구분 (type) or 비고 (remarks), and only some of its values may be marks.
     Remark,
 }
 
@@ -95,7 +95,8 @@ pub enum HeaderFit {
     Good,
     /// It has another subject, but it or the values clearly speak of the calendar.
     Doubtful,
-    /// It has another subject, which explains the values too, as 검사결과 does for 음 and 양.
+    /// It has another subject, which explains the values too. Under 검사결과 (test result), 음 and 양 mean negative and
+    /// positive.
     Poor,
 }
 
@@ -126,6 +127,7 @@ impl MarkerColumn {
         let has_letters = || values().all(|text| matches!(text, "L" | "S" | "l" | "s"));
         let normalized = normalize_header(input::text::truncate(header, MARKER_BYTES_MAX));
         let remaining_words = subject_words(&normalized, date_header);
+        // A column without a header is named by its letter, as in "column C".
         let is_neutral =
             NEUTRAL_WORDS.iter().fold(remaining_words.clone(), remove_word).trim_end_matches('s').is_empty()
                 || header.starts_with("column ");
@@ -246,7 +248,8 @@ fn subject_of(calendar_words: &[Word]) -> Option<MarkerSubject> {
     }
 }
 
-/// Returns a normalized header without the words that only refer to a date: 음양 for 생일 음양구분.
+/// Returns a normalized header without the words that only refer to a date: 음양 (lunar or solar) for 생일 음양구분 (birthday,
+/// lunar or solar type).
 fn subject_words(normalized: &str, date_header: &str) -> String {
     let date_header = ["음력", "양력", "lunar", "solar"].iter().fold(normalize_header(date_header), remove_word);
     let remaining_words = PERSONAL_DATE_WORDS
@@ -298,6 +301,7 @@ fn mark_of_words(text: &str) -> Option<CalendarMark> {
     let calendar_words = parse_calendar_words(
         ["생일", "날짜", "일자"].iter().find_map(|end| normalized.strip_suffix(end)).unwrap_or(&normalized),
     )?;
+    // `None` if the text has both words, and `Some(None)` if it has neither.
     let which_of = |yes: Word, no: Word| match (calendar_words.contains(&yes), calendar_words.contains(&no)) {
         (true, true) => None,
         (is_yes, is_no) => Some((is_yes || is_no).then_some(is_yes)),

@@ -36,7 +36,7 @@ pub struct LunarColumns {
     date_index: usize,
     date_header: String,
     markers: Vec<MarkerColumn>,
-    /// The indexes and headers of the columns that speak of lunar dates, but not of these.
+    /// The indexes and headers of the columns that mention lunar dates, but do not apply to this date column.
     unrelated_columns: BTreeMap<usize, String>,
 }
 
@@ -56,6 +56,7 @@ impl MarkerError {
     pub(crate) fn message(&self) -> Message {
         let header = escape_controls(&truncate_to_width(&self.header, 60));
         let text = &self.text;
+        // The macro takes the English and the Korean text. The arguments in brackets are themselves messages.
         message!([text] "{header}: {text}", "{header}: {text}")
     }
 }
@@ -215,6 +216,7 @@ impl LunarColumns {
         record: &Record<'a, F>,
         field: F,
     ) -> Result<(&'static str, &'a str), String> {
+        // This call only rejects an unusable cell, such as a number that has lost digits.
         record.text(field)?;
         let Some(column) = record.table.columns.for_field(field) else { return Ok(("", "")) };
         Ok(self.prefix_and_date_in_cell(record.row, column)?)
@@ -314,6 +316,7 @@ fn marker_target<F>(marker: &MarkerColumn, date: &Column<F>, others: &[&Column<F
     let date_name = normalize_header(&date.header);
     let is_solar = ["양력", "solar"].iter().any(|word| date_name.contains(word))
         && !["음", "lunar"].iter().any(|word| date_name.contains(word));
+    // A personal date is one that people keep in the lunar calendar, such as a birthday.
     let is_date_personal = is_personal_date(&date.header);
     let names_other_date = is_personal_date(&marker.header) && !is_date_personal;
     // In a table that also has birthdays, the lunar date is the birthday. The date of sending was calculated from it,

@@ -1,4 +1,4 @@
-//! Reads xlsx, xlsb and xls.
+//! Reads xlsx, xlsb and xls. An error or a warning is a [`Message`], a text in English and Korean.
 
 mod binary;
 mod relations;
@@ -44,7 +44,8 @@ impl Workbook {
         chooser::check_sheet_count(self.sheets.len())
     }
 
-    /// Passes each worksheet to the chooser. `fill` reads the cells at a sheet's location.
+    /// Passes each worksheet to the chooser, which selects the one to import. `fill` reads the cells at a sheet's
+    /// location.
     fn read_sheets(
         &self,
         chooser: &mut SheetChooser<'_>,

@@ -9,7 +9,7 @@ use crate::spreadsheet::formats::archive::Archive;
 use crate::spreadsheet::formats::damaged_file_error;
 use crate::spreadsheet::formats::xml::{self, XmlEvent, attributes};
 
-/// The memory of an entry, without its id.
+/// The bytes that the memory budget is charged for one map entry, without its id.
 const RELATION_BYTES: usize = 128;
 
 /// The targets of a workbook's relationships, by their id.

@@ -76,7 +76,8 @@ impl Styles {
 
     fn number_format_of(&self, style: u32) -> &NumberFormat {
         let Some(id) = self.format_id_by_style.get(style as usize) else { return &NumberFormat::Number };
-        // The other ids are built in. Those from 27 to 36 and from 50 are East Asian.
+        // Ids that the workbook does not define are Excel's built-in formats. Those from 27 to 36 and from 50 are East
+        // Asian.
         self.formats.get(id).unwrap_or(match id {
             14..=22 | 27..=36 | 45 | 47 | 50..=58 => &NumberFormat::Date,
             46 => &NumberFormat::Duration,
@@ -123,9 +124,10 @@ impl NumberFormat {
                     }
                     chars = after.chars();
                 }
+                // The format `General` and an exponent, as in `0.0E+0`, have letters that would otherwise mean a date.
                 'g' if rest.starts_with("eneral") => chars = rest["eneral".len()..].chars(),
                 'e' if rest.starts_with(['+', '-']) => {}
-                // A weekday, or A/P.
+                // A weekday (`aaa`), or the short form of AM/PM (`A/P`).
                 'a' if rest.starts_with("aa") || rest.starts_with("/p") => return NumberFormat::Date,
                 // The last three are years and names of eras.
                 'y' | 'm' | 'd' | 'h' | 's' | 'b' | 'e' | 'g' => return NumberFormat::Date,

@@ -15,7 +15,8 @@ use crate::spreadsheet::formats::{damaged_file_error, password_error};
 use crate::spreadsheet::shared_texts::SharedTexts;
 use crate::spreadsheet::sheet::Sheet;
 
-// The kinds of records.
+// The kinds of records. A *packed* number is Excel's compact form (RK), and a *shared* text is an index into the
+// workbook's table of texts (SST).
 const FORMULA: u32 = 0x0006;
 const END: u32 = 0x000a;
 const DATE_SYSTEM: u32 = 0x0022;
@@ -41,7 +42,7 @@ const START: u32 = 0x0809;
 /// The form of the texts in a file.
 #[derive(Clone, Copy, Default)]
 struct TextEncoding {
-    /// Whether the file is older than Excel 97, whose texts are Unicode.
+    /// Whether the file is older than Excel 97. From that version on, texts are Unicode.
     is_before_97: bool,
     /// The encoding of an old file. `None` is Latin-1.
     encoding: Option<&'static Encoding>,
@@ -91,6 +92,7 @@ fn read_workbook(mut stream: &[u8], budget: &Budget) -> Result<(Workbook, TextEn
             START => {
                 let version = fields.u16_as_u32()?;
                 let kind = fields.u16_as_u32().unwrap_or(0);
+                // 0x0500 is the version of Excel 5 and 95.
                 text_encoding.is_before_97 = (1..=0x0500).contains(&version) || (version, kind) == (0, 0x1000);
             }
             CODE_PAGE => {
@@ -124,6 +126,7 @@ fn read_workbook(mut stream: &[u8], budget: &Budget) -> Result<(Workbook, TextEn
                 // The other kinds are charts and macros.
                 if kind == 0 {
                     let name = record.read_text(length.into(), text_encoding)?.replace('\0', "");
+                    // The lowest two bits of `visibility` are 0 unless the sheet is hidden.
                     workbook.add_sheet(&name, visibility & 3 != 0, Some(offset as usize))?;
                 }
             }
@@ -224,7 +227,7 @@ fn put_cells(
         PACKED_NUMBER => styles.format_number(fields.packed_number()?, style),
         PACKED_NUMBERS => loop {
             let text = styles.format_number(fields.packed_number()?, style);
-            // The record ends with its last column.
+            // Only the number of the last column, two bytes, follows the last cell.
             if fields.0.len() <= 2 {
                 break text;
             }

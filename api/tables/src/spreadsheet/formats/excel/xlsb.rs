@@ -62,6 +62,7 @@ pub fn read(archive: &mut Archive<'_>, chooser: &mut SheetChooser<'_>) -> Result
                     &mut workbook,
                     &read_text(&mut fields)?,
                     &read_text(&mut fields)?,
+                    // Whether the sheet is hidden.
                     visibility != 0,
                 )?;
             }
@@ -193,6 +194,7 @@ fn for_each_record(
     let mut part = archive.open_part(part)?;
     let mut record = Vec::new();
     while !part.fill_buf().map_err(to_message)?.is_empty() {
+        // The size limit of a buffered item applies to each record separately.
         part.get_mut().start_buffered_item();
         let kind = read_varint(&mut part, 2).map_err(to_message)?;
         let length = read_varint(&mut part, 4).map_err(to_message)?;

@@ -208,6 +208,7 @@ impl OpenCell {
             return sheet.put_cell(row, column, &inline.text);
         }
         let text = match (self.kind.as_str(), self.value.as_deref().map(str::trim_ascii)) {
+            // A program that cannot calculate formulas saves 0 or an empty text in place of each result.
             ("" | "n" | "str", Some("0" | "")) if self.has_formula && workbook.needs_calculation => {
                 NOT_CALCULATED.to_owned()
             }
