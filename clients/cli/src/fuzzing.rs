@@ -1,7 +1,8 @@
 //! Feeds random input to the parsers of durations, times and JSON messages. These run only as tests, because libFuzzer
 //! needs a library crate.
 //!
-//! Each `check_` function returns whether the parser accepted the input, and panics if it finds a bug.
+//! Each `check_` function returns whether the parser accepted the input, and panics if it finds a bug. `fuzz::sweep`
+//! calls it with valid inputs and with mutations of them.
 
 use fuzz::Target;
 use fuzz::allocations::Counted;

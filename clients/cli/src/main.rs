@@ -119,6 +119,7 @@ async fn run(args: Args) -> Result<u8, Failure> {
         }
         command => {
             let mut context = Context::new(&args.global, out)?;
+            // An error may suggest the commands that list the objects of this kind, or show one of them.
             let lookup_hints = command.lookup_hints();
             let code = run_with_server(&mut context, command).await;
             let code = code.map_err(|failure| match lookup_hints {

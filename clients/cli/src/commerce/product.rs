@@ -8,6 +8,7 @@ use crate::common::omissions::{self, Omission, OmissionRules};
 use crate::common::table::{Table, escape_controls, truncate_to_width};
 use crate::common::{Confirm, Context, money, paging, plural};
 
+/// A put replaces the whole product. These rules find the stored settings that it would reset by omitting them.
 const OMISSION_RULES: OmissionRules = OmissionRules {
     response_only_fields: &["version"],
     defaults: &[("validDays", "30"), ("codeForm", r#""CODE_FORM_BASE32""#), ("onSale", "true"), ("remindHour", "10")],
@@ -116,6 +117,7 @@ async fn put(context: &mut Context, options: PutOptions) -> Result<(), Failure> 
         &omitted,
         "the same with the options of these settings",
     )?;
+    // A confirmation holds only for the version that was shown.
     request.expected_version = dropped.expected_version(request.expected_version, version);
     let product = context.client.put_product(request).await?;
     dropped.warn(context.out.format);
@@ -162,6 +164,7 @@ fn put_request(options: PutOptions) -> PutProductRequest {
         image_url: options.image_url,
         code_form: code_form.into(),
         on_sale: !options.off_sale,
+        // `--remind-days ""` turns reminders off. An empty list in the request would mean the default.
         remind_days: if options.remind_days == [ReminderDays::new()] {
             vec![proto::NONE]
         } else {

@@ -141,6 +141,7 @@ fn print_user(context: &mut Context, user: Option<v1::User>) -> Result<u8, Failu
     )
 }
 
+/// Prints the message as JSON, or else the text, and returns the exit code 0.
 fn print(context: &mut Context, message: &impl prost::Name, text: &str) -> Result<u8, Failure> {
     context.out.print_json_or_line(message, &escape_controls(text)).map(|()| 0)
 }

@@ -63,6 +63,7 @@ pub struct DebitOptions {
     confirm: Confirm,
 }
 
+/// Runs a subcommand, and returns the exit code.
 pub async fn run(context: &mut Context, subcommand: WalletSubcommand) -> Result<u8, Failure> {
     let wallet = match subcommand {
         WalletSubcommand::Charge { user, amount, id } => {
@@ -86,6 +87,7 @@ pub async fn run(context: &mut Context, subcommand: WalletSubcommand) -> Result<
             context.client.send(GetWalletRequest { user_id: user, ..Default::default() }).await?.wallet
         }
         WalletSubcommand::Movements { user, limit } => return list_movements(context, user, limit).await,
+        // The last argument is `is_payout`.
         WalletSubcommand::Debit(options) => debit(context, options, false).await?,
         WalletSubcommand::Payout(options) => debit(context, options, true).await?,
     };

@@ -57,7 +57,8 @@ impl Confirm {
 /// Prints `text`, and reads the answer from standard input.
 pub fn prompt_yes_or_no(text: &str) -> std::io::Result<bool> {
     let question = format!("{text}Continue? [y/N] ");
-    // A redirection must not hide the question, so it goes to the terminal that answers it, unless that is read-only.
+    // A redirected stderr must not hide the question. It is then written to the terminal of stdin, or to stderr after
+    // all if stdin is read-only.
     if std::io::stderr().is_terminal() || rustix::io::write(std::io::stdin(), question.as_bytes()).is_err() {
         write!(std::io::stderr(), "{question}")?;
     }

@@ -100,6 +100,8 @@ pub fn join_with_commas(omitted: &[impl ToString]) -> String {
 }
 
 impl OmissionRules {
+    /// Returns the settings of `old` that `new` leaves out. `item` is the id of the enclosing list item, if any, and
+    /// `prefix` is the path of these messages in that item or in the record.
     fn compare(
         &self,
         old: &DynamicMessage,
@@ -163,7 +165,7 @@ fn items_with_ids(message: &DynamicMessage, field: &FieldDescriptor) -> Vec<(Str
     elements.filter_map(|item| Some((item.get_field_by_name("id")?.as_str()?.to_owned(), item.clone()))).collect()
 }
 
-/// Returns whether the message has the local form of this field, or another field of its `oneof`.
+/// Returns whether the message has this field as a local time (`NAME_local`), or another field of its `oneof`.
 fn has_alternative(message: &DynamicMessage, field: &FieldDescriptor) -> bool {
     let is_other = |other: FieldDescriptor| other != *field && message.has_field(&other);
     message.has_field_by_name(&format!("{}_local", field.name()))

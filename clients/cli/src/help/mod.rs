@@ -38,7 +38,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Setup and development", &["setup", "api-key", "clock", "completion", "version"]),
 ];
 
-/// One example per line. An example belongs to the last command of its pipeline.
+/// One example per line. If it is a shell pipeline, it belongs to its last `bosingak` command.
 const EXAMPLES: &str = include_str!("examples.txt");
 
 /// A command with subcommands shows only this many of their examples, in the order of the file.

@@ -26,7 +26,7 @@ use crate::common::money;
 pub struct Gifts {
     /// A cache of products by id. `None` means that the product does not exist.
     products: BTreeMap<String, Option<Product>>,
-    /// The payment keys of the rows so far, to find duplicates.
+    /// The payment keys (the provider's ids of the payments) of the rows so far, to find duplicates.
     payment_keys: BTreeSet<String>,
 }
 

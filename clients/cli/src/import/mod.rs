@@ -250,6 +250,7 @@ impl<K: ImportTarget> BatchSender for ClientSender<'_, K> {
     }
 
     fn handle_error(&mut self, error: &Error) -> RowResult {
+        // `repeat` classifies an error by whether a retry is safe.
         let outcome = match error.repeat() {
             Repeat::Never => Outcome::Rejected,
             Repeat::NotExecuted => Outcome::NotSent,

@@ -113,6 +113,7 @@ impl ImportOptions {
         let path = self.result.clone().or_else(|| has_default_file.then(|| self.file.with_extension("result.csv")));
         let canonical = |path: &PathBuf| path.canonicalize().ok();
         if path.as_ref().and_then(canonical).is_some_and(|path| Some(path) == canonical(&self.file)) {
+            // The arguments are the option, what is wrong with it, and a hint on what to give instead.
             return Err(Failure::usage("--result", "is the file to import", "another name"));
         }
         Ok(path)

@@ -20,6 +20,7 @@ pub fn write_result_file(path: &Path, entries: &[ReportEntry]) -> Result<(), Fai
     })
 }
 
+/// Prints the results. `kind` names the imported items, and `file` is the result file, if one was written.
 pub fn print(out: &mut Output, kind: &str, entries: &[ReportEntry], file: Option<&Path>) -> Result<(), Failure> {
     let mut counts = BTreeMap::<Outcome, usize>::new();
     entries.iter().for_each(|entry| *counts.entry(entry.outcome).or_default() += 1);

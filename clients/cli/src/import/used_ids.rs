@@ -1,4 +1,4 @@
-//! The results of rows whose id is in use, for triggers and gifts alike.
+//! The results of imported rows whose id is already in use, for triggers and gifts alike.
 
 use tables::import::entry::{Outcome, RowResult};
 

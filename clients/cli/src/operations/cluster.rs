@@ -196,8 +196,8 @@ async fn run_status(context: &mut Context) -> Result<u8, Failure> {
     // Scripts use the exit code to check the health of the nodes. So it ignores a backlog of triggers, and
     // `review_alarms`, which are about gifts and orders that need manual review.
     let code = if problem_summary(&status).is_empty() { 0 } else { EXIT_PARTIAL };
-    // The verdict predicts whether the work of the next 24 hours will be on time. A node that is not a member has none,
-    // and `print_status` then prints no findings, so the error needs no text.
+    // Findings are notes on the work, such as a backlog, some with a command that helps. A node that is not a member
+    // has no verdict, and `print_status` then prints no findings, so the error needs no text.
     let (verdict, findings) = if status.not_member {
         (Err(String::new()), Vec::new())
     } else {
@@ -239,6 +239,7 @@ fn print_status(out: &mut Output, status: &StatusResponse, findings: &[backlog::
     for warning in &status.warnings {
         out.write_line(&format!("warning: {}", escape_controls(warning)))?;
     }
+    // `copies` are the replicas that are being filled from a snapshot.
     for copy in &status.copies {
         out.write_line(&super::replica_copies::describe(copy))?;
     }
@@ -453,7 +454,7 @@ async fn list_late(context: &mut Context, node: u64, limit: u32) -> Result<u8, F
     Ok(if response.missing.is_empty() { 0 } else { EXIT_PARTIAL })
 }
 
-/// Formats the age of the newest completed canary, which is the end-to-end test trigger of a partition.
+/// Formats the age of the newest completed canary.
 fn canary_cell(partition: &PartitionStatus) -> String {
     let age = partition.canary_age.as_ref().map(|age| format!("{}s", age.seconds));
     match (age, partition.canary_overdue) {

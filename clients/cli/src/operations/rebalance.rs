@@ -161,6 +161,7 @@ pub async fn add_node(context: &mut Context, node: u64, addresses: NodeAddresses
     )
     .await?;
     response.warnings.iter().for_each(|warning| warn(context.out.format, &escape_controls(warning)));
+    // Update the files that `bosingak setup` wrote, so that no initial member can bootstrap a second cluster.
     initial_members::convert_to_joining(context);
     let count = count_voting_partitions(&response.partitions, node);
     let advice = if count == 0 { "; `bosingak cluster rebalance --apply` gives it its share" } else { "" };
@@ -235,7 +236,7 @@ pub async fn replace_node(context: &mut Context, options: ReplaceNodeOptions) ->
         );
     }
     confirm.ask(&format!("replacing node {node}"))?;
-    // A number cannot be a member twice, so an emptied node leaves before it joins.
+    // A node number cannot be a member twice, so a node that has lost its data leaves before it joins.
     if new_node == node && member(node).is_some_and(|member| member.lost_data) {
         client.remove_node(RemoveNodeRequest { node }).await?;
     }

@@ -50,10 +50,12 @@ fn describe(data: &ErasedData, activity: &str) -> Vec<String> {
     let node = data.node;
     let mut lines = Vec::new();
     if data.erased_at.is_some() {
+        // `obstacle` is the reason why the node's last scrub did not finish.
         let obstacle =
             if data.obstacle.is_empty() { String::new() } else { format!("; {}", escape_controls(&data.obstacle)) };
         lines.push(format!("node {node} {activity}{obstacle}"));
     }
+    // `unknown` is the reason why the node's state is not known, such as that it does not respond.
     if !data.unknown.is_empty() {
         lines.push(format!("erased data on node {node} is unknown: {}", escape_controls(&data.unknown)));
     }

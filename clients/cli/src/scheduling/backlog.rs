@@ -103,7 +103,7 @@ pub fn verdict_findings(verdict: Result<GetVerdictResponse, String>) -> Vec<Find
         .problems
         .iter()
         .map(|finding| Finding { text: format!("problem: {}", finding.text), remedy_command: remedy_command(finding) });
-    // Doubts may go wrong. Unjudged work is blocked, so its start cannot be predicted.
+    // A doubt is something that may go wrong. Unjudged work is blocked, so its start cannot be predicted.
     let doubts = verdict.doubts.iter().map(|finding| info_finding(format!("doubt: {}", finding.text)));
     let unjudged = verdict.unjudged.iter().map(|finding| info_finding(format!("not judged: {}", finding.text)));
     let peaks = verdict.peaks.iter().map(|peak| {
@@ -229,6 +229,7 @@ fn topic_findings(backlog: &TopicBacklog, problems: &[v1::Finding]) -> Vec<Findi
 /// Returns the command that starts an executor for a topic.
 pub fn start_executor_command(namespace: &str, topic: &str) -> String {
     match topic.split_once('.') {
+        // The built-in handlers of the businesses serve these topics.
         Some(("gift" | "notify" | "payment" | "operator", _)) => {
             format!("bosingak -n {namespace} executor run --gift FILE")
         }

@@ -121,6 +121,8 @@ pub async fn run(context: &mut Context, subcommand: BulkSubcommand) -> Result<u8
         by: by.map(|(_, by)| duration::to_proto(by)),
         earlier: by.is_some_and(|(earlier, _)| earlier),
     };
+    // `preview_count` is `None` if this run does not start from its own preview: it has `--token`, or finishes an
+    // earlier shift.
     let is_token_given = token.is_some();
     let (token, preview_count) = match token {
         Some(token) => (token, None),

@@ -145,6 +145,7 @@ async fn summary(
     if unlisted > 0 {
         print_note(context.out.format, &format!("smaller groups have {unlisted} more"));
     }
+    // `at_least` means that the count is only a lower bound.
     if total.at_least {
         let text =
             "only the oldest dead letters were read, so there may be more: narrow it with --topic or --died-from";

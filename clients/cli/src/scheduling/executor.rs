@@ -76,6 +76,7 @@ pub fn all_executors(status: &StatusResponse) -> Vec<ExecutorStatus> {
 
 /// Returns the partitions whose executors a status lacks.
 pub fn partitions_missing_from_executor_list(status: &StatusResponse) -> Vec<u32> {
+    // `executor_partitions` has the partitions whose leaders have reported their executors.
     let is_listed = |partition: &PartitionStatus| match status.executor_partitions.as_slice() {
         // Releases before 0.4.0 list the executors of the partitions that the node leads.
         [] => partition.leader == status.node,
@@ -98,6 +99,7 @@ async fn run_executor(
     let trouble_writer = current_trouble.clone();
     let mut builder = options
         .builder(context.client.clone(), &context.namespace)
+        // Runs for each result that has become durable.
         .observe(move |_| {
             if stop_after_results > 0 && durable_results.fetch_add(1, Ordering::Relaxed) + 1 >= stop_after_results {
                 stop_at_count.notify_one();
@@ -159,7 +161,8 @@ async fn run_executor(
     print_result?;
     let trouble = current_trouble.lock().take();
     let code = print_summary(context, summary, prints_deliveries)?;
-    // An executor that never connected to any partition exits with the reason.
+    // `summary.partitions` counts the partitions to which the executor has ever connected. With none, it exits with the
+    // reason.
     match trouble {
         Some(Trouble { error: Some(error), .. }) if summary.partitions == 0 => Err(error.into()),
         Some(Trouble { error: None, .. }) if summary.partitions == 0 => Ok(EXIT_UNAVAILABLE),
@@ -215,7 +218,8 @@ fn print_summary(context: &mut Context, summary: Summary, prints_deliveries: boo
 pub fn table(executors: &[ExecutorStatus]) -> Table {
     let mut table = Table::new(&["EXECUTOR", "PARTITION", "TOPICS", "IN FLIGHT", "CREDIT"]);
     for executor in executors {
-        // `topics` lacks the topics that have had no trigger in this partition. Older nodes send nothing else.
+        // `topics` lacks the topics that have had no trigger in this partition. `subscribed` has them all, but older
+        // nodes do not send it.
         let topics = if executor.subscribed.is_empty() { &executor.topics } else { &executor.subscribed };
         table.add_row([
             executor.executor.clone(),

@@ -42,7 +42,7 @@ pub async fn run(context: &mut Context, options: ForecastOptions) -> Result<u8, 
     Ok(0)
 }
 
-/// Returns the lines of the chart: one bar per cell, scaled to the largest.
+/// Returns the lines of the chart: one bar per cell (one `--step` of time), scaled to the largest.
 fn chart(forecast: &ForecastResponse) -> Vec<String> {
     let largest = forecast.cells.iter().map(|cell| cell.count).max().unwrap_or(0).max(1);
     let digits = largest.to_string().len();

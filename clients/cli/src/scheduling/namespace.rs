@@ -56,6 +56,7 @@ fn parse_limit<T: TryFrom<u64>>(text: &str) -> Result<T, &'static str> {
     T::try_from(number).map_err(|_| "expected a smaller number")
 }
 
+/// Runs the subcommand, and returns its exit code.
 pub async fn run(context: &mut Context, subcommand: NamespaceSubcommand) -> Result<u8, Failure> {
     match subcommand {
         NamespaceSubcommand::List => list(context).await?,
@@ -116,6 +117,7 @@ fn print_namespace(context: &mut Context, namespace: &Namespace) -> Result<(), F
     if context.out.is_json() {
         return context.out.write_as_json(namespace);
     }
+    // `unconfirmed` lists the partitions that did not respond. With any of them, the count of topics is incomplete.
     if namespace.topics == 0 && namespace.name != "*" && namespace.unconfirmed.is_empty() {
         print_note(context.out.format, "this namespace has no topics; check its name with `bosingak namespace list`");
     }

@@ -47,6 +47,7 @@ impl PauseProgress {
             tokio::time::sleep(POLL_INTERVAL).await;
             let request = ListBacklogRequest { namespace: namespace.into(), topic: topic.into(), partition: None };
             let backlog = context.client.send(request).await?;
+            // `stopped` marks the topics of which nothing is dispatched, and `outstanding` is what executors hold.
             let outstanding =
                 backlog.topics.iter().filter(|entry| entry.stopped).map(|entry| entry.outstanding).reduce(|a, b| a + b);
             if backlog.unconfirmed.is_empty() {

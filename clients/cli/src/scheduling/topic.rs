@@ -124,6 +124,7 @@ fn print_topic(context: &mut Context, topic: &Topic) -> Result<(), Failure> {
     if context.out.is_json() {
         context.out.write_as_json(topic)
     } else {
+        // The labels are padded to 16 columns.
         context.out.write_fields(16, &detail_rows(topic))
     }
 }

@@ -5,7 +5,7 @@ use proto::gift::v1::{Party, SendTime, send_time};
 use proto::v1::when;
 
 use crate::common::failure::Failure;
-use crate::common::when as due;
+use crate::common::when::parse_timestamp_or_local;
 
 /// The recipient. If there is no phone number, Kakao id or e-mail address, the sender gets the link to forward.
 #[derive(Args, Clone, Debug, Default)]
@@ -51,7 +51,7 @@ impl RecipientOptions {
 
 /// Parses a send time: a timestamp, a local time or a date. The default zone is the recipient's.
 pub fn parse_send_time(text: &str) -> Result<SendTime, Failure> {
-    let when = match due::parse_timestamp_or_local("--at", text)? {
+    let when = match parse_timestamp_or_local("--at", text)? {
         when::When::At(at) => send_time::When::At(at),
         when::When::Local(local) => send_time::When::Local(local),
         when::When::After(_) => {

@@ -16,6 +16,8 @@ pub async fn run(context: &mut Context, day: jiff::civil::Date) -> Result<u8, Fa
     let mut total = SummarizeGiftsResponse::default();
     loop {
         let page = context.client.send(request.clone()).await?;
+        // `due` counts the paid gifts whose send time has not come, and `waiting` the unsent ones whose time has come.
+        // `unknown` counts those that may or may not have been sent.
         total.due += page.due;
         total.waiting += page.waiting;
         total.sent += page.sent;

@@ -60,6 +60,7 @@ pub async fn resend(context: &mut Context, options: ResendOptions) -> Result<u8,
     let [phone, reason, request_id] = [phone, reason, request_id].map(Option::unwrap_or_default);
     let request = ResendGiftRequest { gift_id: id.clone(), request_id, phone, reason, ..Default::default() };
     let response = context.client.resend_gift(request).await?;
+    // An older server does not know the field `phone`.
     if corrects_phone && !response.corrected {
         let failure = Failure::error("the server ignored --phone, and resent the link to the old number");
         return Err(failure.with_default_hint(UPGRADE_HINT));

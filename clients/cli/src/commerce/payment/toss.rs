@@ -74,6 +74,7 @@ async fn query_amounts(toss: &Toss, id: &str, payment_key: &str) -> Result<Amoun
             Ok(Amounts { captured: captured.amount_won, refunded: refunded_won })
         }
         QueryOutcome::Done(captured) => Ok(Amounts { captured: captured.amount_won, refunded: 0 }),
+        // Nothing was captured: an open payment may still be, and an ended one never will be.
         QueryOutcome::Open { .. } | QueryOutcome::Ended { .. } => Ok(Amounts::default()),
         QueryOutcome::NotFound => Err(format!("the payment of {id:?} is listed, but not found")),
         QueryOutcome::Unknown { error } => Err(format!("the payment of {id:?}: {error}")),

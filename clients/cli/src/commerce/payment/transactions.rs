@@ -1,4 +1,5 @@
-//! Sums the transactions of Toss Payments into payments. Each capture and each refund is one transaction.
+//! Sums the transactions that the provider Toss Payments lists into a [`Statement`], with one payment per order. Each
+//! capture and each refund is one transaction.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -11,7 +12,7 @@ const PAGE_SIZES: [usize; 2] = [100, 5_000];
 
 /// One transaction.
 pub struct TransactionRow {
-    /// Empty if the list has no such column.
+    /// The provider's id of the transaction. Empty if the list has no such column.
     pub transaction_key: String,
     pub order_id: String,
     pub status: String,
@@ -42,6 +43,7 @@ struct OrderTotals {
 pub fn parse_json(text: &str) -> Result<Statement, String> {
     let pages: Result<Vec<Vec<Transaction>>, _> = serde_json::Deserializer::from_str(text).into_iter().collect();
     let pages = pages.map_err(|error| format!("expected lists of transactions: {error}"))?;
+    // If the last page is full, further pages may be missing.
     let may_be_truncated = pages.last().is_some_and(|page| PAGE_SIZES.contains(&page.len()));
     Ok(Statement { may_be_truncated, ..sum_by_order(pages.into_iter().flatten().map(TransactionRow::from))? })
 }
@@ -73,6 +75,7 @@ pub fn sum_by_order(rows: impl IntoIterator<Item = TransactionRow>) -> Result<St
 fn to_payment(sum: &OrderTotals) -> ListedPayment {
     match sum.amounts {
         _ if sum.is_other_currency && !sum.is_fully_refunded => ListedPayment::OtherCurrency,
+        // The payment was captured before the list starts.
         Amounts { captured: 0, refunded } => {
             ListedPayment::RefundsOnly { won: refunded, is_full: sum.is_fully_refunded }
         }

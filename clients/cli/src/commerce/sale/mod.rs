@@ -89,6 +89,7 @@ pub enum SaleSubcommand {
     },
 }
 
+/// Runs the subcommand, and returns the exit code.
 pub async fn run(context: &mut Context, subcommand: SaleSubcommand) -> Result<u8, Failure> {
     let sale = match subcommand {
         SaleSubcommand::Put(options) => Some(put::run(context, *options).await?),

@@ -1,4 +1,5 @@
-//! Finds the settings of a sale that a put removes or resets only because it leaves them out.
+//! `sale put` replaces all settings of a sale. This module finds those that a put removes or resets only because it
+//! leaves them out.
 
 use std::fmt;
 

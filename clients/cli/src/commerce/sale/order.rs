@@ -108,6 +108,7 @@ pub enum OrderSubcommand {
     },
 }
 
+/// Runs a subcommand, and returns the exit code.
 pub async fn run(context: &mut Context, subcommand: OrderSubcommand) -> Result<u8, Failure> {
     match subcommand {
         OrderSubcommand::Place { sale, id, item, user, units, seats, given_by } => {

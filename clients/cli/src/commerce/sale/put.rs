@@ -48,6 +48,7 @@ pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, 
     let PutOptions { expected, create_only, yes, .. } = options;
     let (sale, explicit_settings) = build_sale(options, context.out.format)?;
     let before = none_if_not_found(super::get_sale(&context.client, &sale.id).await)?.unwrap_or_default();
+    // A put replaces the whole sale, so it drops the stored settings that it leaves out.
     let omitted = if create_only { Vec::new() } else { find_omitted_settings(&before, &sale, &explicit_settings)? };
     let update_hint = "`bosingak sale update`, which changes only what it names";
     let dropped = omissions::confirm_dropping(Confirm::new(yes), context.out.format, &omitted, update_hint)?;

@@ -119,12 +119,14 @@ fn warn_of_obstacle(context: &Context, obstacle: RefundObstacle) {
     warn(context.out.format, &format!("{cause}; an operator would have to pay the refund by other means"));
 }
 
-/// Returns the reason why the provider would reject a refund of a chosen amount, for which there is no quote.
+/// Returns the reason why the provider would reject a refund of a chosen amount, or `Unspecified` if there is none. The
+/// server quotes only cancellations, so the reason is derived here from the payment.
 async fn refund_obstacle(context: &Context, order: &Order, won: u64) -> RefundObstacle {
     let request = GetPaymentRequest { id: order.payment_order_id.clone(), ..Default::default() };
     // An error is ignored here: if the order has no payment, the refund call fails and reports that.
     let payment = context.client.get_payment(request).await.unwrap_or_default();
     let deadline = payment.refundable_until.and_then(|until| SystemTime::try_from(until).ok());
+    // Add the refund that is in progress or has failed, and the amount that is refunded after it.
     let owed_won = won.saturating_add(payment.owed_won + payment.owed_next_won);
     if deadline.is_some_and(|deadline| deadline <= SystemTime::now()) {
         RefundObstacle::DeadlinePassed

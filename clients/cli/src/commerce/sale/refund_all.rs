@@ -1,4 +1,5 @@
-//! `bosingak sale refund-all`: cancels and refunds all orders of a cancelled show.
+//! `bosingak sale refund-all`: cancels and refunds all orders of a cancelled show. A show is one performance, with an
+//! item for each price class.
 //!
 //! The cluster holds all progress, so the command can be killed and run again.
 
@@ -121,6 +122,7 @@ async fn cancel_all(context: &Context, sale: &str, items: &[String], reason: &st
     let mut last_progress = Instant::now();
     // An order that is being paid can be cancelled only when its payment has a result.
     while let left @ 1.. = count_orders_to_cancel(&super::get_sale(client, sale).await?, items) {
+        // `total` is the client's time limit for one call with all its retries.
         if last_progress.elapsed() > client.policy().total {
             let cancelled = total.orders;
             let message =

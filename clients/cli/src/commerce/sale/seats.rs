@@ -12,12 +12,14 @@ pub(super) fn parse_block(text: &str) -> Result<SeatBlock, String> {
     let (rows, seats) = size.split_once(['x', 'X', '×', '*']).unwrap_or(("0", size));
     match (rows.trim().parse(), seats.trim().parse()) {
         (Ok(rows), Ok(seats_per_row @ 1..)) => {
+            // A `first_row` of 0 selects the default, row 1.
             Ok(SeatBlock { section: section.trim().to_owned(), rows, seats_per_row, first_row: 0 })
         }
         _ => Err("expected a number of seats such as 50, or a section with rows and seats such as A:10x20".to_owned()),
     }
 }
 
+/// Prints the seat map, or with `lists_names` the names of the seats by state. Returns the exit code.
 pub(super) async fn run(
     context: &mut Context,
     sale_id: String,

@@ -1,4 +1,5 @@
-//! Reads the blocks of seats in the table of `--seats-file`.
+//! Reads the blocks of seats in the table of `--seats-file`. A block is a number of equally long rows of seats in one
+//! section.
 
 use std::path::Path;
 

@@ -279,7 +279,7 @@ fn set_list_if_given<T: Clone>(field: &mut Vec<T>, given: &[T]) {
     }
 }
 
-/// Parses a timestamp, or a local time with its zone.
+/// Parses a timestamp, or a local time with its zone. At most one of the two results is set.
 pub(super) fn parse_time(
     argument: &str,
     text: Option<&str>,

@@ -57,6 +57,7 @@ impl ScreenSize {
     }
 }
 
+/// Runs the command, and returns its exit code.
 pub(super) async fn run(context: &mut Context, options: TopOptions) -> Result<u8, Failure> {
     if options.interval < Duration::from_millis(100) {
         return Err(Failure::usage("--interval", "expected at least 100ms", "--interval 2s"));
@@ -170,6 +171,7 @@ fn sale_screen(before: &Sale, sale: &Sale, seconds: f64, sale_leader: Option<Sal
     };
     let rates: Vec<String> =
         rates_per_second(before, sale, seconds).iter().rev().map(|(name, rate)| format!("{rate:.1} {name}")).collect();
+    // An unknown payment is one that has begun, and whose outcome is not known.
     let oldest =
         sale.unknown_since.map(|since| format!(", the oldest began {}", timestamp::format_relative(Some(since))));
     let unknown = u64::from(sale.unknown_payments);

@@ -132,6 +132,7 @@ impl UpdateOptions {
             setting.remove_from_sale(sale);
         }
         self.sale_options.apply(sale)?;
+        // A 0 could be meant as "no limit", but the server would replace it with its default.
         self.item_options.reject_zeros()?;
         if !self.changes_items() && self.item.is_empty() && self.of_show.is_none() {
             return Ok(());

@@ -101,6 +101,7 @@ fn item_table(items: &[Item]) -> Table {
     ]);
     for item in items {
         let results = item.results.clone().unwrap_or_default();
+        // `refused` counts the rejected order requests by reason, and `repeated` the retries of existing orders.
         let rejections: Vec<String> =
             results.refused.iter().map(|(reason, count)| format!("{reason} {count}")).collect();
         let obstacle = if item.on_sale() { unavailable_reason(item.availability()) } else { Some("off sale") };
@@ -140,6 +141,7 @@ fn describe_terms(item: &Item) -> String {
         (!item.providers.is_empty()).then(|| format!("paid by {}", item.providers.join(" or "))),
         (!item.approval_topic.is_empty()).then(approval),
         (!steps.is_empty()).then(|| format!("refund {}", steps.join(","))),
+        // The days after the order in which a cancellation is free.
         cancel_terms.free_days.map(|days| format!("{days} free days")),
         (cancel_terms.fee_won > 0).then(|| format!("fee {}", money::format_won(cancel_terms.fee_won))),
         cancel_terms.not_cancellable.then(|| "not cancellable".to_owned()),

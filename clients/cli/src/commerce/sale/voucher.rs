@@ -128,6 +128,7 @@ pub struct ReissueOptions {
     confirm: Confirm,
 }
 
+/// Runs a subcommand, and returns the exit code.
 pub async fn run(context: &mut Context, subcommand: VoucherSubcommand) -> Result<u8, Failure> {
     let code = if subcommand.reads_code() { read_code(&mut std::io::stdin().lock())? } else { String::new() };
     match subcommand {

@@ -1,4 +1,5 @@
-//! Turns the initial members in a folder of `setup` into joining nodes, once their cluster has grown.
+//! Turns the initial members into joining nodes, in the folder that `bosingak setup` wrote, once their cluster has
+//! grown.
 //!
 //! An initial member that starts with an empty disk looks for its cluster only at the nodes in its `cluster.members`.
 //! If those have left or are empty too, it could bootstrap a second cluster. A node with `cluster.join` never
@@ -14,8 +15,8 @@ use crate::common::Context;
 use crate::common::failure::Failure;
 use crate::common::output::{print_note, warn};
 
-/// Updates the folder of the access file, if `setup` wrote it. The cluster must just have changed its members, which
-/// proves that it exists.
+/// Updates the folder that holds this CLI's access file, if `setup` wrote it. The cluster must just have changed its
+/// members, which proves that it exists.
 pub fn convert_to_joining(context: &Context) {
     let Some(dir) = context.access_file.as_deref().and_then(Path::parent) else { return };
     let format = context.out.format;
@@ -50,7 +51,8 @@ fn update_folder(dir: &Path, report: impl Fn(&Path)) -> Result<(), Failure> {
     fs::write(&path, plan.to_toml()?).map_err(|error| file_error(&path, error))
 }
 
-/// Replaces the list of members in a configuration. Returns `None` if it has none, or an edit has made that unsafe.
+/// Replaces the list of members in a configuration with the option `join`. Returns `None` if it has no such list, or
+/// the result is not valid TOML.
 fn with_join_option(config: &str) -> Option<String> {
     let start = config.find("\nmembers = [")? + 1;
     // An IPv6 address has brackets too, so try each `]` as the end of the list, until the result is valid TOML.

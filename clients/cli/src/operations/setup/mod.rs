@@ -1,8 +1,7 @@
 //! `bosingak setup`: writes all files for a cluster with TLS and API keys.
 //!
 //! The folder gets a CA, a subfolder for each node, and the operator's access file, which holds a client's addresses
-//! and credentials. A node's subfolder has its certificate, its configuration, the API keys, and the gift key: the
-//! cluster's secret for gift URLs and redemption codes.
+//! and credentials. A node's subfolder has its certificate, its configuration, the API keys, and the gift key.
 
 pub mod initial_members;
 mod node;

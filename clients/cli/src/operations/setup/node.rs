@@ -62,6 +62,7 @@ impl Node {
         if !(1..=u16::MAX - PORTS_PER_NODE).contains(&self.port) {
             return Err(format!("expected a port from 1 to {}, got {}", u16::MAX - PORTS_PER_NODE, self.port));
         }
+        // `NODE_DOMAIN` is reserved for the names that identify nodes in certificates.
         let is_invalid = |host: &String| {
             !is_valid_host(host)
                 || host.ends_with(NODE_DOMAIN)
@@ -83,7 +84,7 @@ impl Node {
         self.address(self.port + 1)
     }
 
-    /// Returns the listen addresses for clients, peers and metrics. Metrics need no key, so they stay on loopback.
+    /// Returns the listen addresses for clients, peers and metrics. Metrics need no API key, so they stay on loopback.
     pub fn listen_addresses(&self) -> [SocketAddr; 3] {
         let ip = match self.hosts[0].as_str() {
             "localhost" => Ipv4Addr::LOCALHOST.into(),

@@ -167,7 +167,7 @@ impl SetupPlan {
         self.nodes.iter().map(|node| node.id).collect()
     }
 
-    /// Returns the addresses for access files.
+    /// Returns the nodes' URLs for access files, the files with which clients connect to the cluster.
     pub fn client_urls(&self) -> Vec<String> {
         self.nodes.iter().map(|node| format!("https://{}", node.client_address())).collect()
     }

@@ -88,7 +88,8 @@ async fn print_snapshots(mut context: Context, mut poller: Poller, options: &Top
 /// The exit code that shells use for SIGINT.
 const EXIT_INTERRUPTED: u8 = 130;
 
-/// Polls the first round, which is the baseline for rates.
+/// Polls the first round, which is the baseline for rates. Returns its time since the start of the command, and its
+/// snapshot.
 async fn poll_baseline(poller: &mut Poller) -> Result<(Duration, ClusterSnapshot), Failure> {
     let round = poller.poll_all_nodes().await;
     if !round.has_response() {

@@ -52,6 +52,7 @@ fn node_json(node: &NodeSummary) -> Value {
         "node": node.node,
         "endpoint": node.endpoint,
         "answers": node.poll_error.is_empty(),
+        // The reason why the node did not respond.
         "silent": if node.poll_error.is_empty() { Value::Null } else { node.poll_error.clone().into() },
         "draining": node.draining,
         "leads": node.led_partition_count,

@@ -1,4 +1,4 @@
-//! The state of the live view, changed by events. It uses no terminal, clock or network.
+//! The state of the screen of `bosingak top`, changed by events. It uses no terminal, clock or network.
 
 use std::time::Duration;
 
@@ -52,7 +52,7 @@ pub enum ForecastSpan {
 
 #[derive(Clone, Debug)]
 pub struct View {
-    /// The time between two rounds.
+    /// The time between two rounds of polling the nodes.
     pub interval: Duration,
     /// The result of the last round in which any node responded.
     pub snapshot: Option<ClusterSnapshot>,

@@ -1,4 +1,5 @@
-//! Collects the days that a command is given, within the server's limits, and the warnings about them.
+//! Collects the days that a `bosingak calendar` command is given, within the server's limits, and the warnings about
+//! them. They may come from the rows of a table, or from the events of an iCalendar file.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

@@ -1,4 +1,6 @@
 //! Feeds random files to the readers of calendars. These run only as tests, because libFuzzer needs a library crate.
+//!
+//! `fuzz::sweep` runs a target on `rounds` inputs that it generates from the valid examples.
 
 use fuzz::Target;
 
@@ -34,6 +36,7 @@ fn check(read: Result<DayCollector, String>) -> bool {
 /// lines intact.
 fn check_event(input: &[u8]) -> bool {
     let file = [b"BEGIN:VCALENDAR\r\nBEGIN:VEVENT\r\n", input, b"\r\nEND:VEVENT\r\nEND:VCALENDAR\r\n"].concat();
+    // 2027 stands for the current year.
     check(ics::read(input, 2027));
     check(ics::read(&file, 2027))
 }

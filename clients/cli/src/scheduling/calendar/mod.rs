@@ -72,6 +72,7 @@ pub async fn run(context: &mut Context, subcommand: CalendarSubcommand) -> Resul
     match subcommand {
         CalendarSubcommand::Put { id, days, expected, confirm } => {
             let days = days.read(out.format)?;
+            // A put replaces all days. Read the stored ones first, to ask before any of them is dropped.
             let result = client.send(GetCalendarRequest { id: id.clone(), ..Default::default() }).await;
             let stored = omissions::stored_record(result)?.and_then(|response| response.calendar).unwrap_or_default();
             let dropped = omissions::confirm_dropping(
@@ -118,7 +119,7 @@ pub async fn run(context: &mut Context, subcommand: CalendarSubcommand) -> Resul
     Ok(0)
 }
 
-/// Describes the added days of `stored` that are not among `days`. It lists only the first few.
+/// Describes the days of `stored` that are neither built in nor among `days`. It lists only the first few.
 fn omitted_days(stored: &Calendar, days: &[CalendarDay]) -> Vec<String> {
     let is_lost = |old: &&CalendarDay| !old.built_in && days.iter().all(|new| new.date != old.date);
     let mut lost: Vec<String> = stored.days.iter().filter(is_lost).map(|day| escape_controls(&day.date)).collect();

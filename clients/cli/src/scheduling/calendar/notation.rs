@@ -12,7 +12,7 @@ const SEPARATORS: [&str; 7] = ["~", "∼", "〜", "부터", "..", " to ", " - "]
 /// likely a mistake.
 const INTO_NEXT_YEAR_MAX: SignedDuration = SignedDuration::from_hours(92 * 24);
 
-/// The order and the year for dates that do not show them.
+/// The defaults for incomplete or ambiguous dates: the order of day, month and year, and the year.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DateNotation {
     pub order: Option<DateOrder>,
@@ -77,6 +77,7 @@ impl DateNotation {
 
     /// Parses the end of a period, which may omit the year, or the year and the month.
     fn parse_period_end(self, first: Date, lunar_prefix: &str, text: &str, is_day_first: bool) -> Result<Date, Error> {
+        // A lunar end is completed with the start's lunar year and month. `L` marks a leap month.
         let (year, month) = match lunar::month_of(first).filter(|_| !lunar_prefix.is_empty()) {
             Some(month) => (month.year, format!("{}{}", month.number, if month.is_leap { "L" } else { "" })),
             None => (first.year(), first.month().to_string()),

@@ -224,6 +224,7 @@ impl PutOptions {
             labels: label_map(&self.labels)?,
             priority: self.priority.map_or(Priority::Unspecified, Priority::from).into(),
             retry: self.retry.policy().filter(|retry| *retry != RetryPolicy::default()),
+            // Only responses set this, for a payload that the node cannot decrypt.
             unreadable: false,
         };
         let mut series = Series { id: self.id, trigger: Some(trigger), ..self.rule.into_series() };

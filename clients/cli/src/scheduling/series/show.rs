@@ -119,6 +119,7 @@ pub fn print_details(out: &mut Output, series: &Series) -> Result<(), Failure> {
         ("DID NOT RUN", describe_not_run(status.counts.unwrap_or_default())),
         ("SKIPPED", skipped),
     ];
+    // 13 is the width of the column of labels.
     out.write_fields(13, &rows.map(|(label, text)| (label, escape_controls(&text))))?;
     out.write_table_section(&occurrence_table(&status.not_run))?;
     print_warnings(out, &status.warnings)

@@ -35,7 +35,7 @@ impl TriggerIds {
     }
 }
 
-/// Rejects `--expected` unless there is exactly one id.
+/// Rejects `--expected`, the generation that the trigger must have, unless there is exactly one id. 0 means unset.
 pub fn check_expected_needs_single_id(ids: &[String], expected: u64) -> Result<(), Failure> {
     match (expected, ids.len()) {
         (0, _) | (_, 1) => Ok(()),

@@ -26,6 +26,7 @@ pub struct DeadLetterConditions {
 impl DeadLetterConditions {
     /// Returns `None` if no option was given.
     pub fn to_proto(&self) -> Result<Option<DeadLetterFilter>, Failure> {
+        // `--died` is the common prefix of the options `--died-from` and `--died-to`.
         let [died_from, died_to] = when::parse_period("--died", self.died_from.as_deref(), self.died_to.as_deref())?;
         let filter = DeadLetterFilter {
             error_contains: self.error.clone().unwrap_or_default(),

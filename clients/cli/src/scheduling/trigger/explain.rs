@@ -72,6 +72,7 @@ async fn first_blocker(client: &Client, trigger: &Trigger) -> Result<Option<Trig
         client.list_all(ListRequest { filter, page_size: 1, ..Default::default() })
     });
     let mut children = std::pin::pin!(futures::stream::iter(lists).flatten());
+    // `total` is the time limit of a call with all its retries.
     let timeout = client.policy().total;
     tokio::time::timeout(timeout, children.next())
         .await
@@ -146,6 +147,7 @@ fn command_line(trigger: &Trigger, subcommand: &str) -> String {
 }
 
 fn describe_state(trigger: &Trigger, is_due: bool) -> Finding {
+    // `attempt` is the number of failed attempts.
     let Trigger { namespace, id, attempt, last_error, .. } = trigger;
     let receipt = trigger.receipt.clone().unwrap_or_default();
     let due = timestamp::format(trigger.due);
@@ -208,6 +210,7 @@ fn topic_obstacles(backlog: &TopicBacklog, limits: &TopicLimits, is_due: bool) -
         findings
             .push((format!("{topic} is {}", pause::describe(pause)), pause::resume_command(pause, namespace, topic)));
     }
+    // The nodes run the internal topics themselves.
     if backlog.executors == 0 && !topic.starts_with("bosingak.") {
         findings.push((format!("no executor is connected for {topic}"), start_executor_command(namespace, topic)));
     }

@@ -137,6 +137,7 @@ pub async fn run(context: &mut Context, options: ScheduleOptions) -> Result<u8, 
     let request = ScheduleRequest {
         topic: options.topic.unwrap_or_default(),
         id: options.id.unwrap_or_else(generate_id),
+        // The due time is optional for a trigger with links.
         when: if content.has_links() { options.when.due_time()? } else { Some(options.when.required_due_time()?) },
         if_exists: if_exists.into(),
         request_id: options.request_id.unwrap_or_default(),
@@ -178,6 +179,7 @@ pub(super) fn describe_scheduled(response: &ScheduleResponse, if_exists: IfExist
     let outcome = response.receipt.as_ref().map_or(Outcome::Scheduled, Receipt::outcome);
     let id = escape_controls(&response.id);
     let generation = response.generation;
+    // `existed`: KEEP, REPLACE or RESTART found a trigger with this id. `replayed`: this request is a retry.
     let note = match (response.existed, if_exists) {
         (true, IfExists::Keep) if outcome != Outcome::Scheduled => {
             let state = outcome.as_str_name().trim_start_matches("OUTCOME_");

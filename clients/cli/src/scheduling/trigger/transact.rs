@@ -30,6 +30,7 @@ pub struct TransactOptions {
     traceparent: Option<String>,
 }
 
+/// Runs the command, and returns its exit code.
 pub async fn run(context: &mut Context, options: TransactOptions) -> Result<u8, Failure> {
     let parsed = text_file::read(&options.file).and_then(|text| parse_request(&text));
     let mut request = parsed.map_err(|message| Failure::usage("FILE", message, EXAMPLE))?;

@@ -20,6 +20,7 @@ pub struct WaitOptions {
     longest: Duration,
 }
 
+/// Runs the command, and returns the exit code.
 pub async fn run(context: &mut Context, WaitOptions { id, longest: wait_max }: WaitOptions) -> Result<u8, Failure> {
     let shown_id = escape_controls(&id);
     let trigger = match context.client.wait(WaitRequest { id, ..Default::default() }, wait_max).await {

@@ -42,6 +42,7 @@ pub async fn run(context: &mut Context, options: WatchOptions) -> Result<u8, Fai
         };
         print_event(context, &event)?;
         event_count += 1;
+        // `Synced` marks the end of the initial list. Later events are changes.
         let synced = options.until_synced && event.kind() == WatchEventKind::Synced;
         if synced || (options.count > 0 && event_count >= options.count) {
             break;

@@ -80,6 +80,7 @@ pub fn draw(view: &View, colour: bool, frame: &mut Frame<'_>) {
     // The 2 lines are the header of the partition table and the footer.
     let reserved_lines = header.len() + notes.len() + snapshot.partitions.len().min(PARTITION_ROWS_MIN) + 2;
     let spare_lines = area.height.saturating_sub(height(reserved_lines));
+    // The 2 lines are a blank line and the header of the executor table.
     let executors_height = height(snapshot.executors.len() + 2).min(EXECUTOR_LINES_MAX).min(spare_lines);
     let has_forecast = area.height >= FORECAST_SCREEN_HEIGHT_MIN && spare_lines - executors_height >= FORECAST_LINES;
     let forecast_height = if has_forecast { FORECAST_LINES } else { 0 };
@@ -285,8 +286,8 @@ fn partition_table(partitions: &[&PartitionSummary], width: usize) -> Vec<String
     align_table(&header, &rows, " ")
 }
 
-/// Returns the cells in the order of [`PARTITION_COLUMNS`]. Narrow cells are no wider than their short titles, but
-/// the lag has four columns and the health has nine.
+/// Returns the cells in the order of [`PARTITION_COLUMNS`]. Narrow cells are no wider than their short titles, except
+/// that the lag may have four characters and the health nine.
 fn partition_cells(partition: &PartitionSummary, is_narrow: bool) -> Vec<String> {
     let number = |value: u64, columns: usize| {
         if is_narrow { text_fit::abbreviate_count(value, columns) } else { value.to_string() }

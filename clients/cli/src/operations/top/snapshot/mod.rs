@@ -149,7 +149,7 @@ pub struct Lateness {
 
 /// The lag that is normal under load, when entries are in transit or not yet applied.
 const LAG_MAX: u64 = 100;
-/// The number of forecast cells and their width in seconds, for the hour and for the day.
+/// The number of cells (time buckets) of a forecast and their width in seconds, for the hour and for the day.
 const HOUR_CELLS: (usize, i64) = (60, 60);
 const DAY_CELLS: (usize, i64) = (96, 900);
 
@@ -308,6 +308,7 @@ impl PollRound {
 
     fn alarms(&self) -> Vec<String> {
         let mut alarms: Vec<String> = Vec::new();
+        // `review_alarms` are about gifts and orders that need manual review.
         for alarm in self.statuses().flat_map(|status| status.alarms.iter().chain(&status.review_alarms)) {
             if !alarms.contains(alarm) {
                 alarms.push(alarm.clone());
@@ -349,6 +350,7 @@ fn health(status: &PartitionStatus, node: u64, halted: bool) -> PartitionHealth 
         _ if status.leader == 0 => PartitionHealth::Leaderless,
         _ if halted => PartitionHealth::Halted,
         ReplicaHealth::Rebuilding | ReplicaHealth::Stopped => PartitionHealth::Down,
+        // `clock_hold` is the reason why the partition's time does not advance.
         _ if !status.clock_hold.is_empty() => PartitionHealth::TimeStopped(status.clock_hold.clone()),
         _ if status.leader != node => PartitionHealth::LeaderSilent,
         _ if status.lag.values().any(|lag| *lag > LAG_MAX) => PartitionHealth::Lagging,

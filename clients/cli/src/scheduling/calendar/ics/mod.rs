@@ -105,7 +105,7 @@ impl CalendarFile<'_> {
     }
 }
 
-/// Removes each event that has a revision with a higher SEQUENCE.
+/// Removes each event that has a later revision: the same UID and RECURRENCE-ID, and a higher SEQUENCE.
 fn latest_revisions<'a>(mut events: Vec<Event<'a>>) -> Vec<Event<'a>> {
     let identity = |event: &Event<'a>| {
         let uid = event.value("UID").filter(|uid| !uid.is_empty())?;

@@ -18,7 +18,8 @@ pub fn repeats(event: &Event<'_>) -> bool {
     ["RRULE", "RDATE"].into_iter().any(|name| event.value(name).is_some_and(|value| !value.is_empty()))
 }
 
-/// Returns the first days of an event's occurrences, by its RRULE, RDATE and EXDATE.
+/// Returns the first days of an event's occurrences, by its RRULE, RDATE and EXDATE. No day is added to `days`: it only
+/// collects warnings, and limits the number of days that a file may have examined.
 pub fn start_days(
     event: &Event<'_>,
     start: Date,
@@ -72,7 +73,7 @@ fn expand(
         None => rule.last_allowed_time(DateTime::from(last_supported_day)).date(),
     };
     if !rule.is_endless() {
-        // Finding the end of a rule with COUNT has examined these days.
+        // Finding the end of a rule with COUNT has already examined these days, so they count against the limit.
         days.charge_day_budget(start, last.min(last_supported_day))?;
     }
     // Some programs write the year 9999 for "never".

@@ -106,6 +106,7 @@ pub fn read_table(bytes: &[u8], sheet: Option<&str>, ignored: &[String]) -> Resu
             .find_map(|date_headers| read(date_headers).ok().filter(has_date))
             .ok_or(error)?,
     };
+    // Of several columns for one field, the first is used. The others must agree with it, except for names.
     for (field, index) in detect_fields(&table) {
         match table.columns.for_field(field) {
             None => table.columns.assign(index, field),
@@ -184,6 +185,7 @@ pub fn parse_field_flag(field: DayField, text: &str) -> Option<bool> {
         DayField::IsEnabled => ("사용 적용", "미사용 사용안함 미적용"),
         DayField::IsCancelled => ("취소 삭제 cancelled canceled", "정상"),
         DayField::Repeats => ("", ONCE),
+        // 종일 means "all day".
         _ => ("종일", ""),
     };
     parse_flag(text).or_else(|| {

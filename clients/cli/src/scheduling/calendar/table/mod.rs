@@ -29,6 +29,7 @@ pub fn read(
     notation: DateNotation,
 ) -> Result<DayCollector, String> {
     let table = columns::read_table(bytes, sheet, ignored)?;
+    // Further columns may mark the dates of some rows as dates of the Korean lunar calendar.
     let lunar = LunarColumns::find(&table, DayField::Date, &[])?;
     let has_explicit_no = |field| {
         let column = table.columns.for_field(field);
@@ -98,7 +99,8 @@ struct DayReader<'a> {
     table: &'a Table<DayField>,
     lunar: &'a LunarColumns,
     notation: DateNotation,
-    /// The fields whose column says no in some row. In other columns, an empty cell is the way to say no.
+    /// The yes-or-no fields whose column has an explicit "no" in some row. An empty cell is an error there. In other
+    /// columns, it means "no".
     fields_with_explicit_no: Vec<DayField>,
     has_inclusive_ends: bool,
 }
@@ -185,6 +187,7 @@ impl DayReader<'_> {
             None if row.text(DayField::DayCount)?.is_empty() => first,
             None => row.parse_field(DayField::DayCount, &format!("a number of days ({IGNORE_ADVICE})"), |text| {
                 let count: i64 = text.trim_end_matches(char::is_alphabetic).trim_end().parse::<u16>().ok()?.into();
+                // 일 and 일간 are Korean for "days".
                 let is_in_days = ["", "일", "일간", "d", "day", "days"]
                     .contains(&normalize_header(text).trim_start_matches(char::is_numeric));
                 first.checked_add(SignedDuration::from_hours(24 * (count - 1))).ok().filter(|_| is_in_days && count > 0)
@@ -208,7 +211,7 @@ impl DayReader<'_> {
     }
 
     fn is_day_off(&self, row: &Row<'_>) -> Result<bool, String> {
-        // "Weekday" counts as a working day here.
+        // `true` makes the kind "weekday" count as a working day.
         let mut is_off = !columns::is_working_kind(row.text(DayField::Kind)?, true);
         for field in [DayField::IsDayOff, DayField::IsEnabled].into_iter().filter(|field| self.has_column(*field)) {
             let if_empty = (!self.fields_with_explicit_no.contains(&field)).then_some(false);

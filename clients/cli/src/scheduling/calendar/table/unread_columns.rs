@@ -1,4 +1,5 @@
-//! Rejects an unused column whose values suggest that it changes the days.
+//! Checks the columns that the import of a holiday table does not read, and rejects one whose values suggest that it
+//! changes the days off.
 //!
 //! No list of headers is complete. If a column of end dates or of holiday flags had an unknown header and were ignored,
 //! the calendar would silently get the wrong days.
