@@ -259,7 +259,8 @@ impl Error {
         Error::Invalid { field: field.into(), message: message.into() }
     }
 
-    /// Fails if a request has an order or a filter that the responding node has ignored.
+    /// Fails if a list request has an order or a filter that release 0.4 introduced, and an older node has ignored it.
+    /// `is_applied` is the response's `options_applied`.
     pub(crate) fn check_list_options_applied(needs_release_0_4: bool, is_applied: bool) -> Result<(), Error> {
         if is_applied || !needs_release_0_4 {
             return Ok(());

@@ -85,7 +85,7 @@ impl Leaders {
         self.refresh_at = now.saturating_add(REFRESH);
     }
 
-    /// Records a discovered node.
+    /// Adds a discovered node to the endpoints to fall back to.
     pub fn met(&mut self, endpoint: &str) {
         if self.endpoints.iter().any(|known| known == endpoint) {
             return;

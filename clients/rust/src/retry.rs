@@ -142,6 +142,7 @@ impl Attempts {
         if error.reason().is_some_and(|reason| *reason != Reason::ShuttingDown) && error.leader_endpoint().is_none() {
             self.outage_message = Some(error.to_string());
         }
+        // `repeat` classifies the error by whether the call can be retried, and whether it may have taken effect.
         let may_retry = match error.repeat() {
             Repeat::Never => false,
             Repeat::NotExecuted => true,

@@ -49,7 +49,7 @@ enum ItemState {
     BackingOff(Duration),
 }
 
-/// The action to take after a response.
+/// The action to take after a response, as returned by [`Window::answered`].
 #[derive(Debug)]
 pub enum Answered<T> {
     /// The item succeeded. Return the response to its caller.
@@ -147,6 +147,7 @@ impl<T> Window<T> {
         }
         let Some(item) = self.remove_item(sequence) else { return Answered::Unknown };
         match rejection {
+            // `verdict` gives the error of the whole item, which also depends on its earlier attempts.
             Some(error) => Answered::Failed(item.value, item.attempts.verdict(error.clone())),
             None => Answered::Settled(item.value),
         }

@@ -26,6 +26,7 @@ impl Backup {
     /// Returns the next part. The backup is complete only if the last part is its manifest.
     pub async fn next(&mut self) -> Result<Option<Part>, Error> {
         let message = self.0.message().await;
+        // The last two arguments stand in for the endpoint and the time limit, which only describe the error.
         let message =
             message.map_err(|status| Error::from_status(&status, "the node that sends the backup", Duration::ZERO))?;
         Ok(message.and_then(|message| message.part))

@@ -184,6 +184,7 @@ impl Client {
         Fut: Future<Output = Result<Response<Res>, Status>>,
     {
         self.refresh_leaders_if_due(options);
+        // `total` is the timeout of the whole call, and `attempt` that of one attempt.
         let policy = Policy {
             total: self.policy.total.saturating_add(options.long_poll_wait),
             attempt: self.policy.attempt.saturating_add(options.long_poll_wait),
@@ -212,6 +213,7 @@ impl Client {
                 }
                 Err(error) => error,
             };
+            // Record the failure, and decide whether and where to retry. The random number is for the jitter.
             match attempts.failed(self.monotonic_now(), &error, rand::random()) {
                 Next::GiveUp => {
                     // A call that cannot be retried, such as a poll, still marks the node as failed, so that the next

@@ -37,6 +37,7 @@ impl Reconnector {
     {
         let now = self.client.monotonic_now();
         let endpoint = self.next_endpoint.take().unwrap_or_else(|| self.client.inner.pick_endpoint(now, partition));
+        // `begin` returns the time limit of this attempt, or `None` after the overall deadline.
         let Some(timeout) = self.attempts().begin(now) else {
             return Err((endpoint, Error::TimedOut { after: self.client.policy.total }));
         };
@@ -54,6 +55,7 @@ impl Reconnector {
             self.reset_attempts();
             return Err(failure);
         };
+        // `None`: a leader hint is followed, but is not cached for any partition.
         self.next_endpoint = self.client.record_failure(None, endpoint, target);
         tokio::time::sleep(after).await;
         Ok(())

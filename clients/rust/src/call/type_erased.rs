@@ -1,7 +1,7 @@
 //! Requests and responses whose types are erased, and their codec.
 //!
-//! With these, the retry loop and tonic's client are compiled once, instead of once for each declared call in each
-//! crate that makes it.
+//! With these, the retry loop and tonic's client are compiled once, instead of once for each unary method in each crate
+//! that calls it.
 
 use std::any::Any;
 
@@ -13,7 +13,7 @@ use tonic::codec::{self, DecodeBuf, EncodeBuf};
 
 pub(crate) type Response = Box<dyn Any + Send + Sync>;
 
-/// The request of any declared call.
+/// Any request that implements [`calls::Request`].
 pub(crate) struct Request(Box<dyn AnyRequest>);
 
 trait AnyRequest: Send + Sync {

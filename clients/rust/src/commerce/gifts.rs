@@ -45,7 +45,8 @@ impl Client {
         self.all_pages(request, |request, token| request.page_token = token, |page| (page.gifts, page.next_page_token))
     }
 
-    /// Streams all gifts whose sender or current recipient has a phone number, fetching pages as needed.
+    /// Streams all gifts whose sender or current recipient has the given phone number or e-mail address, fetching pages
+    /// as needed.
     pub fn find_all_gifts(&self, request: FindGiftsRequest) -> impl Stream<Item = Result<Gift, Error>> {
         self.all_pages(request, |request, token| request.page_token = token, |page| (page.gifts, page.next_page_token))
     }

@@ -138,6 +138,7 @@ impl<R: WatchRecord> RecordWatch<R> {
                 Ok(message.map(R::record))
             }
             Err(status) => {
+                // The duration is the call's time limit, and a watch has none.
                 let error = Error::from_status(&status, &endpoint, Duration::ZERO);
                 Err((endpoint, error))
             }

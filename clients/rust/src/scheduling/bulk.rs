@@ -18,8 +18,8 @@ impl Client {
         loop {
             let page = self.send(request.clone()).await?;
             page.topics.into_iter().for_each(|(topic, count)| *total.topics.entry(topic).or_default() += count);
-            // The `kept` fields count matching triggers that the change leaves alone, and `first` holds the earliest
-            // samples.
+            // The `kept` fields count matching triggers that the change leaves alone, and `left_pending` those that are
+            // in the wrong state for it. `first` holds the earliest samples.
             total.kept += page.kept;
             total.kept_debounced += page.kept_debounced;
             total.kept_series += page.kept_series;
@@ -41,6 +41,8 @@ impl Client {
         loop {
             let page = self.send(request.clone()).await?;
             total.changed += page.changed;
+            // The change came too late for triggers that have `fired` since the preview, or that executors hold
+            // (`outstanding`).
             total.fired += page.fired;
             total.outstanding += page.outstanding;
             if page.next_page_token.is_empty() {

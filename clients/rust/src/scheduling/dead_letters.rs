@@ -10,8 +10,8 @@ use crate::call::Client;
 use crate::error::Error;
 
 impl Client {
-    /// Returns one page of dead letters. See also [`Client::list_all_dead_letters`]. Fails with NO_SUCH_CALL if a
-    /// node of an older release has ignored the order, or a condition on the error or the time.
+    /// Returns one page of dead letters. See also [`Client::list_all_dead_letters`]. Fails with NO_SUCH_CALL if a node
+    /// of an older release has ignored the sort order, or a filter on the error or the time.
     pub async fn list_dead_letters(&self, request: ListDeadLettersRequest) -> Result<ListDeadLettersResponse, Error> {
         let filters_by_error = !request.error_contains.is_empty() || !request.error_group.is_empty();
         // An `order` of 0 is the default, one partition after another.

@@ -1,4 +1,4 @@
-//! Links between triggers, and waiting for the end of a trigger.
+//! Links between triggers (parents, dependencies and concurrency keys), and waiting for the end of a trigger.
 
 use std::any::Any;
 use std::time::Duration;
@@ -85,6 +85,7 @@ impl Client {
                     last_error = error;
                     tokio::time::sleep(self.policy.backoff.delay(failures, rand::random()).min(time_left())).await;
                 }
+                // The call outlasted `call_timeout`, so no time is left.
                 Err(_) => {}
             }
             if time_left().is_zero() {
@@ -97,6 +98,7 @@ impl Client {
     /// has links and no id. Other requests are left unchanged.
     pub(crate) fn generate_ids_for_linked_triggers(&self, request: &mut dyn Any) {
         if let Some(request) = request.downcast_mut::<ScheduleRequest>() {
+            // A request with `if_exists` RESTART must name its trigger itself.
             if request.id.is_empty() && !request.restarts() && request.has_links() {
                 request.id = id_for(request, self.new_request_id());
             }

@@ -162,6 +162,7 @@ impl StreamDriver {
                     has_callers = count > 0;
                     let now = self.client.monotonic_now();
                     for pending in received.drain(..) {
+                        // This queues the item for sending.
                         self.window.offered(now, pending);
                     }
                 }
@@ -246,6 +247,7 @@ impl StreamDriver {
                     self.client.record_failure(self.partition, &leader, Target::Leader(leader.clone()));
                 self.reopen_at = now;
             }
+            // The window retries the item itself, or no longer has it (`Unknown`).
             Answered::Again(Target::Same | Target::Other) | Answered::Unknown => {}
         }
     }

@@ -82,6 +82,7 @@ impl Client {
         } else {
             self.fill_namespace_and_id(&mut request.namespace, &mut request.id);
         }
+        // Only a request that may replace an existing trigger uses its request id.
         if request.replaces() {
             self.fill_namespace_and_id(&mut request.namespace, &mut request.request_id);
         }

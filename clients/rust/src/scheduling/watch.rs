@@ -41,6 +41,8 @@ impl Watch {
         loop {
             let (endpoint, failure) = match self.next_event().await {
                 Ok(event) => {
+                    // A node before release 0.4.0 ignores the filter on dead letters. Fail instead of returning wrong
+                    // events.
                     let needs_release_0_4 =
                         self.request.filter.as_ref().is_some_and(|filter| filter.dead_letters.is_some());
                     Error::check_list_options_applied(needs_release_0_4, event.options_applied)
@@ -99,6 +101,7 @@ impl Watch {
                 Err((endpoint.clone(), Error::Disconnected { endpoint, message }))
             }
             Err(status) => {
+                // The timeout is zero, because a stream has none.
                 let error = Error::from_status(&status, &endpoint, Duration::ZERO);
                 Err((endpoint, error))
             }
