@@ -17,17 +17,18 @@ use crate::base::context::Context;
 use crate::base::refusal::Refusal;
 use crate::base::{keys, stored};
 
-/// The id of the built-in calendar of Korean public holidays. Its row holds only the changes of a namespace.
+/// The id of the built-in calendar of Korean public holidays. Its row holds only the days that a namespace has added or
+/// removed.
 pub const KOREAN_HOLIDAYS_ID: &str = "kr-holidays";
 /// The maximum number of added and removed days in one calendar.
 pub const DAYS_MAX: usize = 2_000;
 /// The maximum number of calendars in a namespace, besides the built-in one.
 pub const CALENDARS_MAX: usize = 100;
-/// The namespace and id under which record watchers are notified of a change of any calendar.
+/// The namespace and pseudo id that a task watches in order to be woken when any calendar changes.
 pub const CHANGES_WATCH_KEY: (&str, &str) = (EVERY_NAMESPACE, "calendar changes");
 const BYTES_MAX: usize = 256 * 1024;
 
-/// A calendar. Fields keep their numbers and meanings.
+/// A calendar. It is stored, so its fields must keep their tags and meanings.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Calendar {
     #[prost(string, tag = "1")]
@@ -86,7 +87,8 @@ pub struct Update {
     pub add: BTreeMap<String, String>,
     #[prost(string, repeated, tag = "2")]
     pub remove: Vec<String>,
-    /// The dates of `add` and `remove` that are built in. The leader decides that, because builds may differ.
+    /// The dates of `add` and `remove` that are built-in holidays. The leader decides that, because the replicas'
+    /// builds may have different lists.
     #[prost(string, repeated, tag = "3")]
     pub built_in: Vec<String>,
 }
@@ -112,6 +114,7 @@ impl Business for Calendars {
                 if after != before && put.expected_version != 0 && put.expected_version != before.version {
                     return Err(Refusal::version_mismatch(before.version).into());
                 }
+                // A calendar that has never existed also counts as deleted, so this command creates one.
                 if before.is_deleted {
                     check_calendar_limit(cx)?;
                 }

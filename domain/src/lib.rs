@@ -22,16 +22,18 @@
 //! - [`refusal`]: why a command was rejected. It can name the states in `gift_state`.
 //! - [`triggers`] and [`subject`]: the ids, topics and retry policies of the businesses' triggers. `event`: the
 //!   triggers that report changes to sellers.
-//! - `idempotency`: duplicate requests. [`secret`], [`tag_id`], [`text`], `user_id`: small shared values.
+//! - `idempotency`: duplicate requests. [`secret`], [`tag_id`] (ids that serve as a `{tag}`), [`text`], `user_id`:
+//!   small shared values.
 //!
 //! Parts that several businesses share: [`ledger`], [`payment`], [`notification`], [`redemption`] and [`review`].
 //!
 //! The businesses:
 //!
 //! - [`wallet`], the best example to follow, and [`sale`], the largest.
-//! - [`gift`], with [`product`], [`gifticon`] and [`shop`]. Most of their commands are variants of [`Kind`] and do not
-//!   use [`Business`]. That style is frozen, because logs store it.
-//! - [`users`], [`series`] with [`calendar`], [`debounce`], [`shifts`], [`audit`] and [`recovery`].
+//! - [`gift`], with [`product`], [`gifticon`] (the formats of codes) and [`shop`]. Most of their commands are variants
+//!   of [`Kind`] and do not use [`Business`]. That style is frozen, because logs store it.
+//! - [`users`], [`series`] with [`calendar`], [`debounce`], [`shifts`] (recent bulk moves of due times), [`audit`] and
+//!   [`recovery`] (for backups and restores).
 //!
 //! The top, which knows all businesses:
 //!

@@ -121,7 +121,7 @@ pub fn sent_gifts(rows: &dyn Read) -> Result<Vec<(String, String)>, StoreError> 
         }
         ControlFlow::Continue(())
     })?;
-    // Add the prepared gifts that were sent, but whose main row does not show it yet.
+    // Add the unsettled gifts: prepared gifts that were sent, but whose main row does not show it yet.
     gifts.extend(
         prepared::list_unsettled(rows, 0, usize::MAX)?.into_iter().map(|(_, sent)| (sent.namespace, sent.gift_id)),
     );

@@ -20,7 +20,7 @@ pub const SHIFTS_MAX: usize = 32;
 /// How long a shift is remembered.
 pub const RETENTION: Delay = Delay::from_secs(7 * 86_400);
 
-/// One shift. Fields keep their numbers and meanings.
+/// One shift. It is stored, so its fields must keep their numbers and meanings.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Shift {
     /// The token of its preview, which identifies it.

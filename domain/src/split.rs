@@ -50,7 +50,7 @@ enum IdLocation {
     UserInKey,
     /// The value is the id of a user.
     UserInValue,
-    /// The value is an [`Erasure`].
+    /// The value is an [`Erasure`], which names an erased user.
     ErasedUser,
     /// The value is an [`UnsettledGift`], which names a prepared gift.
     UnsettledGift,
@@ -87,8 +87,8 @@ fn rule_for_table(tag: u8) -> Option<SplitRule> {
         LEDGER_JOURNAL | LEDGER_DAY | SEND_OUTCOMES | PAYMENT_OUTCOMES | SERIES_NOT_RUN => SplitRule::LeftWithParent,
         // These belong to partition 0.
         AUDIT | LAST_BACKUP | GIFT_RETENTION => SplitRule::LeftWithParent,
-        // The preview tokens of recorded bulk shifts are for the former number of partitions, so new previews ignore
-        // those shifts.
+        // A bulk shift moves the due times of many triggers, and is recorded with the token of its preview. Those
+        // tokens are for the former number of partitions, so new previews ignore the recorded shifts.
         BULK_SHIFTS => SplitRule::LeftWithParent,
         WALLET_TOTAL => SplitRule::WalletTotal,
         _ => return None,
@@ -135,6 +135,7 @@ fn child_of_row(split: &Split<'_>, id_location: IdLocation, key: &[u8], value: &
     }
 }
 
+/// Returns the hash slot of a user: the three hexadecimal digits after the `u_` of its id.
 fn slot_of_user(id: &str) -> Result<u16, StoreError> {
     let slot = id.strip_prefix("u_").and_then(|digits| u16::from_str_radix(digits.get(..3)?, 16).ok());
     slot.ok_or_else(|| StoreError(format!("{id:?} is not the id of a user")))

@@ -16,14 +16,14 @@ const DELETIONS_PER_WRITE_MAX: usize = 100;
 /// The most entries of one millisecond that are searched for an earlier copy of a late entry.
 const DUPLICATE_SEARCH_MAX: usize = 100;
 
-/// The business of the audit log.
+/// The [`Business`] that applies the commands of the audit log.
 #[derive(Clone, Copy, Debug)]
 pub struct Audit;
 
 /// One audited call. `bosingak.admin.v1.AuditEntry` describes the fields in more detail.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Entry {
-    /// The start of the call, in replicated time. For an entry that was stored late, it is the time of its node.
+    /// The start of the call, in replicated time. A late entry has the time of the node that received the call.
     #[prost(uint64, tag = "1")]
     pub time: u64,
     /// The generation of the command that added the entry; 0 for an entry that is not stored yet.
@@ -40,7 +40,7 @@ pub struct Entry {
     pub node: u64,
     #[prost(string, tag = "6")]
     pub method: String,
-    /// The object of the call.
+    /// The target of the call.
     #[prost(string, tag = "7")]
     pub subject: String,
     /// The reason that the caller gave.
@@ -95,6 +95,7 @@ impl Business for Audit {
                 }
                 Entry { time: if is_late { entry.time } else { now }, number: cx.generation().number(), ..entry }
             }
+            // The entry already has an outcome, or is no longer stored.
             _ => return Ok(CommandOutcome::replayed(entry)),
         };
         cx.put(&keys::audit(entry.time, entry.number), &entry)?;

@@ -10,12 +10,12 @@ use crate::base::stored;
 
 /// A domain module with its own commands, answers and rows. The server has its handlers in a folder of the same name.
 pub trait Business {
-    /// The number that identifies the business in logs. It is never reused.
+    /// The number that identifies the business in the Raft log. It is never reused.
     const NUMBER: u32;
     /// The feature level of the first release that has this business. Older nodes halt on its commands, so none is
     /// proposed before this level is in force.
     const FEATURE_LEVEL: u32;
-    /// The command type. It is stored in logs, so fields keep their numbers and meanings.
+    /// The command type. It is stored in the Raft log, so fields keep their numbers and meanings.
     type Command: Message + Default;
     /// The answer type. It travels between nodes of different builds, so fields keep their numbers and meanings.
     type Answer: Message + Default;

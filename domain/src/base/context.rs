@@ -152,7 +152,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         Ok(())
     }
 
-    /// Notifies the watchers of the record with this watch id.
+    /// Notifies the streams that watch a record. `id` is the *watch id* under which they have subscribed.
     pub(crate) fn notify_watchers(&mut self, id: &str) {
         self.cx.notify_watchers(self.namespace, id);
     }
@@ -202,7 +202,8 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         Ok(self.cx.schedule(schedule)?.is_ok())
     }
 
-    /// Returns whether a trigger has ended, or `None` if it is unknown. See [`DomainContext::has_ended`].
+    /// Returns whether a trigger has ended or is a dead letter, or `None` if it does not exist or is past its
+    /// retention.
     pub(crate) fn has_trigger_ended(&self, id: &str) -> Result<Option<bool>, DomainError> {
         self.cx.has_ended_or_is_dead(self.namespace, id)
     }

@@ -15,6 +15,7 @@ pub(crate) struct SellerEvent<'a> {
     pub name: &'a str,
     /// The gift, order or sale that the event is about, as a [subject](crate::subject).
     pub subject: &'a str,
+    /// Distinguishes the event's trigger from the other triggers of its subject.
     pub purpose: Purpose,
     pub topic: &'a str,
     pub payload: Vec<u8>,

@@ -9,7 +9,7 @@ pub enum State {
     Unspecified = 0,
     /// The payment is not captured yet.
     PendingPayment = 1,
-    /// Paid, and waiting for its time.
+    /// Paid, and waiting for the time at which it is to be sent.
     Reserved = 2,
     /// The link (the recipient's secret URL) and the redemption code are generated, and an executor is sending the
     /// link.

@@ -91,7 +91,7 @@ impl IdempotentRequest {
     }
 
     /// Returns the entry that applied the request, if one did. Rejects an id that was used with other content.
-    /// `inline_list` is the record's own list of requests.
+    /// `inline_list` is that of the gift or order.
     pub fn find_original(
         &self,
         cx: &Context,
@@ -144,7 +144,7 @@ fn record_keys(cx: &Context, subject: &str, max: usize) -> Result<Vec<Vec<u8>>, 
     cx.first_keys(keys::first_field_range(keys::IDEMPOTENCY_RECORD, cx.namespace(), subject), max)
 }
 
-/// Looks a request up in a record's own list, and returns the entry that applied it.
+/// Looks a request up in an inline list, and returns the entry that applied it.
 fn find_inline(requests: &[Bytes], kind: RequestKind, request_id: &Bytes) -> Result<Option<OriginalLogEntry>, Refusal> {
     match requests.iter().filter_map(parse_inline_item).find(|(_, stored_id, _)| stored_id == request_id) {
         Some((stored_kind, _, original)) if stored_kind == kind as u8 => Ok(Some(original)),
@@ -154,7 +154,7 @@ fn find_inline(requests: &[Bytes], kind: RequestKind, request_id: &Bytes) -> Res
     }
 }
 
-/// Adds a request to a record's own list, which keeps the newest ids and no content.
+/// Adds a request to an inline list.
 fn remember_inline(
     cx: &Context,
     requests: &mut Vec<Bytes>,

@@ -6,9 +6,7 @@
 //! Each tag is documented as "(fields of the key) → value". In a "newest first" field, the generation of the creating
 //! command is stored with its bits inverted, so that higher numbers sort first.
 //!
-//! A gift's *link* is the recipient's secret URL, and a *code* is what a shop redeems. A sale's *line* is its waiting
-//! room. An unpaid order *holds* its units until a deadline. A [*subject*](crate::subject) identifies a gift or an
-//! order.
+//! A gift's *link* is the recipient's secret URL.
 
 use scheduler::lane::Generation;
 use scheduler::time::Timestamp;
@@ -222,7 +220,7 @@ pub(crate) fn gift_index_fields(key: &[u8]) -> Option<(u32, &str)> {
     Some((u32::from_be_bytes(*number), std::str::from_utf8(id).ok()?))
 }
 
-/// Returns the key of a gift's preparation.
+/// Returns the key of the second, small row of a prepared gift.
 pub fn prepared_gift(namespace: &str, id: &str) -> Vec<u8> {
     one_field_key(PREPARED_GIFT, namespace, id.as_bytes())
 }
@@ -471,7 +469,7 @@ pub fn series(namespace: &str, id: &str) -> Vec<u8> {
     one_field_key(SERIES, namespace, id.as_bytes())
 }
 
-/// Returns the key that marks a series that keeps skipping.
+/// Returns the key that marks a series that keeps skipping occurrences.
 pub fn series_skipping(namespace: &str, id: &str) -> Vec<u8> {
     one_field_key(SERIES_SKIPPING, namespace, id.as_bytes())
 }

@@ -1,7 +1,7 @@
 //! The rejection of a command. It is the same on every replica, and the command changes nothing.
 //!
-//! A gift's *link* is the secret URL of its *holder*, the current recipient. A *terminal* is a shop's device that
-//! redeems codes.
+//! A *link* here is a gift's secret URL, and a *nonce* ties a form on the gift's page to its holder. A *terminal* is a
+//! shop's device that redeems codes.
 
 use prost::Message;
 use scheduler::domain::DomainError;

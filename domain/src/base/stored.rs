@@ -1,6 +1,7 @@
 //! The encoding of records: a format byte, followed by Protobuf.
 //!
-//! The parameter `row_name` names the kind of record in the error for a damaged row.
+//! The parameter `row_name` names the kind of record in the error for a damaged row. A *table* is all rows whose keys
+//! begin with the same byte.
 
 use std::ops::ControlFlow;
 

@@ -1,4 +1,5 @@
-//! The ids of series and of debounced calls. They become the `{tag}` in the ids of their triggers.
+//! The ids of series and of debounced calls. They become the `{tag}` in the ids of their triggers, which puts those
+//! triggers in one partition.
 
 /// The maximum length. It leaves room for the rest of a trigger's id.
 const CHARS_MAX: usize = 64;

@@ -3,7 +3,7 @@
 //! Executors run external triggers, and report a result with the completion. Internal triggers are in
 //! [`INTERNAL_TOPIC`]. Their payload is a [`Command`](crate::Command), with which the leader completes them.
 //!
-//! A trigger's [`subject`] is the text that identifies its gift, order or sale. A sale's *line* is its waiting room.
+//! A trigger's [`subject`] is the text that identifies its gift, order or sale.
 
 use scheduler::command::{Label, LocalTime, RetryPolicy, Schedule, When};
 use scheduler::domain::DomainError;
@@ -150,6 +150,7 @@ pub struct ParsedTriggerId {
 pub fn id(subject: &str, purpose: Purpose, number: u64) -> String {
     let purpose = purpose.name();
     match subject::parse_order(subject) {
+        // The subject of a sale is that of an order with an empty order id.
         Some((sale, "")) => format!("{}{sale}}}.{purpose}.{number}", TriggerOwner::Sale.prefix()),
         Some((sale, order)) => format!("{}{sale}}}.{order}.{purpose}.{number}", TriggerOwner::Order.prefix()),
         None => format!("{}{subject}}}.{purpose}.{number}", TriggerOwner::Gift.prefix()),
@@ -263,6 +264,7 @@ pub(crate) fn schedule_internal(
     due: Timestamp,
     payload: Vec<u8>,
 ) -> Result<String, DomainError> {
+    // 100 attempts, with a backoff from one second to one minute.
     let retry = retry_policy(100, 1_000, 60_000);
     // The timers of orders and sales free units and places for which other users wait. They get a high priority, so
     // that the many gifts that expire at midnight do not delay them.

@@ -1,8 +1,9 @@
 //! Debounce: calls with the same id become one trigger.
 //!
-//! A *round* begins with a call that schedules a trigger. Each further call replaces that trigger. The round ends when
-//! the trigger fires or is cancelled, and at its deadline even in a paused topic. One timer for each id removes the row
-//! after the last round.
+//! A *round* begins with a call that schedules a trigger. Each further call replaces that trigger, which is due when no
+//! call has come for the *quiet time*, and at the latest at the round's *deadline*, `max_wait` after its first call.
+//! The round ends when the trigger fires or is cancelled, and at its deadline even in a paused topic. One timer for
+//! each id removes the id's row after the last round.
 //!
 //! From feature level 3 on, rounds run in order. While the previous trigger has not ended, the new one is *parked* with
 //! a due time far ahead, and takes further calls. The timer watches the previous trigger, and then unparks the new one.
@@ -134,7 +135,8 @@ fn check_call(cx: &Context, id: &str, call: &Call) -> Result<(), Refusal> {
 }
 
 impl Round {
-    /// Returns whether the round takes no more calls. A parked round takes them past its deadline.
+    /// Returns whether the round takes no more calls. A parked round, whose `awaited_round` is not 0, takes them past
+    /// its deadline.
     fn is_over(&self, now: Timestamp) -> bool {
         self.awaited_round == 0 && now.as_millis() >= self.deadline
     }

@@ -23,7 +23,7 @@ pub enum Kind {
     /// A call from a client.
     #[prost(message, boxed, tag = "2")]
     Call(Box<Call>),
-    /// The timer of the row has fired.
+    /// The timer that removes the [`DebounceRow`] has fired.
     #[prost(message, tag = "3")]
     TimerFired(()),
 }
@@ -48,7 +48,7 @@ pub struct Call {
 /// The state of a round after a call. It is also the answer to that call.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Round {
-    /// The generation of the command that started the round. The id of its trigger ends with it.
+    /// The generation of the command that started the round. The id of the round's trigger ends with this number.
     #[prost(uint64, tag = "1")]
     pub number: u64,
     /// The latest end of the round, in milliseconds.
@@ -69,7 +69,7 @@ pub struct Round {
     pub due_when_unparked: u64,
 }
 
-/// The row of an id.
+/// The stored state of one debounce id.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct DebounceRow {
     /// The newest round.

@@ -1,7 +1,9 @@
-//! The timer of a debounce id. It unparks a round when the previous one has ended, and removes the row at the end.
+//! The timer of a debounce id, which is an internal trigger. It unparks a round when the previous one has ended, and
+//! finally removes the id's row.
 //!
 //! A *round* is the calls that are merged into one trigger. While the previous round's trigger runs, that of the new
-//! round is *parked*: its due time is set far ahead.
+//! round is *parked*: its due time is set far ahead. `awaited_round` is then the previous round's number, and otherwise
+//! 0.
 
 use scheduler::command::{Reschedule, Schedule, When};
 use scheduler::domain::DomainError;
@@ -16,7 +18,7 @@ use crate::base::{keys, triggers};
 /// How long a row outlives the deadline of its round, so that a late retry of a call starts no second round.
 const ROW_RETENTION_MS: u64 = 60_000;
 
-/// Sets a timer after a call, unless the present one is early enough.
+/// Sets a timer after a call, unless the existing one is early enough.
 pub(super) fn ensure_scheduled(cx: &mut Context, id: &str, row: &mut DebounceRow) -> Result<(), DomainError> {
     let now = cx.now().as_millis();
     let would_unpark_late =
@@ -98,6 +100,7 @@ fn schedule(cx: &mut Context, id: &str, row: &mut DebounceRow) -> Result<(), Dom
         when: Some(When::At(row.timer_due)),
         payload: command.to_log_command().into(),
         priority: Class::Normal as u32,
+        // 100 attempts, with a backoff from 1 s to 60 s.
         retry: Some(triggers::retry_policy(100, 1_000, 60_000)),
         ..Schedule::default()
     })

@@ -1,7 +1,6 @@
 //! The commands about gifts.
 //!
-//! A gift's *link* is the recipient's secret URL, and its *code* is what a shop redeems. A *turn* is an executor's
-//! permission to send the link on one channel, such as SMS. A *round* is the turns of one send trigger.
+//! Here, a *link* is the recipient's secret URL, and a *round* is the turns of one send trigger.
 
 use bytes::Bytes;
 use scheduler::command::LocalTime;

@@ -10,7 +10,8 @@ use super::personal_data::redaction;
 use super::sending::{send, undelivered};
 use super::{GiftPaymentOwner, State, get, request_review};
 
-/// Updates a gift after one of its triggers has become a dead letter. This cannot be rejected.
+/// Updates a gift after one of its triggers has become a dead letter. This cannot be rejected, so a further trigger
+/// that cannot be scheduled is skipped.
 pub(crate) fn handle_dead_letter(
     cx: &mut Context,
     trigger_id: &str,

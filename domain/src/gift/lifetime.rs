@@ -1,4 +1,5 @@
-//! Reminders and expiry of a sent gift. The gift has one such trigger at a time, and each schedules the next.
+//! Reminders and expiry of a sent gift. The gift has one such trigger at a time, its *lifetime timer*, and each
+//! schedules the next.
 //!
 //! A gift is *held* while it is SENT or ACCEPTED: its recipient has it, and has not used it.
 
@@ -43,6 +44,7 @@ pub(crate) fn remind(cx: &mut Context, command: &Remind) -> Result<CommandOutcom
 pub(crate) fn expire(cx: &mut Context, command: &Expire) -> Result<CommandOutcome<Gift>, DomainError> {
     let mut gift = find(cx, &command.gift_id)?;
     if !gift.state().is_held_by_recipient() {
+        // `replayed` also stands for a command that has nothing left to do.
         return Ok(CommandOutcome::replayed(gift));
     }
     if gift.is_valid_at(cx.now()) {

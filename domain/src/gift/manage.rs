@@ -39,6 +39,7 @@ pub(crate) fn edit(cx: &mut Context, command: Edit) -> Result<CommandOutcome<Gif
         return Err(Refusal::wrong_state(gift.state(), State::Reserved).into());
     }
     if cx.now().after(EDIT_CUTOFF_BEFORE_SEND) > Timestamp::from_millis(gift.send_at) {
+        // The two states are the current one and the requested one.
         return Err(Refusal::too_late(State::Reserved, State::Reserved, "until an hour before it is sent").into());
     }
     request.remember(cx, &gift.id, &mut gift.recent_requests)?;
@@ -77,6 +78,7 @@ fn change_send_time(
         local_time: gift.send_at_local.clone(),
         ..Reschedule::default()
     })?;
+    // `Err` means that the trigger has already fired or ended.
     if let Err(receipt) = move_result {
         let refusal = Refusal::too_late(State::Reserved, State::Reserved, "until it is sent");
         return Err(refusal.with_deciding_entry(&receipt).into());
@@ -97,6 +99,7 @@ pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<CommandOutcome
         request.remember(cx, &gift.id, &mut gift.recent_requests)?;
         if !gift.is_cancel_requested {
             gift.is_cancel_requested = true;
+            // If the capture is being requested again, only query its result from now on.
             crate::payment::abort_repeated_confirmation(cx, &gift.id)?;
             let sender_event = "taken back by the sender, whatever becomes of the payment";
             add_event(cx, &mut gift, if by_seller { SELLER_CANCELLED_DURING_PAYMENT_EVENT } else { sender_event });
@@ -104,8 +107,8 @@ pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<CommandOutcome
         save(cx, &mut gift)?;
         return Ok(CommandOutcome::applied(gift));
     }
-    // After a restore from backup, the lost cluster may already have sent the gift. Only a caller who does not act for
-    // a sender may cancel it then.
+    // After a restore from backup, the lost cluster may already have sent the gift. Its sender cannot cancel it then,
+    // but a caller who does not act for a sender can.
     if command.expected_sender_id.is_empty() && super::restored::may_have_been_sent(cx, &gift) {
         request.remember(cx, &gift.id, &mut gift.recent_requests)?;
         super::restored::cancel_possibly_sent(cx, &mut gift)?;

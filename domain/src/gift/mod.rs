@@ -10,7 +10,7 @@
 //!   they are the gift's *secrets*.
 //! - The *holder* is the person who has the current link. Holders are numbered from 1.
 //! - A *turn* is an executor's permission to send the link on one channel. A *round* is the turns of one send trigger.
-//! - A gift that needs manual review has `manual_review` set in the API, and `trouble` is the reason.
+//! - A gift that needs manual review has `attention` set in the API, and `trouble` is the reason.
 //!
 //! # Layers
 //!

@@ -42,6 +42,7 @@ pub(super) fn send_with_adjusted_channels(
     let gift = erased_copy.as_deref().unwrap_or(gift);
     // `None` means that the notification goes to the operators.
     let addressee = match kind {
+        // `Arrived` announces a gift that was transferred or sent again.
         NotificationKind::Arrived | NotificationKind::ExpiresSoon | NotificationKind::Withdrawn => {
             Some(gift.recipient().clone())
         }

@@ -1,5 +1,4 @@
-//! Accepts and transfers gifts. Both commands find the gift by the hash of its *link*, the recipient's secret URL. The
-//! *holder* is the person who has the current link.
+//! Accepts and transfers gifts. Both commands find the gift by the hash of its *link*, the recipient's secret URL.
 
 use scheduler::domain::DomainError;
 use scheduler::injected_bugs::{self, Bug};
@@ -73,6 +72,7 @@ pub(super) fn change_holder(
     recipient: Party,
     secrets: Option<GiftSecrets>,
 ) -> Result<(), DomainError> {
+    // Error messages call the field `secrets` "draw".
     let missing_secrets = || Refusal::invalid("draw", "a link and a code");
     let (link, code) = secrets.as_ref().and_then(GiftSecrets::link_and_code).ok_or_else(missing_secrets)?;
     let old_secrets = gift.secrets.clone().ok_or_else(missing_secrets)?;
@@ -98,7 +98,7 @@ pub(super) fn change_holder(
 }
 
 /// Returns the gift with this link hash, and rejects the link of an earlier holder. Using the link proves that it was
-/// sent, so a gift in SEND_UNKNOWN becomes SENT.
+/// sent, so a gift in SEND_UNKNOWN becomes SENT. `target_state` is only reported in the rejection.
 fn find_by_current_link(cx: &mut Context, link_hash: &[u8], target_state: State) -> Result<Gift, DomainError> {
     let mut gift = find_by_secret(cx, &keys::gift_of_link(cx.namespace(), link_hash), "link")?;
     if !gift.is_current_link(link_hash) {

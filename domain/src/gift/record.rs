@@ -1,8 +1,7 @@
 //! The stored record of a gift.
 //!
-//! The *link* is the secret URL of the gift's page, the *code* is what a shop redeems, and the *holder* is the person
-//! who has the current link. A *turn* is an executor's numbered permission to send the link on one channel. A turn that
-//! is granted while an earlier attempt on that channel has no result is *resumed*: it continues that attempt.
+//! The *link* is the secret URL of the gift's page. A turn that is granted while an earlier attempt on its channel has
+//! no result is *resumed*: it continues that attempt.
 
 use crate::base::secret::Secret;
 use std::sync::LazyLock;
@@ -336,6 +335,7 @@ impl Gift {
         self.send_progress
             .as_ref()
             .and_then(|sending| sending.accepted_attempt.as_ref())
+            // Every later holder has a link other than the one in this message.
             .filter(|_| self.holder_number == 1)
     }
 

@@ -77,6 +77,7 @@ pub(crate) fn redeem(cx: &mut Context, mut command: Redeem) -> Result<CommandOut
     request.remember(cx, &gift.id, &mut gift.recent_requests)?;
     if cx.has_level_5() {
         load_shop_allowance(cx, &gift, &command.code_hash, shop_key.as_ref())?
+            // The text is the advice in the error, if the shop has reached its limit.
             .count_use(cx, "support can refund the gift")?;
         let redemption = gift.redemption.get_or_insert_default();
         redemption.request_id = command.request_id;
@@ -155,6 +156,7 @@ fn early_return_request(id: &Bytes) -> IdempotentRequest {
     IdempotentRequest::new(RequestKind::ReturnGift, id, &())
 }
 
+/// Loads the counters that limit how often the calling shop may use and return this code.
 fn load_shop_allowance(
     cx: &Context,
     gift: &Gift,

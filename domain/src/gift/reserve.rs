@@ -103,7 +103,7 @@ pub(crate) fn handle_paid(cx: &mut Context, payment: &mut Payment, refundable_un
         return refund_failed_gift(cx, gift, payment, "a gift so far ahead has to be paid in another way");
     }
     change_state(cx, &mut gift, State::Reserved, "paid")?;
-    // Send rounds count from 1.
+    // 1 is the number of the first round of send attempts.
     schedule_send(cx, &mut gift, send_at, 1)?;
     end_review(cx, &mut gift)?;
     notify::send(cx, &gift, NotificationKind::Reserved)?;
@@ -119,6 +119,7 @@ fn refund_failed_gift(
     reason: &str,
 ) -> Result<Gift, DomainError> {
     end_review(cx, &mut gift)?;
+    // The ledger account `Held` has the money of gifts that are paid but not sent.
     *payment = start_refund(cx, &gift, Account::Held, reason)?;
     notify::send(cx, &gift, NotificationKind::Failed)?;
     save(cx, &mut gift)?;
@@ -142,6 +143,7 @@ pub(crate) fn handle_unpaid(cx: &mut Context, payment: &Payment, was_captured: b
     }
     end_review(cx, &mut gift)?;
     let is_too_late_for_reply = cx.now() > Timestamp::from_millis(gift.created).after(DECLINE_NOTICE_AFTER);
+    // The reply to the reservation may not have reported the decline, if it came late or the payment was UNKNOWN.
     if !was_captured && (payment.status_query_count > 0 || is_too_late_for_reply) {
         notify::send(cx, &gift, NotificationKind::Declined)?;
     }
@@ -149,7 +151,8 @@ pub(crate) fn handle_unpaid(cx: &mut Context, payment: &Payment, was_captured: b
     Ok(gift)
 }
 
-/// Returns the time of the reservation, unless the gift was cancelled or it is too late to send it.
+/// Returns the time of the reservation, from which the gift has waited for its payment. `None` if the gift is missing
+/// or cancelled, or it is too late to send it.
 pub(crate) fn awaits_payment_since(cx: &Context, id: &str) -> Result<Option<Timestamp>, DomainError> {
     let is_wanted = |gift: &Gift| {
         !gift.is_cancel_requested && cx.now() <= Timestamp::from_millis(gift.send_at).after(PAYMENT_LATENESS_MAX)

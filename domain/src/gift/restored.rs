@@ -67,6 +67,7 @@ pub(crate) fn mark_gift_key_lost(cx: &mut Context, id: &str, restored_at: u64) -
 /// from `restored_at` too, so it is sent with new ones.
 pub(super) fn reset_for_new_link(cx: &mut Context, gift: &mut Gift, restored_at: u64) -> Result<(), DomainError> {
     gift.restore_marks.get_or_insert_default().sent_anew_at = restored_at;
+    // With 0, executors no longer search for messages of the lost cluster.
     gift.restored_at = 0;
     if let Some(sending) = &mut gift.send_progress {
         sending.attempt_in_flight = None;
@@ -99,7 +100,7 @@ pub(super) fn renew_lost_link(
     secrets: Option<&GiftSecrets>,
 ) -> Result<(), DomainError> {
     replace_lost_secrets(cx, gift, secrets)?;
-    // The earlier messages prove nothing about this link.
+    // A new link counts as a new holder, because the earlier messages prove nothing about its arrival.
     gift.holder_number += 1;
     gift.has_link_arrived = false;
     gift.restore_marks.get_or_insert_default().holder_number_after_renewal = gift.holder_number;
@@ -142,6 +143,7 @@ pub(super) fn may_have_been_sent(cx: &Context, gift: &Gift) -> bool {
 /// Cancels a gift that is in doubt, although its send trigger may have fired. The lost cluster may have refunded it,
 /// and this one must not send it unpaid.
 pub(super) fn cancel_possibly_sent(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
+    // The refund comes from the ledger account that has the money: `Held` before sending begins, and then `InTransit`.
     let (new_state, account) = match gift.state() {
         State::Reserved => (State::Cancelled, Account::Held),
         _ => (State::Failed, Account::InTransit),

@@ -1,5 +1,5 @@
-//! The commands of customer support for a gift: resend its link (the secret URL), correct its recipient's number, or
-//! refund it. The *holder* is the current recipient.
+//! The commands of customer support for a gift: resend its link (the secret URL), correct its recipient's phone number,
+//! or refund it.
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;
@@ -27,7 +27,7 @@ const RESEND_WINDOW: Delay = Delay::from_days(1);
 #[derive(Clone, Copy, Debug)]
 pub struct Support;
 
-/// A command of [`Support`].
+/// A command of [`GiftSupportBusiness`].
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct SupportCommand {
     #[prost(string, tag = "1")]
@@ -132,14 +132,15 @@ fn resend(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
 
 fn correct_phone(cx: &mut Context, gift: &mut Gift, correction: PhoneCorrection) -> Result<(), DomainError> {
     let explanation = match gift.state() {
-        // Before the restore, the old cluster may have sent the link to the old number. So the new number needs another
-        // link.
+        // The gift was restored from a backup, and the lost cluster may have sent its link to the old number. So the
+        // new number needs another link.
         State::Reserved if gift.restored_at != 0 => {
             super::restored::reset_for_new_link(cx, gift, cx.now().as_millis())?;
             return redirect::correct_phone(cx, gift, correction);
         }
         State::Reserved | State::Sent => return redirect::correct_phone(cx, gift, correction),
-        // The holder has inherited the state with a transfer, and the link was not delivered.
+        // The gift is ACCEPTED only because a previous holder accepted it before transferring it. The link has not
+        // reached the current holder.
         State::Accepted if undelivered::is_marked(gift) && !arrival::is_proven(cx, gift) => {
             return redirect::correct_phone(cx, gift, correction);
         }
@@ -161,10 +162,11 @@ fn refund(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     triggers::cancel_and_clear(cx, &mut gift.lifetime_timer_id)?;
     undelivered::clear_mark(cx, gift)?;
     end_review(cx, gift)?;
+    // The refund is taken from the ledger account `Delivered`, which has the money of sent gifts.
     start_refund(cx, gift, Account::Delivered, "the seller cancelled the gift").map(drop)
 }
 
-/// Like [`Refusal::wrong_state_error`], whose text would be untrue here: a RESERVED gift can become SENT or CANCELLED.
+/// Like [`Refusal::wrong_state`], whose text would be untrue here: a RESERVED gift can become SENT or CANCELLED.
 fn wrong_state_error(gift: &Gift, wanted: State, explanation: &str) -> Refusal {
     let state = gift.state().name();
     let details = [Detail::text("state", state), Detail::text("wanted", wanted.name())];

@@ -34,7 +34,8 @@ pub(super) fn schedule_send(cx: &mut Context, gift: &mut Gift, due: Timestamp, r
         local_time: local,
         payload: SendWork { gift: gift.id.clone(), round, ..SendWork::default() }.encode_to_vec(),
         class: Class::High,
-        // A provider's error completes the trigger normally. These retries only cover executors that crashed.
+        // A provider's error completes the trigger normally, so these retries only cover executors that crashed: 10
+        // attempts, with delays from a second to a minute.
         retry: triggers::retry_policy(10, 1_000, 60_000),
     };
     gift.send_trigger_id = triggers::schedule(cx, plan)?;
@@ -61,7 +62,8 @@ pub(crate) fn schedule_delivery_check(
         local_time: None,
         payload: work.encode_to_vec(),
         class: Class::Low,
-        // Check for more than a day: that is how long providers retry a phone that is off.
+        // 40 attempts, with delays from 5 minutes to an hour, last more than a day. That is how long providers retry a
+        // phone that is off.
         retry: triggers::retry_policy(40, 300_000, 3_600_000),
     };
     triggers::schedule(cx, plan)?;

@@ -55,6 +55,7 @@ impl Business for TimeZoneMoves {
                 local_time: command.send_at_local.clone(),
                 ..Reschedule::default()
             };
+            // The inner error means that it is too late to move the trigger.
             if cx.reschedule_trigger(reschedule)?.is_err() {
                 return Ok(CommandOutcome::applied(false));
             }

@@ -10,7 +10,7 @@ use crate::product::CodeForm;
 pub(super) const LENGTH: usize = 16;
 /// The symbols for digits.
 pub(super) const ALPHABET: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
-/// The check symbols, which are five more.
+/// The check symbols: those of `ALPHABET`, and five more.
 const CHECK_SYMBOLS: &[u8; 37] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ*~$=U";
 /// The number of random bits.
 const RANDOM_BITS: u32 = 63;

@@ -15,6 +15,7 @@ pub struct Code {
     pub text: String,
     /// The slot of its gift.
     pub hash_slot: u16,
+    /// Whether it consists of letters and digits, or only of digits.
     pub form: CodeForm,
 }
 

@@ -1,7 +1,8 @@
 //! A double-entry ledger.
 //!
-//! Every movement is between two accounts. So the captured sum always equals the sum of the accounts held, in transit,
-//! delivered, refunded and wallet. A report shows the accounts as of a time, per day and in total.
+//! Every movement is between two accounts. So the sum that was captured from payers always equals the sum of the
+//! accounts `Held`, `InTransit`, `Delivered`, `Refunded` and `Wallet`. A report shows the accounts as of a time, per
+//! day and in total.
 //!
 //! The usual path of a gift's money:
 //!

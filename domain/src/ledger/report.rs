@@ -19,7 +19,7 @@ pub struct Report {
     pub held: i64,
     /// Gifts that are being sent, and refunds in flight.
     pub in_transit: i64,
-    /// Gifts that their recipients have.
+    /// Gifts that their recipients have, and paid orders.
     pub delivered: i64,
     /// Refunded to the payers.
     pub refunded: i64,

@@ -1,4 +1,5 @@
-//! Notifications to senders, recipients and operators. As in the protocol, a field `news` holds the kind of one.
+//! Notifications to senders, recipients and operators. As in the protocol, fields named `news` hold a
+//! [`NotificationKind`].
 //!
 //! Each is a trigger with its own retries and dead letter. A notification never changes a gift, with one exception: a
 //! gift whose *link* (its secret URL) is not delivered needs manual review until it is. Notifications and their results
@@ -10,8 +11,8 @@
 //!
 //! A retry requeues the dead letter, through a call of the notification service.
 //!
-//! Addresses are masked when the notification is created. A list is then not sensitive, and stays correct after the
-//! recipient changes.
+//! Addresses are masked and stored when the notification is created. So a list of notifications is not sensitive, and
+//! stays correct after the recipient changes.
 
 mod channel;
 mod kind;
@@ -93,8 +94,9 @@ pub struct Notice {
 impl Notice {
     /// Encodes the notice for executors.
     ///
-    /// Executors of release 0.3.0 do not know the kind `Withdrawn`, and would fail it until it is a dead letter. So it
-    /// is encoded as a reminder with a flag. They drop that reminder, because its link no longer works.
+    /// Executors of release 0.3.0 do not know the kind `Withdrawn` ("your link no longer works"), and would fail it
+    /// until it is a dead letter. So it is encoded as the reminder `ExpiresSoon` with a flag. They drop that reminder,
+    /// because its link no longer works.
     fn encode_for_executors(&self) -> Vec<u8> {
         if self.news() == NotificationKind::Withdrawn {
             return Notice { news: NotificationKind::ExpiresSoon.into(), withdrawn: true, ..self.clone() }
@@ -105,7 +107,8 @@ impl Notice {
 }
 
 /// Schedules a notification for now, to be sent on the first channel that accepts it. Returns false if there is no
-/// channel, or no room for the trigger.
+/// channel, or if the trigger was skipped: while a dead letter is handled, a trigger that cannot be scheduled is
+/// skipped instead of failing the command.
 pub(crate) fn schedule(cx: &mut Context, notice: &Notice) -> Result<bool, DomainError> {
     let Some(first_channel) = notice.channels().next() else { return Ok(false) };
     let empty_party = Party::default();

@@ -162,8 +162,8 @@ pub(crate) fn apply_report(cx: &mut Context, command: NotificationReport) -> Res
         notification.channel = channel.into();
         notification.provider_id = provider_id;
     })?;
-    // A sender whose data was erased is still asked to forward the link (`PassOn`). That trigger's payload was the last
-    // copy of the address, so the files need a scrub now.
+    // `PassOn` asks the sender to forward the link, and is sent even if the sender's data was erased. Its trigger's
+    // payload was then the last copy of the address, so the files need a scrub now.
     let is_erased = |notification: &Notification| {
         notification.to.is_empty() && notification.addresses.iter().all(|masked| masked.address.is_empty())
     };

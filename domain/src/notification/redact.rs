@@ -23,6 +23,7 @@ pub(crate) struct CurrentPersonalData<'a> {
 }
 
 impl CurrentPersonalData<'_> {
+    /// Returns the person who gets this kind of notification, or `None` if it is not for the sender or the recipient.
     fn addressee(&self, kind: NotificationKind) -> Option<&Party> {
         match kind {
             NotificationKind::Arrived | NotificationKind::ExpiresSoon | NotificationKind::Withdrawn => {
@@ -41,8 +42,8 @@ impl CurrentPersonalData<'_> {
 
 /// Redacts the stored notifications and their triggers, and returns whether anything changed.
 ///
-/// A notification to a person whom the gift no longer has is ended. If `must_still_be_sent` returns true for it, it is
-/// still tried, but does not stay as a dead letter.
+/// A notification is ended if its addressee no longer matches the gift's sender or recipient. If `must_still_be_sent`
+/// returns true for it, it is still tried, but does not stay as a dead letter.
 pub(crate) fn redact(
     cx: &mut Context,
     current: &CurrentPersonalData<'_>,
@@ -82,6 +83,8 @@ pub(crate) fn redact(
     Ok(has_changed || after != before)
 }
 
+/// A notification keeps its addressee's name and addresses in masked form, for support staff. Clears those that no
+/// longer match the addressee.
 fn redact_masked_fields(notification: &mut Notification, addressee: &Party) {
     // Naming every field makes a new one a compile error, so that it cannot be overlooked.
     #[rustfmt::skip]

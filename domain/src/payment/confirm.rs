@@ -29,6 +29,7 @@ pub(super) fn schedule(cx: &mut Context, payment: &mut Payment, work: &PayWork) 
         class: Class::High,
         // A timeout is reported as an outcome. These retries cover crashed executors and a busy provider, for the
         // ten minutes in which a payment can be confirmed. The provider declines after that.
+        // The arguments are the attempts, and the initial and maximum backoff in milliseconds.
         retry: triggers::retry_policy(66, 500, 10_000),
     };
     payment.trigger_id = triggers::schedule(cx, plan)?;
@@ -56,7 +57,8 @@ pub(super) fn confirm_again(cx: &mut Context, payment: &mut Payment) -> Result<(
     // the authorization.
     payment.status_query_count = 1;
     let mut work = build_pay_work(cx.namespace(), payment);
-    // The provider would replay its error for the earlier key. It captures a payment only once, whatever the key.
+    // With the earlier idempotency key, the provider would replay its error. A new key is safe, because the provider
+    // captures a payment only once, whatever the key.
     work.idempotency_key = format!("{}/{}", work.idempotency_key, cx.generation().number());
     schedule(cx, payment, &work)
 }

@@ -10,7 +10,7 @@ use crate::base::context::Context;
 use crate::base::triggers::Purpose;
 
 /// Updates a payment after one of its triggers has become a dead letter. A trigger that the payment no longer waits for
-/// changes nothing.
+/// changes nothing. `hooks` is the business whose record is paid for.
 pub(crate) fn handle_dead_letter(
     cx: &mut Context,
     hooks: &impl PaymentHooks,
@@ -26,6 +26,7 @@ pub(crate) fn handle_dead_letter(
         Purpose::QueryPayment if payment_waits_for_trigger => {
             hooks.request_review(cx, &payment.id, "the trigger that was to query was given up").map(drop)
         }
+        // The payment has failed, but a late capture would have to be refunded. So keep querying.
         Purpose::QueryPayment if payment.may_still_be_captured && payment.trigger_id == trigger_id => {
             schedule_status_query(cx, &mut payment).map(drop)
         }

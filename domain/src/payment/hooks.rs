@@ -13,7 +13,7 @@ use super::record::Payment;
 pub(crate) struct PaymentAnswer<R> {
     /// `None` if the payment was already deleted, because it never reached the provider.
     pub payment: Option<Payment>,
-    /// The gift or order, if the command reached it.
+    /// The gift or order, if the command involved it and not only its payment.
     pub gift_or_order: Option<R>,
 }
 

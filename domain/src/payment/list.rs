@@ -18,13 +18,15 @@ pub fn list(
 ) -> Result<Vec<Payment>, StoreError> {
     // The id of an order's payment starts with the id of its sale.
     let prefix = keys::payment(namespace, &sale.map(subject::of_sale).unwrap_or_default());
-    // UTF-8 never contains this byte.
+    // UTF-8 never contains the byte 0xff, so `to` is above every key with the prefix.
     let to = [&prefix[..], &[0xff]].concat();
+    // Appending a zero byte gives the first possible key after that of `after`.
     let from = prefix.max([&keys::payment(namespace, after)[..], &[0]].concat());
     if from >= to { Ok(Vec::new()) } else { stored::scan(rows, "payment", &from, &to, max) }
 }
 
-/// Like [`list`], but reads only the payments that an index names as possibly UNKNOWN. The caller checks their state.
+/// Like [`list`], but reads only the payments that an index names as possibly UNKNOWN, the state in which the provider
+/// may or may not have captured the money. The caller checks their state.
 ///
 /// The index of gifts' UNKNOWN payments begins with feature level 3. A payment that became UNKNOWN earlier enters it
 /// when the provider is next queried. If no query is left, its gift is found in the index for manual review.

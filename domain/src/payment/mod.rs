@@ -85,6 +85,7 @@ pub(crate) fn begin(
     confirm::schedule(cx, &mut payment, &work)
 }
 
+/// Returns the payload of the triggers that confirm or query the payment.
 fn build_pay_work(namespace: &str, payment: &Payment) -> PayWork {
     PayWork {
         payment: payment.id.clone(),
@@ -112,8 +113,8 @@ pub(crate) fn find(cx: &Context, id: &str) -> Result<Payment, DomainError> {
 }
 
 pub(crate) fn save(cx: &mut Context, payment: &Payment) -> Result<(), DomainError> {
-    // Update the index of gifts' UNKNOWN payments; orders keep their own. Only a payment with queries has ever been
-    // UNKNOWN.
+    // Update the index of gifts' UNKNOWN payments, which exists since feature level 3; orders keep their own. Only a
+    // payment with status queries has ever been UNKNOWN.
     if payment.status_query_count > 0 && cx.has_level_3() && subject::parse_order(&payment.id).is_none() {
         let key = keys::gift_with_unknown_payment(cx.namespace(), &payment.id);
         if payment.state() == PaymentState::Unknown { cx.put_raw(&key, &[]) } else { cx.delete(&key) }?;

@@ -137,7 +137,7 @@ pub struct Payment {
     /// The sum of the completed partial refunds.
     #[prost(uint64, tag = "20")]
     pub partially_refunded_won: u64,
-    /// The amount that became due while a partial refund was in flight.
+    /// The amount of further refunds that were requested while a partial refund was in flight, and that wait for it.
     #[prost(uint64, tag = "21")]
     pub queued_refund_won: u64,
     /// Only the whole amount is known to be refundable. Recorded from feature level 4 on.
@@ -216,7 +216,8 @@ impl Payment {
         if self.is_from_wallet() { triggers::REMOTE_STEP_TOPIC } else { executor_topic }
     }
 
-    /// Returns the payer's account in the ledger.
+    /// Returns the payer's account in the ledger: the wallet account for a wallet payment, and otherwise
+    /// `provider_account`.
     pub(super) fn wallet_account_or(&self, provider_account: Account) -> Account {
         if self.is_from_wallet() { Account::Wallet } else { provider_account }
     }
@@ -248,7 +249,7 @@ pub struct PaymentAuthorization {
     /// The provider's id of the payment.
     #[prost(string, tag = "2")]
     pub payment_key: String,
-    /// The merchant's id of the payment, which must equal the payment's id here.
+    /// The merchant's id of the payment, which must equal [`Payment::id`].
     #[prost(string, tag = "3")]
     pub order_id: String,
     /// Must be the price.
@@ -259,6 +260,7 @@ pub struct PaymentAuthorization {
 /// The payload of triggers that confirm or query a payment. It has the same encoding as `bosingak.payment.v1.PayWork`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PayWork {
+    /// The [`Payment::id`].
     #[prost(string, tag = "1")]
     pub payment: String,
     #[prost(string, tag = "2")]
@@ -280,6 +282,7 @@ pub struct PayWork {
 /// The payload of triggers that refund a payment. It has the same encoding as `bosingak.payment.v1.RefundWork`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct RefundWork {
+    /// The [`Payment::id`].
     #[prost(string, tag = "1")]
     pub payment: String,
     #[prost(string, tag = "2")]

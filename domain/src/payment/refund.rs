@@ -46,7 +46,8 @@ pub struct SettleRefund {
     pub part: u32,
 }
 
-/// Requests a refund of the whole captured amount. The ledger must already have the money in [`Account::InTransit`].
+/// Requests a refund of the whole captured amount. The ledger must already have the money in [`Account::InTransit`],
+/// which holds it until the provider confirms the refund.
 pub(crate) fn request_full_refund(cx: &mut Context, payment: &mut Payment, reason: &str) -> Result<(), DomainError> {
     payment.refund_reason = reason.to_owned();
     let key = idempotency_key(cx, payment);
@@ -55,8 +56,8 @@ pub(crate) fn request_full_refund(cx: &mut Context, payment: &mut Payment, reaso
 
 /// Requests a partial refund. The ledger must already have the money in [`Account::InTransit`].
 ///
-/// Only one refund is in flight at a time, because each states the balance that it expects. Amounts that become due in
-/// the meantime are added up for the next one.
+/// Only one refund is in flight at a time, because each states how much of the payment it expects to be unrefunded.
+/// Amounts that become due in the meantime are added up for the next one.
 pub(crate) fn request_partial_refund(
     cx: &mut Context,
     payment: &mut Payment,

@@ -1,5 +1,5 @@
 //! Operators' commands for payments that automatic handling cannot finish: resolve a payment or a refund, or retry a
-//! refund.
+//! refund. `hooks` stands for the business, gifts or sales, whose record is paid for.
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;
@@ -84,7 +84,8 @@ pub(crate) fn resolve_payment<O: PaymentHooks>(
     if let Some(original) = hooks.answer_if_duplicate(cx, &id, &request)? {
         return Ok(original.map(|record| PaymentAnswer::new(payment, Some(record))));
     }
-    // While queries still run, what the operator saw a moment ago may be out of date.
+    // While status queries still run, what the operator saw a moment ago may be out of date. So the payment must be in
+    // manual review, or stalled: without a result for so long that no executor seems to work on it.
     let needs_review = payment.state() == PaymentState::Unknown && hooks.needs_review(cx, &payment)?;
     let is_stalled = cx.has_level_3() && payment.awaits_result() && hooks.is_stalled(cx, &payment)?;
     if !needs_review && !is_stalled {

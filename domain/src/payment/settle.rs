@@ -23,7 +23,7 @@ pub(super) const STATUS_QUERIES_MAX: u32 = 32;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum Outcome {
-    /// Never sent.
+    /// Not a valid value in a report.
     Unspecified = 0,
     /// Captured. `captured_won` has the amount.
     Captured = 1,
@@ -113,7 +113,7 @@ pub(crate) fn settle_payment<O: PaymentHooks>(
             let refundable_until = if cx.has_level_2() { command.refundable_until } else { 0 };
             Some(hooks.handle_paid(cx, &mut payment, refundable_until)?)
         }
-        // Refund a capture of the wrong amount.
+        // Refund a capture of the wrong amount. The `true` for `handle_unpaid` means that money was captured.
         (true, Outcome::Captured) => {
             record_capture(cx, &mut payment, command.captured_won, command.method, Account::InTransit)?;
             let captured = payment.captured_won;
@@ -236,6 +236,7 @@ pub(super) fn schedule_status_query(cx: &mut Context, payment: &mut Payment) -> 
         local_time: None,
         payload,
         class: Class::Normal,
+        // Up to 20 attempts, with pauses that grow from a second to 10 minutes.
         retry: triggers::retry_policy(20, 1_000, 600_000),
     };
     payment.trigger_id = triggers::schedule(cx, plan)?;

@@ -154,6 +154,7 @@ pub fn list(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result
     let (mut from, to) = keys::namespace_range(keys::PRODUCT, namespace);
     if !after.is_empty() {
         from = keys::product(namespace, after);
+        // This gives the first key after that of `after`.
         from.push(0);
     }
     stored::scan(rows, "product", &from, &to, max)

@@ -167,6 +167,7 @@ pub(crate) fn apply(cx: &mut Context, kind: Kind) -> Result<Reply, DomainError> 
         Kind::Edit(command) => gift::edit(cx, command)?.into(),
         Kind::Cancel(command) => gift::cancel(cx, command)?.into(),
         Kind::BeginSend(command) => gift::begin_send(cx, command)?.into(),
+        // The guard itself records the report if the gift is prepared. All other reports go to the next arm.
         Kind::Sent(command) if gift::prepared::record_sent(cx, &command)? => Reply::default(),
         Kind::Sent(command) => gift::record_sent(cx, command)?.into(),
         Kind::SendLater(command) => gift::send_later(cx, command)?.into(),

@@ -15,6 +15,7 @@ pub(crate) fn for_each_key_to_read(kind: &Kind, namespace: &str, mut prefetch_ke
             prefetch_key(keys::archived_payment(namespace, &command.gift_id));
         }
         Kind::SettlePayment(command) => {
+            // The id of a payment is that of its gift or order.
             prefetch_key(keys::payment(namespace, &command.payment));
             if let Some((sale, order)) = subject::parse_order(&command.payment) {
                 return prefetch_key(keys::order(namespace, sale, order));
@@ -33,6 +34,7 @@ pub(crate) fn for_each_key_to_read(kind: &Kind, namespace: &str, mut prefetch_ke
         // Gifts that are sent in a burst were prepared in advance, so the report reads only their small second row.
         Kind::Sent(command) => prefetch_key(keys::prepared_gift(namespace, &command.gift)),
         Kind::ReportNotification(command) => prefetch_key(keys::notifications(namespace, &command.gift)),
+        // The business lists its own keys, with `Business::prefetch_keys`.
         Kind::Business(command) => registry::reads(command, namespace, &mut prefetch_key),
         _ => {}
     }

@@ -19,6 +19,7 @@ macro_rules! businesses {
             }
         }
 
+        /// Passes the keys that the command will read to `prefetch_key`.
         pub(crate) fn reads(envelope: &BusinessCommand, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
             match envelope.business {
                 $(<$business>::NUMBER => reads_of::<$business>(envelope, namespace, prefetch_key),)+

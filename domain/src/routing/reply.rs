@@ -40,7 +40,8 @@ pub struct Reply {
     /// The terminal, without secrets.
     #[prost(message, optional, tag = "9")]
     pub terminal: Option<Terminal>,
-    /// The decision whether a shop's terminal may go on with its attempt.
+    /// The decision whether a shop's terminal may go on with its attempt to look up a code. Too many failed attempts
+    /// lock the terminal.
     #[prost(message, optional, tag = "10")]
     pub terminal_verdict: Option<AttemptDecision>,
     /// The answer of a [`Business`], in its own schema.

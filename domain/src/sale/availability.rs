@@ -1,4 +1,4 @@
-//! Whether an item can be ordered. Every list takes its answer from here.
+//! Decides whether an item can be ordered, so that all lists of sales and items agree.
 
 use scheduler::time::Timestamp;
 

@@ -1,8 +1,7 @@
 //! The commands and answers of sales, as the log stores them. This format is separate from the public protocol.
 //!
-//! An order takes *units* of an item, and gets a *voucher* (a code) for each. Until it is paid or approved, it only
-//! *holds* them. The *line* is the sale's waiting room, and a *place* is a user's entry in it. A user at its front gets
-//! an *offer* to enter the sale.
+//! An order takes *units* of an item. A *show* is a performance, whose *price classes* are items that share its seats.
+//! An *offer* lets a user at the front of the line enter the sale.
 
 use bytes::Bytes;
 use scheduler::command::LocalTime;
@@ -38,7 +37,7 @@ pub enum Kind {
     /// Places an order.
     #[prost(message, tag = "4")]
     PlaceOrder(PlaceOrder),
-    /// Counts the orders that the leader answered without the log.
+    /// Adds to the counts of the orders that the leader answered without a log entry of their own.
     #[prost(message, tag = "5")]
     Tally(Tally),
     /// Uses a voucher.
@@ -131,7 +130,8 @@ pub struct PlaceOrder {
     /// The number of units: 1..10.
     #[prost(uint32, tag = "5")]
     pub units: u32,
-    /// The generated voucher codes, one for each unit. Ignored if the order has a price.
+    /// The generated voucher codes, one for each unit. Ignored if the order has a price, because [`PayOrder`] then
+    /// brings them.
     #[prost(message, repeated, tag = "6")]
     pub codes: Vec<Secret>,
     /// One for each unit, if the item has named seats.
@@ -207,7 +207,7 @@ pub enum LineAction {
     Enter = 2,
     /// The user leaves the line.
     Leave = 3,
-    /// The time of an ACTIVE place is up.
+    /// The time of a user who has entered the sale is up.
     Expire = 4,
 }
 
@@ -269,7 +269,7 @@ pub struct UseVoucher {
     /// The id of the caller's API key; empty: none.
     #[prost(string, tag = "5")]
     pub key_id: String,
-    /// Present if that is a shop key.
+    /// Present if that API key has the role `shop`.
     #[prost(message, optional, tag = "6")]
     pub shop_key: Option<ShopKey>,
     /// The expected sale; empty: any.
@@ -292,7 +292,7 @@ pub struct ReturnVoucher {
     /// The request id of the use; empty: the newest use.
     #[prost(bytes = "bytes", tag = "2")]
     pub use_request_id: Bytes,
-    /// Present if the caller has a shop key.
+    /// Present if the caller's API key has the role `shop`.
     #[prost(message, optional, tag = "3")]
     pub shop_key: Option<ShopKey>,
     /// The number of the use, instead of `use_request_id`; 0: none.

@@ -115,7 +115,8 @@ pub(super) fn record_change(cx: &Context, old: Option<&ItemStock>, new: &mut Ite
     }
     let last_excluded_order = old.last_provisional_order(cx.now());
     let former = &mut new.former_dates;
-    // A mistake under which nothing was ordered must not be merged into other dates.
+    // Drop the mistaken dates under which nothing was ordered. Otherwise the merge below could give them to other
+    // orders.
     former.retain(|dates| dates.last_excluded_order < dates.last_order_number);
     if former.len() >= FORMER_DATES_MAX {
         merge_oldest_two(former);
@@ -166,8 +167,8 @@ pub(super) fn apply_item_dates(item: &Item, order: &mut Order) {
     }
 }
 
-/// Returns the latest start that a stored order has had, which is the time until which it could be cancelled. It
-/// is 0 if the order has never had a start.
+/// Returns the latest start of the show that has ever applied to a stored order, which is the time until which the
+/// order could be cancelled. It is 0 if no start has ever applied.
 fn latest_start(item: &Item, order: &Order, issued_at: Timestamp) -> u64 {
     let (stored_start, has_refund_steps) =
         order.terms.as_ref().map_or((0, false), |terms| (terms.starts_at, !terms.refund_steps.is_empty()));

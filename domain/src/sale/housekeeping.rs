@@ -1,7 +1,7 @@
 //! The housekeeping of a sale, which one trigger at a time drives.
 //!
-//! At the opening it admits the first users of the waiting line. From a day after closing it deletes the users' entries
-//! (*places*) in that line, and later the orders that are past their retention, in small batches.
+//! At the opening it admits the first users of the waiting line. From a day after closing it deletes the places in that
+//! line, and later the orders that are past their retention, in small batches.
 
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
@@ -63,6 +63,7 @@ pub(super) fn run_batch(cx: &mut Context, mut sale: Sale, mut progress: Housekee
     if now < cleanup_starts_at(&sale) {
         return save_and_reschedule(cx, sale);
     }
+    // The blocks are the bitmaps of the users who left the line.
     if delete_some_places(cx, &sale, &mut progress)? || departures::delete_some_blocks(cx, &sale.id)? {
         return schedule_next(cx, &mut sale, now, progress);
     }
@@ -90,6 +91,7 @@ pub(super) fn run_batch(cx: &mut Context, mut sale: Sale, mut progress: Housekee
 /// Deletes some places, and returns whether there were any.
 fn delete_some_places(cx: &mut Context, sale: &Sale, progress: &mut Housekeeping) -> Result<bool, DomainError> {
     let namespace = cx.namespace();
+    // The appended zero byte starts the scan just after that user's key.
     let from = [keys::place_in_line(namespace, &sale.id, &progress.after_user), vec![0]].concat();
     let (_, to) = keys::first_field_range(keys::PLACE_IN_LINE, namespace, &sale.id);
     let places: Vec<Place> = stored::scan(cx, "place", &from, &to, PLACES_PER_BATCH)?;
@@ -166,6 +168,7 @@ pub(crate) fn handle_timer_dead_letter(
     id: &str,
     trigger: &ParsedTriggerId,
 ) -> Result<(), DomainError> {
+    // A sale's subject has the same form as an order's.
     let Some((sale, _)) = subject::parse_order(&trigger.subject) else { return Ok(()) };
     let Some(sale) = cx.get::<Sale>("sale", &keys::sale(cx.namespace(), sale))? else { return Ok(()) };
     match trigger.purpose {

@@ -39,6 +39,7 @@ pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<CommandOutcome<A
         dates::record_change(cx, old, new, stored_version + 1);
     }
     if cx.has_level_4() {
+        // Chooses the name under which each item's seats and per-user unit counts are stored.
         storage_names::assign(&mut items, stored_items);
     }
     let is_unchanged = before.as_ref().is_some_and(|before| before.sale.as_ref() == Some(&sale))
@@ -63,6 +64,7 @@ pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<CommandOutcome<A
     if !is_kept_open && sold_out::should_close(cx, &sale)? {
         sale.sold_out_at = cx.now().as_millis();
     }
+    // Also schedules the sale's housekeeping trigger, which starts admission and later deletes old rows.
     housekeeping::save_and_reschedule(cx, sale.clone())?;
     sale_answer(cx, &sale.id)
 }

@@ -83,6 +83,7 @@ impl Business for Sales {
             Some(Kind::Open(command)) => manage::open(cx, command),
             Some(Kind::Close(command)) => manage::close(cx, &command),
             Some(Kind::PlaceOrder(command)) => ordering::order::place_order(cx, command),
+            // A tally counts the orders that the leader answered without a log entry.
             Some(Kind::Tally(command)) => ordering::tally::add_to_counts(cx, command),
             Some(Kind::UseVoucher(command)) => vouchers::voucher::redeem(cx, command),
             Some(Kind::ReturnVoucher(command)) => vouchers::voucher::return_use(cx, &command),

@@ -48,6 +48,7 @@ pub fn list(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result
     let (mut from, to) = keys::namespace_range(keys::SALE, namespace);
     if !after.is_empty() {
         from = keys::sale(namespace, after);
+        // Appending a zero byte gives the smallest key after this one.
         from.push(0);
     }
     stored::scan(rows, "sale", &from, &to, max)
@@ -81,7 +82,8 @@ pub fn order(rows: &dyn Read, namespace: &str, sale: &str, id: &str) -> Result<O
     stored_order.map(|order| update_from_item(rows, namespace, order)).transpose()
 }
 
-/// Gives tickets the [dates](dates::apply_item_dates) and the show of their item.
+/// Copies the current [dates](dates::apply_item_dates) and show of its item into an order of tickets. They may have
+/// changed since the order was stored.
 fn update_from_item(rows: &dyn Read, namespace: &str, mut order: Order) -> Result<Order, StoreError> {
     if let Some(item) = item(rows, namespace, &order.sale, &order.item)? {
         dates::apply_item_dates(&item, &mut order);
@@ -176,6 +178,7 @@ pub fn voucher_by_code_hash(
     let Some(VoucherLocation { sale, order: id, voucher_index }) = location else { return Ok(None) };
     let dangling_index = || StoreError(format!("a voucher of order {id:?} of sale {sale:?} is not there"));
     let order = order(rows, namespace, &sale, &id)?.ok_or_else(dangling_index)?;
+    // A code counts as unknown unless its order is completed, cancelled or refunded.
     if !order.may_show_vouchers() {
         return Ok(None);
     }

@@ -1,5 +1,4 @@
-//! The stored records of sales and their items. An order gets a *voucher*, which is a code, for each unit. Items that
-//! are the price classes of one performance form a *show*.
+//! The stored records of sales and their items. Items that are the price classes of one performance form a *show*.
 
 use std::borrow::Cow;
 
@@ -40,7 +39,8 @@ pub struct Sale {
     /// Days that orders are kept after the sale has closed and their vouchers have expired; 0: five years.
     #[prost(uint32, tag = "8")]
     pub keep_days: u32,
-    /// The id of its next housekeeping trigger.
+    /// The id of its next housekeeping trigger, which admits the line's first users at the opening and later deletes
+    /// old rows.
     #[prost(string, tag = "9")]
     pub housekeeping_trigger_id: String,
     /// The name that users see.
@@ -147,7 +147,8 @@ pub struct Item {
     /// `starts_at` as the caller gave it, if that was a local time.
     #[prost(message, optional, tag = "14")]
     pub starts_at_local: Option<LocalTime>,
-    /// The refund for a cancellation, earliest step first; empty: always in full.
+    /// The refunded percentage by the number of days before the show, earliest first; empty: a cancellation is always
+    /// refunded in full.
     #[prost(message, repeated, tag = "15")]
     pub refund_steps: Vec<RefundStep>,
     /// Present if its vouchers are gift cards.
@@ -168,7 +169,7 @@ pub struct Item {
     /// Further terms of cancellation.
     #[prost(message, optional, tag = "21")]
     pub cancel_terms: Option<CancelTerms>,
-    /// Its dates have changed, so its tickets take theirs from it. Set by apply.
+    /// Whether the item's dates have changed. Its tickets then take their dates from the item. Set by apply.
     #[prost(bool, tag = "22")]
     pub dates_changed: bool,
     /// A text about the show or the item.
@@ -177,7 +178,7 @@ pub struct Item {
     /// The running time of the show; 0: unknown.
     #[prost(uint64, tag = "24")]
     pub duration_ms: u64,
-    /// The name under which its seats and its users' units are stored, if that dates from before it joined its show;
+    /// The [storage name](Self::storage_name) that the item had before it joined its show, if it has kept that name;
     /// otherwise empty. Set by apply.
     #[prost(string, tag = "25")]
     pub original_storage_name: String,
@@ -253,7 +254,7 @@ pub struct ItemCounts {
     /// Duplicate requests for existing orders.
     #[prost(uint64, tag = "3")]
     pub repeated: u64,
-    /// Rejections, sorted by reason.
+    /// Rejected requests, which created no order, sorted by reason.
     #[prost(message, repeated, tag = "4")]
     pub refused: Vec<RejectionCount>,
     /// The units of pending orders.
@@ -274,7 +275,7 @@ pub struct ItemCounts {
     /// Orders that failed because of their payment.
     #[prost(uint64, tag = "10")]
     pub declined: u64,
-    /// Orders that were rejected instead of approved.
+    /// Orders that needed approval, and were rejected.
     #[prost(uint64, tag = "11")]
     pub rejected: u64,
     /// Vouchers of which anything was used.

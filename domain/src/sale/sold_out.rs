@@ -1,5 +1,5 @@
-//! Closes a sale with `close_when_sold_out` in the command that leaves no unit free, or held by a pending order. Its
-//! settings and its version stay the same, so a repeated `PutSale` does not reopen it.
+//! Closes a sale that has the setting `close_when_sold_out`, as soon as no unit is free or held by a pending order. The
+//! sale's settings and version stay the same, so a repeated `PutSale` does not reopen it.
 
 use scheduler::domain::DomainError;
 
@@ -11,7 +11,7 @@ use super::{manage, read};
 use crate::base::context::Context;
 use crate::base::keys;
 
-/// Returns whether a sale with the stored items is open, and is to close now.
+/// Returns whether an open sale must close now because its stored items are sold out.
 ///
 /// An item that is off sale keeps the sale open while it has units, because the seller may release them later. A sale
 /// without orders may still be waiting for its stock.
@@ -29,14 +29,14 @@ pub(super) fn should_close(cx: &Context, sale: &Sale) -> Result<bool, DomainErro
         && counts().any(|counts| counts.sold > 0))
 }
 
-/// Closes the sale if this complete order was its last.
+/// Closes the sale if this order, which is now complete, has sold it out.
 pub(super) fn close_if_last_order(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
     let sale = manage::find_sale(cx, &order.sale)?;
     if !sale.close_when_sold_out {
         return Ok(());
     }
-    // If this item still has units, the other items need not be read. For an item of a show, its own counters cannot
-    // prove that: its seats may have been sold through another price class.
+    // If this item still has units, the other items need not be read. But the items of a show (a performance) are price
+    // classes that share its seats, so one item's counters cannot prove that seats are left.
     let key = keys::item_counts(cx.namespace(), &order.sale, &order.item);
     let item = transition::item_of(cx, order)?;
     let counts = cx.get::<ItemCounts>("counts", &key)?.unwrap_or_default();

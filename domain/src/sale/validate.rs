@@ -123,7 +123,8 @@ fn check_approval(item: &Item, prefix: &str) -> Result<(), Refusal> {
     })
 }
 
-/// Checks the description and the duration against those of the `earlier` price classes of the same show.
+/// Checks the description and the duration against those of the `earlier` items of the same show. A show is one
+/// performance, with an item for each price class.
 fn check_description(item: &Item, earlier: &[Item], prefix: &str) -> Result<(), Refusal> {
     let field = |name: &str| format!("{prefix}{name}");
     require(text::fits_code_point_limit(&item.description, 1_000), &field("description"), || {
@@ -175,7 +176,8 @@ fn check_seats(item: &Item, field: &str) -> Result<(), Refusal> {
     require(count == 0 || count == u64::from(item.stock), field, || format!("as many as the stock, got {count}"))
 }
 
-/// `prefix` is the path of the item in the request.
+/// Validates an item's terms for refunds, cancellation and gift cards. A refund step is the percentage that is refunded
+/// until some days before the start. `prefix` is the path of the item in the request.
 fn check_terms(item: &Item, prefix: &str) -> Result<(), Refusal> {
     let field = |name: &str| format!("{prefix}{name}");
     let steps = &item.refund_steps;

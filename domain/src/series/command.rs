@@ -1,7 +1,4 @@
 //! The commands of series, as the log stores them. Fields keep their numbers and meanings.
-//!
-//! A *date* is one occurrence of the series' rule, named by its local time, such as `2027-02-14T09:00`. Its *work* is
-//! the trigger that executors run.
 
 use bytes::Bytes;
 
@@ -71,7 +68,8 @@ pub struct Put {
     /// The W3C trace context of the call, or empty. It is not part of the settings, so a new one alone changes nothing.
     #[prost(string, tag = "5")]
     pub traceparent: String,
-    /// The [changes](crate::calendar::changes) of calendars that the leader had read; 0 if the rule uses none.
+    /// The [number of calendar changes](crate::calendar::change_count) that the leader had read; 0 if the rule uses no
+    /// calendar.
     #[prost(uint64, tag = "6")]
     pub calendar_change_count: u64,
 }
@@ -83,7 +81,8 @@ pub struct Advance {
     /// The id of the timer.
     #[prost(string, tag = "1")]
     pub timer_id: String,
-    /// The revision of the series that the dates were calculated from.
+    /// The revision of the series that the dates were calculated from. It grows with every change that invalidates
+    /// them.
     #[prost(uint64, tag = "2")]
     pub revision: u64,
     /// The number of dates that do not run, by reason.
@@ -92,7 +91,7 @@ pub struct Advance {
     /// The newest of those dates.
     #[prost(message, repeated, tag = "4")]
     pub not_run: Vec<NotRunDate>,
-    /// The date to run, subject to the overlap policy.
+    /// The date to run, subject to the overlap policy, which decides what happens if the previous work has not ended.
     #[prost(message, optional, tag = "5")]
     pub date_to_run: Option<Date>,
     /// True if `date_to_run` is a missed date that must run. It waits for the previous work, and later dates wait for
@@ -102,7 +101,7 @@ pub struct Advance {
     /// The next date; absent if there is none within ten years.
     #[prost(message, optional, tag = "7")]
     pub next: Option<Date>,
-    /// The [changes](crate::calendar::changes) of calendars that the leader had read; 0 if the rule uses none.
+    /// As in [`Put::calendar_change_count`].
     #[prost(uint64, tag = "8")]
     pub calendar_change_count: u64,
 }
@@ -138,7 +137,7 @@ pub struct MoveNextDate {
     /// The next date with its new timestamp.
     #[prost(message, required, tag = "3")]
     pub next: Date,
-    /// The [changes](crate::calendar::changes) of calendars that the leader had read; 0 if the rule uses none.
+    /// As in [`Put::calendar_change_count`].
     #[prost(uint64, tag = "4")]
     pub calendar_change_count: u64,
 }

@@ -28,7 +28,7 @@ pub(super) fn count_skip(cx: &mut Context, series: &mut Series) -> Result<(), Do
     Ok(())
 }
 
-/// Starts the count again, after a run, a pause or the removal of the series.
+/// Starts the count again, after an occurrence that was not skipped, a pause or the removal of the series.
 pub(super) fn reset_count(cx: &mut Context, series: &mut Series) -> Result<(), DomainError> {
     if std::mem::take(&mut series.skipped_in_a_row) >= SKIPS_BEFORE_WARNING {
         cx.delete(&keys::series_skipping(cx.namespace(), &series.id))?;

@@ -1,7 +1,7 @@
 //! Puts, pauses, resumes, excludes dates from and deletes a series, and moves its next date.
 //!
-//! A *date* is one occurrence, named by its local time. The leader calculates dates before it proposes, so a command
-//! checks that they still apply.
+//! The leader calculates dates before it proposes, so a command checks that they still apply. A series' `version`
+//! counts the changes of its settings, and its `revision` every change that invalidates calculated dates.
 
 use scheduler::domain::DomainError;
 
@@ -18,7 +18,7 @@ const EXCLUDED_MAX: usize = 64;
 
 type CommandResult = Result<CommandOutcome<Answer>, DomainError>;
 
-/// Validates the id of a series.
+/// Validates the id of a series, which becomes the `{tag}` in the ids of its triggers.
 pub fn check_id(field: &str, id: &str) -> Result<(), Refusal> {
     if tag_id::is_valid(id) { Ok(()) } else { Err(Refusal::invalid(field, tag_id::EXPECTED_FORMAT)) }
 }
@@ -30,7 +30,7 @@ pub(super) fn put(cx: &mut Context, id: &str, put: Put) -> CommandResult {
     check_id("series.id", id)?;
     let mut series = get(cx, cx.namespace(), id)?.unwrap_or_else(|| Series { id: id.to_owned(), ..Series::default() });
     let is_new = series.version == 0;
-    // Check this before the version: it may be a duplicate of the request that raised the version.
+    // Check this before `expected_version`: the request may be a duplicate of the one that raised the version.
     if !is_new && series.settings == put.settings {
         return answer_unchanged(series);
     }
@@ -107,6 +107,7 @@ pub(super) fn resume(cx: &mut Context, id: &str, resume: Resume) -> CommandResul
         return answer_unchanged(series);
     }
     if !resume.catch_up {
+        // Drop the dates that still wait to run. The buffered date waits for the previous date's work to end.
         for (date, reason) in [
             (series.buffered_date.take(), NotRunReason::Overlap),
             (series.date_from_previous_rule.take(), NotRunReason::Missed),

@@ -1,8 +1,8 @@
 //! Advances a series from one occurrence to the next. The leader decides which dates were missed or excluded; apply
 //! decides about overlap.
 //!
-//! A *date* is one occurrence, and its *work* is the trigger that executors run. A date *overlaps* if it is due while
-//! the previous work has not ended.
+//! A date *overlaps* if it is due while the previous work has not ended. A *buffered* date is an overlapping one that
+//! waits for that end. A *catch-up* is a missed date that must still run; it waits too, and later dates wait for it.
 
 use scheduler::domain::DomainError;
 
@@ -107,6 +107,7 @@ pub(super) fn can_start_work(cx: &Context, series: &Series) -> Result<bool, Doma
     if series.settings.overlap() == Overlap::Allow || series.latest_work_id.is_empty() {
         return Ok(true);
     }
+    // `None` means that the trigger is no longer stored, so it has ended too.
     Ok(cx.has_trigger_ended(&series.latest_work_id)? != Some(false))
 }
 

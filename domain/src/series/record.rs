@@ -1,6 +1,4 @@
 //! The stored records of series. Fields keep their numbers and meanings. Timestamps are in milliseconds.
-//!
-//! A *date* is one occurrence, with its time of day. Its *work* is the trigger that executors run.
 
 use bytes::Bytes;
 use scheduler::command::{Label, RetryPolicy};
@@ -16,7 +14,7 @@ pub struct Series {
     /// The version of the settings, from 1.
     #[prost(uint64, tag = "3")]
     pub version: u64,
-    /// Grows with every change that invalidates calculated dates.
+    /// Grows with every change that invalidates calculated dates, so that outdated calculations can be recognized.
     #[prost(uint64, tag = "4")]
     pub revision: u64,
     #[prost(enumeration = "State", tag = "5")]

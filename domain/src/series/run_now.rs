@@ -1,6 +1,6 @@
 //! A manual run of a series. It follows the overlap policy and leaves the schedule as it is.
 //!
-//! A run is an extra occurrence ([`Date`]). Its *work* is the trigger that executors run.
+//! Here, a *run* is an extra occurrence ([`Date`]).
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;

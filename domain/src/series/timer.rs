@@ -27,13 +27,15 @@ pub(super) fn schedule(cx: &mut Context, series: &mut Series, due: u64) -> Resul
         topic: TIMER_TOPIC.to_owned(),
         when: Some(When::At(due.max(cx.now().as_millis()))),
         priority: Class::Normal as u32,
+        // 10 attempts, with a backoff from 1 s to 10 s.
         retry: Some(triggers::retry_policy(10, 1_000, 10_000)),
         ..Schedule::default()
     })
 }
 
 /// Replaces the timer with one for the next occurrence. The new timer is due at once if that occurrence is not
-/// calculated yet, or if another one is buffered or left from the previous rule.
+/// calculated yet, or if another one is pending: it waits for the previous work to end, or is left from before the
+/// series' rule changed.
 pub(super) fn replace(cx: &mut Context, series: &mut Series) -> Result<(), DomainError> {
     cancel(cx, series)?;
     let has_no_pending_date = series.date_from_previous_rule.is_none() && series.buffered_date.is_none();

@@ -4,7 +4,8 @@ use scheduler::command::{Label, Schedule, When};
 
 use super::record::{Date, Series};
 
-/// The prefix of work ids. The id of the series follows in braces, which keeps the work in its partition.
+/// The prefix of work ids. The id of the series follows as a `{tag}`, so the work hashes to the partition of its
+/// series.
 pub const WORK_ID_PREFIX: &str = "bosingak.series.";
 /// The key of the label that names the series.
 pub const SERIES_LABEL_KEY: &str = "series";

@@ -169,6 +169,7 @@ fn schedule_lock_alert(cx: &mut Context, terminal: &Terminal, locked_until: Time
         payload: notice.encode_to_vec().into(),
         labels: vec![Label { key: "shop".to_owned(), value: terminal.shop.clone() }],
         priority: Class::Low as u32,
+        // Eight attempts, with a backoff from one second to ten minutes.
         retry: Some(triggers::retry_policy(8, 1_000, 600_000)),
         ..Schedule::default()
     })?;

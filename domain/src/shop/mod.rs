@@ -3,12 +3,13 @@
 //! Numeric codes are short enough to be guessed with many attempts. So only authenticated terminals can redeem them,
 //! and a terminal is locked after [`FAILURES_MAX`] failures within [`LOCKOUT_WINDOW`].
 //!
-//! The failures are stored in the shop's partition, and codes in those of their gifts. An attempt is therefore counted
-//! before the code is looked up ([`CountAttempt`]), and removed if the code matched a gift ([`ForgetAttempt`]).
-//! Parallel guesses cannot get ahead of the count.
+//! A terminal's failures are stored in its shop's partition, but a code is stored in its gift's partition, so one
+//! command cannot update both. An attempt is therefore counted as a failure before the code is looked up
+//! ([`CountAttempt`]), and removed if the code matched a gift ([`ForgetAttempt`]). So parallel guesses cannot exceed
+//! the limit.
 //!
-//! An attempt with a wrong secret must be counted, but a rejected command writes nothing. So apply accepts that
-//! command, and reports the wrong secret in its reply.
+//! An attempt with a wrong terminal secret must be counted, but a rejected command writes nothing. So apply accepts
+//! that command, and reports the wrong secret in its reply.
 //!
 //! Apply also rejects a numeric code without a terminal, in case a handler omits the check.
 
@@ -105,6 +106,7 @@ pub fn list(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result
     let (mut from, to) = keys::namespace_range(keys::SHOP, namespace);
     if !after.is_empty() {
         from = keys::shop(namespace, after);
+        // Appending a zero byte gives the first key after this shop's.
         from.push(0);
     }
     stored::scan(rows, "shop", &from, &to, max)

@@ -1,4 +1,5 @@
-//! The stored record of a shop's terminal, and the decisions about its attempts to redeem codes.
+//! The stored record of a shop's terminal, and the decisions about its attempts to redeem codes. Too many failed
+//! attempts lock the terminal, so that it cannot guess codes.
 
 use bytes::Bytes;
 use scheduler::time::{Delay, Timestamp};

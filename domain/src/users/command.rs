@@ -1,4 +1,4 @@
-//! The commands and answers of users.
+//! The commands that change user accounts, and their answers.
 
 use bytes::Bytes;
 
@@ -46,7 +46,7 @@ pub enum Kind {
 /// Creates a user with a first session.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct SignUp {
-    /// The keyed hash of the login.
+    /// The keyed hash of the login name.
     #[prost(bytes = "bytes", tag = "1")]
     pub login_hash: Bytes,
     /// Absent if the user has no password.

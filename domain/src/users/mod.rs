@@ -60,6 +60,7 @@ impl Business for Users {
 
     fn extra_trigger_count(command: &Command) -> usize {
         match command.kind {
+            // Changing a prepared gift first *settles* it: it becomes an ordinary gift, which may schedule triggers.
             Some(Kind::EraseGifts(_)) => gift::ERASE_GIFTS_MAX * gift::prepared::SETTLE_TRIGGERS_MAX,
             _ => 0,
         }
@@ -113,6 +114,7 @@ fn log_in(
     LogIn { session, verified_password: verified }: LogIn,
 ) -> Result<User, DomainError> {
     let user = find(cx, id)?;
+    // The password was verified before the command was proposed, so the stored one must still be the same.
     if verified.is_some() && verified != user.password {
         return Err(Refusal::with_reason("UNAUTHENTICATED", "the password was changed a moment ago", []).into());
     }

@@ -12,7 +12,7 @@ pub struct User {
     /// The keyed hash of the login.
     #[prost(bytes = "bytes", tag = "2")]
     pub login_hash: Bytes,
-    /// Absent: only a service can open sessions.
+    /// Without a password, only a service can open sessions for the user.
     #[prost(message, optional, tag = "3")]
     pub password: Option<Password>,
     /// The time of the sign-up.
@@ -66,7 +66,7 @@ pub struct Session {
     pub expires_at: u64,
 }
 
-/// An erased user whose gifts are still to be overwritten.
+/// An erased user whose personal data in gifts is still to be overwritten.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Erasure {
     #[prost(string, tag = "1")]
@@ -76,7 +76,7 @@ pub struct Erasure {
     /// The time of the next pass over the gifts.
     #[prost(uint64, tag = "3")]
     pub due: u64,
-    /// Whether this is the second pass.
+    /// Whether this is the second pass, which finds the gifts whose reservation was in flight during the first.
     #[prost(bool, tag = "4")]
     pub is_last_pass: bool,
 }

@@ -104,6 +104,7 @@ fn unindexed_movements(rows: &dyn Read, namespace: &str, user: &str) -> Result<V
 
 fn balance_before(movement: &Movement) -> u64 {
     match movement.kind() {
+        // A charge tops up the wallet.
         Kind::Charge | Kind::Refund => movement.balance_won.saturating_sub(movement.won),
         Kind::Debit | Kind::Correction | Kind::Payout | Kind::Unspecified => movement.balance_won + movement.won,
     }

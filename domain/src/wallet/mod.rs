@@ -3,7 +3,8 @@
 //! Debits and refunds come from the partition of a sale ([`remote`](crate::remote)), at least once each. The first
 //! answer is stored, even if it is a rejection, so a late duplicate changes nothing.
 //!
-//! A *charge* tops a wallet up, and a *debit* pays an order from it. Each change of the balance is a *movement*.
+//! A *charge* tops a wallet up, and a *debit* pays an order from it. An operator can take money out as a *correction*
+//! of a charge, or as a *payout* to the user. Each change of the balance is a *movement*.
 
 mod history;
 mod record;
@@ -107,11 +108,14 @@ pub fn check_command(command: &Command) -> Result<(), Refusal> {
     Ok(())
 }
 
+/// Returns the key under which a command's movement is stored, and its duplicates are found. `refund_number` numbers
+/// the partial refunds of a debit, and is 0 for the debit itself.
 fn movement_key(namespace: &str, command: &Command, kind: Kind, refund_number: u32) -> Vec<u8> {
     keys::wallet_movement(namespace, &command.user, &format!("{} {refund_number} {}", kind as i32, command.id))
 }
 
-/// Posts a charge and returns the new balance. Debits and refunds of orders are posted in the payment's partition.
+/// Posts a charge to the ledger and returns the new balance. Debits and refunds of orders are posted in the payment's
+/// partition.
 fn post_charge(cx: &mut Context, wallet: &Wallet, command: &Command) -> Result<u64, DomainError> {
     let room_won = PAYMENT_WON_MAX.saturating_sub(wallet.balance_won);
     if command.won > room_won {
@@ -194,6 +198,7 @@ pub fn for_each_order_movement(
         result = stored::decode("movement", value).map(|movement: Movement| {
             if matches!(movement.kind(), Kind::Debit | Kind::Refund) {
                 let (user, name) = keys::text_fields(key);
+                // `name` is "KIND REFUND_NUMBER ID", as `movement_key` writes it.
                 let id = name.splitn(3, ' ').nth(2).unwrap_or_default().to_owned();
                 visit(keys::namespace_of(key), user, id, movement);
             }

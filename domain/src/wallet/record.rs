@@ -35,7 +35,7 @@ pub enum Kind {
 pub struct Movement {
     #[prost(enumeration = "Kind", tag = "1")]
     pub kind: i32,
-    /// The id of the charge, or of the payment.
+    /// The id of the top-up ([`Kind::Charge`]), or of the payment.
     #[prost(string, tag = "2")]
     pub reference: String,
     #[prost(uint64, tag = "3")]
@@ -70,7 +70,7 @@ pub struct Command {
     /// The number of a partial refund; 0 for a debit.
     #[prost(uint32, tag = "4")]
     pub refund_number: u32,
-    /// The id that people see: that of the charge, or of the payment.
+    /// The id that people see: that of the top-up, or of the payment.
     #[prost(string, tag = "5")]
     pub reference: String,
     #[prost(uint64, tag = "6")]

@@ -61,13 +61,14 @@ impl Business for Level4Cleanup {
 
 fn clean_gift(cx: &mut Context, mut gift: Gift) -> Result<(), DomainError> {
     phone_index::add_level_4_terms(cx, &gift)?;
-    // A prepared gift's second row must be merged before its main row is written. That is not needed here: its main row
-    // is RESERVED, and such a row does not change below.
+    // Usually a prepared gift's second row must be merged into its main row before that is saved. It is not needed
+    // here: a prepared gift's main row is in the state RESERVED, and the calls below do not change such a row.
     let has_cleared_mark = undelivered::clear_mark_if_arrived(cx, &mut gift)?;
     if redaction::upgrade_to_level_4(cx, &mut gift)? || has_cleared_mark { save(cx, &mut gift) } else { Ok(()) }
 }
 
-/// Visits the next gifts of the pass whose progress is at `key`, each in its namespace.
+/// Visits the next gifts of the pass whose progress is at `key`, each in its namespace. The answer is whether the pass
+/// is complete.
 fn advance_pass(
     cx: &mut Context,
     key: &[u8],

@@ -1,5 +1,5 @@
-//! The progress of the one-time [passes](super::backfill) over a partition's gifts. Queries use an index only after its
-//! pass is complete.
+//! The progress of the one-time [passes](super::backfill) that bring a partition's older gifts up to date with a
+//! feature level, such as by adding them to a new index. Queries use an index only after its pass is complete.
 
 use bytes::Bytes;
 use scheduler::store::{Read, StoreError};

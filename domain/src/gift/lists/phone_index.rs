@@ -121,7 +121,7 @@ fn list_by_term(
         return Ok(list(rows, namespace, after, max)?.into_iter().map(examine).collect());
     }
     let prefix = keys::gift_of_phone(namespace, term, "");
-    // No text contains the byte 0xff.
+    // The appended 0 starts the range just after the id `after`. It ends at 0xff, a byte that no text contains.
     let from = [&prefix[..], after.as_bytes(), &[0]].concat();
     let to = [&prefix[..], &[0xff]].concat();
     let mut ids = Vec::new();

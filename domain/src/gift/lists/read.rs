@@ -58,6 +58,7 @@ fn get_by_index_key(rows: &dyn Read, namespace: &str, key: &[u8]) -> Result<Opti
 /// Returns at most `max` gifts whose ids follow `after`, in order.
 pub fn list(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result<Vec<Gift>, StoreError> {
     let (_, to) = keys::namespace_range(keys::GIFT, namespace);
+    // Appending a zero byte gives the first key after that of `after`.
     let mut gifts = stored::scan(rows, "gift", &[keys::gift(namespace, after), vec![0]].concat(), &to, max)?;
     gifts.iter_mut().try_for_each(|gift| merge_prepared_row(rows, namespace, gift).map(drop))?;
     Ok(gifts)

@@ -1,7 +1,7 @@
-//! The index of gifts by the day of their send time, which summaries and searches use.
+//! The index of gifts by the day of their send time, in Korean time. Summaries and searches use it.
 //!
-//! Until the [backfill](super::backfill) has finished in a partition, queries read all gifts. Either way they return
-//! gifts in the order of their ids, so a page token stays valid.
+//! Until the [backfill](super::backfill) has added a partition's older gifts to the index, queries read all gifts.
+//! Either way they return gifts in the order of their ids, so a page token stays valid.
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
@@ -101,6 +101,7 @@ fn merge_day(
     max: usize,
     lowest_ids: &mut BTreeMap<String, u64>,
 ) -> Result<(), StoreError> {
+    // The appended zero byte starts the scan just after that gift's key.
     let from = [keys::gift_of_day(namespace, day, after), vec![0]].concat();
     // Returns whether a later id of this day can still be among the lowest.
     let mut add_row = |key: &[u8], value: &[u8]| -> Result<bool, StoreError> {

@@ -20,6 +20,7 @@ impl payment::PaymentHooks for GiftPaymentOwner {
         reserve::handle_paid(cx, payment, refundable_until)
     }
 
+    /// `was_captured` means that a wrong amount was captured, or came too late, and is being refunded.
     fn handle_unpaid(&self, cx: &mut Context, payment: &Payment, captured: bool) -> Result<Gift, DomainError> {
         reserve::handle_unpaid(cx, payment, captured)
     }
@@ -28,6 +29,7 @@ impl payment::PaymentHooks for GiftPaymentOwner {
         reserve::awaits_payment_since(cx, id)
     }
 
+    /// A payment is *unsent* if it never reached the provider.
     fn may_undo_unsent_payment(&self, cx: &Context, id: &str) -> Result<bool, DomainError> {
         reserve::may_delete_reservation(cx, id)
     }

@@ -1,6 +1,6 @@
-//! Erases a sender or a recipient from gifts. The gifts are paid for, so they are still delivered and can be used: an
-//! erasure marks them, and every write of a marked gift overwrites what it no longer needs
-//! ([`redaction`](super::redaction)).
+//! Erases a sender or a recipient from gifts. The gifts are paid for, so they are still delivered and can be used. An
+//! erasure therefore only marks them. Each time that a marked gift is saved, the personal data that it no longer needs
+//! is overwritten ([`redaction`](super::redaction)).
 
 use scheduler::domain::DomainError;
 
@@ -73,7 +73,7 @@ pub(crate) fn erase_sender_from_gifts(cx: &mut Context, sender: &str, before: u6
 
 fn mark_sender_erased(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     gift.sender_erased = true;
-    // From feature level 4 on, every write does this.
+    // From feature level 4 on, `save` removes the sender's data.
     if gift.state().is_held_by_recipient() && !cx.has_level_4() {
         phone_index::change_parties(cx, gift, Gift::erase_sender)?;
     }

@@ -1,4 +1,5 @@
-//! Identifies a person whose data is to be erased, and searches for their gifts. The leader searches outside the log.
+//! Identifies a person whose data is to be erased, and searches for their gifts. The search is a plain read on the
+//! leader, and only the resulting gift ids and versions go into the Raft log.
 
 use scheduler::store::{Read, StoreError};
 
@@ -15,9 +16,10 @@ const RECEIVED_CURSOR_PREFIX: &str = "to:";
 ///
 /// It has no `Debug`, so that an address cannot reach a log.
 pub enum PersonToErase {
-    /// The caller's id for the person.
+    /// The id of the person in the calling application.
     Id(String),
-    /// Like `Id`, but only as a recipient. An erased user's own gifts have a command of their own.
+    /// Like `Id`, but only as a recipient. When a user is erased, a separate command handles the gifts that the user
+    /// sent.
     RecipientId(String),
     /// A number in E.164.
     Phone(String),
@@ -51,6 +53,7 @@ impl PersonToErase {
     ) -> Result<(Vec<Gift>, Option<String>), StoreError> {
         let mut gifts = Vec::new();
         let mut prefix = "";
+        // Each examined gift id, with its gift if that is a match. The other ids only advance the cursor.
         let examined: Vec<(String, Option<Gift>)> = match self {
             PersonToErase::Id(id) => {
                 let received_after = after.strip_prefix(RECEIVED_CURSOR_PREFIX);
@@ -62,6 +65,7 @@ impl PersonToErase {
                 }
                 prefix = RECEIVED_CURSOR_PREFIX;
                 let received = list_by_recipient(rows, namespace, id, received_after.unwrap_or(""), GIFTS_PER_SEARCH)?;
+                // A gift from the person to themselves was already in the first list.
                 let has_other_sender = |gift: &Gift| gift.sender().id != *id;
                 received.into_iter().map(|(gift_id, gift)| (gift_id, gift.filter(has_other_sender))).collect()
             }
@@ -69,6 +73,8 @@ impl PersonToErase {
             // Support's search by phone number is the same query.
             PersonToErase::Phone(phone) => list_by_phone(rows, namespace, phone, after, GIFTS_PER_SEARCH)?,
             PersonToErase::Email(_) | PersonToErase::Kakao(..) => {
+                // These addresses have no index, so every gift is read. The person may be its recipient (`true`) or its
+                // sender (`false`).
                 let has_person = |gift: &Gift| self.is_party_of(gift, true) || self.is_party_of(gift, false);
                 let all = list(rows, namespace, after, GIFTS_PER_SEARCH)?.into_iter();
                 all.map(|gift| (gift.id.clone(), Some(gift).filter(has_person))).collect()
@@ -90,7 +96,8 @@ impl PersonToErase {
         candidates: &[Gift],
         as_recipient: bool,
     ) -> Result<Erase, StoreError> {
-        // An erasure before feature level 3 did not clear the hash of the reservation, so it must be repeated.
+        // An erasure before feature level 3 did not clear `reservation_fingerprint`, the hash of the request that
+        // created the gift, so such an erasure must be repeated.
         let is_marked = |gift: &Gift| {
             if as_recipient { gift.recipient_erased } else { gift.sender_erased && gift.reservation_fingerprint == 0 }
         };

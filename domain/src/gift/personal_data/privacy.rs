@@ -1,6 +1,7 @@
 //! The commands that remove personal data from gifts.
 //!
-//! The leader searches for the gifts outside the log and proposes their ids, so no entry holds an address.
+//! The leader searches for the gifts outside the log and proposes their ids, so no log entry holds a phone number or an
+//! email address.
 
 use scheduler::domain::DomainError;
 use scheduler::upgrade::LEVEL_0_3;
@@ -53,7 +54,8 @@ impl Business for Privacy {
 
     fn extra_trigger_count(command: &PrivacyCommand) -> usize {
         match &command.kind {
-            // Erasing from a prepared gift first merges its second row, which may schedule triggers.
+            // Erasing from a prepared gift first *settles* it: its second row is merged into the gift's row, which may
+            // schedule triggers.
             Some(PrivacyAction::Erase(erase)) => erase.gifts.len() * crate::gift::prepared::SETTLE_TRIGGERS_MAX,
             _ => 0,
         }

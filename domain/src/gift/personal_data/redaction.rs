@@ -1,5 +1,9 @@
 //! Removes the personal data that a gift no longer needs: that of an erased person at every write, and that of a
-//! recipient as soon as another replaces them. So a search needs to look only at a gift's current people.
+//! recipient as soon as another replaces them. So the search for a person to erase needs to look only at a gift's
+//! current people.
+//!
+//! `sender_erased` and `recipient_erased` mean that the erasure was requested. The data is *overwritten* only when the
+//! gift no longer needs it.
 
 use scheduler::domain::DomainError;
 
@@ -41,6 +45,7 @@ impl Gift {
         if self.can_overwrite_recipient() {
             self.erase_recipient();
         }
+        // The message was written to that former recipient.
         if self.former_recipient_erased && self.is_unusable() {
             self.message.clear();
         }

@@ -20,7 +20,8 @@ use crate::gift::lists::{phone_index, time_index};
 use crate::gift::{Gift, get, watch_id};
 use crate::{notification, payment};
 
-/// The bounds of a retention. Within the shortest, the last notifications and provider checks of a gift have ended.
+/// The shortest and the longest retention. Even the shortest outlasts the last notifications and provider checks of a
+/// gift.
 pub const RETENTION_DAYS_RANGE: RangeInclusive<u32> = 7..=36_500;
 /// The most gifts that one command deletes. Each has up to 12 rows and 32 notifications, besides its idempotency
 /// records.
@@ -82,6 +83,7 @@ pub fn scan_pre_transfer_links(
     max: usize,
 ) -> Result<PreTransferLinksPage, StoreError> {
     let (start, end) = keys::namespace_range(keys::GIFT_OF_LINK, namespace);
+    // Appending a zero byte gives the first possible key after that of `after`.
     let from = [&start[..], after, &[0]].concat();
     let mut links = Vec::new();
     let mut rows_read = 0;
@@ -112,6 +114,7 @@ pub fn scan_pre_transfer_links(
     Ok((pre_transfer_links, last_hash))
 }
 
+/// Sets the namespace's retention. 0 keeps gifts forever.
 pub(crate) fn set(cx: &mut Context, keep_days: u32) -> Result<(), DomainError> {
     let key = keys::gift_retention(cx.namespace());
     if keep_days == 0 {
@@ -158,6 +161,7 @@ fn delete_rows(cx: &mut Context, gift: &Gift, pre_transfer_link_hash: &[u8]) -> 
     if let Some((link, code)) = gift.secrets.as_ref().and_then(crate::gift::GiftSecrets::link_and_code) {
         secret_keys.extend([keys::gift_of_link(namespace, &link.hash), keys::gift_of_code(namespace, &code.hash)]);
     }
+    // After a restore from backup, the gift may also have the link and the code that it had before.
     if let Some(restored) = &gift.restore_marks {
         secret_keys.extend([
             keys::gift_of_link(namespace, &restored.pre_restore_link_hash),

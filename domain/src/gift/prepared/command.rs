@@ -31,7 +31,7 @@ pub struct Prepare {
 pub struct BeginFirstTurn {
     #[prost(string, tag = "1")]
     pub gift_id: String,
-    /// The version from which the caller builds the message.
+    /// The version of the gift from which the caller builds the message.
     #[prost(uint64, tag = "2")]
     pub expected_version: u64,
     #[prost(uint64, tag = "3")]
@@ -44,7 +44,7 @@ pub struct BeginFirstTurn {
     /// The channel to send on instead, if `skipped_channels` is not empty.
     #[prost(enumeration = "Channel", tag = "6")]
     pub channel: i32,
-    /// As in [`BeginSend`](crate::gift::BeginSend).
+    /// A random number by which a retry of the request is recognized, as in [`BeginSend`](crate::gift::BeginSend).
     #[prost(fixed64, tag = "7")]
     pub nonce: u64,
 }

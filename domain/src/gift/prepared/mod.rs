@@ -71,7 +71,8 @@ pub struct GrantedTurn {
 }
 
 impl GrantedTurn {
-    /// Returns the turn, as [`BeginSend`](super::BeginSend) would have. It belongs to round 1.
+    /// Returns the turn, as [`BeginSend`](super::BeginSend) would have. It belongs to round 1, the first pass over the
+    /// gift's channels.
     pub fn to_send_turn(&self) -> SendTurn {
         SendTurn { channel: self.channel, begun_at: self.begun_at, number: 1, ..SendTurn::default() }
     }

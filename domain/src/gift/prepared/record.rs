@@ -1,5 +1,4 @@
-//! The stored row of a prepared gift. It exists until the gift is *settled*, which merges it into the gift's own row. A
-//! *turn* is an executor's permission to send the gift on one channel.
+//! The stored row of a prepared gift. It exists until the gift is *settled*, which merges it into the gift's own row.
 
 use scheduler::store::{Read, StoreError};
 
@@ -22,6 +21,7 @@ pub struct PreparedGift {
     /// The channel of the first turn. Once the gift is sent, the channel that accepted it.
     #[prost(enumeration = "Channel", tag = "4")]
     pub channel: i32,
+    /// The encrypted link and code.
     #[prost(message, optional, tag = "5")]
     pub secrets: Option<GiftSecrets>,
     /// The start of the first turn.
@@ -35,13 +35,15 @@ pub struct PreparedGift {
     /// The report that a provider accepted the message.
     #[prost(message, optional, tag = "9")]
     pub sent_entry: Option<LogEntryRef>,
+    /// The provider's id of the accepted message.
     #[prost(string, tag = "10")]
     pub provider_id: String,
     /// The channels that the first turn skipped, because the executor had no provider for them. Empty below feature
     /// level 4.
     #[prost(enumeration = "Channel", repeated, tag = "11")]
     pub skipped_channels: Vec<i32>,
-    /// The nonce of the request for the first turn. 0 below feature level 4.
+    /// The random number in the request for the first turn, by which a retry of that request is recognized. 0 below
+    /// feature level 4.
     #[prost(fixed64, tag = "12")]
     pub nonce: u64,
 }

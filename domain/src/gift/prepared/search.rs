@@ -1,5 +1,5 @@
 //! Searches for gifts to prepare, for prepared gifts, and for those to settle. To *settle* a prepared gift is to merge
-//! its small row into its own row.
+//! its second, small row into its main row.
 
 use scheduler::lane::{LaneId, Position};
 use scheduler::read;
@@ -22,7 +22,7 @@ pub struct UnsettledGift {
 }
 
 impl Gift {
-    /// Returns whether the gift waits for its send time, and nothing unusual has happened to it.
+    /// Returns whether the gift waits for its send time, was not marked by a restore from backup, and needs no review.
     pub(super) fn can_be_prepared(&self, now: Timestamp) -> bool {
         self.state() == State::Reserved && now.as_millis() < self.send_at && self.restored_at == 0 && !self.needs_review
     }

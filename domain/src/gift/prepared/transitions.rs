@@ -1,7 +1,7 @@
-//! The transitions of a prepared gift: prepare, begin, record as sent, and settle.
+//! The transitions of a prepared gift: prepare, begin its first turn, record as sent, and settle.
 //!
-//! To *settle* a prepared gift is to merge its small row into its own row. A *turn* is an executor's permission to
-//! send.
+//! A prepared gift has two rows: the usual `Gift`, and a small `PreparedGift`. To *settle* it is to merge the small row
+//! into the usual one.
 
 use scheduler::domain::DomainError;
 use scheduler::injected_bugs::{self, Bug};
@@ -21,6 +21,7 @@ fn load_prepared_row(cx: &Context, id: &str) -> Result<Option<PreparedGift>, Dom
     Ok(if cx.has_level_3() { PreparedGift::get(cx, cx.namespace(), id)? } else { None })
 }
 
+/// Stores the small row with the gift's link and code. Does nothing if the gift cannot be prepared.
 pub(super) fn prepare(cx: &mut Context, Prepare { gift_id: gift, secrets }: Prepare) -> Result<(), DomainError> {
     let Some(gift) = cx.get::<Gift>("gift", &keys::gift(cx.namespace(), &gift))? else { return Ok(()) };
     let Some(secrets) = secrets.filter(|_| gift.can_be_prepared(cx.now())) else { return Ok(()) };
@@ -77,6 +78,7 @@ pub(crate) fn record_sent(cx: &mut Context, report: &ReportSent) -> Result<bool,
     outcomes::count_send_outcome(cx, State::Sent)?;
     ledger::post_movement(cx, &report.gift, Account::InTransit, Account::Delivered, row.price_won)?;
     save(cx, &report.gift, &mut row)?;
+    // Add the gift to the index of those that wait to be settled.
     let unsettled = UnsettledGift { namespace: cx.namespace().to_owned(), gift_id: report.gift.clone() };
     cx.put(&keys::unsettled_gift(row.version), &unsettled)?;
     Ok(true)

@@ -19,6 +19,7 @@ pub(crate) const CORRECTED_EVENT: &str = "the recipient's number was corrected b
 
 /// Records that the current holder has the link.
 pub(crate) fn mark_arrived(cx: &Context, gift: &mut Gift) {
+    // The flag is stored only from feature level 4 on.
     gift.has_link_arrived = cx.has_level_4();
 }
 
@@ -50,6 +51,7 @@ fn count_unfailed_messages(cx: &Context, gift: &Gift) -> Result<usize, DomainErr
         return Ok(0);
     }
     let original = gift.original_message();
+    // The gift's own message, as opposed to the later notifications.
     let has_original =
         original.is_some_and(|original| original.channel() != Channel::Unspecified && original.error.is_empty());
     let notifications = notification::list(cx, cx.namespace(), &gift.id)?.into_iter().filter(|notification| {

@@ -2,8 +2,8 @@
 //! Providers accept a message first, and learn only minutes later that a number does not exist.
 //!
 //! An undelivered message is sent again as a notification on the next channel. If no channel is left, the gift needs
-//! manual review. So does a gift whose message is still pending or unknown at the last check. Once the link
-//! has [arrived](super::arrival), only a resend still goes on to the next channel, and nothing needs review.
+//! manual review. So does a gift whose message is still pending or unknown at the last check. Once the link is known to
+//! have [arrived](super::arrival), only a failed resend is tried on the next channel, and nothing needs review.
 //!
 //! If the provider or the seller's account there caused the failure, the channel is not given up. The link is sent
 //! again, for up to a day.
@@ -60,7 +60,8 @@ fn after_link_notification(cx: &mut Context, id: &str, notification: &Notificati
     }
 }
 
-/// Applies a provider's delivery report for a gift that was sent.
+/// Applies a provider's delivery report for a gift that was sent. `provider_id` is the provider's id of the message. A
+/// report that changes nothing counts as replayed.
 pub(crate) fn apply_report(
     cx: &mut Context,
     gift: Gift,
@@ -83,7 +84,7 @@ pub(crate) fn apply_report(
 fn handle_failed(cx: &mut Context, mut gift: Gift, command: &ResolveSend) -> Result<CommandOutcome<Gift>, DomainError> {
     let (kind, mut failed_channels) =
         notification::mark_undelivered(cx, &gift.id, gift.holder_number, &command.provider_id)?;
-    // The report may be about the original gift message, if its link is still the current one.
+    // The report may be about the original gift message, if the gift still has its first holder and link.
     let original = gift
         .send_progress
         .as_mut()

@@ -2,8 +2,7 @@
 //!
 //! - **A late report on an e-mail.** A mail relay cannot be asked whether it has a message, so an executor that resumes
 //!   another's attempt never sends an e-mail. Only the executor that began the attempt can have sent it. Its report is
-//!   therefore true however late it comes. It is identified by the nonce of its *turn*, which is its permission to send
-//!   once.
+//!   therefore true however late it comes. It is identified by the nonce of its turn.
 //! - **The use of the link**, the gift's secret URL. A recipient who accepts or transfers the gift must have received
 //!   it.
 
@@ -31,8 +30,9 @@ pub(super) fn apply_mail_report(
     }
     match report.check_result() {
         SendCheckResult::Sent => mark_sent(cx, &mut gift, Channel::Email, report.provider_id)?,
-        // After a restore from a backup, this report proves nothing: the old cluster may have sent the gift.
+        // After a restore from a backup, this report proves nothing: the lost cluster may have sent the gift.
         SendCheckResult::NotSent if gift.restored_at == 0 => discard_unsent_attempt(cx, &mut gift)?,
+        // `Nothing` means that the result is still unknown.
         SendCheckResult::NotSent | SendCheckResult::Nothing => return Ok(CommandOutcome::replayed(gift)),
     }
     Ok(CommandOutcome::applied(gift))
@@ -61,5 +61,6 @@ pub(crate) fn handle_link_used(cx: &mut Context, gift: &mut Gift) -> Result<(), 
         return Ok(());
     }
     let channel = gift.send_progress.as_ref().map_or(Channel::Unspecified, SendProgress::channel_of_attempt);
+    // The provider's id of the message is unknown.
     mark_sent(cx, gift, channel, String::new())
 }

@@ -38,6 +38,7 @@ pub(super) fn mark_sent(
     sending.accepted_attempt = Some(attempt);
     change_state(cx, gift, State::Sent, &sent_event(channel))?;
     count_send_outcome(cx, State::Sent)?;
+    // In the ledger, the price follows the gift: from the account of gifts being sent to that of delivered ones.
     ledger::post_movement(cx, &gift.id, Account::InTransit, Account::Delivered, gift.price())?;
     schedule_after_sending(cx, gift)?;
     save(cx, gift)
@@ -47,6 +48,7 @@ pub(super) fn mark_sent(
 /// notification.
 pub(crate) fn schedule_after_sending(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     end_review(cx, gift)?;
+    // 0 is the index of the first reminder.
     timers::schedule_lifetime_timer(cx, gift, 0)?;
     let Some(sent) = gift.send_progress.as_ref().and_then(|sending| sending.accepted_attempt.as_ref()) else {
         return Ok(());
@@ -71,6 +73,7 @@ pub(super) fn mark_send_unknown(cx: &mut Context, gift: &mut Gift) -> Result<(),
         local_time: None,
         payload: SendWork { gift: gift.id.clone(), round, ..SendWork::default() }.encode_to_vec(),
         class: Class::Normal,
+        // 20 attempts, with delays that grow from 5 seconds to 10 minutes.
         retry: triggers::retry_policy(20, 5_000, 600_000),
     };
     triggers::schedule(cx, plan)?;

@@ -13,7 +13,7 @@ use crate::gift::personal_data::redaction;
 use crate::gift::{Edit, Gift, GiftSecrets, Party, State, add_event, notify, receive, validate};
 use crate::notification::{Channel, NotificationKind};
 
-/// A gift that has had this many holders (successive recipients) cannot be corrected again.
+/// A gift that has had this many holders cannot be corrected again.
 const HOLDERS_MAX: u32 = 10;
 
 /// Replaces the addresses of a gift's recipient with a phone number.
@@ -90,11 +90,13 @@ fn send_new_link(
     notify_link_revoked(cx, gift)?;
     let old_link_hash = gift.secrets.as_ref().and_then(|secrets| secrets.link.as_ref()).map(|link| link.hash.clone());
     receive::change_holder(cx, gift, recipient, secrets)?;
+    // A link or code that was sent before a restore from backup must stop working too.
     crate::gift::restored::unindex_pre_restore_secrets(cx, gift)?;
     if let Some(old_link_hash) = old_link_hash {
         cx.delete(&keys::gift_of_link(cx.namespace(), &old_link_hash))?;
     }
     add_event(cx, gift, event);
+    // This notification delivers the new link.
     notify::send(cx, gift, NotificationKind::Arrived).map(drop)
 }
 

@@ -11,7 +11,8 @@ use crate::base::text::truncate;
 use crate::gift::{Gift, ResolveSend, SendAttempt, SendCheckResult, State, add_event, find, request_review, save};
 use crate::notification::Channel;
 
-/// Decides a gift in SEND_UNKNOWN. Reports on e-mails and on the delivery of sent gifts are passed on to their modules.
+/// Moves a gift from SEND_UNKNOWN to SENT or FAILED, or requests manual review. Reports on e-mails and on the delivery
+/// of sent gifts are passed on to their modules.
 pub(crate) fn resolve_send(cx: &mut Context, command: ResolveSend) -> Result<CommandOutcome<Gift>, DomainError> {
     let mut gift = find(cx, &command.gift)?;
     // Only an executor's report on its own e-mail has a nonce.

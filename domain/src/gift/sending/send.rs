@@ -92,6 +92,7 @@ pub(crate) fn begin_send(
         };
         return Ok(CommandOutcome::replayed((gift, turn)));
     }
+    // The channels for which the executor has no provider.
     let without_provider: Vec<Channel> = command.without_provider().filter(|_| cx.has_level_4()).collect();
     // Ignore rejections from an earlier turn. That executor gets the attempt that has begun since, and checks it.
     if is_newest_turn(cx, &sending, command.turn) {
@@ -105,6 +106,7 @@ pub(crate) fn begin_send(
         .extend(next.skipped_channels.into_iter().map(|channel| skipped_channel_rejection(channel, now)));
     let Some(channel) = next.channel else { return handle_no_channel_left(cx, gift, sending) };
     let attempt = sending.attempt_in_flight.take().filter(|attempt| attempt.channel() == channel);
+    // A turn is *resumed* if an earlier turn began an attempt on this channel, and its result is unknown.
     let resumed = attempt.is_some();
     if !resumed {
         // The validity starts now, however long the earlier rounds took.
@@ -158,6 +160,7 @@ fn handle_no_channel_left(
     mut sending: SendProgress,
 ) -> Result<CommandOutcome<(Gift, SendTurn)>, DomainError> {
     if sending.rejected_attempts.iter().any(|attempt| attempt.is_account_error) {
+        // `later`: nothing can be sent in this round.
         let turn = SendTurn { later: true, number: sending.turn_count, ..SendTurn::default() };
         sending.attempt_in_flight = None;
         gift.send_progress = Some(sending);
@@ -181,6 +184,7 @@ fn start_sending(cx: &mut Context, gift: &mut Gift, command: &BeginSend) -> Resu
     gift.holder_number = 1;
     gift.send_progress = Some(SendProgress { round: command.round, ..SendProgress::default() });
     change_state(cx, gift, State::Sending, SENDING_STARTED_EVENT)?;
+    // In the ledger, the price moves from the account of unsent gifts to that of gifts that are being sent.
     ledger::post_movement(cx, &gift.id, Account::Held, Account::InTransit, gift.price())
 }
 
@@ -197,6 +201,7 @@ fn claim_secrets(cx: &mut Context, gift: &Gift, command: &BeginSend) -> Result<G
 }
 
 fn nothing_to_send(gift: Gift) -> CommandOutcome<(Gift, SendTurn)> {
+    // `over`: the executor has nothing to send.
     CommandOutcome::applied((gift, SendTurn { over: true, ..SendTurn::default() }))
 }
 

@@ -2,8 +2,8 @@
 //! became a dead letter, or the provider reported a failure.
 //!
 //! The money would be stuck until the gift expires, so the gift is marked for manual review. The mark is cleared when
-//! the link is delivered after all, is accepted, or is redirected to another address. A gift that has arrived is never
-//! marked.
+//! the link is delivered after all, is accepted, or is redirected to another address. A gift is never marked if it has
+//! *arrived*: an acceptance or a provider's delivery report proves that its holder has the link.
 
 use scheduler::domain::DomainError;
 
@@ -25,8 +25,9 @@ pub(crate) fn is_marked(gift: &Gift) -> bool {
 pub(crate) fn handle_dead_letter(cx: &mut Context, id: &str, notification: &Notification) -> Result<(), DomainError> {
     let Some(gift) = get(cx, cx.namespace(), id)? else { return Ok(()) };
     let is_for_current_holder = match notification.holder_number {
-        // The notification is from before holder numbers were stored. `Arrived` went to a later holder. Any other kind
-        // has the first holder's link, which is useless after a transfer.
+        // The notification is from before holder numbers were stored. The kind `Arrived` announces a transferred or
+        // resent gift, so it counts as the current holder's. Any other kind has the first holder's link, which is
+        // useless after a transfer.
         0 => notification.news() == NotificationKind::Arrived || !gift.transferred,
         holder => holder == gift.holder_number,
     };
@@ -79,8 +80,9 @@ pub(crate) fn clear_other_review_reasons(cx: &mut Context, gift: &mut Gift) -> R
     end_review(cx, gift)
 }
 
-/// Puts a gift back on the review list if the undelivered link replaced one that a restore from a backup had made
-/// unusable. Returns whether it did. Unlike the usual mark, this does not let the sender redirect the gift.
+/// Handles an undelivered link that was *renewed*: generated to replace one that a restore from a backup had made
+/// unusable. Puts such a gift back on the review list, and returns whether it did. Unlike the usual mark, this does not
+/// let the sender redirect the gift.
 fn review_if_renewed_link_failed(cx: &mut Context, gift: &mut Gift) -> Result<bool, DomainError> {
     let awaits_renewed_link =
         |marks: &&mut RestoreMarks| marks.holder_number_after_renewal == gift.holder_number && !gift.has_link_arrived;

@@ -9,8 +9,8 @@ use crate::base::keys;
 use crate::base::refusal::Refusal;
 use crate::gift::{Gift, prepared};
 
-/// Returns a gift that the command may change. If it is prepared, this first turns it back into an ordinary gift with
-/// one row.
+/// Returns a gift that the command may change. A prepared gift is first *settled*: turned back into an ordinary gift
+/// with one row.
 pub(crate) fn load(cx: &mut Context, id: &str) -> Result<Option<Gift>, DomainError> {
     let mut stored_gift = cx.get("gift", &keys::gift(cx.namespace(), id))?;
     if let Some(gift) = &mut stored_gift {
@@ -24,7 +24,8 @@ pub(crate) fn find(cx: &mut Context, id: &str) -> Result<Gift, DomainError> {
     Ok(load(cx, id)?.ok_or_else(|| Refusal::not_found("gift"))?)
 }
 
-/// Loads the gift of a link (its secret URL) or a code, or rejects with NOT_FOUND for `secret_name`.
+/// Loads a gift through the index of links (secret URLs) or of codes. `secret_name` names the kind of secret in errors,
+/// such as NOT_FOUND.
 pub(crate) fn find_by_secret(cx: &mut Context, index_key: &[u8], secret_name: &str) -> Result<Gift, DomainError> {
     let id = cx.get_raw(index_key)?.ok_or_else(|| Refusal::not_found(secret_name))?;
     let id = std::str::from_utf8(&id)

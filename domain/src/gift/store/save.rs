@@ -16,12 +16,13 @@ pub(crate) fn save(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError>
     save_keeping_version(cx, gift)
 }
 
-/// Writes the gift, schedules the event for its change, and notifies watchers.
+/// Writes the gift and notifies watchers. If its state or holder has changed, also schedules the event trigger that
+/// informs the seller.
 pub(crate) fn save_keeping_version(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     if gift.has_erased_party() {
         if cx.has_level_3() {
-            // The fingerprint is an unkeyed hash of the reservation. Hashing every possible phone number would reveal
-            // the erased one.
+            // The fingerprint is an unkeyed hash of the request that reserved the gift. Hashing that request with every
+            // possible phone number would reveal the erased one.
             gift.reservation_fingerprint = 0;
         }
         redaction::remove_erased_people(cx, gift)?;

@@ -58,6 +58,7 @@ fn event_name(before: &Gift, after: &Gift) -> Option<&'static str> {
         State::Unspecified | State::PendingPayment | State::Sending => return None,
         State::Reserved => "gift.reserved",
         State::Sent => "gift.sent",
+        // The shop has undone the use.
         State::Accepted if before.state() == State::Used => "gift.returned",
         State::Accepted => "gift.accepted",
         State::Used => "gift.used",

@@ -65,6 +65,7 @@ pub(crate) fn refund_amount(cx: &mut Context, command: &RefundOrder) -> Result<C
 /// Returns the index of the gift card that a refund is taken from; `None` for an order of tickets or coupons. `number`
 /// counts from 1, and 0 means that the caller named no voucher.
 fn gift_card_index(order: &Order, number: u32) -> Result<Option<usize>, Refusal> {
+    // Only a gift card has a value.
     let has_cards = order.vouchers.iter().any(|voucher| voucher.value_won > 0);
     match (has_cards, number) {
         (false, 0) => Ok(None),
@@ -105,6 +106,7 @@ pub(crate) fn extend_vouchers(
         voucher.extended_until = until;
     }
     if extended_count == 0 {
+        // A request that changes nothing is answered like a duplicate.
         return Ok(CommandOutcome::replayed(Answer::with_order(order)));
     }
     let description = format!("an operator extended {extended_count} of {} vouchers", order.units);

@@ -1,4 +1,4 @@
-//! Orders that the seller's executor approves or rejects. Meanwhile, a *hold* reserves their units until a deadline.
+//! Orders that the seller's executor approves or rejects. Their units stay reserved meanwhile, until the hold expires.
 
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
@@ -33,7 +33,8 @@ pub(crate) fn request(cx: &mut Context, order: &mut Order, item: &Item, codes: V
         local_time: None,
         payload: seller_events::encode_order_json(order, None)?,
         class: Class::Normal,
-        // A user waits, so the pauses stay short. The end of the order aborts the trigger.
+        // Up to 100 attempts, with short pauses of 0.5 to 30 s, because a user waits. The end of the order aborts the
+        // trigger.
         retry: triggers::retry_policy(100, 500, 30_000),
     };
     order.approval_trigger = triggers::schedule(cx, plan)?;

@@ -85,6 +85,7 @@ pub(crate) fn abandon_order(
 ) -> Result<(), DomainError> {
     transition::release_units(cx, order, 0..order.units as usize)?;
     change_state(cx, order, new_state, description)?;
+    // The order may have extended the time of its user's place in the waiting line.
     line::undo_time_extension(cx, order)?;
     // The order may have codes from an attempt to pay.
     voucher::delete_all(cx, order)

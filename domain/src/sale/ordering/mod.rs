@@ -9,6 +9,10 @@
 //! An order that needs neither payment nor approval is COMPLETED at once. `order` places an order, `holds` reserves its
 //! units, `pay` starts its payment, and `payment_hooks` applies the result. `transition` has the functions that they
 //! share.
+//!
+//! `adjust` has an operator's refunds and extensions, and `quote` calculates the refund of a cancellation. `tally`
+//! counts the orders that the leader answered without a log entry. `withdrawal` finds the payment that a leader tries
+//! to stop when an order's time to pay ends.
 
 pub(crate) mod adjust;
 pub(crate) mod approval;

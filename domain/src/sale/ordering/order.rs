@@ -76,6 +76,7 @@ pub fn evaluate_order(
     };
     let item = stored::read::<Item>(rows, "item", &keys::item_of_sale(namespace, &order.sale, &order.item))?;
     let Some(item) = item else { return reject(Refusal::not_found("item")) };
+    // An operator can give an order to a user. It is free, and ignores the sale's times, the line and the user limit.
     let is_from_operator = !order.given_by.is_empty();
     let on_sale = if is_from_operator { Ok(()) } else { check_on_sale(&sale, &item, now) };
     if let Err(refusal) = on_sale.and_then(|()| seats::check_names(&item, &order.seats)) {
@@ -89,10 +90,11 @@ pub fn evaluate_order(
             return reject(line::not_admitted_error(state));
         }
     }
+    // A user's units are stored under the item's *storage name*: its id, or a name that the items of a show share.
     let buyer_key = keys::buyer_units(namespace, &order.sale, &item.storage_name(), &order.user);
     let buyer: BuyerUnits = stored::read(rows, "buyer", &buyer_key)?.unwrap_or_default();
     let mut user_units = buyer.units - expired_units(rows, namespace, now, &order.sale, &buyer)?;
-    // The limit covers the whole show, whose items may store the user's units under several names.
+    // The limit covers the whole show, whose items may have kept different storage names.
     let mut other_buyer_row = None;
     for storage_name in &item.other_storage_names {
         if let Some(other) = stored::read::<BuyerUnits>(

@@ -1,5 +1,4 @@
-//! The stored records of orders and their vouchers. A *hold* reserves the units of a pending order until a deadline. To
-//! *return* the use of a voucher is to undo it.
+//! The stored records of orders and their vouchers. To *return* the use of a voucher is to undo it.
 
 use std::borrow::Cow;
 
@@ -110,7 +109,7 @@ pub struct Order {
     /// Its seats, in the order of its vouchers.
     #[prost(string, repeated, tag = "19")]
     pub seats: Vec<String>,
-    /// The operator who gave it manually; empty: the user ordered it.
+    /// The operator who gave it to the user for free; empty: the user ordered it.
     #[prost(string, tag = "20")]
     pub given_by: String,
     /// The item's terms when it was placed; none: a cancellation is refunded in full.
@@ -131,7 +130,8 @@ pub struct Order {
     /// The trigger that asks for its approval; empty: none.
     #[prost(string, tag = "26")]
     pub approval_trigger: String,
-    /// A copy of its item's `original_storage_name`, which is set if the item had orders before it joined its show.
+    /// A copy of its item's `original_storage_name`: the storage name that the item keeps if it
+    /// had orders before it joined its show.
     #[prost(string, tag = "27")]
     pub original_storage_name: String,
 }
@@ -159,7 +159,8 @@ impl Order {
         self.vouchers.iter().map(|voucher| u32::from(voucher.revoked_at != 0)).sum()
     }
 
-    /// Returns the name under which its seats and its user's units are stored, as `Item::storage_name` does.
+    /// Returns the name that stands for its item in the row keys of seats and of [`BuyerUnits`]. The price classes of a
+    /// show share one name.
     pub(crate) fn storage_name(&self) -> Cow<'_, str> {
         storage_name(&self.item, &self.show, &self.original_storage_name)
     }
@@ -234,7 +235,7 @@ pub struct Voucher {
     /// The counters of its item include its uses.
     #[prost(bool, tag = "10")]
     pub is_in_item_counts: bool,
-    /// The user to whom it was passed; empty: the order's user holds it. From feature level 4 on.
+    /// The user to whom it was transferred; empty: the order's user holds it. From feature level 4 on.
     #[prost(string, tag = "11")]
     pub transferred_to: String,
     /// The hashes of the newest codes that were replaced after a use. From feature level 4 on.

@@ -40,6 +40,7 @@ pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<CommandOutcome<
         OrderState::Failed if !order.rejection.is_empty() => {
             return Err(wrong_state_error(OrderState::Failed, "the order was rejected: it cannot be paid").into());
         }
+        // The order expired while no payment was in flight.
         OrderState::Failed if order.paying_since == 0 => {
             let details = [Detail::text("state", "FAILED"), Detail::timestamp("expiredAt", order.expires_at)];
             return Err(Refusal::with_reason("TOO_LATE", "the order was not paid in time", details).into());
@@ -58,14 +59,15 @@ pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<CommandOutcome<
     if authorization.amount_won != order.price_won {
         return Err(Refusal::invalid("amount_won", format!("the price of the order, {}", order.price_won)).into());
     }
-    // Reuse the codes of an earlier payment that never reached the provider. The expiry is 0 until the payment
-    // succeeds.
+    // The vouchers of an earlier payment that never reached the provider are kept. New ones get the expiry time 0,
+    // which is replaced when the payment succeeds.
     if order.vouchers.is_empty() {
         order.vouchers = voucher::issue(cx, &order, codes, 0)?;
     }
     payment::begin(cx, &payment_id, authorization, order.price_won)?;
     holds::remove_from_deadline_index(cx, &order)?;
     order.paying_since = now.as_millis();
+    // With `paying_since` set, the reservation of the seats no longer expires.
     seats::occupy(cx, &order)?;
     transition::update_counts(cx, &order, |counts| counts.paying += 1)?;
     add_event(cx, &mut order, "the payment begins");
@@ -85,6 +87,7 @@ fn answer_second_payment(
         let text = format!("the order has another payment, which is {state}");
         return Err(Refusal::with_reason("WRONG_STATE", text, details).into());
     }
+    // A duplicate is answered with the log index and time of the command that began the payment.
     let original =
         OriginalLogEntry::new(Generation::from_number(existing.created_generation).log_index(), order.paying_since);
     Ok(original.replayed_outcome(Answer::with_order(order)))

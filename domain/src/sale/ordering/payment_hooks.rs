@@ -59,7 +59,7 @@ impl payment::PaymentHooks for OrderPaymentHooks {
         save(cx, &mut order)
     }
 
-    /// The end of the hold does not matter: an order keeps its units until its payment has a result.
+    /// The deadline of the hold is not checked, because an order keeps its units until its payment has a result.
     fn awaits_payment_since(&self, cx: &Context, id: &str) -> Result<Option<Timestamp>, DomainError> {
         let order = find_by_payment(cx, id)?;
         Ok(voucher_expiry_if_usable(cx, &order)?.map(|_| Timestamp::from_millis(order.paying_since)))
@@ -206,7 +206,7 @@ pub(crate) fn handle_order_dead_letter(
     } else if let Some(payment) = payment::get(cx, cx.namespace(), &trigger.subject)? {
         payment::handle_dead_letter(cx, &OrderPaymentHooks, id, trigger.purpose, payment)?;
     }
-    // There was no room for the order's next trigger, so the order would be stuck.
+    // A limit kept the order's next trigger from being scheduled, so the order would be stuck.
     if cx.take_has_skipped_trigger() {
         payment::PaymentHooks::request_review(
             &OrderPaymentHooks,

@@ -96,6 +96,7 @@ fn selected_units(order: &Order, command: &CancelOrder) -> Result<Vec<usize>, Re
     let voucher = |unit: usize| order.vouchers.get(unit);
     let mut selected: Vec<usize> = (0..order.units as usize).rev().collect();
     selected.retain(|unit| voucher(*unit).is_none_or(|voucher| voucher.revoked_at == 0));
+    // The command selects by a count of units, by seats or by voucher numbers. Without any of these, it selects all.
     match (*units as usize, seats.is_empty(), vouchers.is_empty()) {
         (0, true, true) => {}
         (0, false, true) => selected.retain(|unit| seats.contains(&order.seats[*unit])),

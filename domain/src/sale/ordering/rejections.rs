@@ -1,5 +1,6 @@
-//! Reports rejected orders to the seller, with an event. The leader rejects orders without the log, and proposes a
-//! summary, the [tally](super::tally), once a second. So a sale has at most one such event a second.
+//! Reports rejected orders to the seller, with an event. The leader rejects orders without writing a log entry for
+//! each, and proposes a summary, the [tally](super::tally), once a second. So a sale has at most one such event a
+//! second.
 
 use scheduler::domain::DomainError;
 

@@ -12,8 +12,10 @@ use crate::base::triggers::Purpose;
 pub(crate) enum OrderChange {
     /// The order was placed, or has a new state.
     NewState,
+    /// An executor approved an order that needs approval.
     Approved,
     PartlyCancelled,
+    /// An operator refunded a chosen amount.
     RefundGranted,
     VoucherUsed,
     /// A use of a voucher was undone.
@@ -61,15 +63,19 @@ struct OrderJson<'a> {
     used_units: Option<usize>,
     price_won: u64,
     refund_won: u64,
+    /// The amount that has been spent with the order's vouchers.
     #[serde(skip_serializing_if = "Option::is_none")]
     spent_won: Option<u64>,
     state: String,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     awaits_approval: bool,
+    /// The reason that an executor gave for not approving the order.
     #[serde(skip_serializing_if = "str::is_empty")]
     rejection: &'a str,
+    /// The time at which the order was placed.
     placed: String,
-    /// A string, as ProtoJSON writes 64-bit integers.
+    /// The sequence number among the orders of the item. It is a string, because ProtoJSON writes 64-bit integers as
+    /// strings.
     number: String,
     /// Grows with every change, because events may arrive out of order.
     version: String,

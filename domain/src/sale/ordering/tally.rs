@@ -15,7 +15,7 @@ use crate::sale::record::{ItemCounts, RejectionCount, TallyId};
 /// The most rejection reasons that are counted for an item.
 const REASONS_MAX: usize = 16;
 
-/// Adds the leader's direct answers to the counters of a sale.
+/// Adds the orders that the leader answered without a log entry to the counters of a sale.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Tally {
     #[prost(string, tag = "1")]
@@ -23,12 +23,12 @@ pub struct Tally {
     /// The term of the leader that counted.
     #[prost(uint64, tag = "2")]
     pub term: u64,
-    /// The number of this tally in the term, from 1.
+    /// The sequence number of this tally. It grows within the term, with gaps.
     #[prost(uint64, tag = "3")]
     pub number: u64,
     #[prost(message, repeated, tag = "4")]
     pub items: Vec<TallyOfItem>,
-    /// The first of the rejections that are reported to the seller, if the sale has a topic for them.
+    /// The first few rejected orders, for an event to the seller. Empty if the sale has no topic for such events.
     #[prost(message, repeated, tag = "5")]
     pub rejections: Vec<RejectedOrder>,
     /// The number of orders rejected as CLOSED because the sale had sold out. They are reported to the seller from
@@ -37,7 +37,7 @@ pub struct Tally {
     pub closed_as_sold_out: u64,
 }
 
-/// The leader's direct answers for one item.
+/// The counts of a [`Tally`] for one item.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct TallyOfItem {
     #[prost(string, tag = "1")]

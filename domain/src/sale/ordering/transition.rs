@@ -27,6 +27,8 @@ pub(crate) fn item_of(cx: &Context, order: &Order) -> Result<Item, DomainError> 
 /// Writes the order with a new version, and notifies watchers.
 pub(crate) fn save(cx: &mut Context, order: &mut Order) -> Result<(), DomainError> {
     order.version = cx.generation().number();
+    // An order takes its dates from its item when it is read. Leave out those that must not be stored: a field that
+    // nodes below feature level 4 lack, and new dates that the seller may still correct.
     dates::clear_latest_start_below_level_4(cx, order);
     let row = dates::row_without_provisional_dates(cx, &item_of(cx, order)?, order)?;
     cx.put(&keys::order(cx.namespace(), &order.sale, &order.id), row.as_ref().unwrap_or(order))?;
@@ -44,6 +46,7 @@ pub(crate) fn add_event(cx: &Context, order: &mut Order, description: &str) {
     let event =
         Event { at: cx.now().as_millis(), state: order.state, what: description.to_owned(), log_index: cx.log_index() };
     if order.events.len() >= EVENTS_MAX {
+        // Drop the oldest event but one, so that the history keeps its beginning.
         order.events.remove(1);
     }
     order.events.push(event);
@@ -109,8 +112,8 @@ pub(crate) fn update_counts(
     cx.put(&key, &counts)
 }
 
-/// Takes these units, counted from 0, from the user. They are free again, except for seats that another order has taken
-/// since this one expired.
+/// Takes units away from the order's user. `units` are their indexes in the order. They are free again, except for
+/// seats that another order has taken since this one expired.
 pub(crate) fn release_units(
     cx: &mut Context,
     order: &Order,
@@ -127,6 +130,7 @@ pub(crate) fn release_units(
         OrderState::Pending => counts.held -= freed,
         _ => counts.sold -= freed,
     })?;
+    // The user's units are counted under the *storage name*, which the items of one show share.
     let key = keys::buyer_units(cx.namespace(), &order.sale, &order.storage_name(), &order.user);
     let buyer: BuyerUnits = cx.get("buyer", &key)?.unwrap_or_default();
     match buyer.units.saturating_sub(released) {

@@ -26,7 +26,7 @@ pub struct SeatBlock {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SeatName<'a> {
     pub section: &'a str,
-    /// 0: none.
+    /// 0 if the name has no row.
     pub row: u32,
     pub seat: u32,
 }

@@ -3,6 +3,9 @@
 //! An unpaid order *holds* its seats until a deadline. They are free from that millisecond on, but the trigger that
 //! releases them may run later. A new order that comes in between *takes over* the seat's row, which the expired
 //! order's item still counts as held.
+//!
+//! Seat rows are keyed by the item's *storage name*. That is usually the item's id, but the items of one show (its
+//! price classes) share a name, so that a seat cannot be sold in two of them.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -48,7 +51,7 @@ impl Seat {
 pub struct SeatOccupancy {
     /// The blocks, which define the names of the seats.
     pub blocks: Vec<SeatBlock>,
-    /// One character for each, block by block and row by row: `.` free, `h` held, `s` sold.
+    /// One character for each seat, block by block and row by row: `.` free, `h` held, `s` sold.
     pub seats: String,
 }
 

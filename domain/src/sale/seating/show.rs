@@ -1,7 +1,8 @@
 //! Shows: items that are price classes of one performance.
 //!
-//! The items of a show store their seats and the units of their users under one name ([`Item::storage_name`]). Any two
-//! of them have the same seats or none in common, so their free seats follow from their counters.
+//! The items of a show share one seat map and one count of units per user, which are stored under one name
+//! ([`Item::storage_name`]). Any two items have the same seats or none in common, so their free seats can be calculated
+//! from their counts of sold and held units.
 
 use super::seat_map::SeatBlock;
 use crate::base::refusal::Refusal;

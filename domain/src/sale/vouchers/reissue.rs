@@ -54,7 +54,8 @@ pub(crate) fn reissue(cx: &mut Context, mut command: ReissueVoucher) -> Result<C
     Ok(CommandOutcome::applied(Answer::with_order(order)))
 }
 
-/// Returns the index of the voucher with this number, if it can be reissued.
+/// Returns the index of the voucher with this number, if it can be reissued. Numbers count from 1, and 0 means the
+/// order's only voucher.
 fn reissuable_index(cx: &Context, order: &Order, number: u32) -> Result<usize, Refusal> {
     let state = order.state_at(cx.now());
     if state != OrderState::Completed {

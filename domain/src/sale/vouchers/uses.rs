@@ -13,11 +13,11 @@ use crate::base::{keys, stored};
 use crate::sale::ordering::order_record::{INLINE_USES_MAX, VoucherUse};
 use crate::sale::read::FoundVoucher;
 
-/// The meaning of a request id.
+/// The effect that an earlier request with the same id had on a voucher.
 pub(crate) enum KnownRequest {
     /// It made the use with this number.
     Use(u32, VoucherUse),
-    /// It was returned at this time, before its use arrived.
+    /// A return named this request id at this time, before the use itself arrived.
     ReturnedEarly(u64),
 }
 
@@ -124,7 +124,8 @@ pub(crate) fn replace(
     Ok(())
 }
 
-/// Records the return of a use that has not arrived.
+/// Records the return of a use that has not arrived, so that the use is rejected if it arrives later. A rejected
+/// command writes nothing, so such a return is applied as a success, and the server reports it as an error.
 pub(crate) fn record_early_return(
     cx: &mut Context,
     found: &FoundVoucher,

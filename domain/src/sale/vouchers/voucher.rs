@@ -21,7 +21,7 @@ use crate::sale::ordering::seller_events::{self, OrderChange};
 use crate::sale::ordering::transition;
 use crate::sale::read;
 
-/// The stored length of the place of use, in characters.
+/// The most characters that are stored of the name of the shop where a voucher is used.
 const SHOP_CHARS_MAX: usize = 64;
 /// The most replaced codes with which the uses of a voucher can still be retried and returned.
 const FORMER_CODES_MAX: usize = 8;
@@ -34,8 +34,8 @@ pub(crate) fn issue(
     expires_at: u64,
 ) -> Result<Vec<Voucher>, DomainError> {
     if codes.len() != order.units as usize {
-        // The item had a price when the server checked the order, so it generated no codes. The server retries after a
-        // collision error.
+        // The item has become free since the server checked the order, so the server generated no codes. A collision
+        // error makes it try again.
         return Err(Refusal::secret_collision("code").into());
     }
     for (unit, code) in (0..).zip(&codes) {
@@ -139,6 +139,7 @@ pub(crate) fn redeem(cx: &mut Context, command: UseVoucher) -> Result<CommandOut
                 ..CommandOutcome::replayed(found.into_answer())
             });
         }
+        // The return of this use has arrived before the use itself.
         Some(KnownRequest::ReturnedEarly(at)) => return Err(use_returned_error(at).into()),
         None => {}
     }
@@ -209,7 +210,7 @@ fn check_duplicate_use(
     if original.returned_at == 0 { Ok(()) } else { Err(use_returned_error(original.returned_at)) }
 }
 
-/// Returns whether a caller may treat a use as its own. Only shop keys are limited.
+/// Returns whether a caller may treat a use as its own. Only callers with a shop's API key (`shop_key`) are limited.
 fn is_callers_use(voucher_use: &VoucherUse, shop_key: Option<&ShopKey>) -> bool {
     shop_key.is_none_or(|key| {
         voucher_use.key_id.is_empty() || key.is_same_key_or_shop(&voucher_use.key_id, &voucher_use.shop)

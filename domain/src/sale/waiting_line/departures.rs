@@ -1,5 +1,5 @@
-//! The queue numbers of users who left a waiting line before their turn. *Admission*, which gives the next numbers an
-//! offer to enter the sale, skips them. A [`Place`] is a user's entry in the line.
+//! The queue numbers of *leavers*: users who left a waiting line before they were admitted. *Admission*, which gives
+//! the next numbers an offer to enter the sale, skips them.
 //!
 //! Each queue has a bitmap, stored in blocks. A bit is cleared when admission passes it or its user joins again, and
 //! an empty block has no row. While [`Queue::leavers`] is 0, admission reads nothing.
@@ -60,7 +60,7 @@ fn save_block(cx: &mut Context, key: &[u8], block: &LeaverBitmap) -> Result<(), 
     if block.bits.is_empty() { cx.delete(key) } else { cx.put(key, block) }
 }
 
-/// Records that the user of a place has left before the turn.
+/// Records that the user of a place has left before being admitted.
 pub(crate) fn add(cx: &mut Context, sale: &str, queue: &mut Queue, place: &Place) -> Result<(), DomainError> {
     let (key, mut block) = load_block(cx, sale, place.priority, place.number)?;
     block.insert(place.number);
@@ -79,7 +79,7 @@ pub(crate) fn remove(cx: &mut Context, sale: &str, queue: &mut Queue, place: &Pl
     Ok(())
 }
 
-/// Makes up to `room` offers to the users who still wait in a queue, and returns how many.
+/// Makes up to `offers_max` offers to the users who still wait in a queue, and returns how many.
 ///
 /// It may stop early, after [`BLOCKS_PER_COMMAND`] blocks. The next call continues there.
 pub(crate) fn admit_skipping_leavers(

@@ -1,7 +1,9 @@
 //! The waiting line. Users join, enter when it is their turn, and leave. After every change, as many users as there is
 //! room for get an offer to enter.
 //!
-//! A user's entry in the line is a *place*. The [parent module](super) shows its states.
+//! A user's entry in the line is a *place*. The [parent module](super) shows its states. The line has two queues,
+//! `priority` and `normal`, and a place has a *number* in one of them. `departures` stores the numbers of users who
+//! left before their turn. A place *rejoins* when its time to order is up and it goes back to the end of the line.
 
 use scheduler::domain::DomainError;
 use scheduler::injected_bugs::{self, Bug};
@@ -49,6 +51,7 @@ impl LineStatus {
     /// Returns whether a command would change anything, or its rejection. The leader checks this first, so that
     /// duplicates and rejections cost no log entry.
     pub fn is_changed_by(&self, command: &MoveInLine, now: Timestamp) -> Result<bool, Refusal> {
+        // The generation identifies the place that the command is for. 0 means the user's newest place.
         let place = self
             .place
             .as_ref()

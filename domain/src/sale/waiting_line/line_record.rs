@@ -1,4 +1,5 @@
-//! The records of a waiting line, and their arithmetic. A *place* is a user's entry in the line.
+//! The records of a waiting line, and their arithmetic. A *place* is a user's entry in the line. A user who accepts an
+//! offer to enter is *inside*: the place is ACTIVE, and the user can order.
 //!
 //! Users are numbered, and admitting one only raises a counter. So a position is a subtraction, and an offer to enter
 //! needs no row.
@@ -121,7 +122,7 @@ impl Queue {
         self.last_number - self.admitted_up_to - self.leavers
     }
 
-    /// Passes the next number without an offer.
+    /// Advances admission past the next number, whose user has left, without making an offer.
     pub(crate) fn skip_leaver(&mut self) {
         self.admitted_up_to += 1;
         self.leavers -= 1;
@@ -162,7 +163,8 @@ impl LineCounters {
 
     /// Returns the position of a place in its queue: 1 is admitted next, and 0 was admitted or does not wait.
     ///
-    /// It counts users who left until admission passes them, so it does not grow when one of them returns.
+    /// Users who left still count until admission has passed their numbers, so the position does not grow when one of
+    /// them returns.
     pub fn position(&self, place: &Place) -> u64 {
         let queue = if place.priority { &self.priority } else { &self.normal };
         if place.state() == PlaceState::Waiting { place.number.saturating_sub(queue.admitted_up_to) } else { 0 }
