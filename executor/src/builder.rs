@@ -229,7 +229,8 @@ impl Builder {
         })
     }
 
-    /// Returns the settings of each engine: one for the topics in no pool, if there are any, and one for each pool.
+    /// Returns the settings of each engine, the state machine that takes and runs the work of one pool. The topics that
+    /// are in no pool, if there are any, share one more engine.
     fn settings_of_pools(&self, topics: &[String]) -> Result<Vec<Settings>, Error> {
         let concurrency = self.concurrency.unwrap_or(self.settings.concurrency);
         let max_in_flight = checked_default_max_in_flight("concurrency", concurrency)?;

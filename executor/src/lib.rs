@@ -36,7 +36,7 @@
 //!   so the simulation runs the same code.
 //! - A handler is dropped before its lease ends, or when the server revokes the lease. One executor does not start a
 //!   trigger again until its earlier handler has ended, or has been abandoned and logged.
-//! - A shutdown reports every job that it stops, and that uses no attempt.
+//! - A shutdown reports every job that it stops, and such a job does not lose an attempt.
 //! - A report is kept, and resent on every new stream, until the server has returned a final result for it.
 //! - Within a shard, work never overtakes earlier work that the executor has returned to the server unstarted.
 //! - A provider adapter distinguishes a call that certainly had no effect from one whose outcome is unknown.

@@ -19,7 +19,8 @@ use executor::options::WorkerOptions;
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// In an optimized build, `./dev` appends the commit. No library reads the variable, so a commit recompiles none.
+/// The version, to which `./dev` appends the commit in an optimized build. Only programs read the variable, so a new
+/// commit recompiles no library.
 const VERSION: &str = match option_env!("BOSINGAK_BUILD_VERSION") {
     Some(with_commit) => with_commit,
     None => env!("CARGO_PKG_VERSION"),
@@ -100,9 +101,11 @@ async fn run_executor(args: Args) -> anyhow::Result<ExitCode> {
     let address = client.endpoints().join(",");
     let builder = args.worker.builder(client, &args.namespace);
     let Some(mut builder) = args.worker.with_handlers(builder)? else {
+        // No handler is selected, which is a usage error.
         return Ok(ExitCode::from(2));
     };
     let reloader = Reloader::new(args.worker, &mut builder)?;
+    // Trouble is a problem that keeps the executor from getting work, such as an unreachable cluster.
     let has_trouble = Arc::new(AtomicBool::new(false));
     let trouble_flag = has_trouble.clone();
     let builder = builder.observe_trouble(move |trouble| trouble_flag.store(trouble.is_some(), Ordering::Relaxed));

@@ -31,7 +31,7 @@ pub(crate) fn confirms_counter(provider: &'static str, result: &'static str) -> 
     counter!(CONFIRMS, "provider" => provider, "result" => result)
 }
 
-/// Exports counters as 0. Prometheus would not count their first value as an increase.
+/// Exports counters as 0 before they are used. Otherwise Prometheus would not count their first value as an increase.
 pub(crate) fn export_as_zero(counters: [Counter; 2]) {
     counters.iter().for_each(|counter| counter.increment(0));
 }

@@ -1,4 +1,5 @@
-//! Shared code for HTTP calls to receivers and providers: TLS roots, proxies, times and error texts.
+//! Shared code for outgoing HTTP calls, to the receivers of HTTP deliveries and to payment and message providers: TLS
+//! roots, proxies, times and error texts.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -97,8 +97,11 @@ pub enum DataError {
 pub(crate) enum DelayKind {
     /// The retry waits for the delay or the backoff, whichever is longer. Only this kind uses an attempt.
     AtLeast,
+    /// The handler asks for the work again later.
     Snooze,
+    /// The service that the handler calls has asked it to slow down.
     Throttled,
+    /// The executor is shutting down.
     Interrupted,
 }
 
@@ -127,6 +130,7 @@ impl ReportExtras {
         Outcome::Retry { error, after: Some(after) }
     }
 
+    /// Returns whether the handler has created a retry that uses no attempt.
     pub fn is_snoozed(&self) -> bool {
         self.retries.iter().any(|retry| retry.kind != DelayKind::AtLeast)
     }

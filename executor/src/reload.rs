@@ -50,7 +50,7 @@ impl Reloader {
             *handler = Arc::new(swappable.clone());
             handlers_by_topic.insert(topic.clone(), swappable);
         }
-        // The metrics port is open already.
+        // The metrics port is open already, so a reload must not open it again.
         options.run.metrics = None;
         Ok(Reloader {
             handlers: Arc::new(ReloadableHandlers {

@@ -87,8 +87,10 @@ async fn post(messenger: &Messenger, delivery: &Delivery, channel: &str, body: S
         idempotency_key: delivery.idempotency_key(),
         language: Language::English,
     };
+    // The callback runs just before the provider can accept the message. Nothing has to be done then.
     match messenger.send(&message, &|| ()).await {
         SendOutcome::Accepted { .. } => Outcome::Success,
+        // The message was certainly not accepted, and can be sent again.
         SendOutcome::Later { after, error } => report::retry_or_throttle(delivery, after, error),
         SendOutcome::Unknown { error } => Outcome::retry(error),
         SendOutcome::Rejected { code, message } => {

@@ -72,7 +72,8 @@ impl Messengers {
         self.add(provider, rate_per_s, true)
     }
 
-    /// Adds a provider that is only searched, for a channel on which other executors may send.
+    /// Adds a provider that sends nothing, and is only asked about the messages that other executors have sent on its
+    /// channel.
     pub(super) fn with_lookup_only(self, provider: impl MessageProvider) -> Self {
         self.add(provider, None, false)
     }
@@ -236,6 +237,7 @@ impl Messenger {
             metrics::sends_counter(self.provider.channel().as_str(), "accepted").increment(1);
         }
         let is_healthy = match &outcome {
+            // `Unregistered` means that the address no longer exists, so the provider itself works.
             SendOutcome::Accepted { .. } | SendOutcome::Unregistered => true,
             SendOutcome::Rejected { code, .. } => !self.is_account_error(code),
             SendOutcome::Later { .. } | SendOutcome::Unknown { .. } => false,
@@ -285,6 +287,7 @@ impl Messenger {
         self.provider.is_about_account(code)
     }
 
+    /// Returns how long a gift waits at least after an [account error](Self::is_account_error) with this code.
     pub(super) fn account_retry_after(&self, code: &str) -> Duration {
         self.provider.account_retry_after(code)
     }

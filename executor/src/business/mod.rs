@@ -16,7 +16,8 @@
 //! The server applies a report atomically with the completion of its trigger. If it rejects the report, the trigger is
 //! delivered again. Handlers keep no state between deliveries, so any executor can continue the work of another.
 //!
-//! *Named channels* are the Slack channels in `slack.channels`, beside the operators' default one.
+//! `gift.find` asks the provider whether a gift was sent. *Named channels* are the Slack channels in `slack.channels`,
+//! beside the operators' default one.
 //!
 //! The handlers of payments, gifts and notifications act only on triggers that the server created, and snooze all
 //! others. Callers may schedule on `operator.alert` and `notify.slack`.
@@ -71,13 +72,13 @@ pub const MESSAGE_TOPICS: [&str; 7] =
 /// The longest run time of a handler. It may call a provider four times, each with its own timeout, and wait between
 /// the calls. The slowest provider is a mail relay, with up to 15 minutes.
 const HANDLER_RUN_TIME_MAX: Duration = Duration::from_secs(1_200);
-/// The handlers of `notify.push`. Each may hold a socket, and a process can often open only 1,024 files.
+/// The pool size of `notify.push`. Each handler may hold a socket, and a process can often open only 1,024 files.
 const PUSH_HANDLERS: usize = 256;
-/// The handlers of each topic of the operators' channel, which takes one message a second.
+/// The pool size of each topic of the operators' Slack channel, which takes one message a second.
 const OPERATOR_HANDLERS: usize = 4;
-/// The handlers of a topic that named channels share. They suffice even if all channels hang.
+/// The pool size of a topic that named channels share. It suffices even if all channels hang.
 const NAMED_CHANNEL_HANDLERS: usize = (messengers::NAMED_CHANNELS_MAX + 2) * waiting_list::HANDLERS_PER_LIST;
-/// The handlers of a topic whose channel has no provider. Its notifications go to their next channel.
+/// The pool size of a topic whose channel has no provider. Its notifications go to their next channel.
 const HANDLERS_WITHOUT_PROVIDER: usize = 64;
 
 /// The dependencies and settings of the handlers.
@@ -129,6 +130,8 @@ impl Services {
     }
 
     /// Adds the topics that come with `notify.operator`: the server's alerts, and the messages to named channels.
+    ///
+    /// [`Builder::concurrency`] can still lower the size of a `built_in_pool`, but not that of a `pool`.
     fn add_slack_topics(&self, mut builder: Builder, concurrency: Option<usize>) -> Builder {
         if let Some(alerts) = SendAlert::new(&self.messengers) {
             builder = builder

@@ -1,7 +1,7 @@
 //! Keeps the built-in handlers from acting on triggers that a caller scheduled.
 //!
-//! A payload proves nothing: any caller can write the bytes of a refund. The id does, because the server rejects ids
-//! of callers that begin with `bosingak.`.
+//! A payload proves nothing: any caller can write the bytes of a refund. The trigger's id does, because the server lets
+//! no caller choose an id that begins with `bosingak.`.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::outcome::Outcome;
 const BUSINESS_ID_PREFIXES: [&str; 4] = ["bosingak.gift.{", "bosingak.order.{", "bosingak.sale.{", "bosingak.shop.{"];
 
 const SNOOZE_MIN: Duration = Duration::from_secs(1);
-/// A trigger can be snoozed 1,000 times, which then lasts three days.
+/// A trigger can be snoozed (postponed without using an attempt) 1,000 times, which then lasts three days.
 const SNOOZE_MAX: Duration = Duration::from_secs(300);
 
 /// Accepts a trigger that the server created for a business. Snoozes any other trigger, so that it keeps its attempts

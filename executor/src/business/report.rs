@@ -14,8 +14,8 @@ use crate::providers::throttling::{is_throttled, mark_throttled};
 
 /// The number of characters of an error that are reported. The server stores no more.
 const ERROR_CHARS_MAX: usize = 256;
-/// An executor that lacks the right provider retries a job before this attempt, so that another executor can take it.
-/// Retries rotate among the executors, and these take half a minute.
+/// The attempt at which an executor that lacks the right provider gives a job up. Before that it asks for a retry, so
+/// that another executor can take the job. Retries rotate among the executors, and these attempts take half a minute.
 pub(super) const ATTEMPTS_WITHOUT_PROVIDER: u32 = 6;
 
 /// The limit of [`shortest_retry_delay`].
@@ -45,7 +45,9 @@ reports! {
     proto::gift::v1::Sent = "bosingak.gift.v1.Sent";
     proto::gift::v1::SendLater = "bosingak.gift.v1.SendLater";
     proto::gift::v1::SendUnknown = "bosingak.gift.v1.SendUnknown";
+    // The result of looking up at the provider whether a gift was sent.
     proto::gift::v1::SendFound = "bosingak.gift.v1.SendFound";
+    // The result of sending a notification.
     proto::notification::v1::Told = "bosingak.notification.v1.Told";
 }
 

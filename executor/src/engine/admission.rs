@@ -1,9 +1,8 @@
 //! Decides which deliveries start, which are released, and how many more to ask for.
 //!
 //! To *release* a delivery is to return it to the server unstarted. An *offer* must be claimed from the server before
-//! it starts. A *suspect* is an offer that waits to run alone, because it may have crashed an executor. *Credit* is the
-//! number of deliveries that a server may still send on a stream. The *result* of a report is the server's response to
-//! it.
+//! it starts. A *suspect* is an offer that waits to run alone, because it may have crashed an executor. The *result* of
+//! a report is the server's response to it. A *drain* is a graceful shutdown.
 
 use std::time::Duration;
 
@@ -53,6 +52,7 @@ impl Engine {
         let occupied: usize = connected.map(|partition| partition.outbox.handlers_awaiting_results()).sum();
         let usable_handlers = self.settings.concurrency.saturating_sub(occupied);
         while let Some(work) = self.held_work.next_to_start(usable_handlers, &self.stopping_handlers) {
+            // This is false for an offer, which starts when its claim is granted.
             if self.held_work.assign_handler(work) {
                 self.start(now, work, actions);
             }
@@ -106,6 +106,7 @@ impl Engine {
             partition.credit_window.set_waiting_to_run_alone(suspects as u32, self.settings.max_in_flight);
         }
         let mut loan_budget = usize::MAX;
+        // Once work has waited too long and was released, ask only for as much as the handlers can start soon.
         if self.prefetch.is_throttled() {
             let handler_demand = self.handler_demand();
             let open = self.partitions.iter_mut().filter(|(_, partition)| partition.has_adjustable_credit());

@@ -169,7 +169,7 @@ impl LeaderConnection {
     }
 
     /// Records that a stream ends before its welcome, and decides whether the advertised address counts as unreachable.
-    /// It does nothing for a stream that was open.
+    /// It does nothing for a stream that has received its welcome.
     pub fn on_no_response(&mut self, now: Duration) {
         if let ConnectionState::Dialing { leader, welcome_deadline: until, .. } = &self.state {
             // A node that has died refuses connections at once. A blocked port costs a timeout for each try.

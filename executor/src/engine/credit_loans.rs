@@ -1,8 +1,8 @@
 //! Lends credit to busy streams, so that the work of one partition can use all handlers.
 //!
-//! *Credit* is the number of further deliveries that the server may send. Every stream keeps an equal part of it, its
-//! *base credit*, so a quiet partition delivers at once. A stream that has used its base credit borrows more while the
-//! handlers need work. The busy streams borrow in rotation, and their ended work repays the loans.
+//! Every stream keeps an equal part of the executor's credit, its *base credit*, so a quiet partition delivers at once.
+//! A stream that has used its base credit borrows more while the handlers need work. The busy streams borrow in
+//! rotation, and their ended work repays the loans.
 //!
 //! A server before 0.3.0 takes back neither work nor credit, and cannot raise the limit of an open stream. So its
 //! streams borrow only for free handlers, at most their base credit at a time, and reconnect when they need a higher
@@ -25,6 +25,7 @@ impl Engine {
         let expected = self.partitions.values().map(|partition| partition.credit_window.outstanding_loan() as usize);
         let held_or_expected = self.handler_demand() + expected.sum::<usize>();
         let concurrency = self.settings.concurrency;
+        // The hello, a stream's first message, must be able to list all leases after a reconnect.
         let max_in_flight = self.settings.max_in_flight.min(HELLO_LEASES_MAX as u32);
         let limit = concurrency.saturating_mul(DELIVERIES_PER_HANDLER).min(max_in_flight as usize);
         let mut budget = budget.min(limit.saturating_sub(held_or_expected));
@@ -43,6 +44,7 @@ impl Engine {
             let partition = self.partitions.entry(partition_id).or_default();
             let window = &mut partition.credit_window;
             let mut loan = budget.div_ceil(busy.len() - index).min(window.loan_max() as usize);
+            // The server is older than 0.3.0, so the executor cannot give surplus work back.
             if !partition.accepts_release {
                 loan = loan.min(free_handlers).min(window.base_credit() as usize);
             }

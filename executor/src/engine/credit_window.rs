@@ -1,8 +1,8 @@
 //! The flow control of one stream.
 //!
-//! *Credit* is the number of further deliveries that the server may send. Each stream has an equal part of the
-//! executor's `max_in_flight`, its *base credit*. A busy stream can get further credit as a *loan*: see the module
-//! `credit_loans`. Without loans and deliveries that wait to run alone, the base credit has three parts:
+//! Each stream has an equal part of the executor's `max_in_flight`, its *base credit*. A busy stream can get further
+//! credit as a *loan*: see the module `credit_loans`. Without loans and deliveries that wait to run alone, the base
+//! credit has three parts:
 //!
 //! ```text
 //! base credit = held deliveries + unused credit + withheld credit

@@ -27,7 +27,8 @@ const SUSPECTS_MAX: usize = 1_000;
 /// The deliveries of all partitions that have no outcome yet.
 #[derive(Debug, Default)]
 pub(super) struct HeldWork {
-    /// See [`super::Engine::with_renewal_to_max_run_time`].
+    /// Whether leases are extended up to the topic's maximum run time. See
+    /// [`super::Engine::with_renewal_to_max_run_time`].
     pub renews_to_max_run_time: bool,
     /// The id of the newest work.
     last_id: WorkId,
@@ -59,7 +60,7 @@ pub(super) struct Work {
     next_timer_at: Duration,
 }
 
-/// The meaning of a timer that has fired.
+/// The meaning of a timer that has fired. `not_started` asks the server to count the maximum run time anew.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum LeaseTimer {
     Extend { work: WorkId, not_started: bool },
@@ -89,7 +90,8 @@ impl HeldWork {
         self.by_id.insert(id, work);
     }
 
-    /// Returns the delivery that gets the next free handler, unless one has to run alone.
+    /// Returns the delivery that gets the next free handler, unless one has to run alone. `stopping` has the handlers
+    /// that were aborted and may still run.
     pub fn next_to_start(&mut self, concurrency: usize, stopping: &StoppingHandlers) -> Option<WorkId> {
         while self.exclusive_work.is_none()
             && self.running_count + self.pending_claims.len() + stopping.len() < concurrency

@@ -11,7 +11,7 @@ use super::Engine;
 pub(crate) enum Incident {
     /// The handler failed, or reached its time limit.
     Failed { error: String, is_permanent: bool },
-    /// The handler snoozed, or was throttled.
+    /// The handler asked to get the work again later without using an attempt: it snoozed, or was throttled.
     Postponed { reason: String },
     /// The server does not accept the handler's output yet.
     OutputDelayed { error: String },

@@ -125,9 +125,8 @@ impl Lease {
         self.progress_unsent = true;
     }
 
-    /// Records a request for an extension, and returns its `not_started` flag.
-    ///
-    /// With that flag, the server counts the maximum run time anew.
+    /// Records a request for an extension, and returns the value for the request's `not_started` flag. That flag makes
+    /// the server count the maximum run time anew.
     pub fn request_extension(&mut self, now: Duration) -> bool {
         self.pending_extension = Some(Extension {
             requested_at: now,

@@ -28,8 +28,7 @@
 //! ```
 //!
 //! - *Work* is a delivery that the engine holds, from its arrival until it has an outcome.
-//! - A *report* sends that outcome to the server, and a *result* is the server's verdict on the report.
-//! - *Credit* is the number of further deliveries that the server may send on a stream.
+//! - A *report* sends that outcome to the server, and a *result* is the server's decision on the report.
 //! - To *release* work is to return it to the server unstarted. That uses no attempt.
 //! - An *offer* is a delivery that must be *claimed*, with a lease extension, before it starts. Until then, losing its
 //!   lease uses no attempt.
@@ -83,9 +82,10 @@ pub struct Engine {
     partitions: BTreeMap<u32, PartitionState>,
     held_work: HeldWork,
     stopping_handlers: StoppingHandlers,
-    /// See [`Engine::with_confirmed_aborts`].
+    /// Whether the driver reports when an aborted handler has really ended: see [`Engine::with_confirmed_aborts`].
     confirms_aborts: bool,
-    /// The incidents that the driver has not taken yet. `None` if it does not want any.
+    /// The incidents that the driver, the code that runs this engine, has not taken yet. `None` if it does not want
+    /// any.
     incidents: Option<Vec<(Arc<Delivery>, Incident)>>,
     prefetch: PrefetchThrottle,
     /// The partition that gets the next loan of credit, if it needs one.
@@ -98,8 +98,9 @@ pub struct Engine {
     /// The partition of each stream in use.
     partition_by_stream: BTreeMap<StreamId, u32>,
     fallback_addresses: Vec<String>,
-    /// The highest cluster epoch seen.
+    /// The highest cluster epoch seen. A restore from backup raises the epoch.
     epoch: Option<u64>,
+    /// The last epoch that was rejected for being lower than `epoch`, until the driver takes it.
     rejected_epoch: Option<u64>,
     is_leader_lookup_in_flight: bool,
     last_leader_lookup_at: Option<Duration>,
@@ -170,6 +171,7 @@ impl Engine {
     /// and delays are cut to the limits of the server.
     pub fn report(&mut self, now: Duration, work: WorkId, report: delivery_outcome::Outcome) {
         self.finish_work(now, work, outcome::clamp_to_server_limits(report));
+        // If the handler had been aborted, it has now ended.
         self.stopped(now, work);
     }
 
@@ -273,7 +275,7 @@ impl Engine {
             Some(Message::GoAway(GoAway { leader, .. })) => {
                 self.close_stream(now, partition, (!leader.is_empty()).then_some(&leader), actions);
             }
-            // Assignments are only informative, and messages of a later protocol are ignored.
+            // Assignments of shards are only informative, and messages of a later protocol are ignored.
             Some(Message::Assignment(_)) | None => {}
         }
     }
@@ -347,7 +349,8 @@ impl Engine {
         }
     }
 
-    /// Handles the server's verdict on a report: settles the report, or schedules it to be sent again.
+    /// Handles the server's decision on a report: emits [`Action::Settled`] if it is final, or schedules the report to
+    /// be sent again.
     fn on_report_result(&mut self, now: Duration, partition_id: u32, result: OutcomeResult, actions: &mut Vec<Action>) {
         let random = self.next_random();
         let partition = self.partitions.entry(partition_id).or_default();
@@ -470,6 +473,7 @@ impl Engine {
 
     /// Returns the number of deliveries that occupy a handler or need one.
     fn handler_demand(&self) -> usize {
+        // `suspect_partitions` has one item for each suspect.
         self.held_work.len() - self.held_work.suspect_partitions().len() + self.stopping_handlers.len()
     }
 

@@ -1,7 +1,7 @@
 //! Keeps each report until its result arrives, and resends it on every new stream.
 //!
-//! A *report* carries the outcome of a delivery to the server, and its *result* is the server's verdict. A sequence
-//! number pairs the two. A *release* is the report that returns a delivery unstarted.
+//! A *report* carries the outcome of a delivery to the server, and its *result* is the server's decision on it. A
+//! sequence number pairs the two. A *release* is the report that returns a delivery unstarted.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -29,7 +29,7 @@ pub(super) struct Outbox {
     backing_off: BTreeSet<(Duration, u64)>,
     /// The sequence numbers of the reports that are releases.
     releases: BTreeMap<ShardPosition, u64>,
-    /// The reports of offers (deliveries that had to be claimed first) that have run.
+    /// The sequence numbers of the reports of offers whose handlers have run.
     offer_reports: BTreeSet<u64>,
 }
 
@@ -75,7 +75,8 @@ impl Outbox {
         }
     }
 
-    /// Returns the unsent reports that fit in one message, oldest first, and marks them as sent.
+    /// Returns the unsent reports that fit in one message, oldest first, and marks them as sent. Unless the server
+    /// `accepts_snooze`, a snooze (a postponement that uses no attempt) is sent as an ordinary retry.
     pub fn take_unsent(&mut self, now: Duration, accepts_snooze: bool) -> Vec<DeliveryOutcome> {
         while let Some(&(until, sequence)) = self.backing_off.first()
             && until <= now

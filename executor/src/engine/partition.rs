@@ -1,8 +1,8 @@
 //! The state of an executor at one partition, and the messages that it has to send there.
 //!
-//! A stream begins with the executor's *hello*, which lists the leases that it holds, and the server's *welcome*.
-//! *Credit* is the number of further deliveries that the server may send. A *release* is the report that returns a
-//! delivery unstarted, and a *result* is the server's response to a report.
+//! A stream begins with the executor's *hello*, which lists the leases that it holds, and the server's *welcome*. A
+//! *release* is the report that returns a delivery unstarted, and a *result* is the server's response to a report. A
+//! *drain* asks the server to send no more deliveries.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +24,7 @@ pub(super) struct PartitionState {
     pub connection: LeaderConnection,
     pub outbox: Outbox,
     pub credit_window: CreditWindow,
-    /// Whether the last server that sent a welcome accepts the outcomes release and snooze.
+    /// Whether the last server that sent a welcome accepts the outcomes `Release` and `Snooze`, which postpones a job.
     pub accepts_release: bool,
     /// The number of deliveries that were dropped without an accepted report. A leader may still count them as held,
     /// for example if a deposed leader declined to adopt them.
@@ -74,7 +74,8 @@ impl PartitionState {
         actions.push(Action::Send { stream, request: work_request_of(Message::Drain(Drain {})) });
         self.drain_unconfirmed_until = self.accepts_release.then_some(until);
         if self.accepts_release {
-            // A drain has no response, but an empty extension has one, and it follows all earlier deliveries.
+            // A drain has no response. So send an empty lease extension too: its response arrives after all earlier
+            // deliveries, and confirms the drain.
             actions.push(Action::Send { stream, request: work_request_of(Message::Extend(Extend::default())) });
         }
     }

@@ -4,8 +4,7 @@
 //! has been released because it waited too long, the executor is *throttled*: it withholds credit, and asks only for as
 //! much as its handlers can start soon. The partitions take turns at that credit, so none of them starves.
 //!
-//! *Credit* is the number of further deliveries that the server may send, and *released* work goes back to it
-//! unstarted.
+//! *Released* work goes back to the server unstarted. Points in time are `Duration`s on the engine's clock.
 
 use std::time::Duration;
 
@@ -77,6 +76,8 @@ impl PrefetchThrottle {
             self.clear_timers();
             return usize::MAX;
         }
+        // Unused credit will still bring deliveries, unless it has been unused for so long that its partition has no
+        // work. Such a window is idle.
         let expected = windows.iter().filter(|(_, window)| !window.is_idle(now));
         let expected: usize = expected.map(|(_, window)| window.unused_credit() as usize).sum();
         let mut budget = target.saturating_sub(handler_demand + expected);

@@ -70,9 +70,9 @@ impl Engine {
         Engine { confirms_aborts: true, ..self }
     }
 
-    /// Ends a drain early, or begins one that ends at once. All running handlers are aborted, and their work is
-    /// reported as interrupted, which uses no attempt. A handler that returns before [`Engine::stopped`] keeps its own
-    /// outcome.
+    /// Ends a drain (a graceful shutdown) early, or begins one that ends at once. All running handlers are aborted, and
+    /// their work is reported as interrupted, which uses no attempt. A handler that returns before [`Engine::stopped`]
+    /// keeps its own outcome.
     pub fn interrupt(&mut self, now: Duration, actions: &mut Vec<Action>) {
         self.begin_drain(now, actions);
         let running = self.held_work.running();

@@ -71,8 +71,8 @@ impl Engine {
                 let partition = self.partitions.entry(partition_id).or_default();
                 partition.connection.forget_terms();
                 // A built-in handler succeeds without a business result if the cluster responds that its work is no
-                // longer needed. The restored cluster may still need that work, so it must be delivered again. Only
-                // built-in topics are exempt from running alone, so that set identifies them here.
+                // longer needed. The restored cluster may still need that work, so it must be delivered again.
+                // `run_alone_exempt_topics` serves here as the set of the built-in handlers' topics.
                 partition.outbox.retract_successes_without_result(|delivery| {
                     self.run_alone_exempt_topics.contains(&delivery.topic)
                 });
@@ -104,7 +104,7 @@ impl Engine {
             partition.connection.on_no_response(now);
         }
         partition.on_stream_lost(now, leader_hint, random);
-        // Offers are deliveries that need the server's consent to start, which this stream can no longer bring.
+        // An offer must be claimed on its stream before it starts, which is no longer possible.
         self.release_offers(partition_id);
     }
 
@@ -194,7 +194,8 @@ impl Engine {
         let unfinished =
             self.held_work.ids_in_partition(partition_id).into_iter().filter_map(|id| self.held_work.get(id));
         let mut held: Vec<_> = unfinished.map(Work::to_held_lease).chain(partition.outbox.held_leases()).collect();
-        // Progress must not make the hello too large. The extensions after the welcome repeat it.
+        // The jobs' progress reports must not make the hello too large. They can be omitted, because the lease
+        // extensions after the welcome repeat them.
         if held.iter().map(Message::encoded_len).sum::<usize>() > MESSAGE_BYTES_MAX {
             held.iter_mut().for_each(|lease| lease.progress = None);
         }
@@ -222,7 +223,8 @@ impl Engine {
         }
     }
 
-    /// Returns the number of deliveries that one partition may have here without borrowing credit.
+    /// Returns the number of deliveries that one partition may have here without borrowing the credit of other
+    /// partitions.
     pub(super) fn base_credit_per_stream(&self) -> u32 {
         let partitions = u32::try_from(self.partitions.len()).unwrap_or(1).max(1);
         self.settings.max_in_flight.div_ceil(partitions).max(1)

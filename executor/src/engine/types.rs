@@ -1,4 +1,5 @@
-//! The inputs and outputs of an engine.
+//! The inputs and outputs of an *engine*, the state machine that decides how an executor takes, runs and reports work.
+//! Its *driver* does the I/O.
 //!
 //! A *report* carries the outcome of a delivery to the server, and its *result* is the server's response. To *release*
 //! work is to return it unstarted.
@@ -92,7 +93,7 @@ pub enum Event {
 pub enum Action {
     /// Ask any node for the leaders of all partitions, and respond with [`Event::Leaders`] or [`Event::LeadersFailed`].
     AskLeaders,
-    /// Open a stream and send the hello.
+    /// Open a stream and send the hello, the message that introduces the executor.
     Dial {
         /// The id of the new stream, for later events and actions.
         stream: StreamId,
@@ -119,7 +120,8 @@ pub enum Action {
         work: WorkId,
         /// The delivery to pass to the handler.
         delivery: Arc<Delivery>,
-        /// The time at which the handler will be dropped, unless the server revokes the lease earlier.
+        /// The time on the driver's clock at which the handler will be dropped, unless the server revokes the lease
+        /// earlier.
         deadline: Duration,
     },
     /// Drop a handler. The engine ignores its outcome, except after [`super::Engine::interrupt`].

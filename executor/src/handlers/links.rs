@@ -1,4 +1,5 @@
-//! The dependencies and child counts of a delivery, in the API's JSON form, for commands and HTTP receivers.
+//! The dependencies and child counts of a delivery, in the API's JSON form, for the shell commands of `--exec` and the
+//! receivers of `--http`.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

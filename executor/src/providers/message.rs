@@ -32,7 +32,8 @@ pub trait MessageProvider: Send + Sync + 'static {
     /// Returns whether the provider deduplicates messages by their idempotency key.
     fn idempotency(&self) -> Idempotency;
 
-    /// Returns how many messages keep the provider busy. An executor works on at most that many gifts for it at once.
+    /// Returns how many concurrent messages use the provider's full capacity. An executor works on at most that many
+    /// gifts for it at once.
     fn concurrency(&self) -> usize {
         64
     }
@@ -42,8 +43,8 @@ pub trait MessageProvider: Send + Sync + 'static {
     fn send<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, SendOutcome>;
 
     /// Sends a message like [`send`](Self::send), and calls `on_handover` just before the provider can accept it. Until
-    /// then, dropping the future sends nothing. An adapter that first waits, and cannot be queried, should override
-    /// this method.
+    /// then, dropping the future sends nothing. An adapter should override this method if it waits before sending, and
+    /// its provider cannot be searched for the message afterwards.
     fn send_with_handover<'a>(
         &'a self,
         message: &'a Message,

@@ -1,7 +1,7 @@
 //! Adapters for external payment and message providers.
 //!
-//! [`payment`] and [`message`] define the two interfaces. [`toss`] implements the first; [`solapi`], [`fcm`], [`smtp`]
-//! and [`slack`] implement the second.
+//! [`payment`] and [`message`] define the two interfaces. [`toss`] (Toss Payments) implements the first. [`solapi`]
+//! (KakaoTalk and text messages), [`fcm`] (push notifications), [`smtp`] and [`slack`] implement the second.
 //!
 //! An adapter makes one call and classifies its outcome. The caller decides whether and when to retry. The outcomes
 //! distinguish a call that **certainly had no effect** from one whose **effect is unknown**, such as after a timeout, a

@@ -105,6 +105,7 @@ impl Slack {
         let Webhook { endpoint, secret_url, rate_limiter } = &*self.webhook;
         rate_limiter.acquire().await;
         let redact_url = |error: String| error.replace(secret_url.expose(), "(webhook)");
+        // No path segments: the base URL is already the whole webhook.
         let request = endpoint.post(&[]).header("content-type", "application/json");
         match endpoint.send(request.body(body)).await {
             Ok(response) => {

@@ -1,7 +1,8 @@
 //! Marks the error of a call that a rate limit rejected. Such a call does not count against the limit of attempts.
 //!
-//! The outcomes of providers are released enums, which cannot gain a variant or a field. So the mark is a prefix of the
-//! error's text, which the adapters of other crates may write too. The executor reads and writes it only here.
+//! The outcomes of providers are enums of the released public API, so they cannot gain a variant or a field. The mark
+//! is therefore a prefix of the error's text, which the adapters of other crates may write too. The executor reads and
+//! writes it only here.
 
 const PREFIX: &str = "throttled: ";
 

@@ -1,5 +1,6 @@
 //! The tasks that talk to nodes: one for each work stream, and one for each lookup of the partitions' leaders. They
-//! report to the driver, which feeds the engine (the protocol's state machine) of each pool.
+//! report to the driver (the executor's event loop), which feeds the engine (the protocol's state machine) of each
+//! pool.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -124,6 +125,7 @@ impl Connections {
     }
 
     fn spawn(&mut self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
+        // The set keeps finished tasks until they are joined.
         while self.tasks.try_join_next().is_some() {}
         self.tasks.spawn(task)
     }

@@ -104,10 +104,12 @@ impl Driver {
     ) -> Self {
         let Executor { client, pools, handlers, never_alone, renews_to_max_run_time, observers, .. } = executor;
         let pool = |settings| {
-            // The seed identifies this process, and keeps executors from reconnecting in step after a failover.
+            // The seed identifies this process, and keeps executors from reconnecting at the same time after a
+            // failover.
             let engine = Engine::new(Settings { seed: uuid::Uuid::now_v7().as_u64_pair().1, ..settings })
                 .with_fallback_addresses(client.endpoints().to_vec())
                 .with_run_alone_exempt_topics(never_alone.clone())
+                // An aborted handler counts as running until `on_job_end` reports that it has stopped.
                 .with_confirmed_aborts()
                 .with_incident_recording();
             PoolEngine::new(if renews_to_max_run_time { engine.with_renewal_to_max_run_time() } else { engine })
@@ -190,6 +192,7 @@ impl Driver {
         pool.wake_at = Some(Duration::ZERO);
         match report {
             Some(report) => pool.engine.report(now, work, report),
+            // Confirm to the engine that the aborted handler has ended.
             None if was_aborted => pool.engine.stopped(now, work),
             None => pool.handle(now, Event::Finished { work, outcome: Outcome::retry("the handler gave no outcome") }),
         }
@@ -232,7 +235,7 @@ impl Driver {
             pool.engine.advance(now, &mut pool.actions);
             pool.wake_at = pool.engine.wake_at();
             pool.partitions_without_stream = pool.engine.without_stream();
-            // A handler is logged as abandoned before its trigger starts again.
+            // Log before the actions run, so that an abandoned handler is logged before its trigger starts again.
             for (delivery, incident) in pool.engine.take_incidents() {
                 self.log.log_incident(&delivery, &incident);
             }
@@ -293,6 +296,7 @@ impl Driver {
             );
         }
         Summary {
+            // The deliveries that were left unfinished or unconfirmed.
             left: self.summary.left + unconfirmed as u64,
             partitions: self.reached_partitions.len() as u64,
             ..self.summary

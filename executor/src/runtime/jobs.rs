@@ -34,6 +34,7 @@ struct SharedJobState {
     /// The channel is unbounded, but the number of concurrent handlers limits its length.
     events: mpsc::UnboundedSender<JobEvent>,
     is_draining: AtomicBool,
+    /// Becomes `true` when a shutdown interrupts the handlers that still run.
     is_interrupted: AssertUnwindSafe<watch::Sender<bool>>,
     /// The newest progress of each handler, until the executor takes it. The wrapper keeps deliveries unwind safe.
     progress: AssertUnwindSafe<Mutex<HashMap<(PoolId, WorkId), Progress>>>,
@@ -88,7 +89,7 @@ impl Jobs {
         self.shared.is_draining.store(true, Ordering::Relaxed);
     }
 
-    /// Signals the interruption to the handlers that have asked for that. Call it before the aborts that it causes.
+    /// Signals the interruption to the handlers that wait for it. Call it before aborting the handlers for a shutdown.
     pub fn signal_interrupt(&self) {
         self.signal_drain();
         self.shared.is_interrupted.send_replace(true);

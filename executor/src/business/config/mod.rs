@@ -1,4 +1,5 @@
-//! The TOML file that configures the executors of gifts and payments.
+//! The TOML file that configures the executors of gifts and payments. Toss is a Korean payment provider, SOLAPI sends
+//! SMS and KakaoTalk messages, and FCM is Firebase Cloud Messaging.
 //!
 //! ```toml
 //! # Default: all topics that have a provider. payment.* need [toss]; gift.* and notify.* need any other provider.
@@ -73,6 +74,7 @@ use crate::providers::{fcm, solapi, toss};
 use super::{MESSAGE_TOPICS, PAYMENT_TOPICS, Services, Subject, TemplateConfig};
 use slack::SlackSection;
 
+/// The highest `settle_ms`, which is the time until a search at the provider finds a sent message.
 const SETTLE_MS_MAX: u64 = 180_000;
 const RATE_MAX: u32 = 100_000;
 
@@ -260,6 +262,7 @@ impl Config {
                 section.read_calls_per_5s.unwrap_or(defaults.read_calls_per_5s),
             );
             let account = Solapi::with_limits(config, limits).map_err(solapi_error)?;
+            // The "pf id" identifies the KakaoTalk channel that sends the messages.
             messengers = match &section.kakao_pf_id {
                 Some(pf_id) => messengers.with(account.kakao(pf_id).map_err(solapi_error)?, rate),
                 // This executor sends no KakaoTalk messages, but must find those that other executors have sent.

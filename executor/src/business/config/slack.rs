@@ -1,4 +1,5 @@
-//! The section `[slack]`: the operators' channel, the named channels, and the routes to them.
+//! The section `[slack]`: the operators' channel, further named channels, and the routes that assign kinds of
+//! notifications to those.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -28,7 +29,8 @@ pub(super) struct SlackSection {
 }
 
 impl SlackSection {
-    /// Adds the channels of this section. Relative paths start at `directory`.
+    /// Adds the channels of this section to `messengers`, the set of message providers. Relative paths start at
+    /// `directory`.
     pub(super) fn add_to(&self, messengers: Messengers, directory: &Path) -> Result<Messengers, Error> {
         self.check_names()?;
         let rate = check_rate("slack", self.rate_per_s)?.unwrap_or(slack::MESSAGES_PER_S);
@@ -70,7 +72,8 @@ impl SlackSection {
 
     fn create_adapter(&self, setting_name: &str, file: &Path, directory: &Path) -> Result<Slack, Error> {
         let key = format!("slack.{setting_name}");
-        // The error about a missing file would write the secret to the log.
+        // A webhook's URL is a secret. If it were taken for a path, the error about the missing file would write it to
+        // the log.
         if file.to_string_lossy().contains("://") {
             return Err(Error::new(key, "expected the name of a file that contains the webhook's URL, not the URL"));
         }

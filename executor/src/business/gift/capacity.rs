@@ -2,9 +2,9 @@
 //!
 //! Each provider has a number of *permits*, one for each concurrent send, and a queue for them.
 //!
-//! Before it sends, a handler requests a *turn*: the cluster's permission to send a gift once. Only the response names
-//! the gift's channel, and a granted turn cannot be returned. So the handler first takes a permit of every provider
-//! that has a free one, and its request names the other channels as busy. It then keeps only the permit that it needs.
+//! Before it sends, a handler requests a turn from the cluster. Only the response names the gift's channel, and a
+//! granted turn cannot be returned. So the handler first takes a permit of every provider that has a free one, and its
+//! request names the other channels as busy. It then keeps only the permit that it needs.
 //!
 //! A gift for a busy provider waits in the queue. It is postponed instead, which frees its handler, in two cases:
 //!
@@ -12,7 +12,7 @@
 //! - The provider is *failing*: its last call had an unknown outcome, or was throttled. Only one gift a second then
 //!   probes it, so that a hung provider does not put all gifts in doubt.
 //!
-//! A provider is *degraded* in both cases. A gift is *in doubt* while it is unknown whether it was sent.
+//! A provider is *degraded* in both cases.
 
 use std::hash::{BuildHasher, RandomState};
 use std::pin::pin;
@@ -134,6 +134,7 @@ impl<'a> HeldPermits<'a> {
             if self.held.iter().any(|(held, _)| held.channels == gate.channels) {
                 continue;
             }
+            // The handler has not waited, and must not probe a failing provider (`false`).
             match gate.permits.try_acquire().ok().and_then(|permit| gate.admit(permit, Duration::ZERO, false)) {
                 Some(permit) => self.held.push((gate, permit)),
                 None => busy.extend(gate.channels),
@@ -148,6 +149,7 @@ impl<'a> HeldPermits<'a> {
         let Some(gate) = self.capacity.gate_of(channel) else { return Ok(()) };
         self.held.retain(|(held, _)| held.channels == gate.channels);
         if self.held.is_empty() {
+            // `true`: the gift is known to need this provider.
             self.held.push((gate, gate.acquire_permit(true).await.ok_or_else(|| gate.postponement())?));
         }
         Ok(())

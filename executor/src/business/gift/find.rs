@@ -86,6 +86,7 @@ impl FindGift {
         SendFound { gift: work.gift.clone(), kind: kind.into(), provider_id, account: is_account_failure }.to_outcome()
     }
 
+    /// Handles one delivery. Both `Ok` and `Err` are outcomes to report; `Err` allows an early return with `?`.
     async fn find(self, delivery: Delivery) -> Result<Outcome, Outcome> {
         let work: SendWork = report::decode_payload(&delivery)?;
         if !work.provider_id.is_empty() {
@@ -117,7 +118,7 @@ impl FindGift {
             return retry_until(ATTEMPTS_WITHOUT_PROVIDER, error);
         };
         let first_turn_at = time_or_epoch(last_attempt.begun);
-        // The cluster may have granted a turn (a permission to send) long after the first one, so the delay counts from
+        // The cluster may have granted another turn to send long after the first one, so the listing delay counts from
         // now.
         match provider
             .find_message_with_listing_delay(

@@ -19,7 +19,8 @@ use crate::business::recipient;
 use crate::delivery::time_or_epoch;
 use crate::providers::message::{FindOutcome, Search};
 
-/// The maximum number of concurrent searches. Each has up to 2,885 keys, if the backup is a day older than the restore.
+/// The maximum number of concurrent searches. A search can be large: it has an idempotency key for each possible retry
+/// round, up to 2,885 if the backup is a day older than the restore.
 const SEARCHES_MAX: usize = 256;
 
 /// The finder for the restore whose gifts this executor is sending, if any. Clones share it.
@@ -35,6 +36,7 @@ pub(super) struct LostSendFinder {
     restored_at: Option<Timestamp>,
     /// The time from which a search at the providers finds every message of the original cluster.
     as_of: Instant,
+    /// The longest time from the grant of a turn until a search at the provider finds its message.
     listing_delay: Duration,
     search_permits: Semaphore,
 }

@@ -30,7 +30,7 @@ impl ChannelFailures {
         ChannelFailures { nothing_sent_earlier, ..ChannelFailures::default() }
     }
 
-    /// Records that every channel was searched, and none has a message.
+    /// Records that every channel's provider was searched for a message from an earlier delivery, and none has one.
     pub(super) fn record_nothing_sent_earlier(&mut self) {
         self.nothing_sent_earlier = true;
     }
@@ -84,6 +84,7 @@ impl ChannelFailures {
             delivery.mark_no_effect();
         }
         let error = if self.is_throttled {
+            // A marker in the error text makes this a throttle, which uses no attempt.
             mark_throttled(error_list)
         } else {
             format!("no channel accepted it: {error_list}")

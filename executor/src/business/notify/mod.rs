@@ -1,7 +1,8 @@
 //! `notify.*`: sends notifications to customers and operators.
 //!
-//! A *subject* is the kind of a notification, which the protocol calls `news`. A *link* is the recipient's secret URL
-//! of a gift. A provider *lists* a message when a search can find it, at most the *listing delay* after the call.
+//! In this module, a *subject* is the kind of a notification, which the protocol calls `news`. A *link* is the
+//! recipient's secret URL of a gift. A provider *lists* a message when a search can find it, at most the *listing
+//! delay* after the call.
 
 mod failures;
 mod term_starts;
@@ -225,6 +226,7 @@ impl Notify {
         let relies_on_deduplication =
             candidates.iter().any(|candidate| candidate.provider.still_deduplicates(delivery.fired()));
         for (index, candidate) in candidates.iter().enumerate() {
+            // Between channels the handler may be stopped. `None`: it then reports that it was interrupted.
             interrupt_guard.allow_stop(None);
             let _permit = match self.fallback_limits.get(&candidate.channel).filter(|_| index > 0) {
                 Some(bulkhead) => {

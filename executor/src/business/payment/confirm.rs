@@ -39,6 +39,7 @@ impl ConfirmPayment {
         ConfirmPayment { payments }
     }
 
+    /// Handles one delivery. `Err` is an outcome too, so that `?` can return one early.
     async fn confirm(self, delivery: Delivery) -> Result<Outcome, Outcome> {
         let work: PayWork = report::decode_payload(&delivery)?;
         let provider = self.payments.acquire_provider(&work.provider, PaymentJobKind::Confirm, &delivery).await?;

@@ -52,9 +52,11 @@ impl QueryPayment {
         QueryPayment { payments }
     }
 
+    /// `Err` is an early outcome, for a delivery that does not get as far as calling the provider.
     async fn query(self, delivery: Delivery) -> Result<Outcome, Outcome> {
         let work: PayWork = report::decode_payload(&delivery)?;
         let provider = self.payments.acquire_provider(&work.provider, PaymentJobKind::Query, &delivery).await?;
+        // Despite its name, a `Balance` has the whole state of the payment.
         let queried = provider.query_balance(work.payment_key.clone()).await;
         if !matches!(&queried.outcome, QueryOutcome::Open { status } if provider.waits_for_deposit(status)) {
             return Ok(outcome_of_response(&*provider, &work, &delivery, queried));
@@ -132,6 +134,7 @@ fn outcome_of_response(
             return delivery.retry_at_least(NOT_FOUND_PAUSE, "the provider has not found the payment yet");
         }
         QueryOutcome::NotFound => (Kind::Declined, "the provider does not know the payment".to_owned()),
+        // The payment has waited too long for a result, so even a throttle is now reported as a failed query.
         QueryOutcome::Unknown { error } if payments::is_past_capture_window(delivery) => (Kind::Unknown, error),
         QueryOutcome::Unknown { error } if is_throttled(&error) => {
             return report::retry_or_throttle(delivery, response.retry_after, error);

@@ -21,7 +21,8 @@ const REASON_CHARS_MAX: usize = 200;
 /// or the provider rejects the refund permanently, the report is `REFUSED`, which needs manual review.
 ///
 /// All other failures are retried, because the customer is owed the money. Retries use the trigger's growing backoff,
-/// so that its attempts last for days, and the provider can only lengthen it. A throttle uses no attempt.
+/// so that its attempts last for days, and the provider can only lengthen it. If the provider throttles the request,
+/// the retry uses no attempt.
 #[derive(Clone)]
 pub struct RefundPayment {
     payments: Payments,
@@ -39,6 +40,7 @@ impl RefundPayment {
         let provider = self.payments.acquire_provider(&work.provider, PaymentJobKind::Refund, &delivery).await?;
         let queried = provider.query_balance(work.payment_key.clone()).await;
         let balance_won = amount_to_refund(&work, &delivery, &queried)?;
+        // `Cancel` is the request for a refund.
         let request = Cancel {
             payment_key: work.payment_key.clone(),
             reason: format_reason(&work.reason),
@@ -81,6 +83,7 @@ pub(super) fn provider_amounts(
         QueryOutcome::Done(captured) => {
             ProviderAmounts { captured_won: captured.amount_won, remaining_won: captured.amount_won }
         }
+        // The payment has been refunded, fully or in part.
         QueryOutcome::Cancelled { captured, remaining_won, .. } => {
             ProviderAmounts { captured_won: captured.amount_won, remaining_won: *remaining_won }
         }

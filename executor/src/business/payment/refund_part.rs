@@ -1,6 +1,7 @@
 //! `payment.refund-part`: refunds a part of a payment.
 //!
-//! A response is *stored* if the provider replays it for every later request with the same idempotency key.
+//! A response is *stored* if the provider replays it for every later request with the same idempotency key. A payment's
+//! *balance* is the amount that has not been refunded. The provider's interface calls a refund `Cancel`.
 
 use proto::payment::v1::RefundWork;
 
@@ -36,6 +37,7 @@ impl RefundPart {
         RefundPart { payments }
     }
 
+    /// Handles one delivery. `Err` is an outcome too, even a success, so that `?` can return one early.
     async fn refund(self, delivery: Delivery) -> Result<Outcome, Outcome> {
         let work: RefundWork = report::decode_payload(&delivery)?;
         let provider = self.payments.acquire_provider(&work.provider, PaymentJobKind::Refund, &delivery).await?;

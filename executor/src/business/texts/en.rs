@@ -1,4 +1,5 @@
-//! The English texts of the gift message and of notifications. A [`Subject`] is the kind of a message.
+//! The English texts of the gift message and of notifications. A [`Subject`] is the kind of a message. An empty link
+//! label means that the message does not include the gift's URL.
 
 use super::values::TextValues;
 use super::{MessageText, Subject, non_empty_or};
@@ -43,6 +44,7 @@ pub(super) fn full_text(subject: Subject, values: &TextValues) -> MessageText {
             );
             ("Your gift could not be sent".to_owned(), body, "")
         }
+        // To the sender, who must forward the link.
         Subject::PassOn => {
             let body = format!(
                 "We do not know how to reach {recipient}. Please pass this link on yourself.\n\nGift: {item}{until}"
@@ -53,6 +55,7 @@ pub(super) fn full_text(subject: Subject, values: &TextValues) -> MessageText {
             let body = format!("We have refunded {price} for your gift to {recipient}.\n\nGift: {item}");
             ("Your refund is done".to_owned(), body, "")
         }
+        // To the holder of a gift that was transferred or sent again.
         Subject::Arrived => {
             let body = format!("{greeting}, you have a gift from {sender}.\n\nGift: {item}{until}");
             ("A gift has arrived".to_owned(), body, "Open the gift")

@@ -41,6 +41,7 @@ pub(super) fn full_text(subject: Subject, values: &TextValues) -> MessageText {
                 format!("{recipient}께 드릴 선물을 보내지 못했어요. 결제하신 {price}은 돌려드려요.\n\n상품: {item}");
             ("선물을 보내지 못했어요".to_owned(), body, "")
         }
+        // Asks the sender to forward the gift's URL, because the recipient has no address.
         Subject::PassOn => {
             let body = format!(
                 "{recipient}의 연락처가 없어 선물을 보내지 못했어요. 아래 링크를 직접 전해 주세요.\n\n상품: {item}{until}"
@@ -51,6 +52,7 @@ pub(super) fn full_text(subject: Subject, values: &TextValues) -> MessageText {
             let body = format!("{recipient}께 드릴 선물의 {price}을 돌려드렸어요.\n\n상품: {item}");
             ("환불이 끝났어요".to_owned(), body, "")
         }
+        // The gift was transferred to this recipient, or its URL is sent again.
         Subject::Arrived => {
             let body = format!("{greeting}{sender}의 선물이 도착했어요.\n\n상품: {item}{until}");
             ("선물이 도착했어요".to_owned(), body, "선물 받기")
@@ -87,7 +89,7 @@ pub(super) fn full_text(subject: Subject, values: &TextValues) -> MessageText {
     MessageText { title, body, link_label }
 }
 
-/// Returns the text for a text message, which has at most 90 bytes of EUC-KR. A syllable takes two.
+/// Returns the text for an SMS, which has at most 90 bytes of EUC-KR. A Korean syllable takes two.
 pub(super) fn sms_text(subject: Subject, values: &TextValues) -> MessageText {
     let TextValues { product, price, .. } = values;
     let (sender, recipient) = sender_and_recipient(values);

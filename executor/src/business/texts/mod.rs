@@ -87,7 +87,8 @@ impl Subject {
     /// Returns the subject of a notification, or `None` if this build does not know its kind.
     pub(super) fn from_notification_kind(news: News) -> Option<Self> {
         Some(match news {
-            // A withdrawal arrives as `ExpiresSoon` with the flag `Notice::withdrawn`.
+            // A withdrawal, the notice that a link no longer works, arrives as `ExpiresSoon` with the flag
+            // `Notice::withdrawn`. See `render_withdrawal`.
             News::Unspecified | News::Withdrawn => return None,
             News::Reserved => Subject::Reserved,
             News::Sent => Subject::Sent,

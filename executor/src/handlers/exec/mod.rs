@@ -30,7 +30,8 @@ const EX_TEMPFAIL: i32 = 75;
 const KILL_GRACE: Duration = Duration::from_secs(5);
 /// The time between SIGTERM and SIGKILL at the end of the lease, when the next attempt is about to start.
 const KILL_GRACE_AT_LEASE_END: Duration = Duration::from_secs(1);
-/// The longest time between the signals that a supervisor sends to a command and to its executor.
+/// The longest time between the signals that a service manager, such as systemd, sends to a command and to its
+/// executor.
 const SUPERVISOR_SIGNAL_GAP_MAX: Duration = Duration::from_millis(250);
 /// The delay for `retry-after: 0`. Rate limiters that round down ask for 0, which would be a busy loop.
 const SNOOZE_FOR_ZERO_RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -44,7 +45,8 @@ const DEPENDENCIES_BYTES_MAX: usize = 120 << 10;
 /// retried. The end of standard error becomes the error text. The command shares the executor's standard output,
 /// except with [`Exec::keep_output`].
 ///
-/// To snooze, the command writes `retry-after: SECONDS` as the last line of standard error and exits with 75.
+/// To snooze (postpone the job without using an attempt), the command writes `retry-after: SECONDS` as the last line of
+/// standard error and exits with 75.
 ///
 /// The command leads its own process group. When the trigger is aborted or a shutdown times out, the group gets
 /// SIGTERM, and SIGKILL 5 s later. At the end of the lease, SIGKILL follows after 1 s. If the command ends by itself,
@@ -149,7 +151,8 @@ async fn supervise(mut child: Child, delivery: &Delivery, mut outcome_sender: on
             output.map_or(Outcome::Success, |output| delivery.succeed_with_output(output))
         }
         Some(Ok(status)) if was_stopped_by_signal(status) => {
-            // A supervisor signals all processes of a service, and the command may get its signal first.
+            // A service manager signals all processes of a service, and the command may get its signal first. Wait to
+            // see whether the executor is shutting down too.
             tokio::time::sleep(SUPERVISOR_SIGNAL_GAP_MAX).await;
             let interrupted = delivery.outcome_if_interrupted("ended by a signal during the shutdown of its executor");
             interrupted.unwrap_or_else(|| failure_outcome(delivery, status, &stderr_tail))

@@ -1,4 +1,5 @@
-//! Fake receivers that imitate Express, FastAPI and Spring, as far as their behaviour affects the outcome.
+//! Fake web applications that receive HTTP deliveries in tests. They imitate Express, FastAPI and Spring, as far as
+//! their behaviour affects the outcome.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! OAuth 2 access tokens for a service account.
+//! Fetches and caches the OAuth 2 access tokens of a Google service account, for Firebase Cloud Messaging.
 
 use std::fmt;
 use std::path::Path;
@@ -22,7 +22,7 @@ use crate::providers::throttling::mark_throttled;
 
 const SCOPE: &str = "https://www.googleapis.com/auth/firebase.messaging";
 const GRANT_TYPE: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
-/// The longest lifetime that Google allows for an assertion.
+/// The longest lifetime that Google allows for an assertion, the signed JWT that is exchanged for a token.
 const ASSERTION_LIFETIME: Duration = Duration::from_secs(3_600);
 /// A token is replaced this long before it expires, so that requests in flight can still use it.
 const EXPIRY_MARGIN: Duration = Duration::from_secs(300);
@@ -113,7 +113,7 @@ impl fmt::Debug for Token {
     }
 }
 
-/// The reason why no token was obtained. The message has not been sent.
+/// The reason why no token was obtained. The push message that needed it has not been sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum TokenError {
     /// The account or its key was rejected.

@@ -17,7 +17,8 @@ impl FormattedEmail {
     pub(super) fn new(sender: &Mailbox, message: &Message) -> Result<Self, InvalidMessage> {
         message.validate()?;
         let to = recipient_address(message)?;
-        // The id is the same for every attempt, so that a mailbox can recognize a duplicate.
+        // `tag` hashes the idempotency key. So the id is the same for every attempt, and a mailbox can recognize a
+        // duplicate.
         let message_id = format!("<{}@{}>", tag(&message.idempotency_key), sender.email.domain());
         let plain = SinglePart::builder().header(ContentType::TEXT_PLAIN).body(plain_text_body(message));
         let html = SinglePart::builder().header(ContentType::TEXT_HTML).body(html_body(message));

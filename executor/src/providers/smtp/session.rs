@@ -1,4 +1,5 @@
-//! Classifies a failed SMTP session by its stage and its reply.
+//! Classifies a failed SMTP session by its stage and its reply. The *relay* is the SMTP server, and the *account* is
+//! the sender's account there.
 
 use std::error::Error as _;
 use std::time::Duration;
@@ -73,6 +74,8 @@ impl SessionError {
     }
 }
 
+/// Returns the outcome of a failed session. `Unregistered` means that the mailbox does not exist, and `Later` that the
+/// message was certainly not accepted and may be retried.
 pub(super) fn failure_outcome(failure: SessionError, to: &Address) -> SendOutcome {
     let SessionError { stage, code, text } = failure;
     let text = sanitize_provider_text(&text, to);
@@ -92,9 +95,11 @@ pub(super) fn failure_outcome(failure: SessionError, to: &Address) -> SendOutcom
         }
         Some(code) => {
             let after = is_greylisted(stage, code, &text).then_some(GREYLIST_RETRY_AFTER);
+            // 454 is a temporary failure of authentication or TLS.
             let after = after.or((code == 454 || mentions_account(&text)).then_some(ACCOUNT_RETRY_AFTER));
             SendOutcome::Later { after, error: format!("{}: {code} {text}", stage.name()) }
         }
+        // The relay may have accepted the message, and only its reply was lost.
         None if stage == SessionStage::Content => SendOutcome::Unknown { error: format!("{}: {text}", stage.name()) },
         None => SendOutcome::Later { after: None, error: format!("{}: {text}", stage.name()) },
     }

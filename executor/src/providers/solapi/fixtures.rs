@@ -1,4 +1,4 @@
-//! Values that the tests of this adapter share.
+//! Values shared by the tests of the adapter for SOLAPI, a Korean message provider.
 
 use std::time::Duration;
 

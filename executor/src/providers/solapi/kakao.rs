@@ -61,14 +61,15 @@ impl Kakao {
             from: self.account.0.sender.clone(),
             kind: "ATA",
             kakao_options: Some(options),
-            // If the text is too long, there is no replacement, and SOLAPI uses the template's text.
+            // The replacement is the fallback text message. If it is too long, SOLAPI uses the template's text instead.
             replacements: self.account.sms().prepare(message).into_iter().collect(),
             ..MessageBody::default()
         })
     }
 }
 
-/// Returns the single button that opens a link. `WL` is Kakao's type for a web link.
+/// Returns the single button that opens a link. `WL` is Kakao's type for a web link, and `link_mo` is the URL for
+/// mobile devices.
 fn link_buttons(link: &Link) -> Result<[Button; 1], InvalidMessage> {
     if link.label.chars().count() > 14 {
         return Err(InvalidMessage::new("link.label", "at most 14 characters are expected for KakaoTalk"));

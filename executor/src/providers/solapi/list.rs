@@ -85,6 +85,7 @@ impl StoredMessage {
 #[serde(rename_all = "camelCase")]
 pub(super) struct Page {
     message_list: BTreeMap<String, StoredMessage>,
+    /// The token of the next page.
     #[serde(default)]
     pub(super) next_key: Option<String>,
 }

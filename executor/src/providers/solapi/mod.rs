@@ -23,7 +23,7 @@
 //!   all other codes from 1xxx to 3xxx are failures. Other responses carry `errorCode` and `errorMessage`.
 //! - A call's messages form a [group](https://docs.solapi.com/api-reference/messages/groups/getmessagegroupinfo). Over
 //!   the account's daily quota the group is `FAILED`, while its messages stay at 2000 and are never sent.
-//! - Calls are paced to [`Limits`]. Reads are scarce, so concurrent searches share one listing of their period.
+//! - Calls are paced to [`Limits`]. Few reads are allowed, so concurrent searches share one read of the message list.
 //! - `messageIds` of the list is a [JSON array](https://solapi.com/developers/api/msg-getList).
 //! - An AlimTalk can fail after it was accepted, for example if the number has no KakaoTalk account or has blocked the
 //!   channel. SOLAPI then sends a text message instead, unless `disableSms` is set
@@ -179,7 +179,8 @@ impl Solapi {
         Sms { account: self.clone() }
     }
 
-    /// Tags and sends a prepared message. Returns `None` if the call could not start by the deadline.
+    /// Tags and sends a prepared message. Returns `None` if the call could not start by the deadline. `fallback` is
+    /// what SOLAPI itself does if the message fails after it was accepted.
     async fn send(
         &self,
         message: &Message,

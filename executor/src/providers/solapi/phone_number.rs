@@ -1,4 +1,4 @@
-//! Splits a phone number into its country code and its national number, as SOLAPI requires.
+//! Splits a phone number into its country code and its national number, as the message provider SOLAPI requires.
 
 use crate::providers::address::Address;
 

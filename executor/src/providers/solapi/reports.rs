@@ -1,4 +1,5 @@
-//! Parses the delivery reports that SOLAPI posts to a webhook. No input causes a panic.
+//! Parses the delivery reports that SOLAPI, a provider of KakaoTalk and text messages, posts to a webhook. No input
+//! causes a panic.
 
 use super::list::StoredMessage;
 

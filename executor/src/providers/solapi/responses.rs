@@ -173,8 +173,8 @@ fn by_tag(reported: &[MessageResult]) -> BTreeMap<&str, &MessageResult> {
 }
 
 impl SendResponse {
-    /// Finds a rejected message that is listed without its `customFields`. It is identified by its number, if no other
-    /// message of the call has that number.
+    /// Finds a rejected message that is listed without its `customFields`. It is identified by the recipient's phone
+    /// number, if no other message of the call has that number.
     fn rejected_without_tag(&self, message: &PreparedMessage, messages: &[&PreparedMessage]) -> Option<&MessageResult> {
         let to = message.body.to.as_str();
         let reported = self

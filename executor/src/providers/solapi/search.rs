@@ -1,5 +1,5 @@
 //! Searches the account's message list for a message whose send had an unknown outcome. The message is recognized by
-//! its *tag*, the hash of its idempotency key.
+//! its *tag*, the hash of its idempotency key. A *group* is SOLAPI's batch of the messages that one call sent.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::providers::message::{Channel, FindOutcome, Search, tag};
 /// How long the status of a group is cached. If the group fails later, [`Solapi::delivery_status`] notices that.
 const GROUP_STATUS_LIFETIME: Duration = Duration::from_secs(60);
 
-/// The groups that were read lately, and whether each has failed. The messages of one call share a group.
+/// The groups that were read lately, and whether each has failed.
 #[derive(Debug, Default)]
 pub(super) struct GroupStatusCache(Mutex<HashMap<String, (Instant, HasFailed)>>);
 
@@ -70,8 +70,8 @@ impl Solapi {
         }
     }
 
-    /// Removes the messages that failed because of the account. They count as never sent, so that a gift is retried on
-    /// this channel once the account is fixed, instead of moving on to the next channel.
+    /// Removes the messages that failed because of the sender's SOLAPI account. They count as never sent, so that a
+    /// gift is retried on this channel once the account is fixed, instead of moving on to the next channel.
     async fn without_account_failures(&self, listed: Vec<list::ListedMessage>) -> Vec<list::ListedMessage> {
         let mut kept = Vec::new();
         for message in listed {

@@ -1,10 +1,11 @@
-//! Serves all searches of an account with as few reads as possible, because SOLAPI allows only a few per second.
+//! A *search* checks whether SOLAPI has accepted a message. This queue serves all searches of an account with as few
+//! reads as possible, because SOLAPI allows only a few per second.
 //!
 //! There are two ways to find a message:
 //!
 //! - A *read by number* lists the messages to one phone number. It usually takes one call, and suits a few searches.
-//! - A *listing*, or pass, reads all messages of a period into a [`TagIndex`], keyed by the hash of their idempotency
-//!   keys. It can take hundreds of calls, but serves any number of searches, including later ones.
+//! - A *listing*, or pass, reads all messages of a period into a [`TagIndex`], keyed by their *tags*, the hashes of
+//!   their idempotency keys. It can take hundreds of calls, but serves any number of searches, including later ones.
 //!
 //! A search is *due* at its `listed_by`, the time by which SOLAPI must have listed its message. One task makes the
 //! reads, one after the other.
@@ -36,7 +37,7 @@ const PAGES_BETWEEN_NUMBER_READS: usize = 3;
 const SEARCH_BATCHING_WINDOW: Duration = Duration::from_secs(3);
 /// How often a page of a listing is tried. Thousands of searches can depend on it.
 const PAGE_TRIES_MAX: u32 = 3;
-/// The lifetime of an index. It limits the age of a status.
+/// The lifetime of an index. It limits how outdated the status of a message can be.
 const INDEX_LIFETIME: Duration = Duration::from_secs(1_200);
 
 type SearchResult = Result<Vec<ListedMessage>, String>;

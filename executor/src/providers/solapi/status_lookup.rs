@@ -45,6 +45,7 @@ impl Solapi {
         let mut replaced = Vec::new();
         let mut queued = BTreeMap::<&str, Vec<_>>::new();
         for QueuedItem { item, reply } in lookups {
+            // The last argument of `found_status` is whether a failure is the fault of the account.
             let outcome = match &page {
                 Ok(page) => match page.status_of(&item) {
                     Some(list::MessageStatus::Plain(delivery_state)) => found_status(item, delivery_state, false),
@@ -73,7 +74,8 @@ impl Solapi {
                 let _ = reply.send(found_status(provider_id, delivery_state, true));
             }
         }
-        // These need a search, and come last so that they delay no other lookup.
+        // A text message that replaces a failed AlimTalk is found by a search for its tag, the hash of the idempotency
+        // key. The searches come last, so that they delay no other lookup.
         let mut searches = Vec::new();
         for (id, reply, (to, tag, since)) in replaced {
             let search = self.replacement_status(id, to, tag, since);

@@ -18,7 +18,7 @@ pub(super) enum ConfirmCode {
     Processed,
 }
 
-/// The meaning of an error code for a refund.
+/// The meaning of an error code for a refund, which Toss calls a *cancel*.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CancelCode {
     /// Nothing is left to refund. A query confirms that.

@@ -121,6 +121,7 @@ impl Toss {
         self.query_with_details(payment).await.outcome
     }
 
+    /// Returns the payment's state, and the details that a refund needs, such as its tax-free amount.
     async fn query_with_details(self, payment: PaymentRef) -> Balance {
         let path = match &payment {
             PaymentRef::Key(key) => check_payment_key(key).map(|()| vec!["v1", "payments", key]),

@@ -1,5 +1,7 @@
-//! Maps the responses of Toss Payments to outcomes. It does no I/O, and no input causes a panic. A confirmation is
-//! `Done` only if the payment key, the order and the amount match the request.
+//! Maps the responses of Toss Payments to outcomes. It does no I/O, and no input causes a panic.
+//!
+//! In the provider's terms, to *confirm* a payment is to capture its money, and to *cancel* it is to refund it. A
+//! confirmation is `Done` only if the payment key, the order and the amount match the request.
 
 use std::time::SystemTime;
 
@@ -42,7 +44,7 @@ struct Payment {
     method: Option<String>,
     total_amount: u64,
     balance_amount: u64,
-    /// Decreases with each refund of a tax-free share.
+    /// Decreases with each refund of a tax-free amount.
     tax_free_amount: Option<f64>,
     is_partial_cancelable: Option<bool>,
     approved_at: Option<String>,
@@ -79,6 +81,7 @@ pub(super) fn interpret_confirm(
     };
     if response.status == 200 {
         return NextStep::Outcome(match parse_capture(&response) {
+            // `judge` compares the capture's payment key, order and amount with the request.
             Ok(captured) => captured.judge(request),
             Err(error) => ConfirmOutcome::Unknown { error },
         });
@@ -87,6 +90,7 @@ pub(super) fn interpret_confirm(
     let error = describe_error(&response, error_body.as_ref());
     let after = response.retry_after;
     let code = error_body.as_ref().and_then(|problem| codes::classify_confirm(&problem.code));
+    // `classify_unlisted` covers the responses without an error code that this adapter knows.
     match (code, codes::classify_unlisted(response.status, error_body.is_some()), error_body) {
         (Some(ConfirmCode::Declined), _, Some(ErrorBody { code, message })) => {
             NextStep::Query(InconclusiveError { code, message, is_rejected: true })
@@ -117,7 +121,6 @@ pub(super) fn confirm_outcome_after_query(
         {
             ConfirmOutcome::Declined { code, message: "the payment belongs to another order".to_owned() }
         }
-        // `judge` compares the capture's payment key, order and amount with the request.
         QueryOutcome::Done(captured) => captured.judge(request),
 
         QueryOutcome::Cancelled { remaining_won: 0, .. } => {

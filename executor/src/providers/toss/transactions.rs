@@ -1,4 +1,4 @@
-//! The merchant account's list of captures and refunds.
+//! The list of captures and refunds of a merchant account at Toss Payments.
 
 use std::time::SystemTime;
 

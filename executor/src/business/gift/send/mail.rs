@@ -1,10 +1,11 @@
 //! Reports the result of an e-mail turn directly to the cluster, however its handler ends.
 //!
 //! An executor that reaches a new leader late has lost its leases: its handlers are dropped, and their results are
-//! ignored. The next executor cannot search a mail relay, so only this one can tell whether the gift was sent.
+//! ignored. The next executor cannot ask a mail relay (SMTP server) for past messages, so only this one knows whether
+//! the gift was sent.
 //!
-//! A *turn* is the cluster's permission to send a gift once. An e-mail is *handed over* when the executor begins to
-//! send its content, because the relay may accept it from then on.
+//! An e-mail is *handed over* when the executor begins to send its content, because the relay may accept it from then
+//! on.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -56,7 +57,8 @@ impl MailResultReporter {
         MailResultReporter { client: relay.map(|_| client.clone()), report, progress: None }
     }
 
-    /// Records a request for a turn, unless an earlier turn has called the relay.
+    /// Records a request for a turn, unless an earlier turn has called the relay. `nonce` is the request's random id,
+    /// by which the report names the turn.
     pub(super) fn record_request(&mut self, nonce: u64) {
         if !matches!(self.progress, Some(MailProgress::Sending { .. })) {
             self.report.nonce = nonce;
@@ -68,6 +70,7 @@ impl MailResultReporter {
     /// cluster may have granted this request a turn in a response that was lost. So these cases are reported too.
     pub(super) fn record_response(&mut self, turn: &BeginSendResponse) {
         if matches!(self.progress, Some(MailProgress::TurnRequested)) {
+            // `busy` means that no turn has begun, because this executor has no capacity or no provider on the channel.
             self.progress =
                 (turn.over || !turn.busy && turn.channel() == Channel::Email).then_some(MailProgress::TurnUnused);
         }
@@ -107,6 +110,7 @@ async fn report_result(client: Client, mut report: ReportMailRequest, progress: 
     match progress {
         MailProgress::TurnRequested => sleep(REQUEST_LIFETIME).await,
         MailProgress::TurnUnused => {}
+        // The call has not ended, and no content was sent. Dropping it ensures that the e-mail is not sent.
         MailProgress::Sending { call, is_handed_over }
             if call.peek().is_none() && !is_handed_over.load(Ordering::Relaxed) =>
         {

@@ -1,7 +1,7 @@
 //! `gift.send`: sends the message of a gift, at most once.
 //!
-//! A *turn* is the cluster's permission for one attempt on one channel. A *round* is one pass over the gift's channels,
-//! and has its own idempotency keys. A gift is *in doubt* while it is unknown whether its message was sent.
+//! A *round* here is one pass over the gift's channels, and has its own idempotency keys. The *listing delay* is the
+//! longest time from the start of a provider call until a search at the provider finds its message.
 //!
 //! # How duplicates are prevented
 //!
@@ -169,6 +169,7 @@ impl SendGift {
         self.capacity.pool_size().min(HANDLERS_MAX)
     }
 
+    /// Handles a delivery. `Err` is an outcome like `Ok`; it only lets `?` end the handler early.
     async fn send(self, delivery: Delivery) -> Result<Outcome, Outcome> {
         let interrupt_guard = InterruptGuard::new();
         interrupt_guard.run_until_interrupted(&delivery, self.try_channels(&delivery, &interrupt_guard)).await
@@ -185,6 +186,7 @@ impl SendGift {
         let mut finder = None;
         let mut renewing_channel: Option<Channel> = None;
         for _ in 0..TURNS_MAX {
+            // The channels whose providers have no capacity now. The cluster grants no turn on them.
             request.busy = if has_turn {
                 Vec::new()
             } else {
@@ -203,7 +205,8 @@ impl SendGift {
             if granted.over {
                 return Ok(Outcome::Success);
             }
-            // No channel is left, but one of the rejections was about a provider account.
+            // No channel is left, but one of the rejections was about a provider account, such as an empty balance or a
+            // wrong key.
             if granted.later {
                 let account_rejection = request.rejected.iter().rev().find(|rejection| rejection.account);
                 let error = account_rejection.map(|rejection| rejection.error.clone());
@@ -216,7 +219,8 @@ impl SendGift {
                 )));
             }
             // If the handler stops with a fresh turn, it must report that it sent nothing, or the gift is in doubt. It
-            // cannot report that for a resumed turn, because an earlier turn may have sent the message.
+            // cannot report that for a resumed turn, because an earlier turn may have sent the message. After a
+            // restore, `granted.resumed` is always true, and `lost_sends.resumed` has the value without the restore.
             let is_fresh_turn =
                 !granted.busy && !granted.lost.as_ref().map_or(granted.resumed, |lost_sends| lost_sends.resumed);
             interrupt_guard.allow_stop(
@@ -308,7 +312,7 @@ impl SendGift {
         }
     }
 
-    /// Returns the shortest wait of the providers that rejected the account.
+    /// Returns the shortest retry delay of the providers that rejected the gift because of a problem with the account.
     fn account_retry_after(&self, rejected: &[Rejection]) -> Duration {
         let wait = |rejection: &Rejection| {
             Some(self.messengers.for_sending(rejection.channel())?.account_retry_after(&rejection.error))
@@ -423,7 +427,8 @@ impl SendGift {
 
 report::impl_handler!(SendGift::send);
 
-/// Reports that the turn sent nothing, through no fault of the gift. Its next round begins after `after` or later.
+/// Reports that the turn sent nothing, through no fault of the gift. Its next round waits for at least the delay
+/// `after`.
 fn outage_report(work: &SendWork, turn: u32, after: Duration, error: String) -> Outcome {
     let SendWork { gift, round, .. } = work.clone();
     let after_ms = after.as_millis().try_into().unwrap_or(u64::MAX);

@@ -21,6 +21,7 @@ pub(super) struct Turn<'a> {
     pub(super) work: &'a SendWork,
     /// The response with which the cluster granted the turn.
     pub(super) granted: &'a BeginSendResponse,
+    /// Counts this handler as calling the provider, and records how the call ends.
     pub(super) call: &'a ProviderCall<'a>,
     pub(super) provider: &'a Messenger,
     pub(super) to: &'a Address,
@@ -81,13 +82,16 @@ impl Turn<'_> {
     pub(super) async fn handle_send_outcome(&self, outcome: SendOutcome) -> ChannelResult {
         self.call.record_outcome(&outcome);
         let is_throttled = outcome.is_throttled();
-        // This call repeats one with an unknown outcome, which is allowed only if the provider deduplicates the key.
+        // This call repeats one with an unknown outcome, which is allowed only if the provider deduplicates by
+        // idempotency key.
         let is_repeated_call = self.granted.resumed && self.provider.still_deduplicates(self.first_turn_at);
         match outcome {
             SendOutcome::Accepted { provider_id } => self.finish_as_sent(provider_id),
             SendOutcome::Rejected { code, .. } => self.handle_rejection(&code, is_repeated_call).await,
+            // The recipient's address no longer exists.
             SendOutcome::Unregistered => self.handle_rejection("UNREGISTERED", is_repeated_call).await,
-            // Stay in this round: the provider may have accepted its key, and a new round would have another.
+            // Stay in this round: the provider may have accepted the earlier call, and a new round would send the
+            // message again with another idempotency key.
             SendOutcome::Later { after, error } if is_repeated_call => {
                 ChannelResult::Finished(report::retry_or_throttle(self.delivery, after, error))
             }
@@ -105,8 +109,8 @@ impl Turn<'_> {
         }
     }
 
-    /// Handles the rejection of this call. An earlier call may still have been accepted, because an account without
-    /// balance is rejected before its keys are checked. So a repeated call needs a search first.
+    /// Handles the rejection of this call. An earlier call may still have been accepted, because a provider rejects an
+    /// account without balance before it checks the idempotency key. So a repeated call needs a search first.
     async fn handle_rejection(&self, code: &str, is_repeated_call: bool) -> ChannelResult {
         if is_repeated_call && let Err(channel_result) = self.verify_not_sent().await {
             return channel_result;
@@ -114,6 +118,7 @@ impl Turn<'_> {
         self.reject_channel(code)
     }
 
+    /// Postpones the delivery, so that the next turn searches for the message again.
     fn snooze_with_unknown_outcome(&self, error: &str) -> ChannelResult {
         // The executor logs a snooze only at the level DEBUG.
         tracing::info!(gift = self.work.gift, provider = self.provider.name(), error, "in doubt; will search again");
@@ -167,6 +172,7 @@ pub(super) fn unknown_report(work: &SendWork, turn: u32, error: String) -> Outco
     SendUnknown { gift, round, error: truncate_error(error), turn }.to_outcome()
 }
 
+/// Builds the rejection of a channel for an error that the seller's provider account did not cause.
 pub(super) fn rejection(channel: Channel, error: &str) -> Rejection {
     Rejection { channel: channel.into(), error: error.chars().take(128).collect(), account: false }
 }

@@ -108,8 +108,8 @@ async fn send_batch(client: Client, mut batch: Vec<QueuedItem<BeginSendRequest, 
     match client.batch_begin_send(items).await {
         Ok(turns) => {
             for (queued, turn) in batch.into_iter().zip(turns) {
-                // If the caller is gone, the cluster has still recorded its turn, so the next one checks for a sent
-                // message.
+                // If the caller is gone, the cluster has still recorded its turn. The executor that gets the next turn
+                // therefore checks whether the message was sent.
                 let _ = queued.reply.send(turn);
             }
         }
