@@ -26,29 +26,36 @@ pub const POINTS: [&str; 28] = [
     "log-half-written",
     "log-written",
     "log-synced",
+    // The writer has replied to the batch.
     "log-told",
     "vote-written",
     "vote-synced",
+    // A spare file was taken for the next segment.
     "segment-taken",
     "segment-created",
     "purge-written",
+    // An unused segment is about to be deleted.
     "segment-condemned",
     "segment-dropped",
     // Rows: `apply`, and `adapter` for the flush.
     "apply-begun",
+    // The writes of the entries are computed, but not stored.
     "apply-decided",
     "apply-written",
     "checkpoint-begun",
     "checkpoint-flushed",
+    // The checkpoint is recorded in the replica's progress.
     "checkpoint-marked",
     // Snapshots: the sender and receiver in `net::snapshot`, then `adapter`.
     "snapshot-made",
     "snapshot-half-sent",
     "snapshot-half-received",
     "snapshot-received",
+    // The received files are verified and synced.
     "snapshot-sealed",
     "install-renamed",
     "install-opened",
+    // The file `CURRENT` names the new rows.
     "install-current",
     // Small files: `store::group_dir`.
     "file-written",
@@ -59,13 +66,16 @@ pub const POINTS: [&str; 28] = [
 pub const MOVE_STEPS: [&str; 8] = [
     // On the leader: `membership` and `moves`.
     "move-created",
+    // The new replicas exist, and have yet to catch up.
     "move-admitted",
     "move-caught-up",
+    // Leadership was transferred to one of the new voters.
     "move-transferred",
     "move-joint",
     "move-changed",
     // On the node that deletes its replica: `host`.
     "move-stopped",
+    // The file `CURRENT` marks the replica as deleted.
     "move-vacated",
 ];
 

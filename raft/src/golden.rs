@@ -30,8 +30,8 @@ pub(crate) fn sample_membership() -> types::Membership {
     types::Membership::new(configs, nodes).unwrap()
 }
 
-/// Fails if the format changes of `CURRENT` (a replica's active store), `NODE` (the directory's owner) or `HEARD` (the
-/// replicas that have contacted the node).
+/// Fails if the format of one of these files changes: `CURRENT` (a replica's active store), `NODE` (the cluster and
+/// node that the directory belongs to) or `HEARD` (the replicas that have contacted the node).
 #[test]
 fn small_files_are_read_and_written_the_same() {
     let mut golden = golden_folder("files");
@@ -44,6 +44,7 @@ fn small_files_are_read_and_written_the_same() {
     std::fs::write(group_dir.current_file_path(), golden_bytes).unwrap();
     assert_eq!(group_dir.read_current_file().unwrap(), Some(current));
 
+    // The cluster's name, the node's id and the number of partitions.
     let open = |dir: &Path| crate::identity::tests::open(dir, ("berlin", 7, 16), &[]).unwrap();
     let identity = open(dir.path());
     identity.record_sender(3 << 32 | 1).unwrap();
@@ -93,7 +94,8 @@ fn rows_of_this_crate_are_read_and_written_the_same() {
     golden.done();
 }
 
-/// Returns each kind of peer message with the name of its golden file. `order-` names are admin requests and replies.
+/// Returns each kind of peer message with the name of its golden file. `order-` names are admin requests and replies,
+/// which [`wire`] documents. They have nothing to do with the orders of sales.
 fn sample_peer_messages() -> Vec<(&'static str, Body)> {
     let log_id = |index| Some(wire::LogId { term: 7, index });
     let vote = Some(wire::Vote { term: 7, replica: 9 << 32 | 1, committed: true });

@@ -20,7 +20,7 @@
 //! # Invariants
 //!
 //! - Votes and entries are synced before they are acknowledged. A failed write or sync of the log is never retried, and
-//!   the process must exit ([`Node::fatal`]).
+//!   the process must exit ([`Node::watch_fatal_error`]).
 //! - Rows and the applied index are written in one batch, and replies are sent after it.
 //! - Stores have no write-ahead log. A crash returns a store to its last flush, and the Raft log replays the rest. So
 //!   the log is purged only up to a durable checkpoint.

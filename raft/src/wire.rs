@@ -1,5 +1,8 @@
 //! Converts between openraft's types and this crate's protobuf messages, so that upgrading openraft changes neither the
 //! wire format nor the disk format.
+//!
+//! A plain name, such as `LogId`, is the protobuf message, and `types::LogId` is the type that openraft uses.
+//! `Appended` is the reply to `Append`, a `Ballot` is a vote request, and a `Transfer` hands over the leadership.
 
 #[expect(clippy::allow_attributes_without_reason, reason = "generated")]
 mod generated {

@@ -25,8 +25,8 @@ pub(crate) fn run_blocking_io<T>(call: impl FnOnce() -> T) -> T {
 }
 
 fn write_and_rename(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
-    // Only `CURRENT`, which names a replica's active store, has crash points. Otherwise a file that is written
-    // periodically would always reach them first.
+    // A crash point is a place where tests can kill the process. Only `CURRENT`, which names a replica's active store,
+    // has them. Otherwise a file that is written periodically would always reach them first.
     let has_crash_points = name == "CURRENT";
     let tmp = dir.join(format!("{name}.tmp"));
     let mut file = File::create(&tmp)?;

@@ -74,6 +74,7 @@ fn fuzz_peer_message(bytes: &[u8]) -> bool {
 
 fn fuzz_membership(bytes: &[u8]) -> bool {
     let mut is_valid = false;
+    // `membership_of` and `put_membership` decode and encode the log's format.
     if let Ok(members) = crate::log::membership_of(bytes) {
         is_valid = true;
         let mut written = Vec::new();
@@ -110,6 +111,7 @@ fn fuzz_small_file(input: &[u8]) -> bool {
     }
     match file_selector % 3 {
         0 => {
+            // `CURRENT` names a partition's replica and store.
             put("CURRENT");
             let group_dir = GroupDir::new(dir.to_owned());
             let Ok(Some(current)) = group_dir.read_current_file() else { return false };
@@ -118,6 +120,7 @@ fn fuzz_small_file(input: &[u8]) -> bool {
             true
         }
         1 => {
+            // `NODE` names the cluster and the node that own the directory.
             put("NODE");
             let Ok(owner) = offline::read_owner(dir) else { return false };
             let offline::DirectoryOwner { cluster, node, partitions } = &owner;

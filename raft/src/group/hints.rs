@@ -52,7 +52,8 @@ impl GroupInner {
             let applied = *self.applied_index.borrow();
             let own_membership_id =
                 *replica.raft.server_metrics().borrow_watched().committed_membership_config.log_id();
-            // A new replica is not listed either, until the entry that adds it is committed.
+            // A new replica is not listed either, until the entry that adds it is committed. So only a replica that has
+            // become a full member, with all its data, can count as removed.
             let is_unlisted =
                 view.membership.get_node(&replica.id).is_none() && *view.membership.log_id() > own_membership_id;
             if is_unlisted && replica.is_filled_member(applied) {
@@ -96,6 +97,7 @@ impl GroupInner {
     }
 
     /// Publishes a hinted leadership, if the group still has the `health` for which the caller has chosen it.
+    /// `is_fresh` means that a message from that leader has arrived recently.
     fn publish_leadership_if_applicable(&self, hinted: Leadership, is_fresh: bool, health: Health) {
         self.leadership.send_if_modified(|published| {
             // A replica that has started since then publishes only its own changes, so it would never undo this one.

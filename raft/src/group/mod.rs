@@ -136,8 +136,9 @@ impl<M: StateMachine> Group<M> {
         self.inner.running_replica().ok().map(|replica| replica.rows.store())
     }
 
-    /// Returns whether this node has a usable replica. One that is still being filled, or that may have been removed,
-    /// has a [`store`](Self::store) but is not usable. This can change at any time.
+    /// Returns whether this node has a usable replica. One that is still being filled with the group's data, or that
+    /// may have been removed from the group, has a [`store`](Self::store) but is not usable. This can change at any
+    /// time.
     pub fn has_usable_replica(&self) -> bool {
         self.inner.has_usable_replica()
     }
@@ -254,6 +255,7 @@ pub(crate) struct GroupInner {
     pub(crate) membership_lock: tokio::sync::Mutex<()>,
     /// Held from the creation of a replica until it is a member.
     pub(crate) admission_lock: tokio::sync::Mutex<()>,
+    /// The leader's last announcement. It names the leader and the members while this node has no usable replica.
     pub(crate) leader_hint: Mutex<Option<LeaderHint>>,
 }
 
@@ -302,6 +304,7 @@ impl GroupInner {
         let Ok(replica) = self.running_replica() else { return false };
         let we_lead = self.leadership.borrow().we_lead;
         let applied = *self.applied_index.borrow();
+        // Leading, or contact from a leader, shows that the replica is still a member.
         if replica.may_have_been_removed.load(Ordering::Relaxed) {
             if !we_lead && !replica.leader_contact.has_had_contact() {
                 return false;
@@ -368,6 +371,7 @@ impl GroupInner {
         }
         let (responder, outcome) = ProgressResponder::complete_only();
         let write = replica.raft.write(Payload(payload)).with_leader(CommittedLeaderId::new(term)).responder(responder);
+        // All calls to the Raft core, openraft's main task, pass this gate, which closes before the core is stopped.
         let sent = replica.core_gate.call(write.into_future()).await;
         sent.map_err(|fatal| ProposeError::Unavailable { reason: fatal.to_string() })?;
         Ok(outcome)

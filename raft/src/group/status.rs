@@ -14,6 +14,7 @@ impl GroupInner {
     pub(crate) fn time_without_quorum(&self) -> Option<Duration> {
         let replica = self.running_replica().ok().filter(|_| self.leadership.borrow().we_lead)?;
         let led_for = self.leads_since.lock().elapsed();
+        // This is the leader's lease, which a majority's acknowledgements renew.
         Some(self.lease(&replica).time_since_quorum_ack().map_or(led_for, |since| since.min(led_for)))
     }
 
@@ -25,7 +26,7 @@ impl GroupInner {
         self.has_quorum_or_leader_contact() || (self.fresh_leader_hint().is_some() && follows_hints())
     }
 
-    /// See [`Group::entries_behind`](crate::Group::entries_behind).
+    /// Returns the lag of the local replica. See [`Group::entries_behind`](crate::Group::entries_behind).
     pub(crate) fn entries_behind(&self) -> Option<u64> {
         let applied = *self.applied_index.borrow();
         self.running_replica().ok()?.entries_behind(applied, self.has_live_leader(), &self.timing)
@@ -64,6 +65,7 @@ impl GroupInner {
             checkpoint_age: None,
             purged_index: 0,
             replicas: Vec::new(),
+            // How often the replica was reopened after its Raft task died.
             rebuilds: self.rebuilds.load(Ordering::Relaxed),
         };
         let Ok(replica) = self.running_replica() else {
@@ -94,7 +96,8 @@ impl GroupInner {
         status
     }
 
-    /// See [`Group::snapshot_copies`](crate::Group::snapshot_copies).
+    /// Returns the replicas that this leader is filling from a snapshot. See
+    /// [`Group::snapshot_copies`](crate::Group::snapshot_copies).
     pub(crate) fn snapshot_copies(&self) -> Vec<CopyStatus> {
         let Ok(replica) = self.running_replica() else { return Vec::new() };
         let raft_metrics = replica.raft_metrics();

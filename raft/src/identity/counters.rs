@@ -50,6 +50,7 @@ impl DirectoryCounters {
     /// Adds the counters of `peer` to the headers of a stream. Those of all nodes could exceed the size limit.
     pub(crate) fn write_header(&self, peer: u64, headers: &mut MetadataMap) {
         let mut counters = self.latest.lock().clone();
+        // A directory id contains its node's id in the same bits as a replica id does.
         counters.values.retain(|key, _| node_of_replica(*key) == peer);
         headers.insert_bin(HEADER, MetadataValue::from_bytes(&counters.encode_to_vec()));
     }

@@ -1,7 +1,7 @@
 //! The identity of a data directory: its owner (the cluster and node that it was created for), whether it is complete,
-//! and the replicas from which this node has received messages, which the file `HEARD_FILE` lists.
+//! and the replicas from which this node has received messages, which the file `HEARD` lists.
 //!
-//! `NODE_FILE` names the owner and is written last. If it exists, everything else existed too, so a missing part was
+//! `NODE` names the owner and is written last. If it exists, everything else existed too, so a missing part was
 //! lost or is on an unmounted volume. A node that started without that part would forget its votes and acknowledged
 //! entries.
 
@@ -26,7 +26,7 @@ const FORMAT: u32 = 1;
 
 pub(crate) const NODE_FILE: &str = "NODE";
 const HEARD_FILE: &str = "HEARD";
-/// How long a message waits for an earlier write of `HEARD_FILE`. The wait is short because it occupies a thread, and
+/// How long a message waits for an earlier write of `HEARD`. The wait is short because it occupies a thread, and
 /// the sender repeats a rejected message.
 const HEARD_WAIT_MAX: Duration = Duration::from_millis(200);
 /// The folder of a backup that holds the rows of its partitions. No node starts on a directory that has it.
@@ -34,24 +34,24 @@ pub const BACKUP_PARTITIONS_DIR: &str = "partitions";
 /// Present while a restore writes the directory.
 pub(crate) const RESTORING_MARKER_FILE: &str = "RESTORING";
 
-/// Prefix of the last line of `NODE_FILE`, which holds the checksum of the other lines. Older files have no such line.
+/// Prefix of the last line of `NODE`, which holds the checksum of the other lines. Older files have no such line.
 const CHECKSUM_PREFIX: &str = "checksum ";
 
 /// The data directory, locked by this process.
 pub(crate) struct DataDirectory {
     dir: PathBuf,
     partitions: u32,
-    /// The content to write to `NODE_FILE`, if that file does not exist yet.
+    /// The content to write to `NODE`, if that file does not exist yet.
     unwritten_node_file: Option<String>,
     /// The ids of the replicas from which this node has ever received a message.
     known_senders: RwLock<HashSet<u64>>,
-    /// The file `HEARD_FILE`, which stores those ids.
+    /// The file `HEARD`, which stores those ids.
     heard_file: Mutex<File>,
     _lock: File,
 }
 
 impl DataDirectory {
-    /// Opens the directory. Rejects it if the cluster, node, format or partition count differs, or if `HEARD_FILE` or
+    /// Opens the directory. Rejects it if the cluster, node, format or partition count differs, or if `HEARD` or
     /// the log is missing. Call [`finish_opening`](Self::finish_opening) once the log is open.
     pub(crate) fn open(dir: &Path, cluster: &str, node: u64, partitions: u32) -> Result<Self, Error> {
         match reason_not_to_start(dir) {
@@ -112,7 +112,7 @@ impl DataDirectory {
         Ok(identity)
     }
 
-    /// Checks that every group in the log has its replica. In a new directory, writes `NODE_FILE` instead.
+    /// Checks that every group in the log has its replica. In a new directory, writes `NODE` instead.
     pub(crate) fn finish_opening(&mut self, groups: &[u32]) -> Result<(), Error> {
         let Some(text) = &self.unwritten_node_file else {
             return match first_missing_state_path(&self.dir, self.partitions, groups)? {
@@ -198,7 +198,7 @@ fn incomplete_directory_error(dir: &Path, missing: impl Into<String>) -> Error {
     Error::IncompleteDirectory { dir: dir.to_owned(), missing: missing.into() }
 }
 
-/// Checks the last line break and the checksum of `NODE_FILE`.
+/// Checks the last line break and the checksum of `NODE`.
 fn check_node_file(content: &str) -> Result<(), String> {
     let Some(lines) = content.strip_suffix('\n') else {
         return Err("its file NODE ends in the middle of a line".into());
@@ -213,7 +213,7 @@ fn check_node_file(content: &str) -> Result<(), String> {
     }
 }
 
-/// Parses `HEARD_FILE`. Returns the replicas and the length of the complete lines. A partly written last line can be
+/// Parses `HEARD`. Returns the replicas and the length of the complete lines. A partly written last line can be
 /// ignored, because a message is accepted only after its sender's line is synced.
 fn parse_heard(text: &str) -> Result<(HashSet<u64>, usize), String> {
     let complete_bytes = text.rfind('\n').map_or(0, |end| end + 1);
@@ -252,7 +252,7 @@ pub(crate) mod offline {
         }
     }
 
-    /// Parses `NODE_FILE`.
+    /// Parses `NODE`.
     pub(crate) fn read_owner(dir: &Path) -> Result<DirectoryOwner, String> {
         let text =
             read_text_if_exists(&dir.join(NODE_FILE)).map_err(|e| e.to_string())?.ok_or("there is no file NODE")?;
@@ -272,13 +272,14 @@ pub(crate) mod offline {
         Ok(DirectoryOwner { cluster: field("cluster")?.to_owned(), node: number("node")?, partitions })
     }
 
-    /// Checks `HEARD_FILE`. Returns the length of its torn last line in bytes, or 0.
+    /// Checks `HEARD`. Returns the length of its torn last line in bytes, or 0.
     pub(crate) fn check_heard_file(dir: &Path) -> Result<usize, String> {
         let text = read_text_if_exists(&dir.join(HEARD_FILE)).map_err(|e| e.to_string())?.unwrap_or_default();
         parse_heard(&text).map(|(_, complete_bytes)| text.len() - complete_bytes)
     }
 }
 
+/// Checks that `content`, read from `NODE`, has every line of `ours`, the text that this node would write.
 fn check_same_owner(content: &str, ours: &str) -> Result<(), String> {
     for ours in ours.lines() {
         let (name, value) = ours.split_once(' ').unwrap_or((ours, ""));
@@ -350,7 +351,7 @@ pub(crate) mod tests {
         assert!(refused(dir, "berlin", 1, 4).contains("newer version"));
     }
 
-    /// Fails if `NODE_FILE` or `HEARD_FILE` is read without checking its checksums.
+    /// Fails if `NODE` or `HEARD` is read without checking its checksums.
     #[test]
     fn every_flipped_bit_is_detected() {
         let dir = tempfile::tempdir().unwrap();

@@ -1,5 +1,7 @@
 //! Fuzz targets of the log: record bodies, logs of arbitrary records, and whole segment files. Each returns whether its
 //! input was valid, and panics on a bug.
+//!
+//! `gid` is the id of a Raft group, and a group's *marks* are its vote and its log positions.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -84,6 +86,7 @@ pub(crate) struct ScriptRecord {
 /// Appends a record with any kind byte and a valid checksum.
 fn append_raw_record(buf: &mut Vec<u8>, seed: &Hasher, gid: u32, kind: u8, body: &[u8]) {
     let start = buf.len();
+    // Write the record with any valid kind, and then replace its kind byte and its checksum.
     frame::append_record(buf, seed, gid, RecordKind::Forget, |buf| buf.extend_from_slice(body));
     buf[start + 12] = kind;
     let mut crc = seed.clone();
@@ -105,7 +108,7 @@ fn fuzz_segments(input: &[u8]) -> bool {
             let groups = replay.groups.iter().map(|(gid, (marks, _))| (*gid, marks));
             match Segment::create(&disk, dir, (spare, file), seq, script_segment.previous_end.unwrap_or(end), groups) {
                 Ok(created) => created,
-                // The header, with the votes and log positions (marks) of all groups, does not fit in the segment.
+                // The header, with the marks of all groups, does not fit in the segment.
                 Err(_) => return true,
             }
         };

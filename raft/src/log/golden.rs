@@ -43,6 +43,7 @@ fn sample_entries() -> [(&'static str, Entry); 3] {
 fn records_are_read_and_written_the_same() {
     let mut golden = golden_folder("log");
     let seed = Hasher::new_with_initial(0x0123_4567);
+    // `golden.bytes` asserts that the current encoding equals the golden file, and returns the file's bytes.
     let mut check = |name: &str, gid: u32, kind: RecordKind, record: Option<Record>, body: &dyn Fn(&mut Vec<u8>)| {
         let mut current_bytes = Vec::new();
         frame::append_record(&mut current_bytes, &seed, gid, kind, body);
@@ -96,6 +97,7 @@ fn the_beginning_of_a_segment_is_read_and_written_the_same() {
     let file = FileIo.create(&spare, 4_096).unwrap();
     let groups = [(5, sample_marks())];
     let groups = groups.iter().map(|(gid, marks)| (*gid, marks));
+    // Segment 3, whose predecessor ends at the offset 0x1234.
     let (segment, end) = Segment::create(&FileIo, dir.path(), (spare, file), 3, 0x1234, groups).unwrap();
     let current_bytes = std::fs::read(&segment.path).unwrap();
     let golden_bytes = golden.kept("begin", &current_bytes[..end as usize]);

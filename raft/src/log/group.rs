@@ -89,7 +89,7 @@ impl EntryLocations {
         &self.usage_by_segment
     }
 
-    /// Returns the live entries in segment `seq`.
+    /// Returns the index and location of each live entry in the segment with the sequence number `seq`.
     pub fn in_segment(&self, seq: u32) -> Vec<(u64, RecordLocation)> {
         let count = self.usage_by_segment.get(&seq).map_or(0, |usage| usage.entries);
         let all = (self.first_index..).zip(self.by_index.iter().copied());
@@ -146,7 +146,7 @@ impl GroupState {
         }
     }
 
-    /// Drops the entries that a truncation or purge has removed from the marks.
+    /// Drops the entries outside the index range in `marks`, after a truncation or purge has narrowed it.
     pub fn drop_removed_entries(&mut self) {
         let first = self.marks.first_index;
         let next = self.marks.next_index();

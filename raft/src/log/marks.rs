@@ -1,4 +1,5 @@
-//! The marks of a group (vote, committed, purged and last log id), and how each record changes them.
+//! The *marks* of a Raft group, which are its vote and its committed, purged and last log ids, and how each log record
+//! changes them.
 //!
 //! Each segment (file) of the log starts with a header that has the marks of all groups. The writer and recovery share
 //! these rules, so a header can be compared with the result of replaying the segments before it.
@@ -40,7 +41,7 @@ impl GroupMarks {
         Ok(())
     }
 
-    /// Removes the entries after `after`.
+    /// Removes the entries after `after`, or all entries if it is `None`.
     pub fn truncate(&mut self, after: Option<LogId>) {
         let index = |id: Option<LogId>| id.map(|id| id.index);
         let after = if index(after) < index(self.purged) { self.purged } else { after };

@@ -30,6 +30,7 @@ struct StoredReplica {
     id: u64,
     #[prost(uint64, tag = "2")]
     node: u64,
+    /// The node's address for clients.
     #[prost(string, tag = "3")]
     endpoint: String,
     #[prost(string, tag = "4")]

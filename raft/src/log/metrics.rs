@@ -23,6 +23,7 @@ pub fn describe() {
     describe_counter!(REWRITTEN, Unit::Bytes, "Bytes copied from old log segments to free them.");
     describe_gauge!(SEGMENTS, Unit::Count, "Segment files in the log.");
     describe_gauge!(CACHE_BYTES, Unit::Bytes, "Bytes of log entries cached in memory.");
+    // Export these metrics before their first change.
     counter!(REWRITTEN).increment(0);
     gauge!(CACHE_BYTES).increment(0);
 }

@@ -188,6 +188,7 @@ impl Log {
         config.check()?;
         let dir = dir.as_ref();
         let io: Arc<dyn LogIo> = Arc::from(io);
+        // Listing creates the directory if it does not exist.
         io.list(dir).map_err(Error::io("list", dir))?;
         let lock = io.lock(dir).map_err(Error::io("lock", dir))?.ok_or_else(|| Error::InUse { dir: dir.to_owned() })?;
 
@@ -300,7 +301,8 @@ struct SharedLog {
     queue: WriteQueue,
     groups: Mutex<BTreeMap<u32, Arc<LockedGroup>>>,
     segments: Mutex<BTreeMap<u32, Arc<Segment>>>,
-    /// The segment that the last scrub began, or 0. Earlier ones may hold erased data, so they are never recycled.
+    /// The number of the first segment that was written after the last scrub began, or 0. Earlier segments may hold
+    /// erased data, so they are never recycled.
     first_recyclable_seq: AtomicU32,
     cached_bytes: AtomicUsize,
     write_latency: Mutex<WriteLatency>,

@@ -1,4 +1,4 @@
-//! The queue of write requests from the groups to the writer, bounded in bytes.
+//! The queue of write requests from the Raft groups to the log's writer thread, bounded in bytes.
 
 use std::collections::VecDeque;
 use std::io;
@@ -36,7 +36,8 @@ pub enum WriteOp {
     Barrier(ReplySender),
     /// Begin a scrub: continue in the new file at this path, and reply. No earlier file is recycled after that.
     BeginScrub(PathBuf, ReplySender),
-    /// Reply, and then copy some of the live entries that precede the last [`WriteOp::BeginScrub`].
+    /// Reply, and then copy some of the unpurged entries that precede the last [`WriteOp::BeginScrub`], so that their
+    /// old files can be deleted.
     CopyForScrub(ReplySender),
 }
 

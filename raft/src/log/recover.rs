@@ -87,7 +87,7 @@ fn reuse_spares(io: &dyn LogIo, dir: &Path, names: &[PathBuf], segment_bytes: u6
 
 /// The state built by replaying segments, oldest first.
 pub struct Replay {
-    /// The marks and entry locations of every group.
+    /// The marks and entry locations of every group, by group id (`gid`).
     pub groups: BTreeMap<u32, (GroupMarks, EntryLocations)>,
     has_first_header: bool,
     /// The most entries that could fit in the segments.
@@ -136,7 +136,7 @@ impl Replay {
         Ok(())
     }
 
-    /// Replays one segment. `sealed_end` is its end as recorded by the next segment, or `None` for the last segment.
+    /// Replays one segment. `recorded_end` is its end as recorded by the next segment, or `None` for the last segment.
     pub fn replay_segment(&mut self, segment: &Segment, sealed_end: Option<u64>) -> Result<SegmentContent, Error> {
         let corrupt = |offset: usize, reason: String| {
             Err(Error::Corrupt { path: segment.path.clone(), offset: offset as u64, reason })
@@ -206,7 +206,8 @@ impl Replay {
                 marks.append(id)?;
                 locations.push(id.index, location);
             }
-            // The group may have dropped the entry during the copy. A later record then removes it.
+            // A rewrite is a copy of an entry out of an old segment that is about to be deleted. The group may have
+            // dropped the entry during the copy. A later record then removes it.
             Record::Rewrite(id) => locations.set(id.index, location),
             Record::Vote(vote) => marks.vote = Some(vote),
             Record::Truncate(after) => marks.truncate(after),

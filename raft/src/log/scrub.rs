@@ -25,8 +25,8 @@ impl Log {
 }
 
 async fn scrub(shared: Arc<SharedLog>) -> io::Result<()> {
-    // Filling a new file with zeros takes too long for the writer's thread, so it is done here. The random name avoids
-    // those of the writer's spare files.
+    // Filling a new file with zeros takes too long for the writer's thread, so it is done here. The file is named like
+    // the writer's spare files, which wait to become segments, and the random suffix avoids a collision with them.
     let path = shared.dir.join(format!("{SPARE_PREFIX}{:016x}", rand::random::<u64>()));
     let files = shared.io.clone();
     let bytes = shared.config.segment_bytes;
@@ -39,6 +39,7 @@ async fn scrub(shared: Arc<SharedLog>) -> io::Result<()> {
     };
     let path = tokio::task::spawn_blocking(create).await.map_err(io::Error::other)??;
     shared.queue_and_wait(NO_GROUP, |done| WriteOp::BeginScrub(path, done)).await?;
+    // `BeginScrub` has set `first_recyclable_seq` to the new segment. Copy until all earlier segments are gone.
     while shared.segments.lock().keys().any(|seq| *seq < shared.first_recyclable_seq.load(Ordering::Relaxed)) {
         shared.queue_and_wait(NO_GROUP, WriteOp::CopyForScrub).await?;
         tokio::time::sleep(COPY_PAUSE).await;

@@ -87,7 +87,8 @@ impl Segment {
         buf.extend_from_slice(MAGIC);
         buf.extend_from_slice(&FORMAT.to_le_bytes());
         buf.extend_from_slice(&seq.to_le_bytes());
-        // Unguessable, so that a payload cannot be made to look like a record.
+        // The nonce. It makes the seed of the checksums unguessable, so that a payload cannot be made to look like a
+        // record.
         buf.extend_from_slice(&RandomState::new().build_hasher().finish().to_le_bytes());
         buf.extend_from_slice(&previous_end.to_le_bytes());
         buf.extend_from_slice(&bytes.to_le_bytes());
@@ -143,7 +144,7 @@ impl Segment {
         Ok(Segment { seq, path, file, checksum_seed: seed, file_bytes: bytes, previous_end })
     }
 
-    /// Reads the body of the record at `location`, checking its checksum.
+    /// Reads the body of the record at `location`. Checks its checksum, and that it belongs to the group with id `gid`.
     pub fn read_record_body(&self, gid: u32, location: RecordLocation) -> io::Result<Bytes> {
         let mut buf = vec![0; location.bytes as usize];
         self.file.read_exact_at(&mut buf, u64::from(location.offset))?;

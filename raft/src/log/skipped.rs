@@ -61,7 +61,7 @@ impl SkippedEntries {
         Ok(())
     }
 
-    /// Replaces the skipped entries among these with empty ones.
+    /// Replaces the skipped entries among these with Raft's blank entries.
     pub(crate) fn blank_skipped<'a>(&self, entries: impl IntoIterator<Item = &'a mut Entry>) {
         let state = self.0.lock();
         if state.digests_by_index.is_empty() {

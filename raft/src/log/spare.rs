@@ -144,7 +144,7 @@ impl Drop for SpareFiles {
     }
 }
 
-/// Waits until the `used` bytes of the segment hardly change, or until `hurry_signal` arrives. Fails if it is
+/// Waits until the `used` bytes of the segment hardly change, or until `create_now_signal` arrives. Fails if it is
 /// cancelled.
 fn wait_until_quiet(mut used: impl FnMut() -> u64, hurry_signal: &Receiver<()>) -> io::Result<()> {
     let mut before = used();

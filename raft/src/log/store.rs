@@ -41,7 +41,8 @@ impl GroupLog {
         GroupLog { gid, group, shared, skipped: Arc::default() }
     }
 
-    /// Returns the same log, but replication reads the entries that an operator has `skipped` as blank ones.
+    /// Returns the same log, except that replication reads the `skipped` entries as blank ones. An operator skips an
+    /// entry that halts a replica.
     pub(crate) fn with_skipped_entries(self, skipped: Arc<SkippedEntries>) -> GroupLog {
         GroupLog { skipped, ..self }
     }
@@ -85,7 +86,7 @@ impl GroupLog {
         writer_result(reply.await)
     }
 
-    /// Queues a request. Hold the group's lock if the request changes the group.
+    /// Queues a request for the log's writer thread. Hold the group's lock if the request changes the group.
     fn queue_write(&self, op: WriteOp) -> io::Result<()> {
         self.shared.queue.push(self.gid, op).map_err(io::Error::other)
     }

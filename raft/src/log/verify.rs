@@ -72,6 +72,7 @@ pub fn check_log(dir: &Path) -> io::Result<LogReport> {
     report.segments = seqs.len();
     match replay(dir, &names, &mut report) {
         Ok(OfflineLogReader { replay, .. }) => {
+            // A group's marks are its vote and log positions. Groups that have none are left out.
             let purged = |marks: &GroupMarks| marks.purged.map_or(0, |id| id.index);
             let groups = replay.groups.iter().filter(|(_, (marks, _))| *marks != GroupMarks::default());
             report.groups =

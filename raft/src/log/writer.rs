@@ -2,8 +2,8 @@
 //!
 //! Requests accumulate while a sync runs, so batches grow when the disk is slow. There is no timer.
 //!
-//! A *segment* is one file of the log, a `gid` is a group's id in the log, and a group's *marks* are its vote and log
-//! positions. An entry is *live* until its group purges, truncates or deletes it.
+//! A *segment* is one file of the log, and a group's *marks* are its vote and log positions. An entry is *live* until
+//! its group purges, truncates or deletes it.
 //!
 //! ```text
 //! take a batch -> encode -> write -> sync -> record the locations -> reply -> shrink the cache, delete old segments
@@ -38,6 +38,7 @@ const SLOW_SYNC: Duration = Duration::from_secs(1);
 /// Appends to the log and deletes old segments.
 pub struct Writer {
     shared: Arc<SharedLog>,
+    /// The files that are prepared or recycled for the next segments.
     spares: SpareFiles,
     /// The segment being written.
     segment: Arc<Segment>,
@@ -190,6 +191,7 @@ impl Writer {
                 self.flush(Durability::Synced)?;
                 self.spares.replace_ready_file(path)?;
                 self.start_segment()?;
+                // Earlier segments may hold erased data, so their files must be deleted instead of recycled.
                 self.shared.first_recyclable_seq.store(self.segment.seq, Ordering::Relaxed);
             }
             WriteOp::Barrier(_) | WriteOp::CopyForScrub(_) => {}
@@ -317,8 +319,8 @@ impl Writer {
     }
 
     /// Deletes the oldest segments while they hold no live entries. If there are too many segments, it first copies the
-    /// live entries out of the oldest. With `should_copy_for_scrub`, it also copies some out of a segment that a scrub
-    /// waits for.
+    /// live entries out of the oldest, provided that they fill at most a quarter of it. With `should_copy_for_scrub`,
+    /// it also copies some out of a segment that a scrub waits for.
     fn reclaim_segments(&mut self, mut should_copy_for_scrub: bool) -> Result<(), Error> {
         while let Some(&oldest) = self.full_segments.front() {
             if let Some((seq, after)) = self.pending_deletion

@@ -17,6 +17,7 @@ pub trait Admission: Debug + Send + Sync + 'static {
     fn check_reply(&self, node: u64, reply: &[u8]) -> Result<(), String>;
 
     /// Accepts a message from `node`, or returns the reason for closing its connection. An incoming connection has no
-    /// reply to check, so this can use only earlier ones. It runs for every message, and must be fast.
+    /// handshake reply, so this can use only the replies that outgoing connections got earlier. It runs for every
+    /// message, and must be fast.
     fn check_sender(&self, node: u64) -> Result<(), String>;
 }

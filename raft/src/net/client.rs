@@ -52,6 +52,7 @@ pub(crate) struct ClientFactory {
     pub(crate) outgoing_copies: Arc<OutgoingCopies>,
     /// While set, no appends are sent. See [`elections`](crate::node::leaders::elections).
     pub(crate) appends_paused: Arc<AtomicBool>,
+    /// Closed when this replica stops, so that nothing more is passed to openraft's core task.
     pub(crate) core_gate: Arc<CoreGate>,
 }
 

@@ -1,4 +1,4 @@
-//! Lets the frames of several groups share one write to a socket.
+//! Lets the frames (messages to a peer) of several Raft groups share one write to a socket.
 
 use futures::{FutureExt, Stream, StreamExt, stream};
 

@@ -58,6 +58,7 @@ pub(crate) struct Dialer {
     /// data.
     pub(crate) counters: Arc<DirectoryCounters>,
     transport: Arc<dyn Transport>,
+    /// The handshake that decides whether this node works with a peer. With `None`, every peer is accepted.
     admission: Option<Arc<dyn Admission>>,
     log_throttle: Arc<LogThrottle>,
     /// For each peer, the reason why it has rejected the latest connection.
@@ -202,7 +203,7 @@ impl PeerLinks {
         lanes.into_iter().flatten().map(|link| link.last_reply_at.lock().elapsed()).min().unwrap_or_default()
     }
 
-    /// Makes all groups send their commit indexes now, instead of at the next beat.
+    /// Makes all groups send their commit indexes now, instead of at the next tick of their shared timer.
     pub(crate) fn send_commits_now(&self) {
         self.links.lock().values().for_each(|link| link.commit_beat.send_now());
     }
@@ -459,6 +460,7 @@ pub(super) async fn connect(dialer: &Dialer, node: u64, address: &str) -> Result
     let channel = endpoint(address).map_err(ConnectError::Refused)?.connect_with_connector(connector).await;
     let mut client = channel.map(client).map_err(|error| {
         let reason = format!("connect to {address}: {}", error_chain(&error));
+        // The transport reports a rejection as `InvalidData`.
         let mut causes = std::iter::successors(std::error::Error::source(&error), |cause| cause.source());
         match causes.any(|cause| {
             cause.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::InvalidData)

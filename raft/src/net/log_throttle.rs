@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 const INTERVAL: Duration = Duration::from_secs(60);
-/// Most subjects logged per interval.
+/// The maximum number of subjects that are logged per interval. A subject is the key by which lines count as repeats.
 const SUBJECTS_MAX: usize = 64;
 
 /// When each subject was last logged.

@@ -54,8 +54,8 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
-    /// Returns the caller as the sender of `frame`. Only a member's replica gets Raft messages, so these prove the
-    /// membership even if the caller knows this node by another address.
+    /// Returns the caller as the sender of `frame`. Raft messages are sent only to members. So a frame for one of this
+    /// node's replicas proves that the caller counts this node as a member, even if it knows it by another address.
     fn as_sender_of(self, frame: &wire::Frame, own_node_id: u64) -> Caller {
         Caller {
             counts_us_as_member: self.counts_us_as_member || crate::types::node_of_replica(frame.to) == own_node_id,
@@ -90,10 +90,10 @@ pub(crate) trait Host: Send + Sync + 'static {
     /// Returns how much more disk space this node may use.
     fn spare_disk_bytes(&self) -> u64;
 
-    /// Passes a request to the call handler.
+    /// Passes a request of the node `from` to the application's `CallHandler`, which must answer at once.
     fn handle_call(&self, from: u64, request: Bytes) -> Result<Bytes, String>;
 
-    /// Passes a query to the call handler.
+    /// Passes a query to the application's `CallHandler`. Unlike a call, it is answered asynchronously.
     fn handle_query(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>>;
 
     /// Handles an admin request from another node.

@@ -1,7 +1,7 @@
 //! The peer server. It passes each frame to the replica that the frame names.
 //!
 //! Peers use a separate connection, or **lane**, for each kind of traffic. A replica's **core** is the main task of its
-//! openraft instance.
+//! openraft instance. Calls reach it through the `core_gate`, which closes before the replica stops.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -39,7 +39,9 @@ const CONTROL_CONCURRENCY: usize = 256;
 
 /// The gRPC service for peers.
 pub(crate) struct Server<H> {
+    /// This node, as the network code sees it.
     host: Arc<H>,
+    /// Exchanged in the headers of each stream, to detect a data directory that was replaced with an older copy.
     counters: Arc<DirectoryCounters>,
     stop: CancellationToken,
     log_throttle: LogThrottle,
@@ -186,6 +188,7 @@ async fn serve_log_lane<H: Host>(
     stop: CancellationToken,
 ) {
     let node = caller.node;
+    // By group, receiving replica and session number.
     let mut sessions: HashMap<(u32, u64, u64), Session> = HashMap::new();
     while let Some(Ok(mut frame)) = frames.next().await
         && host.admit_caller(caller.as_sender_of(&frame, host.own_member().node)).is_ok()
@@ -230,7 +233,7 @@ async fn serve_log_lane<H: Host>(
         };
         session.leader_contact.record_message(request.vote.leader_id.term, node);
         let ended_reply = reply_frame(&frame, refusal("the session has ended"));
-        // Send the frame first. The session's task pairs frames and results in order.
+        // Send the frame's header before its request. The session's task pairs headers and results in order.
         if session.request_headers.send(frame).is_err() {
             sessions.remove(&key);
             let _ = out.send(Ok(ended_reply)).await;

@@ -26,7 +26,7 @@ pub struct AcceptedConnection {
     pub stream: Box<dyn Connection>,
     /// The authenticated node id of the caller. If it is `None`, the id that the caller claims is trusted.
     pub authenticated_node: Option<u64>,
-    /// Dropped when the connection ends.
+    /// A resource that the transport keeps for this connection. It is dropped when the connection ends.
     pub guard: Option<Box<dyn Send>>,
 }
 

@@ -32,7 +32,7 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
     };
     let yes_no = |yes: bool| reply(if yes { Kind::Ok } else { Kind::No }, "");
     match action {
-        // Asks whether this node has ever received a message from a replica of that node.
+        // Asks whether this node has ever received a message from the node that has `replica`.
         Action::Heard(replica) => yes_no(node.identity.has_heard_from_node(crate::types::node_of_replica(replica))),
         Action::MayLead(_) => {
             // A leader serves nothing until it has applied its backlog.
@@ -77,6 +77,8 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
             into_reply(moves::set_voters(&node, &group, &voters).await)
         }
         Action::Join(member) => into_reply(moves::join_as_learner(&node, &group, member.into()).await),
+        // Asks for the group's leader and members. The result is `Ok` only if a majority confirms this node as the
+        // leader.
         Action::Describe(_) => {
             let (view, confirmed) = placement::describe(&group).await;
             AdminReply { group: view.map(|view| view.to_wire(partition)), ..into_reply(confirmed) }

@@ -15,7 +15,7 @@ impl NodeInner {
     }
 }
 
-/// Gives each store its share whenever the number of replicas has changed, until the node stops.
+/// Gives each store its part of both budgets whenever the number of replicas has changed, until the node stops.
 pub(crate) async fn run(node: Arc<NodeInner>) {
     let mut has_warned = false;
     while node.stop.run_until_cancelled(node.ticker.wait_for_tick(CHECK_INTERVAL)).await.is_some() {
@@ -23,6 +23,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
         if replicas == 0 {
             continue;
         }
+        // `None` if the process's limit is high enough.
         let wanted = node.store_resources.recommended_file_limit(replicas);
         if wanted.is_some() && !has_warned {
             tracing::warn!(

@@ -75,7 +75,7 @@ pub(crate) struct NodeInner {
     pub(crate) tasks: TaskTracker,
     /// The bootstrap members, used until the groups' memberships are known.
     pub(crate) initial_members: RwLock<Vec<Member>>,
-    /// The digest of the layout that this node was asked to bootstrap.
+    /// The digest of the layout (which nodes hold each partition's replicas) that this node was asked to bootstrap.
     pub(crate) bootstrap_layout_digest: Mutex<Option<u32>>,
     /// See [`Config::snapshot_bytes_per_second`].
     pub(crate) snapshot_bandwidth_limiter: Option<BandwidthLimiter>,
@@ -328,7 +328,7 @@ impl NodeInner {
         log.delete_entries_and_vote().await.map_err(|e| Error::io("delete a replica's log", e))
     }
 
-    /// Sends a request over the control lane to the node at `address` and waits for the reply.
+    /// Sends a request to the node at `address`, over the connection for control traffic, and waits for the reply.
     pub(crate) async fn send_control_request(
         &self,
         node: u64,

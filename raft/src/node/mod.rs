@@ -1,4 +1,4 @@
-//! One node: the shared log, the groups, the connections to peers.
+//! One node: the shared log, the Raft groups (one for each partition), and the connections to peers.
 
 pub(crate) mod admin;
 pub(crate) mod budgets;
@@ -69,9 +69,10 @@ impl<M: StateMachine> Clone for Node<M> {
 impl<M: StateMachine> Node<M> {
     /// Opens the data directory, the log and the groups in it, and serves peers on `listener`.
     ///
-    /// `machine` creates the state machine of a partition, at startup and for each rebuild. Returns when every local
-    /// replica is running. A node with an empty directory waits for [`init`](Self::init), or for a leader to add it. A
-    /// group whose state machine halts on its state stays halted; see [`status`](Self::status).
+    /// `machine` creates the state machine of a partition, at startup and whenever a failed replica is reopened.
+    /// Returns when every local replica is running. A node with an empty directory waits for [`init`](Self::init), or
+    /// for a leader to add it. A group whose state machine cannot read its stored state stays halted; see
+    /// [`status`](Self::status).
     pub async fn open(
         config: Config,
         listener: TcpListener,
@@ -191,8 +192,9 @@ impl<M: StateMachine> Node<M> {
         self.on_own_runtime(self.inner.call_at_address(to, request, timeout)).await
     }
 
-    /// Opens a new connection to a node that need not be a member yet, and runs the [`Config::admission`] on it. Fails
-    /// with [`CallError::Refused`] if one side rejects the other, which a retry would not change.
+    /// Opens a new connection to a node that need not be a member yet, and runs the application's check of peers
+    /// ([`Config::admission`]) on it. Fails with [`CallError::Refused`] if one side rejects the other, which a retry
+    /// would not change.
     pub async fn probe_connection(&self, to: &Member, timeout: Duration) -> Result<(), CallError> {
         self.on_own_runtime(crate::net::link::probe(self.inner.peer_links.dialer(), to, timeout)).await
     }
@@ -260,8 +262,8 @@ impl<M: StateMachine> Node<M> {
         &self.inner.config.timing
     }
 
-    /// Makes the balancer prefer a node for a partition, or its own choice again with `None`. Every node needs the
-    /// same pins, because the leader balances. The pin is not durable.
+    /// Pins the preferred leader of a partition, or with `None` lets the balancer choose again. Set the same pins on
+    /// every node, because the current leader decides on a transfer. The pin is not durable.
     pub fn set_pinned_leader(&self, partition: u32, node: Option<u64>) {
         if let Some(pinned) = self.inner.pinned_leaders.get(partition as usize) {
             pinned.store(node.unwrap_or(0), Ordering::Relaxed);
@@ -316,8 +318,8 @@ impl<M: StateMachine> Node<M> {
         self.on_own_runtime(self.inner.send_to_all_leaders(Action::Remove(node))).await
     }
 
-    /// Makes every member apply an entry that halts them as an empty one, and returns those members. Halted replicas
-    /// then reopen.
+    /// Skips an entry that halts the replicas of a partition: every member applies it as an empty entry. Returns those
+    /// members. Halted replicas then reopen.
     ///
     /// Fails if a member has applied the entry, if `digest` differs from the one in the halt reason, or if a majority
     /// is still running. Every member except the `excluded_nodes` must respond. Works on any node. After an error, call

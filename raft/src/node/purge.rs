@@ -141,7 +141,8 @@ fn matched_index_or_zero(raft_metrics: &RaftMetrics<TypeConfig>, id: u64) -> u64
     matched_index(raft_metrics, id).unwrap_or(0)
 }
 
-/// Returns the index after which a follower needs the log. `copies` has the index of each snapshot.
+/// Returns the index after which a follower needs the log. `copies` maps each replica that is being filled to the index
+/// of its snapshot.
 fn needs_log_after(raft_metrics: &RaftMetrics<TypeConfig>, copies: &BTreeMap<u64, u64>, id: u64) -> u64 {
     matched_index_or_zero(raft_metrics, id).max(copies.get(&id).copied().unwrap_or(0))
 }
@@ -182,6 +183,7 @@ fn last_purgeable_index(
         let scrub_purge_index = progress.scrub_purge_index.load(Ordering::Relaxed);
         upto = upto.min(progress.checkpoint_index_older_than(limits.silent_follower_timeout).max(scrub_purge_index));
     }
+    // A snapshot that is being sent also keeps the entries after its index.
     match progress.lowest_held_index() {
         Some(held) => upto.min(held),
         None => upto,

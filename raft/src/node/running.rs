@@ -68,6 +68,7 @@ impl NodeInner {
             let dialer = Dialer::new(&config.cluster, config.member.node, config.transport.clone())
                 .with_cluster_id(cluster_id.clone())
                 .with_admission(config.admission.clone());
+            // The leader that an operator has chosen for each partition, or 0 for none.
             let pinned = (0..config.partitions).map(|_| AtomicU64::new(0)).collect();
             let log_failed = log.watch_failure();
             let inner = Arc::new(NodeInner {
@@ -118,6 +119,7 @@ impl NodeInner {
             // Without data the node may still join the cluster, but not bootstrap one.
             node.check_no_cluster_conflict()?;
         }
+        // This task stops the node if it runs on an older copy of its data directory.
         let counter_task = CounterTask::open(node.clone())?;
         node.open_replicas().await?;
         // Move the listener from the caller's runtime to the node's own.
@@ -159,9 +161,13 @@ impl NodeInner {
         node.tasks.spawn(elections::run(node.clone()));
         node.tasks.spawn(addresses::run(node.clone()));
         node.tasks.spawn(purge::run(node.clone()));
+        // Learns the leaders of the partitions that have no replica here.
         node.tasks.spawn(hints::run(node.clone()));
+        // Deletes replicas that are no longer members of their group.
         node.tasks.spawn(stale::run(node.clone()));
+        // Detects that this node was removed from the cluster.
         node.tasks.spawn(removal::run(node.clone()));
+        // Divides the write buffers and the open files among the replicas.
         node.tasks.spawn(budgets::run(node.clone()));
         node.tasks.spawn(cluster_id::agreement::run(node.clone()));
         Ok(())
@@ -229,8 +235,7 @@ impl NodeInner {
 
     /// Transfers leadership until this node leads nothing. It has no timeout.
     async fn give_up_leadership(self: &Arc<Self>) -> Result<(), ChangeError> {
-        // An election may be finishing right now, so wait for two consecutive rounds in which this node leads
-        // nothing.
+        // An election may be finishing right now, so wait for two consecutive checks at which this node leads nothing.
         let mut led_nothing = false;
         loop {
             let still_led = balance::transfer_all(self).await;

@@ -35,8 +35,8 @@ pub struct ScrubProgress {
     pub rows_index: u64,
     /// No file has data that an entry up to this index has removed. At most `rows_index`.
     pub files_index: u64,
-    /// The time since which there are files that no entry updates: the log of a deleted replica, or an abandoned
-    /// snapshot. They may have data that was removed elsewhere.
+    /// Since when the partition has had abandoned files: the log of a deleted replica, or an unfinished snapshot
+    /// transfer. No log entry updates them, so they may still have data that was erased elsewhere.
     pub abandoned_files_since: Option<SystemTime>,
 }
 
@@ -44,6 +44,7 @@ pub struct ScrubProgress {
 pub struct RowScrub {
     node: Arc<NodeInner>,
     partition: u32,
+    /// The partition's `CURRENT` file, which names the replica and the directory of its rows, as it was at the start.
     current_file: CurrentFile,
     applied_index: u64,
     remaining_ranges: Vec<Range<Vec<u8>>>,

@@ -13,14 +13,15 @@ use crate::node::host::NodeInner;
 use crate::status::Health;
 use crate::types::{Member, node_of_replica};
 use crate::wire::EntryName;
-use crate::wire::admin_reply::Result as Kind;
+use crate::wire::admin_reply::Result as AdminResult;
 use crate::wire::admin_request::Action;
 
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often a halted replica checks whether its entry was skipped.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Makes every member skip `entry`, and returns the ids of those members. Only the `lost_nodes` may fail to respond.
+/// Makes every member skip `entry`, which is named by its index and digest, and returns the ids of those members. Only
+/// the `lost_nodes` may fail to respond.
 pub(crate) async fn skip_on_all_members(
     node: &Arc<NodeInner>,
     partition: u32,
@@ -36,6 +37,8 @@ pub(crate) async fn skip_on_all_members(
     let mut halted = Vec::new();
     let mut not_halted = Vec::new();
     for member in members.values() {
+        // "Yes" and "no" both allow the skip, and tell whether the member has halted at this entry. A member that
+        // cannot skip it returns an error.
         match ask_yes_or_no(node, member, partition, Action::MaySkip(entry)).await {
             Ok(true) => halted.push(member),
             Ok(false) => not_halted.push(member),
@@ -115,6 +118,7 @@ async fn reopen(node: &Arc<NodeInner>, group: &Arc<GroupInner>, entry: EntryName
     }
     let group_dir = node.group_dir(group.partition);
     match group_dir.read_current_file().map_err(|error| error.to_string())? {
+        // Replica id 0 means that the replica was deleted.
         Some(current) if current.replica_id != 0 => {
             node.open_replica(group, group_dir, current).await.map_err(|error| error.to_string())
         }
@@ -133,7 +137,8 @@ fn cluster_members(node: &NodeInner, group: &GroupInner) -> BTreeMap<u64, Member
 async fn replica_nodes_and_voters(node: &Arc<NodeInner>, group: &GroupInner) -> (BTreeMap<u64, Member>, BTreeSet<u64>) {
     let mut members = cluster_members(node, group);
     if node.has_partial_placement() {
-        // There is no leader to ask, so the newest membership that any node has is used.
+        // Not every node has a replica. There is no leader to ask, so the newest membership that any node has is used.
+        // The value in `Describe` is ignored.
         let all: Vec<Member> = members.values().cloned().collect();
         let requests = all.iter().map(|to| node.send_admin(to, group.partition, Action::Describe(true), REPLY_TIMEOUT));
         let replies = futures::future::join_all(requests).await;
@@ -154,7 +159,7 @@ async fn ask_yes_or_no(
     action: Action,
 ) -> Result<bool, ChangeError> {
     match node.send_admin(member, partition, action, REPLY_TIMEOUT).await {
-        Ok(reply) if reply.has_result(Kind::No) => Ok(false),
+        Ok(reply) if reply.has_result(AdminResult::No) => Ok(false),
         Ok(reply) => {
             let refused = |error| ChangeError::Refused(format!("node {} {error}", member.node));
             admin::into_result(Ok(reply)).map(|()| true).map_err(refused)

@@ -50,9 +50,11 @@ async fn run(node: Arc<NodeInner>, group: Arc<GroupInner>, mut replica: Arc<Runn
         if node.stop.is_cancelled() {
             return;
         }
+        // The core ended because applying or storing failed. That is not repaired by a rebuild.
         if let Some(failure) = replica.rows.progress.failure() {
             return handle_failure(&node, &group, Error::from(failure.clone()));
         }
+        // A failure of the shared log ends the process anyway.
         if node.log_failed() {
             return;
         }
@@ -108,6 +110,7 @@ pub(crate) fn handle_failure(node: &Arc<NodeInner>, group: &Arc<GroupInner>, err
             );
             metrics::set_halted(group.partition);
             group.set_replica_and_health(None, Health::Halted(halt.to_string()));
+            // The replica opens again once an operator has skipped the entry.
             crate::node::skip::reopen_when_skipped(node, group);
         }
         // A disk that fails for one group will soon fail for the others.

@@ -1,4 +1,8 @@
 //! Implements openraft's `RaftStateMachine` on top of the [`Applier`]. The store also serves as the snapshot.
+//!
+//! When openraft asks for a new snapshot, [`CheckpointBuilder`] only flushes the store. A RocksDB checkpoint directory
+//! ([`CheckpointDir`]) is created when another replica needs the files. `crash::point` marks the places where tests can
+//! kill the process.
 
 use std::io;
 use std::path::PathBuf;

@@ -219,6 +219,7 @@ impl ApplyWorker {
             responders.push((is_command, responder));
         }
 
+        // Tests can kill the process at each `crash::point`.
         crash::point("apply-begun");
         let started = std::time::Instant::now();
         let mut batch = Batch::default();

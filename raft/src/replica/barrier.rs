@@ -67,6 +67,7 @@ async fn run_checks(
             }
             std::mem::take(&mut queue.for_next_check)
         };
+        // Every call to openraft goes through the gate, which is closed before the replica stops.
         let confirmed = tokio::time::timeout(timeout, gate.call(lease.read_barrier()));
         let outcome = match confirmed.await {
             Err(_) => Err(ReadError::NoQuorum),

@@ -58,7 +58,7 @@ impl ReplicaLag {
         }
     }
 
-    /// Records a heartbeat, whose position is the last index that the leader knows to be stored here.
+    /// Records a heartbeat, whose `prev_log_id` is the last entry that the leader knows to be stored here.
     pub(crate) fn record_heartbeat(&self, request: &AppendEntriesRequest<TypeConfig>) {
         self.record_request(request);
         self.0.lock().confirmed_by_leader = Some((request.prev_log_id.map_or(0, |id| id.index), Instant::now()));

@@ -45,7 +45,7 @@ use crate::types::{
 /// How often a stuck apply is logged, and how long shutdown waits for it.
 pub(crate) const APPLY_TIMEOUT: Duration = Duration::from_millis(if cfg!(test) { 50 } else { 30_000 });
 
-/// Most heartbeats and votes that wait for one core.
+/// The maximum number of control requests (heartbeats and votes) that wait for one core.
 const CONTROL_REQUESTS_MAX: usize = 32;
 
 pub(crate) type Lease = raft_tuning::leadership::Lease<TypeConfig, StateMachineAdapter>;
@@ -71,7 +71,8 @@ pub(crate) struct StartParameters<'a, N> {
 
 pub(crate) struct RunningReplica {
     pub(crate) id: u64,
-    /// Every call that sends a message to the core must pass `core_gate`.
+    /// Every call that sends a message to the core must pass `core_gate`. A stop closes that gate first, because
+    /// openraft logs an error for each call that finds its core stopped.
     pub(crate) raft: Raft<TypeConfig, StateMachineAdapter>,
     pub(crate) core_gate: Arc<CoreGate>,
     pub(crate) rows: Arc<ReplicaRows>,
@@ -83,6 +84,7 @@ pub(crate) struct RunningReplica {
     pub(crate) appends_paused: Arc<AtomicBool>,
     pub(crate) leader_contact: Arc<LeaderContact>,
     pub(crate) lag: Arc<ReplicaLag>,
+    /// Enforces [`CONTROL_REQUESTS_MAX`].
     control_permits: Arc<Semaphore>,
     /// Whether it ran before, and was not created just now.
     is_reopened: bool,
@@ -152,6 +154,7 @@ impl RunningReplica {
         // A restarted replica must not vote for a while, as a leader's lease may depend on it. Starting an election
         // would be a vote for itself.
         raft.runtime_config().elect(contact.may_be_elected());
+        // A replica that the cluster's bootstrap created is a full member from the start.
         let is_filled = current.replica_id
             == replica_id(node_of_replica(current.replica_id), BOOTSTRAP_REPLICA_SEQUENCE)
             || is_full_member(&rows.store().applied_state()?.membership, parameters.partition, current.replica_id);
@@ -205,6 +208,7 @@ impl RunningReplica {
             self.lag.record_target_index(
                 raft_metrics.vote.leader_id.term,
                 raft_metrics.last_log_index.unwrap_or(0),
+                // The index is current: no later entry was committed.
                 true,
                 now,
             );

@@ -20,6 +20,7 @@ const QUEUE_WAIT_MAX: Duration = Duration::from_millis(1);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum JobSize {
     Small,
+    /// A job that gets its own thread at once, such as applying 16 KiB of entries or more.
     Large,
 }
 

@@ -1,5 +1,7 @@
-//! State shared by the parts of one replica: bytes applied, checkpoints, the reason for a failure, and **holds**, which
-//! keep log entries from being purged while a snapshot is sent.
+//! State shared by the parts of one replica: bytes applied, checkpoints, holds, and the reason for a failure.
+//!
+//! A **checkpoint** is a flush of the rows, after which older log entries can be purged. A **hold** keeps log entries
+//! from being purged while a snapshot is sent.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -1,6 +1,6 @@
 //! Builds the data directory of a node of a new cluster from the rows of an old cluster.
 //!
-//! The file `RESTORING_MARKER_FILE` is written first and removed last. While it exists, no node starts on the
+//! The file `RESTORING` is written first and removed last. While it exists, no node starts on the
 //! directory, and another restore may empty it.
 
 mod layout;
@@ -25,7 +25,7 @@ use crate::types::{StoredMembership, Vote, log_group_id, log_id, replica_id};
 pub use layout::Layout;
 pub use source::{PartitionSource, SurvivingDataDir};
 
-/// The files and directories that a restore creates, other than `RESTORING_MARKER_FILE`.
+/// The files and directories that a restore creates, other than `RESTORING`.
 const CREATED_NAMES: [&str; 9] =
     ["NODE", "NODE.tmp", "HEARD", "LOCK", "REPLICAS", "REPLICAS.tmp", "audit", "log", "state"];
 
@@ -91,6 +91,7 @@ impl RestoreTarget {
         };
         copy()
             .map_err(|error| Error::io(format!("copy {} to {}", source.rows_dir.display(), rows.display()), error))?;
+        // `None`: no compaction filter.
         Ok(Store::open(&rows, &self.store_resources, None)?)
     }
 
@@ -126,6 +127,7 @@ impl RestoreTarget {
             store.flush()?;
             self.group_dir(partition).write_current_file(&current).map_err(write_error(dir))?;
             let mut log = log.group(log_group_id(partition, current.incarnation));
+            // The new log is empty: it starts after `last`, with a committed vote for the partition's first leader.
             let begin = async {
                 log.purge(last).await?;
                 log.save_vote(&Vote::new_committed(term, layout.first_leader(partition))).await
@@ -133,6 +135,7 @@ impl RestoreTarget {
             runtime.block_on(begin).map_err(write_error(dir))?;
         }
         drop(log);
+        // This writes the `NODE` file. The directory is new, so there are no log groups to check.
         identity.finish_opening(&[])?;
         fs::remove_file(dir.join(RESTORING_MARKER_FILE)).and_then(|()| sync_dir(dir)).map_err(write_error(dir))?;
         self.is_finished = true;
@@ -143,6 +146,8 @@ impl RestoreTarget {
         GroupDir::new(self.config.dir.join("state").join(partition.to_string()))
     }
 
+    /// Returns the content of a new replica's `CURRENT` file, which names the replica and its rows directory. All its
+    /// counters start at 1.
     fn initial_current_file(&self) -> CurrentFile {
         CurrentFile { replica_id: replica_id(self.config.member.node, 1), incarnation: 1, rows_dir_number: 1 }
     }
@@ -151,7 +156,7 @@ impl RestoreTarget {
 impl Drop for RestoreTarget {
     fn drop(&mut self) {
         let dir = &self.config.dir;
-        // If this fails, `RESTORING_MARKER_FILE` stays and the next restore cleans up.
+        // If this fails, `RESTORING` stays and the next restore cleans up.
         if !self.is_finished
             && remove_created(dir).and_then(|()| fs::remove_file(dir.join(RESTORING_MARKER_FILE))).is_ok()
             && self.is_new

@@ -17,6 +17,7 @@ use crate::types::{LogId, log_group_id, log_id};
 /// The data directory of a stopped node. It stays locked while this value exists.
 pub struct SurvivingDataDir {
     dir: PathBuf,
+    /// The node and cluster to which the directory belongs.
     owner: offline::DirectoryOwner,
     cluster_id: u64,
     log: Arc<OfflineLogReader>,
@@ -50,12 +51,13 @@ impl SurvivingDataDir {
     pub fn partition_source(&self, partition: u32) -> Result<Option<PartitionSource>, Error> {
         let dir = self.dir.join("state").join(partition.to_string());
         let group_dir = GroupDir::new(dir.clone());
-        // Replica id 0 means that the replica was deleted.
+        // The file `CURRENT` names the replica and its rows directory. Replica id 0 means that the replica was deleted.
         let current = group_dir
             .read_current_file()?
             .filter(|current| current.replica_id != 0 && group_dir.rows_dir(current).exists());
         let Some(current) = current else { return Ok(None) };
         let mut source = PartitionSource::of_backup(&group_dir.rows_dir(&current))?;
+        // Each replica that this directory has held (each incarnation) has its own group id in the shared log.
         let group = log_group_id(partition, current.incarnation);
         let skipped = SkippedEntries::default();
         skipped.load(&dir)?;
@@ -71,12 +73,12 @@ pub struct PartitionSource {
     pub(super) rows_dir: PathBuf,
     applied_index: u64,
     last_log_id: LogId,
-    /// The log, the replica's group id in it, and its skipped entries. A backup has none.
+    /// The node's log, the replica's group id in it, and the entries that an operator has skipped. `None` for a backup.
     log: Option<(Arc<OfflineLogReader>, u32, SkippedEntries)>,
 }
 
 impl PartitionSource {
-    /// Opens the copy of a checkpoint in directory `rows`.
+    /// Opens the RocksDB directory `rows`, such as a partition of a backup, as a source without a log.
     pub fn of_backup(rows: &Path) -> Result<PartitionSource, Error> {
         let last = Store::open_for_reading(rows)?.applied_state()?.last_applied.unwrap_or(log_id(0, 0));
         Ok(PartitionSource { rows_dir: rows.to_owned(), applied_index: last.index, last_log_id: last, log: None })
@@ -92,8 +94,8 @@ impl PartitionSource {
         (self.last_log_id.leader_id.term, self.last_log_id.index)
     }
 
-    /// Returns the entries after the rows, up to the end of the log. That includes entries not marked as committed,
-    /// because a follower may not know yet that they were acknowledged.
+    /// Returns the entries that were not yet applied to the rows, up to the end of the log. That includes entries not
+    /// marked as committed, because a follower may not know yet that they were acknowledged.
     pub fn unapplied_entries(&self) -> impl Iterator<Item = Result<CommittedEntry, Error>> {
         (self.applied_index + 1..=self.last_log_id.index).filter_map(|index| self.entry(index).transpose())
     }

@@ -24,6 +24,7 @@ impl RestoreTarget {
 
     /// Creates a partition without rows, and opens it for writing.
     pub fn create_empty_partition(&self, partition: u32) -> Result<Store, Error> {
+        // The group's file `CURRENT` selects the directory of its rows.
         let rows = self.group_dir(partition).rows_dir(&self.initial_current_file());
         create_dir_durably(&rows).map_err(write_error(&rows))?;
         Ok(Store::open(&rows, &self.store_resources, None)?)

@@ -7,8 +7,8 @@ const PER_STORE_RECOMMENDED: u64 = 128;
 /// The fewest files of a store. RocksDB reserves ten of them for files other than tables.
 const PER_STORE_MIN: u64 = 32;
 
-/// A node's stores get one in this many file descriptors. The log, connections and other nodes in the process share the
-/// rest.
+/// A node's stores together get the process's limit divided by this number. The log, connections and other nodes in the
+/// process share the rest.
 const STORES_DIVISOR: u64 = 4;
 
 /// Raises the process's limit of open files to the hard limit, and returns the limit in effect.

@@ -154,6 +154,7 @@ impl GroupDir {
 }
 
 fn parse(text: &str) -> Result<CurrentFile, String> {
+    // "Epoch" is the number of the rows directory.
     let malformed = || format!("expected \"replica incarnation epoch\", found {text:?}");
     let line = text.strip_suffix('\n').filter(|line| !line.contains('\n')).ok_or_else(malformed)?;
     let mut words = checksummed::verify_line(line)?.split(' ').map(|word| word.parse::<u64>().ok());

@@ -1,4 +1,4 @@
-//! Rows of one group: an ordered map from bytes to bytes in one RocksDB directory.
+//! Rows of one Raft group: an ordered map from bytes to bytes in one RocksDB directory.
 
 mod applied_state;
 mod batch;
@@ -95,7 +95,7 @@ struct Database {
     // `None` only during drop, because RocksDB must close before the directory is deleted.
     db: Option<DB>,
     dir: PathBuf,
-    /// `None` if the store is read-only.
+    /// The store's limits on memtable size and open files. `None` if the store is read-only.
     budget: Mutex<Option<StoreBudget>>,
     delete_on_close: AtomicBool,
     // Dropped last, to signal that no file in the directory is open any more.
@@ -188,6 +188,7 @@ impl Store {
         config: &StoreConfig,
         filter: Option<CompactionFilter>,
     ) -> Result<Store, StoreError> {
+        // 1 is the number of stores that share the resources.
         Self::open(dir, &StoreResources::new(config, 1)?, filter)
     }
 
@@ -203,6 +204,7 @@ impl Store {
 
     /// Reads the applied state of the rows in `dir` without changing any file.
     pub(crate) fn applied_state_of(dir: &Path, store_resources: &StoreResources) -> Result<AppliedState, StoreError> {
+        // `None`: no compaction filter. `false`: an existing write-ahead log is not an error.
         let db =
             DB::open_for_read_only(&store_resources.options(store_resources.budget_per_store(), None)?, dir, false)?;
         Store { database: Database::new(db, dir, None) }.applied_state()
@@ -343,7 +345,8 @@ impl ReadRows for Snapshot {
     }
 }
 
-/// Decides whether RocksDB may drop a row when it compacts: `true` drops it.
+/// Decides from its key and value whether RocksDB may drop a row when it compacts: `true` drops it. A dropped row
+/// becomes a tombstone, so older versions of its key do not reappear.
 ///
 /// It must only drop rows that are invisible to every reader of every state at or after the last completed flush,
 /// because a crash returns the replica there.

@@ -98,13 +98,13 @@ impl StoreResources {
         })
     }
 
-    /// Sets the number of stores, and returns the share of each. Open stores keep theirs until they are resized.
+    /// Sets the number of stores, and returns the budget of each. Open stores keep theirs until they are resized.
     pub(crate) fn set_store_count(&self, stores: usize) -> StoreBudget {
         self.store_count.store(stores, Ordering::Relaxed);
         self.budget_per_store()
     }
 
-    /// Returns the share of one store. Its writes wait while its write buffers are full.
+    /// Returns the memtable size and file limit of one store. Its writes wait while its write buffers are full.
     pub(super) fn budget_per_store(&self) -> StoreBudget {
         let stores = self.store_count.load(Ordering::Relaxed).max(1);
         let memtable_bytes =
@@ -188,7 +188,8 @@ impl StoreResources {
         options.set_max_successive_merges(0);
         if let Some(filter) = filter {
             options.set_compaction_filter("bosingak.visible", move |_level, key, value| {
-                // Keys that start with a zero byte belong to this crate, and are always kept.
+                // Keys that start with a zero byte belong to this crate, and are always kept. A removed row becomes a
+                // tombstone, so older versions of its key do not reappear.
                 if key.first() != Some(&0) && filter(key, value) { Decision::Remove } else { Decision::Keep }
             });
         }

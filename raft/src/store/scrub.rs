@@ -1,4 +1,4 @@
-//! Removes the old versions of rows from a store's files. Every method blocks.
+//! Removes the old versions of rows from a store's *tables*, the SST files of RocksDB. Every method blocks.
 
 use std::collections::BTreeSet;
 use std::fs;

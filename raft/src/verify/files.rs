@@ -45,8 +45,8 @@ impl Checker<'_> {
             self.report_damage(&dir.join(cluster_id::FILE), reason, Damage::Identity);
         }
         if let Err(reason) = counters::read(dir) {
-            // Report it as harmless: the counters only detect an outdated directory. The data itself is intact, and a
-            // restore may need it.
+            // The counters only detect that the directory was replaced with an older copy, so their damage is reported
+            // as harmless. The data itself is intact, and a restore may need it.
             self.report_harmless(&dir.join(counters::FILE), reason);
         }
         if dir.join(CONFLICT_FILE).exists() {
@@ -101,13 +101,13 @@ impl Checker<'_> {
     /// Returns the partition's `CURRENT` record if it has a replica.
     pub(super) fn check_current_file(&mut self, group_dir: &GroupDir) -> Option<CurrentFile> {
         match group_dir.read_current_file() {
-            // Replica id 0 means that the replica was removed.
             Ok(current) => {
                 let rows = group_dir.all_rows_dirs();
                 if current.is_none() && !rows.is_empty() {
                     let what = "is missing, but rows directories exist: the next start would delete them";
                     self.report_damage(&group_dir.current_file_path(), what, Damage::Identity);
                 }
+                // Replica id 0 means that the replica was removed.
                 current.filter(|current| current.replica_id > 0)
             }
             Err(error) => {

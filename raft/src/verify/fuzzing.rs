@@ -5,16 +5,17 @@ use fuzz::Target;
 use super::manifest;
 use crate::files::scratch::ScratchDir;
 
-/// The bytes of a MANIFEST.
+/// The fuzz target whose input is the content of a MANIFEST.
 pub const MANIFEST: Target = Target::new("raft-manifest", check).rounds(4_000);
 
-/// Returns whether the input is a valid MANIFEST, apart from a torn tail.
+/// Returns whether the input is a valid MANIFEST, apart from a torn tail: an incomplete last write.
 fn check(input: &[u8]) -> bool {
     let scratch = ScratchDir::new("manifest");
     let dir = scratch.path();
     std::fs::write(dir.join("CURRENT"), "MANIFEST-000001\n").expect("a file can be written");
     std::fs::write(dir.join("MANIFEST-000001"), input).expect("a file can be written");
     match manifest::check(dir) {
+        // Valid, and without a torn tail.
         Ok(None) => true,
         Ok(Some((_, end, torn))) => {
             assert!(torn > 0 && end + torn == input.len() as u64, "{end} and {torn} of {}", input.len());

@@ -40,7 +40,8 @@ pub(super) fn check(dir: &Path) -> Result<Option<(PathBuf, u64, u64)>, FileDamag
     }
 }
 
-/// Returns the offset after the last complete record. Anything beyond it was cut off by the end of the file.
+/// Returns the offset after the last complete record. Anything beyond it was cut off by the end of the file. An error
+/// has the offset and a description of the damage.
 fn check_records(bytes: &[u8]) -> Result<usize, (usize, &'static str)> {
     let mut at = 0;
     // A record may have several fragments, and is complete only with the last one.

@@ -208,9 +208,11 @@ impl Checker<'_> {
         groups: Option<&LogGroupSummaries>,
         check_rows: &mut dyn FnMut(Partition<'_>),
     ) {
+        // The partition's `CURRENT` file names its rows directory. RocksDB has a file of the same name inside that.
         let Some(current) = self.check_current_file(group_dir) else { return };
         self.summary.replicas += 1;
         let state = self.dir.join("state").join(number.to_string());
+        // This file lists the log entries that an operator has skipped.
         if let Err(error) = SkippedEntries::default().load(&state) {
             self.report_damage(&state.join(skipped::FILE), error.to_string(), Damage::Identity);
         }

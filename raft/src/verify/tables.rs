@@ -1,4 +1,5 @@
-//! Verifies every block of every live table through RocksDB's C interface. The Rust binding has no method for this.
+//! Verifies every block of every live table (SST file) through RocksDB's C interface. The Rust binding has no method
+//! for this.
 
 #![expect(
     unsafe_code,
@@ -48,6 +49,7 @@ pub(crate) fn check(dir: &Path) -> Result<(), String> {
         let options = ffi::rocksdb_options_create();
         let mut handles = Handles { options, logger, db: null_mut() };
         ffi::rocksdb_options_set_info_log(options, logger);
+        // 0 turns off `error_if_wal_file_exists`.
         handles.db = ffi::rocksdb_open_for_read_only(options, path.as_ptr(), 0, &mut error);
         if error.is_null() {
             ffi::rocksdb_verify_checksum(handles.db, &mut error);

@@ -69,7 +69,8 @@ pub fn raft_config(cluster: &str, timing: &Timing, heartbeat_interval: Duration)
         cluster_name: cluster.to_owned(),
         heartbeat_interval: ms(heartbeat_interval),
         heartbeat_min_interval: Some(ms(heartbeat_interval)),
-        // Both count from the end of the lease, whose length is `election_timeout_max`.
+        // In openraft, both timeouts count from the end of the follower's lease, whose length is
+        // `election_timeout_max`.
         election_timeout_min: ms(timing.election_min - timing.follower_lease()),
         election_timeout_max: ms(timing.follower_lease()),
         enable_pre_vote: Some(true),

@@ -6,7 +6,8 @@ use prost::Message;
 use super::*;
 use crate::files::scratch::ScratchDir;
 
-/// The frames of a transfer.
+/// The fuzz target whose input is the frames of a transfer. It gets 3,000 inputs, and may allocate 1 MiB for any of
+/// them.
 pub const SNAPSHOT: Target = Target::new("raft-snapshot", fuzz_transfer).rounds(3_000).allocates(1 << 20);
 
 /// Most files in one input.

@@ -62,7 +62,8 @@ pub(super) enum SendError {
 }
 
 impl SendError {
-    /// Classifies the receiver's error in reply to `Begin`. Refusals carry only a text, also those of 0.4.0.
+    /// Classifies the receiver's error in reply to `Begin` by its text, because a `Refusal` has no error code. Release
+    /// 0.4.0 sends the same texts.
     fn parse_refusal(reason: String) -> Self {
         if reason == RECEIVER_BUSY { SendError::NotBegun(reason) } else { SendError::TransferFailed(reason) }
     }
@@ -78,7 +79,8 @@ fn frame(body: Body) -> SnapshotFrame {
     SnapshotFrame { body: Some(body) }
 }
 
-/// Sends the current rows, and returns the receiver's vote once it has installed them.
+/// Sends the current rows, and returns the receiver's vote once it has installed them. In openraft, a vote is a term
+/// and its leader or candidate.
 pub(super) async fn send(
     client: &ReplicaClient,
     vote: Vote,
@@ -94,6 +96,7 @@ pub(super) async fn send(
     });
     let (prepared, files) = prepared.await.map_err(|e| e.to_string())?.map_err(|e| format!("checkpoint: {e}"))?;
     let CheckpointWithState { checkpoint, applied_state } = prepared;
+    // Tests can kill the process at such named points.
     crash::point("snapshot-made");
     // The rows may now include entries of a newer leader. They must not be sent under the older `vote`.
     if applied_state.last_applied.is_some_and(|id| id.leader_id.term > vote.leader_id.term) {
@@ -134,6 +137,7 @@ pub(super) async fn send(
         Ok(Ok(Body::Have(have))) if have.bytes.len() == files.len() => have.bytes,
         // The receiver has these entries already, or knows a later leader.
         Ok(Ok(Body::Installed(SnapshotInstalled { vote: Some(vote) }))) => {
+            // Before a replica's message is used, this node must have a durable record that the replica has sent one.
             client.factory.host.record_sender(client.target_replica_id)?;
             return Ok(vote.into());
         }
@@ -369,7 +373,8 @@ async fn receive_and_install<H: Host>(
         .map_err(|e| format!("check a snapshot: {e}"))?;
     crash::point("snapshot-sealed");
     let snapshot = openraft::Snapshot { meta, snapshot: SnapshotData::Received { dir } };
-    // Keep the guard until the installation ends, so that no other transfer replaces its files.
+    // Keep `guard` until the installation ends, so that no other transfer replaces its files.
+    // The gate rejects the call if openraft's main task, its core, is being stopped.
     let _entered = replica.core_gate.enter().map_err(|e| e.to_string())?;
     let response = replica.raft.install_full_snapshot(vote, snapshot).await;
     Ok(response.map_err(|e| e.to_string())?.vote)

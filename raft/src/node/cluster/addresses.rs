@@ -49,7 +49,8 @@ impl NodeInner {
     pub(crate) fn change_member_address(self: &Arc<Self>, member: Member) -> BoxFuture<'_, Result<(), ChangeError>> {
         async move {
             let action = Action::Readdress(member.clone().into());
-            // The member is asked first, and at its new address, so that its refusal leaves everything as it was.
+            // The member is asked first, and at its new address, so that its rejection leaves everything as it was. The
+            // request names partition 0, of which every node has a replica.
             let body = Body::AdminRequest(action.clone().into());
             match self.send_control_request(member.node, &member.peer_endpoint, 0, body, COMMIT_TIMEOUT * 3).await {
                 Ok(Body::AdminReply(reply)) if reply.permanent => {
@@ -93,6 +94,7 @@ impl NodeInner {
         others.sort_unstable();
         others.dedup();
         let replies = others.iter().map(|(node, address)| {
+            // `Here` is the announcement. It concerns the whole node, and is sent with partition 0.
             let action = Action::Here(self.config.member.clone().into());
             self.send_control_request(
                 *node,
@@ -177,6 +179,7 @@ async fn store_new_addresses(node: &NodeInner, group: &GroupInner) {
     let moved = members.nodes().map(|(id, member)| (*id, member, node.with_current_addresses(member)));
     let moved: BTreeMap<u64, Member> =
         moved.filter(|(_, stored, current)| *stored != current).map(|(id, _, current)| (id, current)).collect();
+    // More than one configuration means that another membership change is in progress (joint consensus).
     if moved.is_empty() || members.get_joint_config().len() > 1 {
         return;
     }

@@ -21,7 +21,7 @@ use crate::node::leaders::spread;
 use crate::replica::RunningReplica;
 use crate::status::Health;
 use crate::types::{BOOTSTRAP_REPLICA_SEQUENCE, Entry, Member, Membership, TypeConfig, Vote, log_id, replica_id};
-use crate::wire::admin_reply::Result as Kind;
+use crate::wire::admin_reply::Result as AdminResult;
 use crate::wire::admin_request::Action;
 use crate::wire::{self, AdminReply};
 
@@ -45,9 +45,11 @@ impl BootstrapLayout {
 
     /// Returns the node that initializes each group, which becomes its first leader.
     fn first_leaders(&self) -> Vec<u64> {
+        // Voter sets are nested if, of any two, one contains the other, as when every node has every partition.
         if spread::are_voter_sets_nested(&self.voters) {
             self.voters.iter().enumerate().map(|(partition, voters)| voters[partition % voters.len()]).collect()
         } else {
+            // The zeros mean that no operator has pinned a leader.
             spread::preferred_leaders(&self.voters, &vec![0; self.voters.len()])
         }
     }
@@ -86,7 +88,8 @@ pub(crate) async fn bootstrap(
         let wait_until = tokio::time::Instant::now() + node.config.wait_before_bootstrap;
         let reported_ids = check_no_earlier_contact(node, &layout.members).await?;
         check_same_layout(node, &layout).await?;
-        // A cluster that has grown beyond the initial members can only be found by its calls.
+        // A cluster may already exist on nodes that are not among the initial members. This node cannot ask those, so
+        // it waits in case one of them calls it.
         node.stop.run_until_cancelled(tokio::time::sleep_until(wait_until)).await.ok_or_else(shutting_down)?;
         let id = choose_cluster_id(node, &layout.members[0], &reported_ids).await?;
         node.check_no_cluster_conflict()?;
@@ -196,8 +199,9 @@ async fn check_no_earlier_contact(node: &Arc<NodeInner>, members: &[Member]) -> 
     *node.initial_members.write() = members.to_vec();
     node.cluster_id.is_bootstrapping.store(true, Ordering::SeqCst);
     let asked = members.iter().filter(|member| member.node != me).map(|member| async move {
+        // `Heard` asks whether the member ever got a message from a replica of this node.
         let reply = ask_until_answered(node, member, Action::Heard(replica_id(me, BOOTSTRAP_REPLICA_SEQUENCE))).await?;
-        match reply.has_result(Kind::No) {
+        match reply.has_result(AdminResult::No) {
             true => Ok(reply.cluster_id),
             false => Err(Error::DataLost { node: me, peer: member.node }),
         }
@@ -205,8 +209,10 @@ async fn check_no_earlier_contact(node: &Arc<NodeInner>, members: &[Member]) -> 
     try_join_all(asked).await
 }
 
-/// Returns the id of the cluster, which the `first` member chooses. `reported_ids` are the ids that the others have
-/// reported. Returns 0 if a member is choosing one already; the cluster then gets its id by agreement.
+/// Returns the id of the cluster. The `first` member, which has the lowest node id, chooses it, and the others copy it.
+///
+/// `reported_ids` are the ids that the other members have reported: 0 if one has no id, and `None` if it is choosing
+/// one already. Returns 0 if a member is choosing and none has an id; the cluster then gets its id by agreement.
 async fn choose_cluster_id(node: &Arc<NodeInner>, first: &Member, reported_ids: &[Option<u64>]) -> Result<u64, Error> {
     if let Some(id) = reported_ids.iter().flatten().find(|id| **id != 0) {
         return Ok(*id);
@@ -223,7 +229,7 @@ async fn choose_cluster_id(node: &Arc<NodeInner>, first: &Member, reported_ids: 
             ask_until_answered(node, first, Action::HasReplica(replica_id(first.node, BOOTSTRAP_REPLICA_SEQUENCE)))
                 .await?;
         let id = reply.cluster_id.unwrap_or(0);
-        if id != 0 || reply.has_result(Kind::Ok) {
+        if id != 0 || reply.has_result(AdminResult::Ok) {
             return Ok(id);
         }
         node.stop.run_until_cancelled(tokio::time::sleep(RETRY_DELAY / 5)).await.ok_or_else(shutting_down)?;
@@ -240,7 +246,7 @@ async fn check_same_layout(node: &Arc<NodeInner>, layout: &BootstrapLayout) -> R
     let ours = wire::Bootstrap { replica: replica_id(node.id(), BOOTSTRAP_REPLICA_SEQUENCE), layout: layout.digest() };
     for member in layout.members.iter().filter(|member| member.node != node.id()) {
         let reply = ask_until_answered(node, member, Action::Bootstrap(ours)).await?;
-        if !reply.has_result(Kind::Ok) {
+        if !reply.has_result(AdminResult::Ok) {
             return Err(Error::Config { field: "members", reason: format!("node {} {}", member.node, reply.reason) });
         }
     }
@@ -269,7 +275,7 @@ async fn ask_until_answered(node: &Arc<NodeInner>, member: &Member, action: Acti
     let mut warned = false;
     loop {
         let error = match node.send_admin(member, 0, action.clone(), REQUEST_TIMEOUT).await {
-            Ok(reply) if reply.has_result(Kind::Busy) => "it has not begun to bootstrap".to_owned(),
+            Ok(reply) if reply.has_result(AdminResult::Busy) => "it has not begun to bootstrap".to_owned(),
             Ok(reply) => return Ok(reply),
             Err(error) => error.to_string(),
         };
@@ -293,6 +299,7 @@ async fn initialize_group(node: &Arc<NodeInner>, group: &GroupInner, layout: &Bo
     // A signal cancels the bootstrap, and openraft logs an error if this call is cancelled. So it gets its own task.
     let task_replica = replica.clone();
     let is_initialized = tokio::spawn(async move {
+        // Every call to openraft passes this gate, which closes before the replica stops.
         let _entered = task_replica.core_gate.enter()?;
         task_replica.raft.is_initialized().await
     });
@@ -302,8 +309,9 @@ async fn initialize_group(node: &Arc<NodeInner>, group: &GroupInner, layout: &Bo
     let deadline = Instant::now() + VOTERS_TIMEOUT;
     for member in layout.members.iter().filter(|member| voters.contains(&member.node)) {
         while Instant::now() < deadline {
+            // A member that is willing to lead has its replica running.
             let ready = node.send_admin(member, group.partition, Action::MayLead(true), REQUEST_TIMEOUT).await;
-            if ready.is_ok_and(|reply| reply.has_result(Kind::Ok)) {
+            if ready.is_ok_and(|reply| reply.has_result(AdminResult::Ok)) {
                 break;
             }
             tokio::time::sleep(RETRY_DELAY).await;

@@ -57,7 +57,7 @@ async fn with_timeout<T>(what: &str, limit: Duration, work: impl Future<Output =
         .map_err(|_| ChangeError::TimedOut(format!("{what} took more than {limit:?}")))
 }
 
-/// Changes the membership if it is still the one in `raft_metrics`.
+/// Changes the membership if it is still the one in `raft_metrics`. Replicas that lose their vote leave the group.
 pub(crate) async fn change(
     replica: &RunningReplica,
     raft_metrics: &RaftMetrics<TypeConfig>,
@@ -82,6 +82,7 @@ pub(crate) async fn change_with_demotion(
             demote_to_learners,
             [precondition]
         )));
+        // Only in tests that crash the node in Raft's joint state, in which both the old and the new voters decide.
         if crash::is_armed("move-joint") {
             // openraft leaves the joint state only when `change` is polled again.
             let joint = wait.metrics(|m| m.membership_config.get_joint_config().len() > 1, "a joint membership");
@@ -119,6 +120,7 @@ pub(crate) async fn add_voter(node: &Arc<NodeInner>, group: &GroupInner, member:
     let _guard = group.membership_lock.try_lock().map_err(|_| ChangeError::Busy)?;
     let (_, raft_metrics) = require_leader(group)?;
     let membership = raft_metrics.membership_config.membership();
+    // Two sets of voters (the joint state) mean that another change is unfinished.
     if membership.get_joint_config().len() > 1 {
         return Err(ChangeError::Busy);
     }

@@ -1,4 +1,7 @@
-//! The members of the cluster and of its groups: bootstrap, additions, moves and removals.
+//! The members of the cluster and of its Raft groups: bootstrap (`founding`), additions, moves and removals.
+//!
+//! `old_copy` stops a node that runs on an older copy of its data directory. `stale` deletes replicas that are not
+//! members of their group.
 
 pub(crate) mod addresses;
 pub(crate) mod cluster_id;

@@ -21,7 +21,7 @@ use crate::node::cluster::membership::{self, COMMIT_TIMEOUT};
 use crate::node::host::NodeInner;
 use crate::node::leaders::balance;
 use crate::types::{Leader, Member, TypeConfig, has_caught_up, is_elected_leader, node_of_replica};
-use crate::wire::admin_reply::Result as Kind;
+use crate::wire::admin_reply::Result as AdminResult;
 use crate::wire::admin_request::Action;
 use crate::{crash, metrics, wire};
 
@@ -50,6 +50,7 @@ impl NodeInner {
             for voter in voters {
                 members.push(self.await_member(*voter).await?.into());
             }
+            // `Place` makes the leader call `set_voters`.
             self.send_to_leader(partition, Action::Place(wire::Members { members })).await
         }
         .boxed()
@@ -90,7 +91,7 @@ pub(crate) async fn join_as_learner(
 ) -> Result<(), ChangeError> {
     let _guard = begin_change(group).await?;
     if membership::find_replica(&require_leader(group)?.1, &member)?.is_none() {
-        // Override any announcement from an earlier membership of this node.
+        // If the node was a member before, the address that it announced then must not be used any more.
         node.record_announced_address(member.clone());
     }
     let id = ensure_replica(node, group, &member, Duration::ZERO).await?;
@@ -106,6 +107,8 @@ pub(crate) async fn set_voters(
     wanted: &[Member],
 ) -> Result<(), ChangeError> {
     let _guard = begin_change(group).await?;
+    // Remove the learners that are not to become voters. Partition 0 keeps them, because every node has a replica of
+    // it.
     if group.partition != 0 {
         let (_, raft_metrics) = require_leader(group)?;
         let learners = raft_metrics.membership_config.membership().learner_ids();
@@ -124,6 +127,7 @@ pub(crate) async fn set_voters(
     if old_voters == voters {
         return Ok(());
     }
+    // Crash points let tests interrupt the move after each step.
     crash::move_step("move-admitted").await;
     for (member, id) in replicas {
         wait_for_catch_up(node, group, member, id).await?;
@@ -193,7 +197,7 @@ fn is_voter(raft_metrics: &RaftMetrics<TypeConfig>, id: u64) -> bool {
 
 async fn has_replica(node: &Arc<NodeInner>, group: &GroupInner, member: &Member, id: u64) -> Result<bool, ChangeError> {
     match node.send_admin(member, group.partition, Action::HasReplica(id), REQUEST_TIMEOUT).await {
-        Ok(reply) if reply.has_result(Kind::No) => Ok(false),
+        Ok(reply) if reply.has_result(AdminResult::No) => Ok(false),
         Ok(reply) => admin::into_result(Ok(reply)).map(|()| true),
         Err(error) => Err(ChangeError::no_response(member.node, &error)),
     }
@@ -211,6 +215,7 @@ pub(crate) async fn wait_for_catch_up(
 ) -> Result<(), ChangeError> {
     let started_at = Instant::now();
     let mut responded_at = Instant::now();
+    // Forget earlier failures to send a snapshot to this learner.
     require_leader(group)?.0.outgoing_copies.clear_failures(id);
     let is_done = |latest: &RaftMetrics<TypeConfig>| {
         is_voter(latest, id) || (has_caught_up(latest, id) && has_replied_recently(group, latest, id))

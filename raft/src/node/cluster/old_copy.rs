@@ -64,8 +64,8 @@ impl CounterTask {
         }
     }
 
-    /// Updates and returns the key of this directory in the map of counters, or `None` without a replica of partition
-    /// 0. The key changes when the node joins a cluster. See `Counters` in `peer.proto`.
+    /// Updates and returns the id of this directory in the map of counters, or `None` without a replica of partition 0.
+    /// The id changes when the node joins a cluster. See `Counters` in `peer.proto`.
     fn refresh_directory_key(&self) -> Result<Option<u64>, Error> {
         let current = self.node.group_dir(0).read_current_file()?.filter(|current| current.replica_id != 0);
         let key = current.map(|current| current.replica_id ^ (self.node.cluster_id.get() >> 32));

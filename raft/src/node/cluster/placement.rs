@@ -59,6 +59,7 @@ impl NodeInner {
     }
 
     async fn fetch_placement(self: &Arc<Self>, group: &GroupInner) -> Result<Placement, ChangeError> {
+        // The `true` has no meaning: a protobuf `oneof` needs a value.
         let reply = self.ask_leader(group.partition, Action::Describe(true)).await?;
         let view = reply.group.ok_or(Malformed("order_reply.group")).and_then(GroupView::try_from);
         let view = view.map_err(|error| ChangeError::Refused(error.to_string()))?;

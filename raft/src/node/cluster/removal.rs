@@ -41,7 +41,7 @@ impl NodeInner {
         self.groups.iter().any(|group| group.has_live_leader())
     }
 
-    /// Returns whether the newest membership of partition 0 that another node has lacks this node.
+    /// Asks the other nodes for their membership of partition 0, and returns whether the newest one lacks this node.
     async fn is_unlisted_by_peers(self: &Arc<Self>) -> bool {
         if self.groups.iter().all(|group| group.running_replica().is_err()) {
             return false;
@@ -63,6 +63,7 @@ impl NodeInner {
     }
 
     async fn fetch_partition_zero_view(self: &Arc<Self>, member: &Member) -> Option<GroupView> {
+        // Asks for the member's view of partition 0. The `true` only fills the Protobuf field.
         let reply = self.send_admin(member, 0, Action::Describe(true), REPLY_TIMEOUT).await.ok()?;
         GroupView::try_from(reply.group?).ok()
     }

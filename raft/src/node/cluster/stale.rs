@@ -14,7 +14,7 @@ use crate::node::cluster::membership;
 use crate::node::host::NodeInner;
 use crate::status::Health;
 use crate::types::Member;
-use crate::wire::admin_reply::Result as Kind;
+use crate::wire::admin_reply::Result as AdminResult;
 use crate::wire::admin_request::Action;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -30,7 +30,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             let guard = node.replica_lock.lock().await;
             let request = node.send_admin(&leader, group.partition, Action::IsMember(replica), REPLY_TIMEOUT);
             let Some(reply) = node.stop.run_until_cancelled(request).await else { return };
-            if reply.is_ok_and(|reply| reply.has_result(Kind::No))
+            if reply.is_ok_and(|reply| reply.has_result(AdminResult::No))
                 && let Err(error) = node.delete_replica_locked(&guard, group, replica).await
             {
                 tracing::warn!(partition = group.partition, %error, "cannot delete a removed replica");
@@ -39,7 +39,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
     }
 }
 
-/// Returns the replica on this node and the group's leader, if the leader does not list that replica.
+/// Returns the id of the replica on this node and the group's leader, if the leader does not list that replica.
 fn unlisted_replica(node: &NodeInner, group: &GroupInner) -> Option<(u64, Member)> {
     let hint = group.fresh_leader_hint()?;
     let replica = match group.health() {

@@ -19,7 +19,7 @@ use crate::node::host::NodeInner;
 use crate::node::leaders::spread;
 use crate::store::CompactionBacklog;
 use crate::types::{Member, TypeConfig};
-use crate::wire::admin_reply::Result as Kind;
+use crate::wire::admin_reply::Result as AdminResult;
 use crate::wire::admin_request::Action;
 
 /// How long a group must have had the same leader before the balancer moves it.
@@ -27,13 +27,15 @@ const LEADER_AGE_MIN: Duration = Duration::from_secs(5);
 
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Most transfers at once. On a sick node each may wait for a timeout, so they must not all wait in turn.
+/// The maximum number of concurrent transfers. On an unhealthy node each may wait for a timeout, so they must not run
+/// one after another.
 const TRANSFERS_MAX: usize = 16;
 
 /// Asks a member whether it agrees to lead the group.
 pub(crate) async fn agrees_to_lead(node: &Arc<NodeInner>, group: &GroupInner, member: &Member) -> bool {
+    // The value in `MayLead` is ignored.
     let reply = node.send_admin(member, group.partition, Action::MayLead(true), REQUEST_TIMEOUT).await;
-    reply.is_ok_and(|reply| reply.has_result(Kind::Ok))
+    reply.is_ok_and(|reply| reply.has_result(AdminResult::Ok))
 }
 
 /// Returns the voter with the smallest lag that is ready and agrees to lead.
@@ -80,7 +82,8 @@ pub(crate) fn drain_before_shutdown(node: &Arc<NodeInner>) -> BoxFuture<'_, Vec<
             let still_led = transfer_all(node).await;
             let groups = still_led.iter().map(|partition| &*node.groups[*partition as usize]);
             let transferable: Vec<_> = groups.filter(|group| !other_voters(node, group).is_empty()).collect();
-            // An election may be finishing right now, so it takes two consecutive rounds to be done.
+            // This node may be winning an election right now, so two consecutive iterations must find nothing to
+            // transfer.
             if transferable.is_empty() && was_done {
                 return still_led;
             }
@@ -111,7 +114,7 @@ async fn has_successor(node: &Arc<NodeInner>, group: &GroupInner) -> bool {
     let requests =
         others.iter().map(|member| node.send_admin(member, group.partition, Action::MayLead(true), REQUEST_TIMEOUT));
     let replies: Vec<_> = futures::future::join_all(requests).await.into_iter().flatten().collect();
-    (replies.len() + 1) * 2 > others.len() + 1 && replies.iter().any(|reply| reply.has_result(Kind::Ok))
+    (replies.len() + 1) * 2 > others.len() + 1 && replies.iter().any(|reply| reply.has_result(AdminResult::Ok))
 }
 
 /// Once a second until the node stops: updates gauges, finishes interrupted membership changes, moves leaders, and
@@ -122,6 +125,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
     let mut leading_since: Vec<Option<(u64, Instant)>> = vec![None; node.groups.len()];
     let mut interval = tokio::time::interval(Duration::from_secs(1));
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    // The candidacy is whether this node is fit and willing to lead.
     let mut candidacy = node.candidacy.subscribe();
     loop {
         tokio::select! {
@@ -155,7 +159,8 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             if leading_since.is_none_or(|(led_term, _)| led_term != term) {
                 *leading_since = Some((term, Instant::now()));
             }
-            // A leader that was elected in the middle of a membership change may have lost its vote by finishing it.
+            // A leader that was elected in the middle of a membership change may no longer be a voter after finishing
+            // it.
             let is_voter = raft_metrics.membership_config.voter_ids().any(|id| id == raft_metrics.id);
             if !is_voter {
                 transfer_to_best_voter(&node, group).await;
@@ -210,6 +215,7 @@ impl PreferredLeaders {
             .map(|group| group.placement().map(|placement| placement.voters).unwrap_or_default())
             .collect();
         let pins: Vec<u64> = node.pinned_leaders.iter().map(|pin| pin.load(Ordering::Relaxed)).collect();
+        // The sets are nested while every node has every partition, also while a node is being added or removed.
         if spread::are_voter_sets_nested(&voters) {
             PreferredLeaders::FullyReplicated(voters, pins)
         } else {

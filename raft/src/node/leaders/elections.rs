@@ -28,6 +28,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
         let write_latency = node.write_latency();
         for group in &node.groups {
             let Ok(replica) = group.running_replica() else { continue };
+            // A late tick shows that this node stalled, which must not count as silence of the leader.
             if tick_delay >= timing.heartbeat {
                 replica.leader_contact.discount_own_stall(tick_delay);
             }
@@ -37,6 +38,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             }
             replica.update_election_permission(avoids_leadership, we_lead);
             group.publish_contacting_leader(&replica);
+            // `None` if this node does not lead the group.
             let since_quorum = group.time_without_quorum();
             // A leader that pauses its appends and heartbeats looks dead, so that its followers elect another one.
             let wants_pause = since_quorum

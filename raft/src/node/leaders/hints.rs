@@ -66,6 +66,7 @@ fn own_hint(group: &GroupInner) -> Option<GroupView> {
 }
 
 fn send(node: &NodeInner, led_groups: Vec<(&GroupInner, GroupView)>) {
+    // Every node has a replica of partition 0, so its members are all nodes of the cluster.
     let Some(members) = node.groups[0].best_known_membership() else { return };
     let is_voter =
         |view: &GroupView, node: u64| view.membership.voter_ids().any(|voter| node_of_replica(voter) == node);

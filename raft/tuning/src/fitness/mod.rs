@@ -52,7 +52,7 @@ pub struct LocalState {
     pub can_serve_in_minority: bool,
 }
 
-/// A node's attitude to leadership.
+/// Whether a node should lead partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Candidacy {
     Willing,
@@ -76,6 +76,7 @@ pub struct FitnessMonitor {
     round: u64,
     skips_probes: bool,
     own_report: Report,
+    /// A score that rises in each round with slow writes, and falls in the others.
     disk_suspicion: Suspicion,
     peers: BTreeMap<u64, Peer>,
     findings: BTreeMap<u64, Finding>,
@@ -89,13 +90,14 @@ struct Peer {
     answered_rounds: [u64; 2],
     /// The latest round trip to its peer port.
     round_trip_ms: u64,
+    /// A score that rises in each round with a late probe, and falls in the others.
     link_suspicion: Suspicion,
     report: Option<Report>,
     /// The round in which the peer's latest message arrived.
     contact_round: u64,
 }
 
-/// A cause that the rule has found in each of the latest rounds.
+/// The reason why a node seems unfit, and the number of consecutive rounds in which it has seemed so.
 #[derive(Debug)]
 struct Finding {
     cause: UnfitCause,
@@ -170,7 +172,8 @@ impl FitnessMonitor {
         self.round
     }
 
-    /// Returns whether every port has answered a probe of this round, and this node is neither busy nor suspicious.
+    /// Returns whether every port has answered a probe of this round, this node is not busy, and it suspects no disk or
+    /// link.
     fn is_uneventful(&self) -> bool {
         let is_prompt =
             |peer: &Peer| peer.answered_rounds == [self.round; 2] && peer.link_suspicion == Suspicion::default();
@@ -192,8 +195,9 @@ impl FitnessMonitor {
             let busy_ms = their_delay_ms.max(self.own_report.task_delay_ms).saturating_mul(TASK_SWITCHES_PER_PROBE);
             let excused_rounds =
                 (busy_ms.saturating_add(best_link_ms * 2) / self.round_ms).min(PROBE_ROUNDS_MAX.into());
+            // The number of rounds since the newest probe that each port has answered.
             let [peer_port, client_port] = peer.answered_rounds.map(|answered| self.round - answered);
-            // No lease depends on the client port, so it may take twice as long.
+            // A leader's lease does not depend on the client port, so that port may take twice as long.
             let is_late = peer_port > excused_rounds || client_port > excused_rounds + 1;
             peer.link_suspicion.record_round(is_late && !self.skips_probes);
         }
@@ -235,7 +239,8 @@ impl FitnessMonitor {
     /// Returns why a node is unfit, if it is.
     pub fn unfit_cause(&self, node: u64) -> Option<UnfitCause> {
         let finding = self.findings.get(&node)?;
-        // The reports are not of the same instant. While a node fails or recovers, they may show only one of its links.
+        // The reports are from different instants. While a node fails or recovers, they may show only one of its links
+        // as bad. So a single bad link must last longer before it counts.
         let rounds_needed = if matches!(finding.cause, UnfitCause::ConnectionToPeer(_)) { 9 } else { 3 };
         (finding.rounds >= rounds_needed).then_some(finding.cause)
     }

@@ -31,7 +31,7 @@ pub struct Report {
 pub(super) struct Suspicion(pub u32);
 
 impl Suspicion {
-    /// From this level, a link counts when the rule chooses which node to blame.
+    /// From this level, a network link counts in the choice of which node to blame for a fault.
     pub const DOUBT: Suspicion = Suspicion(4);
     /// From this level, the link or disk counts as faulty.
     const FAULT: Suspicion = Suspicion(12);

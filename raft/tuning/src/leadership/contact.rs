@@ -18,6 +18,8 @@ pub struct LeaderContact<I = Instant> {
     started_at: I,
     /// When this replica last led, or else started.
     last_led_at: Mutex<I>,
+    /// Whether this replica may have acknowledged a leader before its restart. That grants a *lease*: a promise not to
+    /// vote for another node for some time.
     may_have_granted_lease: bool,
 }
 
@@ -36,7 +38,8 @@ struct LastMessage<I> {
 }
 
 impl<I: openraft_rt::Instant> LeaderContact<I> {
-    /// Creates the state of a replica that starts now. One that ran before with other voters `may_have_granted_lease`.
+    /// Creates the state of a replica that starts now. Set `may_have_granted_lease` if it has run before, in a group
+    /// with other voters.
     pub fn new(timing: Timing, may_have_granted_lease: bool) -> Self {
         LeaderContact {
             last_message: Mutex::default(),

@@ -12,8 +12,9 @@ const PUNCTUAL_TICKS_MIN: u64 = 50;
 
 /// Decides at which ticks of a node its leaders send heartbeats. A node ticks once per [`Timing::heartbeat`].
 ///
-/// Heartbeats are most of an idle partition's cost, so a leader skips every second one while its lease can spare it.
-/// All leaders of a node skip the same ticks, and share a packet at the others.
+/// Heartbeats are most of an idle partition's cost, so a leader skips every second one if its leader lease is long
+/// enough. That lease is the time for which it may act after a majority has acknowledged it. All leaders of a node skip
+/// the same ticks, and share a packet at the others.
 #[derive(Debug, Default)]
 pub struct HeartbeatSchedule {
     punctual_ticks: u64,

@@ -3,10 +3,10 @@
 //! The leader of partition 0 chooses it when every member has replied that it has none, and the others copy it from
 //! that leader.
 //!
-//! Two leaders must not choose different ids. So a leader confirms its term after the last reply, and from then until
-//! it has stored the id, its own replies carry `None`, which makes any other leader try again later. A later leader
-//! therefore finds the chosen id, unless the node that chose it is no longer a member. In that case no node copies it
-//! from that node either.
+//! Two leaders must not choose different ids. So a leader confirms its term after the last reply. From then until it
+//! has stored the id, its own replies have `cluster_id: None` instead of `Some(0)`, which makes any other leader try
+//! again later. A later leader therefore finds the chosen id, unless the node that chose it is no longer a member. In
+//! that case no node copies it from that node either.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,13 +50,14 @@ async fn fetch_id_from_leader(node: &Arc<NodeInner>) -> Option<u64> {
 }
 
 async fn find_or_choose_id(node: &Arc<NodeInner>, raft_metrics: &RaftMetrics<TypeConfig>) -> Option<u64> {
-    // A removal that is not committed may be undone.
+    // Ask the members of the committed membership too, because a removal that is not committed may be undone.
     let all = raft_metrics.committed_membership_config.nodes().chain(raft_metrics.membership_config.nodes());
     let others: BTreeMap<u64, &Member> =
         all.map(|(_, member)| (member.node, member)).filter(|(id, _)| *id != node.id()).collect();
     let replies =
         futures::future::join_all(others.values().map(|member| request_partition_zero_view(node, member))).await;
-    // A member without partition 0 may be an initial member that is about to choose the id.
+    // A member without partition 0 may be an initial member that is about to choose the id. It counts as `None`
+    // (unknown), like a member that does not reply.
     let ids = replies.into_iter().map(|reply| reply.filter(|reply| reply.group.is_some())?.cluster_id);
     let ids: Vec<Option<u64>> = ids.collect();
     if let Some(id) = ids.iter().flatten().find(|id| **id != 0) {
@@ -71,6 +72,8 @@ async fn find_or_choose_id(node: &Arc<NodeInner>, raft_metrics: &RaftMetrics<Typ
     (latest_metrics.current_term == raft_metrics.current_term).then(super::random)
 }
 
+/// Asks a member about partition 0. The reply carries the member's cluster id, and its result is `Ok` only if the
+/// member is the confirmed leader. The value in `Describe` is ignored.
 async fn request_partition_zero_view(node: &Arc<NodeInner>, member: &Member) -> Option<AdminReply> {
     node.stop.run_until_cancelled(node.send_admin(member, 0, Action::Describe(true), REPLY_TIMEOUT)).await?.ok()
 }

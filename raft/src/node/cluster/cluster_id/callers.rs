@@ -1,4 +1,4 @@
-//! Rejects callers from another cluster of the same name.
+//! Rejects connections of Raft peers (*callers*) from another cluster of the same name.
 //!
 //! An initial member that has lost its data may bootstrap a second cluster, and every write that it acknowledges is
 //! then missing from the real one. So an initial member stops when an unknown node counts it as a member. It records
@@ -21,7 +21,8 @@ enum CallerDecision {
     StopThisNode,
 }
 
-/// Decides on a caller whose id is not `own_cluster_id`. `is_known` tells whether it is or was a node of this cluster.
+/// Decides on a caller that has not presented this node's cluster id. A cluster id of 0 means that there is none yet.
+/// `is_known` returns whether the caller is or was a node of this cluster.
 fn decide_on_caller(
     own_cluster_id: u64,
     is_initial_member: bool,
