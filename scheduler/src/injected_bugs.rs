@@ -45,7 +45,7 @@ pub enum Bug {
     RaisesFloorTooFar,
     /// A new leader ignores a retry lane until a new retry arrives there.
     ForgetsRetryLane,
-    /// A rate-limited lane waits forever for its first release to finish.
+    /// A rate-limited lane waits forever for the first move of its released mark to finish.
     ForgetsRelease,
     /// A rate limit holds within each poll, but not over time.
     IgnoresRate,
@@ -94,13 +94,13 @@ pub enum Bug {
     RetriesMissingChannel,
     /// A call that times out and is then redirected to another leader is reported as not executed.
     ForgetsTimeOut,
-    /// A slot count made before a snapshot is applied to the wheel built after it.
+    /// The counts from a wheel slot's split that began before a snapshot are applied to the wheel built after it.
     CountsForNextWheel,
     /// The server counts a lease that an executor returns as a failed attempt.
     ReleaseUsesAttempt,
     /// A snooze counts as a failed attempt.
     SnoozeUsesAttempt,
-    /// Work that was taken back is dispatched again as a first delivery.
+    /// A delivery that the leader took back from an executor is dispatched again as a first delivery.
     ForgetsTakeBack,
     /// An abort claims "never delivered" whenever no attempt has failed.
     ClaimsNeverDelivered,

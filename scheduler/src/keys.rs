@@ -1,9 +1,8 @@
 //! The key layout of a partition's store. A key is one tag byte followed by big-endian fields, so that byte order
 //! equals logical order. A released tag keeps its meaning forever.
 //!
-//! The rows with one tag are a **table**. The comment on each tag reads "key fields → value". A **run** records many
-//! successes of first attempts in one row; other triggers end **individually**. The **sweep** deletes rows whose
-//! retention has passed.
+//! The rows with one tag are a **table**. The comment on each tag reads "key fields → value". A trigger ends
+//! **individually** if its end is not recorded in a run. "Visible until" is the end of a row's retention.
 
 use sha2::{Digest, Sha256};
 
@@ -16,7 +15,7 @@ pub const META: u8 = 0x01;
 pub const TOPIC_NAME: u8 = 0x02;
 /// Topic number → names and settings.
 pub const TOPIC: u8 = 0x03;
-/// Lane → its marks.
+/// Lane → its floor and its released mark.
 pub const LANE: u8 = 0x04;
 /// (lane, due, generation) → trigger.
 pub const TRIGGER: u8 = 0x10;
@@ -49,7 +48,7 @@ pub const ERASURE: u8 = 0x1c;
 pub const LINKED_COUNT: u8 = 0x1d;
 /// Hash of (namespace, id) → the counts of a parent's children, until they are final.
 pub const CHILDREN: u8 = 0x1e;
-/// Hash of (namespace, concurrency key) → the key's limit and holders.
+/// Hash of (namespace, concurrency key) → the key's limit, and the triggers that hold its slots.
 pub const CONCURRENCY_KEY: u8 = 0x1f;
 /// (hash of a concurrency key, due, first generation) → a trigger that waits for a slot.
 pub const CONCURRENCY_QUEUE: u8 = 0x20;

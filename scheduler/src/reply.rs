@@ -43,7 +43,7 @@ pub enum Reply {
     AlreadyDecided(Receipt),
     /// To Complete: the id has another generation now. To Retry, Fail: a newer attempt or generation exists.
     Superseded,
-    /// To CompleteRun.
+    /// To CompleteRun, which completes many triggers of a lane at once.
     RunDecided {
         /// The positions that did not count, for example because they had already ended. Sorted.
         rejected: Vec<Position>,
@@ -75,7 +75,7 @@ pub struct Receipt {
     pub executor: String,
     /// Attempt that ended it, counted from 1; 0 when it never fired.
     pub attempt: u32,
-    /// Token of the delivery that ended it.
+    /// The fencing token of the delivery that ended it.
     pub token: Option<Token>,
 }
 
@@ -177,7 +177,7 @@ pub enum Refusal {
     /// A field is invalid. The server validates requests first, but apply does not rely on that.
     #[error("{field}: {expected}")]
     Invalid { field: &'static str, expected: &'static str },
-    /// The trigger with this id cannot be linked, or closed.
+    /// The trigger with this id cannot be used as a dependency or a parent, or cannot be closed for further children.
     #[error("{id} {problem}")]
     Link { id: String, problem: LinkProblem },
     /// One operation of a Transact was rejected, so none was applied.
@@ -223,10 +223,11 @@ pub enum Effect {
     Ended { lane: LaneId, position: Position },
     /// A fired row was aborted: an executor that works on it should stop. [`Effect::Ended`] follows.
     Aborted { lane: LaneId, position: Position },
-    /// The marks of this lane, or the settings or the share of its topic, changed.
+    /// The floor or the released mark of this lane changed, or the settings or the share of its topic did.
     LaneChanged { lane: LaneId },
     /// The settings of a namespace changed to these.
     NamespaceChanged(Box<SetNamespace>),
-    /// A command changed the visible state of a trigger. Firing by the watermark alone has no such effect.
+    /// A command changed the visible state of a trigger or a business record. Firing by the watermark alone has no such
+    /// effect.
     NotifyWatchers { namespace: Arc<str>, id: String },
 }

@@ -6,6 +6,7 @@
 //!
 //! A leader writes at a higher level only after every member has reported that its build supports it. From then on, an
 //! older build halts at startup, at a snapshot or at an entry, instead of applying data that it does not understand.
+//! Since the leader chooses the level, an option that holds it back would need no change of format.
 //!
 //! Only the previous release can be in one cluster with this one, so a leader never writes below [`LEVEL_PREVIOUS`].
 //! Apply keeps the behaviour of all lower levels, because the logs of older releases are replayed.
@@ -32,7 +33,8 @@ pub const FEATURE_LEVEL: u32 = LEVEL_0_5;
 /// The previous release, which is the only one that a rolling upgrade can start from.
 pub const RELEASE_PREVIOUS: &str = "0.4.0";
 
-/// The level of [`RELEASE_PREVIOUS`]. A handler needs no gate for this level or a lower one.
+/// The level of [`RELEASE_PREVIOUS`]. Leaders never write below it, so an API handler may use the features of this
+/// level or a lower one without a check.
 pub const LEVEL_PREVIOUS: u32 = LEVEL_0_4;
 
 static ACTS_AS_NEXT_RELEASE: AtomicBool = AtomicBool::new(false);

@@ -137,8 +137,8 @@ impl Driver {
         }
     }
 
-    /// Extends the leases of an executor that has no stream, and adopts those from an earlier term. With `not_started`,
-    /// they are adopted as offers: deliveries that the executor must still claim before it runs them.
+    /// Extends the leases of an executor that has no stream, and adopts those from an earlier term. With
+    /// `adopt_as_offers`, the executor must still claim the adopted deliveries before it runs them.
     pub fn extend_leases_without_stream(
         &mut self,
         now: Now,
@@ -149,6 +149,7 @@ impl Driver {
         rows: &dyn Read,
     ) -> Result<ExtendResult, StoreError> {
         let mut result = self.dispatcher.extend_leases(now, leases);
+        // `lost` has the leases that could not be extended. They may be from an earlier term.
         if !result.lost.is_empty() {
             // A session without topics can adopt leases, but receives no deliveries.
             let hello = Hello {
@@ -181,8 +182,8 @@ impl Driver {
         rows: &dyn Read,
     ) -> Result<(), StoreError> {
         for outcomes in outcomes.chunk_by(|one, next| one.lease.namespace == next.lease.namespace) {
-            // Leave out work that the executor released. A release is not in the log, so the earlier leader may have
-            // reused its concurrency slot already.
+            // Leave out work that the executor released (gave back). That is not recorded in the log, so the earlier
+            // leader may have reused its concurrency slot already.
             let started = outcomes.iter().filter(|outcome| !matches!(outcome.result, WorkResult::Release { .. }));
             let leases = started.map(|outcome| outcome.lease.clone()).collect();
             self.extend_leases_without_stream(
@@ -190,6 +191,7 @@ impl Driver {
                 executor.clone(),
                 outcomes[0].lease.namespace.clone(),
                 leases,
+                // The work has run, so it is not adopted as offers.
                 false,
                 rows,
             )?;

@@ -1,7 +1,8 @@
 //! Tracks when triggers are due in a replica, by updating its timing wheel from the entries that it applies.
 //!
 //! The wheel counts distant triggers in coarse slots, such as hours. When such a slot comes near, it is **split** into
-//! finer ones, whose counts are read from the rows.
+//! finer ones, whose counts are read from the rows. Every replica splits, although only a leader needs seconds and
+//! milliseconds.
 
 use std::sync::Arc;
 
@@ -85,6 +86,7 @@ impl DueTracker {
         for row in read::minute_counts(rows)? {
             wheel.load_minute(row.lane, row.minute, signed(row.count));
         }
+        // `follow_ups_end` is 0 if no follow-ups are queued.
         *self =
             DueTracker { wheel, rebuild_count: self.rebuild_count + 1, has_unfinished_work: meta.follow_ups_end > 0 };
         Ok(())

@@ -6,8 +6,9 @@ use scheduler::command::{Change, Command, Kind, When};
 use scheduler::lane::Generation;
 use scheduler::time::Timestamp;
 
-/// Generation numbers reserved for a business command: its own, and one for each trigger that it schedules. A command
-/// about a single record schedules at most seven. Others use [`Commands::with_room_for_triggers`].
+/// Each trigger that an entry creates needs a generation number, and an entry has a limited supply of them. A business
+/// command reserves this many: its own, and one for each trigger that it schedules. A command about a single record
+/// schedules at most seven. Others use [`Commands::with_room_for_triggers`].
 const BUSINESS_GENERATIONS: usize = 8;
 
 /// Returns how many of the entry's generation numbers the command may need. A command that can create a dead letter

@@ -72,8 +72,8 @@ pub struct CompleteRun {
     /// For each further position, the difference between its token counter and the previous one.
     #[prost(sint64, repeated, tag = "7")]
     pub counter_deltas: Vec<i64>,
-    /// The id of each position, preceded by one byte for its length. They spare apply a read of the rows. Empty and
-    /// ignored below feature level 3.
+    /// The trigger id of each position, preceded by one byte for its length. With them, apply does not have to read the
+    /// rows. Empty and ignored below feature level 3.
     #[prost(bytes = "bytes", tag = "8")]
     pub ids: Bytes,
 }
@@ -98,7 +98,7 @@ pub struct Retry {
     /// `retry_after_ms` can only lengthen the backoff. Ignored below feature level 4.
     #[prost(bool, tag = "6")]
     pub retry_after_is_minimum: bool,
-    /// Neither this delivery nor an earlier one had an effect. Ignored below feature level 4.
+    /// Neither this delivery nor an earlier one had a side effect. Ignored below feature level 4.
     #[prost(bool, tag = "7")]
     pub no_effect: bool,
     /// The next attempt is due now, whatever `retry_after_ms` says. Ignored below feature level 4.

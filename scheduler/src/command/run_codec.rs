@@ -16,7 +16,7 @@ use super::{CompleteRun, Token};
 pub struct Success {
     pub position: Position,
     pub executor: Arc<str>,
-    /// Counter of the delivery's token.
+    /// The counter of the delivery's fencing token.
     pub token_counter: u64,
 }
 

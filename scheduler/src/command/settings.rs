@@ -16,8 +16,8 @@ pub struct SetTopic {
 
 /// Resets the settings of a topic, and deletes the topic if all its triggers have ended. Ended triggers stay readable.
 ///
-/// It is never rejected because of a trigger, so that all partitions get the same settings. Such a trigger counts as
-/// scheduled after the deletion.
+/// An unfinished trigger keeps the topic, as if it had been scheduled after the deletion. It does not cause a
+/// rejection, so that all partitions get the same settings.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct DeleteTopic {
     #[prost(string, tag = "1")]
@@ -28,8 +28,8 @@ pub struct DeleteTopic {
     /// than a stored version.
     #[prost(uint64, tag = "3")]
     pub version: u64,
-    /// The [stamp](super::SetPause::stamp) of a resume, or 0 for a topic without a stamp. A newer pause stays, and
-    /// keeps the topic.
+    /// The deletion also resumes the topic, with this [stamp](super::SetPause::stamp), which is 0 for a topic without
+    /// one. A newer pause stays in force, and the topic is then not deleted.
     #[prost(uint64, tag = "4")]
     pub pause_stamp: u64,
 }
@@ -39,14 +39,14 @@ pub struct TopicSettings {
     /// While set, nothing fires after the point in the log where the pause was applied.
     #[prost(bool, tag = "1")]
     pub paused: bool,
-    /// The lease of each delivery.
+    /// The duration of each delivery's lease.
     #[prost(uint64, tag = "2")]
     pub lease_ms: u64,
     /// Every field must be set.
     #[prost(message, optional, tag = "3")]
     pub retry: Option<RetryPolicy>,
-    /// This partition's even share of the rate limit, in thousandths of a trigger per second. 0 means unlimited. A
-    /// stored [`Share`](super::Share) replaces the even shares.
+    /// This partition's part of the rate limit when that is divided evenly, in thousandths of a trigger per second. 0
+    /// means unlimited. A stored [`Share`](super::Share) replaces the even shares.
     #[prost(uint64, tag = "4")]
     pub rate_milli_per_second: u64,
     /// This partition's even share of the concurrency limit. 0 means unlimited.
@@ -64,7 +64,7 @@ pub struct TopicSettings {
     /// The details of the pause, if there is one. Since feature level 2.
     #[prost(message, optional, tag = "9")]
     pub pause: Option<Pause>,
-    /// The lateness target for deliveries. 0 means the server's default. Since feature level 2.
+    /// How late a delivery may be and still count as on time. 0 means the server's default. Since feature level 2.
     #[prost(uint64, tag = "10")]
     pub lateness_target_ms: u64,
     /// The longest that one attempt may take; 0 is unlimited. Since feature level 3.

@@ -26,7 +26,8 @@ pub struct Share {
     /// Its part of the concurrency limit, in deliveries.
     #[prost(message, required, tag = "4")]
     pub concurrency: LimitPart,
-    /// Its part of the rate limit, in [units](crate::shares::rate_units).
+    /// Its part of the rate limit, as a number of the equal [units](crate::shares::rate_units) into which that limit is
+    /// divided.
     #[prost(message, required, tag = "5")]
     pub rate: LimitPart,
     /// The executors with streams that may hold leases, sorted.

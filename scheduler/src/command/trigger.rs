@@ -43,7 +43,7 @@ pub struct Schedule {
     /// The action if the id is taken. This field and the next two are ignored below feature level 2.
     #[prost(enumeration = "IfExists", tag = "12")]
     pub if_exists: i32,
-    /// The request id of a replacement: 16 bytes, or empty.
+    /// The request id that makes replacing an existing trigger idempotent: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "13")]
     pub request_id: Bytes,
     /// W3C trace context, or empty.

@@ -9,7 +9,8 @@ use crate::record::Meta;
 use crate::store::StoreError;
 
 impl Dispatcher {
-    /// Proposes an abort. Its result is returned in [`super::Action::Results`] with sequence number 0.
+    /// Proposes an abort. Its result is returned to the caller `from` in [`super::Action::Results`], with sequence
+    /// number 0.
     ///
     /// `generation` is the trigger's generation as the caller last read it. If no leader has delivered that generation,
     /// the dispatcher withholds it until the log has decided, and the receipt then states that it was never delivered.
@@ -51,8 +52,8 @@ impl Dispatcher {
         self.leases.insert(Lease::new(row, id.into(), "".into()));
     }
 
-    /// Notifies the executor of a row that it has lost the lease. An executor without a stream finds out at its next
-    /// extension.
+    /// Notifies the executor of a row that it has lost the lease. An executor that polls, and so has no stream, finds
+    /// out when it next extends the lease.
     pub(super) fn queue_lease_revocation(&mut self, lane: LaneId, position: Position) {
         let Some(held) = self.leases.at(lane, position).filter(|held| held.is_working()) else { return };
         let Some(session) = self.sessions.get(held.session).filter(|session| !session.is_poll) else { return };

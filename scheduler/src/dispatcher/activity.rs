@@ -56,7 +56,7 @@ pub struct MinuteActivity {
     pub handlers: u32,
 }
 
-/// The failed attempts whose errors have the same group text.
+/// The failed attempts whose errors are similar: [`error_group`] reduces them to the same text.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ErrorCount {
     #[prost(string, tag = "1")]
@@ -101,7 +101,7 @@ impl MinuteActivity {
         self.handlers = self.handlers.max(other.handlers);
     }
 
-    /// Counts an attempt that ran from `first_ms` to `last_ms`, which is in this minute.
+    /// Counts an attempt that ran from `dispatch_ms` to `outcome_ms`, which is in this minute.
     pub fn count_attempt(&mut self, first_ms: u64, last_ms: u64, is_saturated: bool) {
         let second = |ms: u64| ms.saturating_sub(self.start_ms) / 1_000;
         self.busy_seconds |= (2 << second(last_ms)) - (1 << second(first_ms));
@@ -157,8 +157,8 @@ impl Dispatcher {
         active.map(|topic| (topic.info.clone(), std::mem::take(&mut topic.activity_minutes))).collect()
     }
 
-    /// Returns the topics in which rows are held or have become due since the last call, each with its number of held
-    /// rows. The first call returns all topics.
+    /// Returns the topics that have leased rows, or rows that have become due since the last call, each with its number
+    /// of leased rows. The first call returns all topics.
     pub fn take_due_topics(&mut self) -> BTreeMap<TopicId, u64> {
         let take_if_due = |topic: &mut TopicState| {
             let held = topic.lanes.iter().map(|lane| lane.leased_positions.len() as u64).sum();

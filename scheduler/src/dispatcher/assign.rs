@@ -32,9 +32,9 @@ pub(super) struct Member {
     pub session: SessionId,
     /// Number of shards that it owns.
     pub shard_count: u32,
-    /// The value of `owned` that was last sent to the executor.
+    /// The `shard_count` that was last sent to the executor.
     announced_count: Option<u32>,
-    /// Since when rows have been waiting for it while it has no credit.
+    /// Since when fired triggers have been waiting for it while it has no credit.
     pub overloaded_since: Option<Uptime>,
     seed: u64,
 }
@@ -66,6 +66,7 @@ impl ShardAssignment {
         let owner = self.owner(shard)?;
         let turn = attempt.saturating_sub(1) as usize % self.members.len();
         let Some(turn) = turn.checked_sub(1) else { return Some(owner) };
+        // The other members take their turns in descending order of their weight for this shard.
         let others = (0..self.members.len()).filter(|&index| index != owner);
         let mut others: Vec<_> = others.map(|index| (Reverse(self.members[index].weight(shard)), index)).collect();
         Some(others.select_nth_unstable(turn).1.1)
@@ -106,7 +107,8 @@ impl ShardAssignment {
         }
         match &mut self.members[..] {
             [] => return,
-            // A unary poll is nearly always the only member, so skip the hashing.
+            // An executor that polls, instead of keeping a stream open, is nearly always the only member. Skip the
+            // hashing.
             [only] => {
                 only.shard_count = SHARDS.into();
                 return self.owner_by_shard.resize(SHARDS.into(), 0);

@@ -7,7 +7,7 @@
 //! floor
 //!   e e e e H e e e e e e r r      e: ended, H: held by a slow attempt, r: ready
 //!   '-----'   '---------'
-//!  RaiseFloor    Clear
+//!  RaiseFloor  ClearCompleted
 //! ```
 
 use std::collections::BTreeSet;
@@ -23,13 +23,14 @@ use crate::store::StoreError;
 use crate::time::Timestamp;
 use crate::upgrade::LEVEL_0_2;
 
-/// Maximum number of unfinished rows within the range of one Clear command.
+/// Maximum number of unfinished rows within the range of one `ClearCompleted` command.
 const UNFINISHED_ROWS_MAX: usize = 64;
 /// Shorter stretches of ended rows stay until the floor passes them.
 const CONSECUTIVE_ROWS_MIN: u32 = 64;
 
-/// To remove a row, every replica reads it again, which slows down a burst of deliveries. So a lane whose floor can
-/// rise waits for this multiple of `Config::floor_rows`, or for [`Dispatcher::raise_floors`].
+/// `Config::floor_rows` is the most rows that one command removes. To remove a row, every replica reads it again, which
+/// slows down a burst of deliveries. So a lane whose floor can rise waits until this multiple of `floor_rows` has
+/// ended, or for [`Dispatcher::raise_floors`].
 const POSTPONE_FACTOR: u64 = 8;
 
 /// A proposed removal of rows from a lane.
@@ -67,8 +68,8 @@ impl Removal {
 }
 
 impl LaneState {
-    /// Returns how many rows must end before a removal starts by itself. Removal behind a slow attempt is never
-    /// postponed, because one Clear covers too few rows to catch up later.
+    /// Returns how many rows must end before a removal starts by itself. Removal of the rows after a slow attempt is
+    /// never postponed, because one `ClearCompleted` covers too few rows to catch up later.
     fn removal_threshold(&self, floor_rows: u64, watermark: Timestamp) -> u64 {
         let can_raise_floor = self.ended_before(watermark) > self.marks.floor;
         if can_raise_floor { floor_rows.saturating_mul(POSTPONE_FACTOR) } else { floor_rows }

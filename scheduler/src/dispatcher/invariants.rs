@@ -1,6 +1,9 @@
 //! Checks the [invariants](super#invariants) of a dispatcher, in tests and in the simulation.
 //!
 //! The checks see only the dispatcher's memory. Models and history checkers compare its deliveries with the store.
+//!
+//! A *ready row* is a fired trigger that has been read into memory, and waits for an executor. A *member* is a session
+//! among which a topic's shards are divided.
 
 use super::lanes::LaneState;
 use super::proposals::Proposal;

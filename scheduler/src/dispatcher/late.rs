@@ -127,8 +127,9 @@ pub fn cause_of_late_delivery(timeline: &FirstDelivery) -> (LateCause, &'static 
         Some(WaitCause::Paused) => (LateCause::RateLimit, "paused"),
         Some(WaitCause::RateLimit) => (LateCause::RateLimit, "rate"),
         Some(WaitCause::Concurrency) => (LateCause::RateLimit, "concurrency"),
-        // A leader in its grace period is not serving yet.
+        // In its grace period, a new leader waits for executors to report their leases, and is not serving yet.
         Some(WaitCause::Grace) => (LateCause::NoLeader, "grace"),
+        // Too many reported outcomes were waiting for the log.
         Some(WaitCause::Undecided) => (LateCause::DispatchQueue, "undecided outcomes"),
         Some(WaitCause::Queued) | None => (LateCause::DispatchQueue, "queued"),
     };
@@ -167,13 +168,14 @@ fn overlap(one: (Timestamp, Timestamp), other: (Timestamp, Timestamp)) -> Delay 
 /// The dispatcher's records of lateness.
 #[derive(Debug)]
 pub(super) struct LatenessRecorder {
+    /// The delay after which a trigger counts as late.
     late_bound: Delay,
     /// A namespace whose triggers are not recorded.
     excluded_namespace: Option<Arc<str>>,
     leaderless_period: (Timestamp, Timestamp),
     /// The first log index of the term.
     first_index: u64,
-    /// Entries that were committed long after they were stamped, in log order: the index, and when the commit became
+    /// Entries that were committed long after their timestamp, in log order: the index, and when the commit became
     /// known.
     slow_commits: VecDeque<(u64, Timestamp)>,
     /// Triggers whose first attempt failed in this term.

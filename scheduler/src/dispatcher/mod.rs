@@ -12,7 +12,8 @@
 //! - A *row* is a stored trigger. It is *ready* when it was read into memory, and *held* while it has a lease.
 //! - The *look-ahead* is the limited space for the ready rows of a lane.
 //! - *Credit* is the number of further deliveries that an executor allows.
-//! - The *members* of a topic are the sessions among which its shards are divided.
+//! - A *session* is an executor's stream or unary poll. The *members* of a topic are the sessions among which its
+//!   shards are divided.
 //! - An outcome is *undecided* until its command is applied. A *run* is one command with many successes.
 //! - An *offer* is a delivery that uses no attempt until the executor *claims* it, when a handler starts.
 //! - A *suspect* is a job whose expired leases suggest that it crashes executors. It must run alone.
@@ -98,7 +99,7 @@ pub struct Dispatcher {
     config: Config,
     term: Term,
     grace_end: Uptime,
-    /// The end of [`Config::key_grace`], until it has passed.
+    /// The end of [`Config::concurrency_key_grace`], until it has passed.
     concurrency_key_grace_end: Option<Uptime>,
     watermark: Timestamp,
     topics: Topics,
@@ -136,7 +137,8 @@ struct TopicState {
     in_flight_by_shard: BTreeMap<u16, u32>,
     /// Paces firing under a rate limit.
     firing_bucket: TokenBucket,
-    /// The retries that have taken tokens from `firing_bucket` since they last let a lower priority go first.
+    /// Counts the retries that have taken tokens from `firing_bucket`. Retries regularly let a lower priority go first,
+    /// so that they cannot starve it.
     firing_debts: priority::RetryDebts,
     /// Paces deliveries, which matters when work fired before the limit was set or while no executor took it.
     delivery_bucket: TokenBucket,
@@ -146,7 +148,8 @@ struct TopicState {
     exhausted_in_poll: [u64; 3],
     /// When its last pause ended in this term.
     resumed_at: Timestamp,
-    /// Until this time, its suspects are snoozed without an offer, because one was not claimed.
+    /// Until this time, its suspects are snoozed (postponed) instead of being offered, because the offer of one was not
+    /// claimed.
     snoozes_suspects_until: Timestamp,
     /// Its work since the last call of [`Dispatcher::take_activity`].
     activity_minutes: Vec<MinuteActivity>,
@@ -253,6 +256,7 @@ impl Dispatcher {
             let settings = topic.settings;
             if existing.info.settings.paused && !settings.paused {
                 existing.resumed_at = now.time;
+                // Keep the partitions from all delivering at the same instant after the resume.
                 if let Some(rate) = even_rate_milli(&settings).filter(|_| existing.rate_share().is_none()) {
                     existing.delivery_bucket.stagger(now.uptime, rate, self.config.partition);
                 }
@@ -356,7 +360,7 @@ impl Dispatcher {
     }
 
     /// Processes the effects of an entry. Call it after [`Self::advance_watermark`] to the entry's time, and before
-    /// [`Self::decided`] for its commands.
+    /// [`Self::handle_decision`] for its commands.
     ///
     /// The caller must translate [`Effect::LaneChanged`] into [`Self::set_topic`] and [`Self::set_lane_marks`]. The
     /// positions of a run need not be listed as ended.

@@ -1,7 +1,6 @@
 //! Turns reported outcomes into commands. Successes of first attempts without a business command or an output are
-//! merged into runs, and every other outcome gets its own command. The executor receives a verdict when the log has
-//! decided. A *run* is one command that completes many triggers of a lane. A *verdict* states whether an outcome
-//! counted.
+//! merged into runs, and every other outcome gets its own command. When the command has been applied, the executor
+//! receives a *verdict*, which here means the response that states whether its outcome counted.
 
 use std::sync::Arc;
 
@@ -31,7 +30,8 @@ const SUCCESS_BYTES: usize = 16;
 
 impl Dispatcher {
     /// Processes the outcomes that an executor reports. Each gets one verdict in [`super::Action::Results`] once it is
-    /// durable. A release is answered at once, and so is an outcome other than success for a superseded delivery.
+    /// durable. A release, by which the executor returns a delivery without a result, is answered at once. So is an
+    /// outcome other than success for a superseded delivery.
     pub fn report_outcomes(&mut self, now: Now, from: Origin, executor: &Arc<str>, outcomes: Vec<Outcome>) {
         for outcome in outcomes {
             self.report_one(now, from, executor, outcome);
@@ -44,7 +44,7 @@ impl Dispatcher {
     }
 
     /// Returns whether these outcomes are a lone success whose commit no other job waits for. Call it before
-    /// [`report`](Self::report).
+    /// [`report_outcomes`](Self::report_outcomes).
     pub fn may_defer_commit(
         &self,
         from: Origin,
@@ -77,6 +77,7 @@ impl Dispatcher {
                 self.take_back(now, generation, effect);
             }
             let verdict = if is_current { Verdict::Accepted } else { Verdict::Superseded };
+            // A verdict that needed no log entry has no receipt, hence `None`.
             return self.sessions.queue_verdict(from, sequence, verdict, None);
         }
         let known_lease = self
@@ -198,7 +199,8 @@ impl Dispatcher {
         // If the business command of a success was rejected, nothing changed, and the executor decides what to
         // do next.
         let is_rejected = matches!(reply, Reply::Refused(refusal) if *refusal != Refusal::NotFound);
-        // A rejected withdrawal has no executor, so its work goes back into the lane.
+        // A withdrawal completes work that no executor has received. If it is rejected, no executor can continue, so
+        // the work goes back into the lane.
         let keeps_working = is_rejected && matches!(*command, Kind::Complete(_)) && !Withdrawal::is_proposal(command);
         // A command whose result was lost is proposed again. By then the row may be held for its next attempt,
         // so compare the tokens.
@@ -308,7 +310,8 @@ impl Dispatcher {
                     lane.is_removing = false;
                 }
             }
-            // The release may have been applied anyway. Repeat the same one, so that its tokens are taken only once.
+            // A `Release`, which advances the released mark of a rate-limited lane, may have been applied anyway.
+            // Repeat the same one, so that its rate tokens are taken only once.
             proposal @ (Proposal::Single { .. } | Proposal::Release { .. } | Proposal::Share { .. }) => {
                 self.proposals.repeat_at(after, proposal);
             }
@@ -362,7 +365,7 @@ fn count_fitting(successes: &[PendingSuccess], rows_max: usize) -> usize {
 }
 
 fn command_for(result: WorkResult, report: Option<DeliveryRef>, is_from_holder: bool) -> Kind {
-    // Only the current holder can know that no other executor has done the work.
+    // Only the executor with the current lease can know that no other executor has done the work.
     let verified_hints = |hints: RetryHints| RetryHints { no_effect: hints.no_effect && is_from_holder, ..hints };
     match result {
         WorkResult::Success { business, output } => {

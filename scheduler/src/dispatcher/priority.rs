@@ -1,14 +1,15 @@
-//! The order of a topic's lanes. A retry keeps the priority of its first attempt, but retries leave a share to the
-//! lower priorities: jobs that fail or snooze in a loop would otherwise starve them.
+//! The order of a topic's lanes. A retry keeps the priority of its first attempt. Jobs that fail or snooze in a loop
+//! could then starve the lower priorities, so retries regularly *yield* a delivery to them.
 
 use crate::lane::Class;
 
-/// Returns the index of a class in a topic's lanes, or `None` for the dead letters.
+/// Returns the index of a class in a topic's lanes, or `None` for dead letters and blocked triggers.
 pub(super) fn lane_index_of(class: Class) -> Option<usize> {
     Class::DELIVERABLE.iter().position(|other| *other == class)
 }
 
-/// Lane indexes by priority, highest first. Within a priority, a retry is ordered by its retry time.
+/// For each priority, highest first, the indexes of its first-attempt lane and its retry lane in
+/// [`Class::DELIVERABLE`]. Within a priority, a retry is ordered by its retry time.
 pub(super) const LANES_BY_PRIORITY: [&[usize]; 3] = [&[0, 4], &[1, 3], &[2, 5]];
 
 /// The indexes of the retry lanes that have a lower priority below them, by priority.

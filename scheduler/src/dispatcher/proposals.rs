@@ -33,14 +33,14 @@ pub(super) struct PendingSuccess {
 pub(super) enum Proposal {
     /// Merged successes of a lane, in order.
     Run { lane: LaneId, successes: Vec<PendingSuccess> },
-    /// One outcome. `held` is its lease. `to` is the caller that waits for the verdict, with its sequence number.
+    /// One outcome. `reply_to` is the caller that waits for the decision, with the outcome's sequence number.
     Single {
         command: Box<Kind>,
         lease: Option<(Generation, Token)>,
         attempt_info: Option<AttemptInfo>,
         to: Option<(Origin, u64)>,
     },
-    /// A release of rows in a rate-limited lane.
+    /// A move of a rate-limited lane's released mark to `to`, which lets `count` rows fire.
     Release { lane: LaneId, to: Position, count: u64 },
     /// A change of this partition's share of a topic's limits.
     Share { topic: TopicId },
@@ -52,7 +52,7 @@ pub(super) enum Proposal {
 pub(super) struct Proposals {
     in_flight: BTreeMap<ProposalTicket, Proposal>,
     last_ticket: u64,
-    /// Proposals and revocations for the next poll to return, in order.
+    /// Proposals, and revocations of leases, for the dispatcher's next poll to return, in order.
     actions: Vec<Action>,
     /// Proposals that failed, each with the time to try again.
     failed: VecDeque<(Uptime, Proposal)>,
@@ -69,8 +69,8 @@ impl Proposals {
         self.actions.push(Action::Propose { ticket, command });
     }
 
-    /// Proposes an outcome that is not merged with others. `to` is the caller that waits for the verdict, with its
-    /// sequence number.
+    /// Proposes an outcome that is not merged with others. `reply_to` is the caller that waits for the decision, with
+    /// the outcome's sequence number.
     pub fn propose_single(&mut self, command: Kind, lease: Option<&Lease>, to: Option<(Origin, u64)>) {
         self.count_new_outcome();
         let attempt_info = lease.map(AttemptInfo::of);

@@ -3,6 +3,9 @@
 //!
 //! Rates are in thousandths of a trigger per second. The *even* rate is this partition's part when the limit is divided
 //! equally. It applies until the partition has a [share](crate::shares).
+//!
+//! A *member* is an executor's session that takes the topic's work. A row is *ready* once it has been read from the
+//! store and queued for a member. The rows from a lane's `cursor` on are *unread*.
 
 use std::collections::BTreeSet;
 
@@ -108,6 +111,7 @@ impl LaneState {
     fn released_undelivered(&self, has_idle_member: bool) -> Option<u64> {
         let unread = match (self.marks.released, self.released_unread) {
             (Some(released), _) if released < self.cursor => 0,
+            // The cached count is valid while the cursor and the released mark have not moved.
             (Some(released), Some((cursor, to, count))) if (cursor, to) == (self.cursor, released) => count,
             (Some(_), _) => return None,
             (None, _) => 0,
@@ -197,8 +201,9 @@ impl RateLimiter {
             let has_idle_member = topic.has_idle_member(sessions);
             let mut tokens_left = if topic.is_rate_share_unusable() { 0 } else { topic.firing_bucket.fill(now, rate) };
             let mut releases = Vec::new();
-            // Lanes take from the bucket by priority, first attempts before retries. Retries leave some tokens to the
-            // lower priorities, and take them in a second pass if they are unused.
+            // Lanes take from the bucket by priority, first attempts before retries. So that retries cannot starve
+            // lower priorities, they build up a *debt* of tokens, which they leave in the bucket in the first pass
+            // (`yields`). They take those tokens in a second pass if they are unused.
             let by_priority = LANES_BY_PRIORITY.into_iter().flatten().map(|&index| (index, true));
             for (index, yields) in by_priority.chain(YIELDING_LANES.map(|index| (index, false))) {
                 let lane = &mut topic.lanes[index];

@@ -25,13 +25,15 @@ impl Dispatcher {
     /// Records that workers poll these topics. Returns their most urgent readiness, and the time at which it may change
     /// without an event.
     ///
-    /// Waiting polls have no session. Without this record, their topics would seem to wait for an executor.
+    /// A poll that waits for work has no session in the dispatcher. Without this record, its topics would seem to have
+    /// no executor.
     pub fn record_waiting_polls(
         &mut self,
         now: Uptime,
         namespace: &Arc<str>,
         topics: &[Arc<str>],
     ) -> (Readiness, Option<Uptime>) {
+        // In its grace period, a new leader waits for executors to report the leases that they hold.
         let grace = (now < self.grace_end).then_some(WaitCause::Grace);
         let mut readiness = Readiness::Empty;
         let mut changes_at = None;
@@ -58,8 +60,9 @@ impl Dispatcher {
         lanes.any(|lane| lane.id.class().is_retry() && lane.has_backlog())
     }
 
-    /// Removes the topics without work from the hello of a poll, so that its session costs nothing there. Topics with
-    /// shares stay, because a share records that workers poll. All stay if lost polls may return their work.
+    /// Removes the topics without work from the request (`hello`) of a poll, so that its session costs nothing in those
+    /// topics. Topics with shares stay, because a share records that workers poll. All stay if the request names
+    /// earlier polls whose responses were lost, because their work may become available again.
     pub fn omit_idle_topics(&self, hello: &mut Hello) {
         hello.topics.retain(|name| {
             let topic = self.topics.named(&hello.namespace, name);

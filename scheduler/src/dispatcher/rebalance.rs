@@ -1,4 +1,6 @@
-//! Moves rows that have waited too long for a busy executor to one that has credit.
+//! Moves fired triggers (rows) that have waited too long for a busy executor to one that has credit.
+//!
+//! A *member* is an executor of the topic. `free_credits` is indexed like the topic's members.
 
 use std::collections::BTreeMap;
 
@@ -92,7 +94,8 @@ impl TopicState {
         moves
     }
 
-    /// Returns the next member in the rotation that has credit, excluding the one that made the previous attempt.
+    /// Returns another member for a retry. Attempts rotate through the members, so this is the next one that has
+    /// credit, excluding the one that made the previous attempt.
     fn other_assignee(&self, row: &Row, free_credits: &[u32]) -> Option<usize> {
         let mut turns = (0..free_credits.len() as u32 - 1)
             .filter_map(|turn| self.shards.assignee(row.shard, row.rotation_number() + turn));

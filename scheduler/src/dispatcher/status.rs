@@ -22,11 +22,11 @@ pub struct Status {
     pub undecided_outcomes: usize,
     /// Number of rows that were dispatched and have not ended, whether or not their outcome was reported.
     pub held: usize,
-    /// The part of `held` whose executors have lost their stream. They may reconnect soon, or never.
+    /// The part of `dispatched` whose executors have lost their stream. They may reconnect soon, or never.
     pub disconnected_work: SessionlessWork,
-    /// The part of `held` that went to unary polls. The dispatcher cannot see whether it is being worked on.
+    /// The part of `dispatched` that went to unary polls. The dispatcher cannot see whether it is being worked on.
     pub polled_work: SessionlessWork,
-    /// Size of all ready rows.
+    /// Size of all ready rows: those that were read into memory but not dispatched.
     pub ready_bytes: usize,
     /// Number of deliveries in this term.
     pub delivered: u64,
@@ -104,7 +104,7 @@ impl Dispatcher {
         self.leases.at(lane, position).is_some()
     }
 
-    /// Returns the latest progress of the row at this position, if it is [held](Self::has_lease).
+    /// Returns the latest progress of the row at this position, if it [has a lease](Self::has_lease).
     pub fn progress(&self, lane: LaneId, position: Position) -> Option<&WorkProgress> {
         self.leases.at(lane, position)?.progress.as_deref()
     }
@@ -142,7 +142,8 @@ impl Dispatcher {
         }
     }
 
-    /// Counts the work in flight whose session is closed: that of polls, or else that of streams.
+    /// Counts the work in flight whose session is closed: that of polls if `polled` is true, and otherwise that of
+    /// streams.
     fn sessionless_work(&self, now: Now, polled: bool) -> SessionlessWork {
         let working: u32 = self.topics.values().map(|topic| topic.in_flight).sum();
         if working == self.sessions.iter().map(|(_, session)| session.in_flight).sum::<u32>() {
@@ -181,6 +182,7 @@ impl TopicState {
             namespace: self.info.namespace.clone(),
             topic: self.info.name.clone(),
             ready: lane.ready_count,
+            // Of a hot shard, only the first rows have been read.
             may_have_unread: lane.may_have_unread || !lane.hot_shards.is_empty(),
             held: lane.leased_positions.len(),
             oldest: [lane.leased_positions.first().copied(), lane.first_ready()].into_iter().flatten().min(),

@@ -71,6 +71,7 @@ impl Topics {
         self.get(&lane.topic()).map(|topic| &topic.info.namespace)
     }
 
+    /// Records that triggers of a lane may have become due, so that the dispatcher reads the lane again.
     pub fn mark_newly_due(&mut self, id: LaneId) {
         let Some(topic) = self.get_mut(&id.topic()) else {
             return;
@@ -96,6 +97,7 @@ impl Topics {
         }
     }
 
+    /// Returns when a job that began at `started` reaches its topic's maximum run time, or `Uptime::MAX` without one.
     pub fn max_run_deadline(&self, lane: LaneId, started: Uptime) -> Uptime {
         let max_run = self.get(&lane.topic()).and_then(|topic| topic.max_run_time());
         max_run.map_or(Uptime::MAX, |max_run| started.after(max_run))

@@ -1,4 +1,7 @@
 //! The inputs and outputs of the dispatcher.
+//!
+//! A *row* is a trigger as it is stored in a lane. It is *ready* when it has been read into memory and waits for an
+//! executor. An outcome is *undecided* until its command is applied. Here, a *verdict* is the response to an outcome.
 
 use std::sync::Arc;
 
@@ -30,7 +33,7 @@ pub struct Config {
     /// Maximum size of the ready rows of all lanes. Above it, only a lane without ready rows may read, and only a few
     /// rows. Default 64 MiB.
     pub ready_bytes_max: usize,
-    /// Maximum number of rows dispatched by one call of [`is_poll`](super::Dispatcher::is_poll). Default 4,096.
+    /// Maximum number of rows dispatched by one call of [`poll`](super::Dispatcher::poll). Default 4,096.
     pub poll_rows_max: usize,
     /// Maximum number of rows in one [`Action::Deliver`]. Default 512.
     pub batch_rows_max: usize,
@@ -139,7 +142,7 @@ pub struct Row {
     pub fired: FiringEntry,
     /// If the first delivery would be more than this late, the trigger is dead-lettered instead. Zero means no limit.
     pub skip_when_later: Delay,
-    /// How far its links have moved it past its own due time. Only the late policy counts this as lateness.
+    /// How far its links have moved it past its own due time. Only `skip_when_later` counts this as lateness.
     pub delay_by_links: Delay,
     /// Whether `value` has links, which may hold the outputs of dependencies.
     pub has_links: bool,
@@ -171,7 +174,7 @@ impl Row {
         self.attempt.saturating_add(self.snoozes)
     }
 
-    /// Returns whether its late policy forbids a first delivery this long after its position's time. Apply checks the
+    /// Returns whether `skip_when_later` forbids a first delivery this long after its position's time. Apply checks the
     /// same condition for SkipLate.
     pub(super) fn is_too_late(&self, overdue: Delay) -> bool {
         let allowed_ms = self.skip_when_later.as_millis();
@@ -496,7 +499,7 @@ pub struct ProposalTicket(pub u64);
 pub enum Action {
     /// Send deliveries to an executor, in order.
     Deliver { session: SessionId, deliveries: Vec<Delivery> },
-    /// Propose a command, then call [`decided`](super::Dispatcher::decided) once with the ticket.
+    /// Propose a command, then call [`handle_decision`](super::Dispatcher::handle_decision) once with the ticket.
     Propose { ticket: ProposalTicket, command: Kind },
     /// Send verdicts. Drop them if the origin is gone.
     Results { to: Origin, results: Vec<OutcomeResult> },

@@ -44,6 +44,7 @@ impl Dispatcher {
         let report =
             Some(DeliveryRef { namespace, id, generation: generation.number(), token: None, attempt, executor });
         let command = Complete { delivery: report, business_command: business, output: Bytes::new() };
+        // `None`: no caller waits for the reply to this proposal.
         self.proposals.propose_single(Kind::Complete(command), self.leases.get(generation), None);
         Ok(true)
     }

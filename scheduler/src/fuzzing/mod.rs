@@ -87,6 +87,7 @@ fn fuzz_values(bytes: &[u8]) -> bool {
     }
     if let Ok(run) = Run::decode(bytes) {
         assert_eq!(run_visible_until(bytes).expect("part of a run that was read"), run.visible_until);
+        // A place is a trigger's index in the entry that scheduled it.
         for place in run.places().filter_map(|place| u16::try_from(place).ok()) {
             let (group, item) = run.find_item(place).expect("a place of the run");
             let _ = (group.executor(item), group.token(item), group.fired());

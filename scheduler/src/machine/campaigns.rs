@@ -26,9 +26,11 @@ use super::PartitionWriter;
 /// One of the counts of a [`Campaign`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum CampaignCount {
+    /// Neither ended nor a dead letter.
     Waiting,
     Dead,
     Completed,
+    /// Ended as a dead letter.
     Dropped,
     Cancelled,
 }

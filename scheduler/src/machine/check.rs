@@ -34,6 +34,7 @@ pub(super) fn schedule(command: &Schedule, level: u32) -> Result<(Class, When), 
     let class = Class::from_priority(command.priority)
         .ok_or(Refusal::Invalid { field: "priority", expected: "high, normal or low" })?;
     if let Some(policy) = &command.retry {
+        // `true`: a trigger may leave fields at 0, to inherit them from its topic.
         retry_policy(policy, true)?;
     }
     let lateness_max_ms = command.skip_when_later_ms;
@@ -152,6 +153,7 @@ pub(super) fn topic_settings(settings: &TopicSettings) -> Result<(), Refusal> {
     retry_policy(policy, false)?;
     let max_run = settings.max_run_ms;
     require(max_run == 0 || (1_000..=7 * DAY_MS).contains(&max_run), "limits.max_run_time", "0, or 1 s..7 d")?;
+    // The unit is a thousandth of a trigger per second.
     require(settings.rate_milli_per_second <= 1_000_000_000, "limits.rate_per_second", "at most 1,000,000")?;
     require((1_000..=400 * DAY_MS).contains(&settings.retention_ms), "limits.retention", "1 s..400 d")
 }

@@ -47,9 +47,9 @@ struct ExistingRuns {
 /// Appends the successes of one command to a run.
 struct RunBuilder {
     run: Run,
-    /// The number of groups that the run had before this command.
+    /// The number of groups that the run had before this command. A group has successes that one log entry has fired.
     groups_before: usize,
-    /// The entry that fired the last success, and that success's token counter.
+    /// The entry that fired the last success, and the counter of that success's fencing token.
     last_fired: Option<FiringEntry>,
     last_counter: u64,
 }
@@ -175,6 +175,7 @@ impl ApplyContext<'_, '_> {
                     if (!links.parent.is_empty() || links.children.is_some())
                         && self.partition.feature_level >= LEVEL_0_5
                     {
+                        // `None`: the hash of the id has not been computed yet.
                         self.complete(individual_completion(&namespace, &id, success), None)?;
                         continue;
                     }

@@ -1,11 +1,11 @@
 //! The state of the entry that is being applied, divided by ownership.
 //!
 //! ```text
-//! ApplyContext          commands about triggers, which may touch every part
-//! ├─ PartitionWriter    rows, topics, caches and effects; enough for topics, lane marks and the sweep
-//! ├─ FollowUpQueue      deferred moves of linked triggers; a Linker borrows it with the writer
-//! ├─ CampaignChanges    changes to the counts of campaigns, written at the end of the entry
-//! └─ RequestWindow      the rules for duplicate requests; it reads and writes no row
+//! ApplyContext            commands about triggers, which may touch every part
+//! ├─ PartitionWriter      rows, topics, caches and effects; enough for topics, lane marks and the sweep
+//! ├─ FollowUpQueue        deferred moves of linked triggers; a Linker borrows it with the writer
+//! ├─ CampaignChanges      changes to the counts of campaigns, written at the end of the entry
+//! └─ DeduplicationWindow  the rules for duplicate requests; it reads and writes no row
 //! ```
 //!
 //! A function takes only the parts that it needs.

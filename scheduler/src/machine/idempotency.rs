@@ -4,7 +4,8 @@
 //! A request id has 16 bytes. A UUIDv7 contains its creation time, so it is rejected if it is too old to be recognised
 //! as a duplicate. Any other request id is remembered for the same window, counted from when it was applied.
 //!
-//! A replacement or a Transact has **content**, whose hash, the **fingerprint**, is stored with its request id.
+//! A Schedule that may replace a trigger, or a Transact, has **content**, whose hash, the **fingerprint**, is stored
+//! with its request id.
 
 use bytes::Bytes;
 
@@ -21,7 +22,7 @@ use super::{ApplyContext, CommandError, REQUEST_WINDOW, invalid};
 /// Maximum number of requests remembered per id. They take about 3 KiB.
 pub(crate) const REMEMBERED_REQUESTS_MAX: usize = 32;
 
-/// The same limit below [`LEVEL_0_2`].
+/// The same limit below [`LEVEL_0_2`], which is feature level 2, that of release 0.2.
 const REMEMBERED_REQUESTS_MAX_AT_LEVEL_1: usize = 4;
 
 const REQUEST_ID_BYTES: usize = 16;

@@ -15,7 +15,8 @@ use super::{CommandError, PartitionWriter, invalid};
 /// Maximum number of rows that one RaiseFloor or ClearCompleted may cover.
 const FLOOR_ROWS_MAX: usize = 100_000;
 
-/// Returns the lane with this number and its marks. Rejects the command if the topic does not exist.
+/// Returns the lane with this number and its marks. Rejects a lane of an unknown topic, a blocked lane, and a lane that
+/// the feature level does not have.
 pub(super) fn require_lane(
     partition: &PartitionWriter<'_, '_>,
     number: u32,
@@ -37,7 +38,8 @@ pub(super) fn raise_floor(partition: &mut PartitionWriter<'_, '_>, command: Rais
     if floor <= marks.floor {
         return Ok(Reply::Done);
     }
-    // Later commands must be able to insert rows at or after the floor.
+    // Later commands must be able to insert rows at or after the floor. `current_position` is that of a new trigger
+    // that is due now.
     if floor > partition.current_position() {
         return Err(invalid("due", "not after the watermark"));
     }
@@ -46,6 +48,7 @@ pub(super) fn raise_floor(partition: &mut PartitionWriter<'_, '_>, command: Rais
         return Err(invalid("due", "behind at most 100,000 rows, all of them ended"));
     }
     partition.overlay.delete_range(&keys::trigger(lane, marks.floor), &keys::trigger(lane, floor));
+    // Also delete the rows that `record_release` wrote for these positions.
     if read::has_key_between(partition.overlay, &keys::release(lane, Position::MIN), &keys::release(lane, floor))? {
         partition.overlay.delete_range(&keys::release(lane, Position::MIN), &keys::release(lane, floor));
     }
@@ -54,6 +57,8 @@ pub(super) fn raise_floor(partition: &mut PartitionWriter<'_, '_>, command: Rais
 }
 
 /// Removes completed rows that lie between unfinished ones. Their outcomes stay in their runs.
+///
+/// Every range delete slows down later scans, so it removes only sequences of at least `consecutive_rows_min` rows.
 pub(super) fn clear_completed(
     partition: &mut PartitionWriter<'_, '_>,
     command: ClearCompleted,

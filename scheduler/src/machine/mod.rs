@@ -264,7 +264,8 @@ impl<D: Domain> Machine<D> {
             overlay.put(&keys::fire_record(now), encode_fire_record(index));
             self.cache.record_firing(FiringEntry { time: now, index });
         }
-        // Lower levels did not record their erasures, so the entry that reaches level 4 counts as one.
+        // Nodes scrub their files after each recorded erasure of personal data. Lower levels did not record erasures,
+        // so the entry that reaches level 4 counts as one.
         if (old_meta.feature_level + 1..=entry_level).contains(&LEVEL_0_4) && erasure::may_have_happened(&*overlay)? {
             overlay.put(&keys::erasure(index), encode_erasure_time(now));
         }
@@ -286,6 +287,7 @@ impl<D: Domain> Machine<D> {
                 entry.feature_level, self.supported_level
             ));
         }
+        // A generation has 52 bits for the index.
         if index <= applied || index >= 1 << 52 {
             return Err(format!("entry has index {index}, after {applied}"));
         }
@@ -427,6 +429,8 @@ fn apply_command(
             let namespace = command.delivery.as_ref().map(|report| report.namespace.clone());
             let business = command.business_command.clone();
             let reply = context.complete(command, hash)?;
+            // `Decided` means that this command completed the trigger, so a duplicate does not run the business command
+            // again.
             if let Some(namespace) = namespace
                 && !business.is_empty()
                 && matches!(reply, Reply::Decided(_))

@@ -43,6 +43,7 @@ pub fn backoff(policy: &RetryPolicy, generation: Generation, attempt: u32) -> De
         }
         delay = next_delay;
     }
+    // The percentage is stored plus one, because 0 means "inherit from the topic".
     let percent = policy.jitter_percent_plus_one.saturating_sub(1).min(100);
     let jitter_max = (u128::from(delay) * u128::from(percent) / 100) as u64;
     let jitter = mix(generation.number() ^ u64::from(attempt) << 57) % (jitter_max.saturating_add(1));

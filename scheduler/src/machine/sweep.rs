@@ -1,5 +1,6 @@
-//! The sweep: deletes counters of past minutes, and ids, runs (rows of many successes) and campaigns past their
-//! retention. It also deletes the fire records, which map times to log entries, that no trigger needs.
+//! The sweep: deletes the timing wheel's counters of past minutes, and ids, runs and campaigns past their retention. It
+//! also deletes the fire records that no trigger needs. A fire record names the log entry that moved the watermark to a
+//! given time.
 //!
 //! Readers derive visibility from the watermark, so the sweep only frees space and never changes a reply. A pass begins
 //! when the watermark enters a new minute, and does a bounded amount of work per entry until it is finished.
@@ -65,7 +66,8 @@ pub(super) fn continue_sweep(
     Ok(())
 }
 
-/// Deletes up to `max` ids that ended individually and are past their retention. Returns whether none is left.
+/// Deletes up to `max` ids of triggers that ended outside a run and are past their retention. Returns whether none is
+/// left.
 fn sweep_ids(partition: &mut PartitionWriter<'_, '_>, max: usize) -> Result<bool, StoreError> {
     let mut expired_ids: Vec<(Timestamp, IdHash, Vec<u8>)> = Vec::new();
     let end = keys::expiry(partition.now.next(), IdHash([0; 16]));
@@ -99,7 +101,7 @@ fn sweep_lanes(partition: &mut PartitionWriter<'_, '_>, sweep: &mut SweepProgres
             return Ok(false);
         }
         budget = budget.saturating_sub(2 * SEEK_COST);
-        // Once for each topic, at its first lane.
+        // Once for each topic, at its first lane: flag the topic if it is empty, so that its number can be reused.
         if lane.class() == Class::High {
             budget = budget.saturating_sub(update_idle_flag(partition, lane.topic())? * SEEK_COST);
         }
@@ -138,8 +140,8 @@ pub(super) fn first_due(
     Ok(first.flatten().map(|position| position.due))
 }
 
-/// Deletes the runs at the start of a lane whose retention has passed, never beyond the floor, and moves the
-/// `forgotten` mark past them. Returns whether it finished within the budget.
+/// Deletes the runs at the start of a lane whose retention has passed, never beyond the floor. Then advances the lane's
+/// `forgotten` mark, before which every trigger is past its retention. Returns whether it finished within the budget.
 fn sweep_runs(partition: &mut PartitionWriter<'_, '_>, lane: LaneId, budget: &mut usize) -> Result<bool, StoreError> {
     assert!(lane.class() < Class::Retry, "{lane:?} is not a lane of first attempts");
     let marks = partition.topics.lane_marks(lane);

@@ -33,13 +33,14 @@ pub(crate) struct PartitionWriter<'s, 'o> {
     /// The number within the entry that a generation created now gets. See [`Generation::place_in_entry`].
     place_in_entry: usize,
     next_place: usize,
-    /// The number of commands after the current one. A place must stay free for each.
+    /// The number of commands after the current one. Each needs one of the entry's generations.
     commands_left: usize,
 }
 
 /// The state to restore if a command is rejected.
 pub(crate) struct Savepoint {
     overlay: overlay::Savepoint,
+    /// The result of `Topics::savepoint`.
     topics: usize,
     effects: usize,
     next_place: usize,
@@ -234,7 +235,8 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
         self.overlay.put(&keys::id(hash), record.encode());
     }
 
-    /// Writes a history row, and the row by which it is swept at `until`.
+    /// Writes the history row of a trigger that ended outside a run, and the expiry row by which the sweep deletes it
+    /// at `until`.
     pub(super) fn put_history(
         &mut self,
         hash: IdHash,

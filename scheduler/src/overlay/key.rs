@@ -1,5 +1,5 @@
-//! The overlay's key type. It compares as a few integers, and needs no allocation if it is short, as nearly all keys
-//! are.
+//! The key type of the overlay, the write buffer on top of the store. It compares as a few integers, and needs no
+//! allocation if it is short, as nearly all keys are.
 
 /// Number of bytes stored inline.
 const HEAD_BYTES: usize = 32;

@@ -81,6 +81,7 @@ pub fn count_by_due_time(
 ) -> Result<Vec<(Timestamp, LaneId, u64)>, StoreError> {
     let mut topics: Vec<TopicId> = Vec::new();
     scan_table(store, keys::TOPIC, |key, _| {
+        // The key is the table's tag and the topic's id, which has at most 28 bits.
         let number = key.get(1..5).and_then(|number| number.try_into().ok()).map(u32::from_be_bytes);
         topics.push(TopicId(number.filter(|number| *number < 1 << 28).ok_or_else(|| corrupt("topic"))?));
         Ok(())

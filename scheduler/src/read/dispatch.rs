@@ -1,7 +1,10 @@
 //! Scans of lanes, for the dispatcher.
 //!
-//! A **run** is one row that records many successes. A trigger that was completed in a run keeps its own row until the
-//! lane's floor passes it. So a scan for work must also read the runs, and leave out the rows that they contain.
+//! A trigger that was completed in a run keeps its own row until the lane's floor passes it. So a scan for work must
+//! also read the runs, and leave out the rows that they contain.
+//!
+//! A run's row covers triggers with the same due time and the same *scheduling entry*: the log entry that created them.
+//! It lists their *places* in that entry.
 
 use std::ops::{ControlFlow, RangeInclusive};
 
@@ -90,6 +93,7 @@ fn dispatcher_row(position: Position, value: &[u8]) -> Result<(Row, bool), Store
     // The row begins with a version byte, the length of the id, and the id.
     let value = &value[2 + id.len()..];
     let trigger = TriggerRef::parse(value).ok_or_else(|| corrupt("trigger"))?;
+    // The state of earlier attempts, which only a retry has.
     let progress = trigger.progress.as_deref();
     let row = Row {
         position,
@@ -162,8 +166,9 @@ pub(super) fn decode_due_row(
     Ok(DueRow { lane, position, id, due, fired, failed_attempts, trigger })
 }
 
-/// Returns up to `max` positions of a lane with `after < position <= up_to`, in order. They include held-back rows, and
-/// completed rows above the floor. The dispatcher uses this to decide how far to release a rate-limited lane.
+/// Returns up to `max` positions of a lane with `after < position <= up_to`, in order. They include rows after the
+/// released mark, and completed rows above the floor. The dispatcher uses this to decide how far to release a
+/// rate-limited lane.
 pub fn due_positions(
     store: &dyn Read,
     lane: LaneId,

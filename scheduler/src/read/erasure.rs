@@ -14,7 +14,7 @@ use crate::time::Timestamp;
 
 use super::counts::unfinished_in_lane;
 
-/// The number of triggers from which a lane is left out of [`ranges`], unless its topic is built in.
+/// The number of triggers from which a lane is left out of [`key_ranges_to_scrub`], unless its topic is built in.
 const LARGE_LANE_TRIGGERS: u64 = 10_000;
 
 /// A key after all others.

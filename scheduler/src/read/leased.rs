@@ -1,4 +1,4 @@
-//! Looks up the triggers whose leases executors claim to hold.
+//! Looks up the triggers for which executors report that they hold a lease.
 
 use crate::keys::{self, IdHash};
 use crate::lane::{Generation, LaneId, Position};
@@ -55,6 +55,7 @@ fn locate(
     let keys: Vec<Vec<u8>> = leased.iter().map(|(id, _)| keys::id(IdHash::of(namespace, id)).to_vec()).collect();
     let values = match store.get_many(&keys)? {
         Some(values) => values,
+        // This store has no batch read that is cheaper than single reads.
         None => keys.iter().map(|key| store.get(key)).collect::<Result<_, _>>()?,
     };
     let mut locations = Vec::new();

@@ -49,6 +49,7 @@ fn obstacles(store: &dyn Read, namespace: &str, links: &TriggerLinks) -> Result<
 
 /// Returns whether other triggers wait until this dead letter is requeued or dropped.
 fn blocks_others(store: &dyn Read, namespace: &str, id: &str, links: &TriggerLinks) -> Result<bool, StoreError> {
+    // With `strict`, a dead letter keeps its concurrency slot.
     let is_strict = links.concurrency.as_ref().is_some_and(|concurrency| concurrency.strict);
     if is_strict && read_concurrency_key(store, namespace, links)?.is_some_and(|key| key.queue_length > 0) {
         return Ok(true);

@@ -1,4 +1,4 @@
-//! The filter of a list, and its pages in the order of the stored keys.
+//! Lists the triggers that match a filter, page by page, in the order of the stored keys.
 
 use crate::command::Label;
 use crate::keys;
@@ -29,7 +29,8 @@ pub struct ListQuery {
     pub due_from: Option<Timestamp>,
     /// Exclusive.
     pub due_to: Option<Timestamp>,
-    /// Labels that must all be present with these values. Ended triggers match only the label of their parent.
+    /// Labels that must all be present with these values. An ended trigger has no labels any more, and matches only the
+    /// label `parent` with its parent's id.
     pub labels: Vec<Label>,
     /// Matches only triggers in a blocked lane.
     pub only_blocked: bool,
@@ -50,7 +51,7 @@ pub struct DeadLetterFilter {
     pub error_contains: String,
     /// The [`error_group`] of the error. Empty matches every group.
     pub error_group: String,
-    /// Inclusive.
+    /// The earliest time at which it became a dead letter, inclusive. That time is the `due` of its position.
     pub died_from: Option<Timestamp>,
     /// Exclusive.
     pub died_to: Option<Timestamp>,
@@ -76,6 +77,7 @@ impl Cursor {
     /// Encodes the cursor for clients.
     pub fn to_bytes(self) -> [u8; 20] {
         let mut bytes = [0; 20];
+        // A cursor is the key of a trigger row without the table's tag.
         bytes.copy_from_slice(&keys::trigger(self.lane, self.position)[1..]);
         bytes
     }

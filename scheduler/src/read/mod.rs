@@ -1,4 +1,5 @@
-//! Queries on a partition's rows. Each needs a consistent view: a snapshot or an overlay.
+//! Queries on a partition's rows. Each needs a consistent view: a snapshot, or the overlay that holds the pending
+//! writes during apply.
 //!
 //! Everything is evaluated in replicated time, at the store's watermark. A trigger past its retention is invisible,
 //! whether or not its rows have been swept or compacted.

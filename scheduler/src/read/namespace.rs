@@ -24,7 +24,8 @@ pub fn namespace(store: &dyn Read, name: &str) -> Result<Namespace, StoreError> 
     }
 }
 
-/// Returns the namespace whose pause applies to a topic: the topic's own namespace, or else `*`.
+/// Returns the namespace whose pause applies to a topic: the topic's own namespace, or else `*`, which stands for all
+/// namespaces.
 pub fn paused_namespace(store: &dyn Read, name: &str, topic: &str) -> Result<Option<Namespace>, StoreError> {
     if pauses_with_namespace(topic) {
         for name in [name, EVERY_NAMESPACE] {

@@ -84,6 +84,7 @@ fn oldest_ended(store: &dyn Read, query: &ListQuery) -> Result<Option<Position>,
             let first = links.map_or(parent.former_first_generation, |links| links.first_generation);
             Position { due: parent.created, generation: Generation::from_number(first) }
         }),
+        // An ended trigger has lost its labels.
         _ => None,
     })
 }
@@ -242,7 +243,8 @@ impl<'a> LaneScan<'a> {
             table_ends.extend(self.read_runs(store, to, &mut sources)?);
         }
         if let Some((from, to)) = self.ended_range() {
-            // A history row at the position of a run's trigger means that the id was restarted, so it is read last.
+            // A history row at the position of a run's trigger means that its id was scheduled again. The history row
+            // must replace the run's item, so it is read last.
             let (history_rows, end) = self.read_keyed(store, &keys::history(lane, from), &keys::history(lane, to))?;
             sources.extend(history_rows.into_iter().map(|(position, value)| (position, TriggerSource::History(value))));
             table_ends.extend(end);
@@ -352,6 +354,7 @@ impl<'a> LaneScan<'a> {
                     run.find_item(position.generation.place_in_entry()).and_then(|(group, item)| group.ids.get(item));
                 let id = id.ok_or_else(|| corrupt("run"))?;
                 let receipt = trigger_state::run_receipt(position, completing_index, &run)?;
+                // A run stores neither the creation time nor the content of its triggers.
                 assemble_view(topic, id, lane, position, Timestamp::MIN, None, receipt).map(Some)
             }
             TriggerSource::History(_) if position.generation < self.oldest_ended.generation => Ok(None),

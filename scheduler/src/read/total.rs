@@ -62,6 +62,7 @@ pub fn count_matches(
                 // have fired, so those are read.
                 Some(_) => {
                     let query = ListQuery { states: vec![Outcome::Fired], ..query.clone() };
+                    // With `drop` as the visitor, the triggers are only counted.
                     let fired_total = visit_all(store, vec![scan.unfinished_matching(&query)], rows_max, drop)?;
                     sum.is_lower_bound |= fired_total.is_lower_bound;
                     rows_max = rows_max.saturating_sub(fired_total.count as usize);
@@ -147,7 +148,8 @@ fn visit_all(
         let rows_per_lane = (rows_max / scans.len()).min(CHUNK_ROWS / 4);
         for scan in &mut scans {
             let chunk = scan.read_chunk(store, rows_per_lane)?;
-            // An empty lane must not use up the limit.
+            // `rows_read` is at least 1. Subtract 1 for a scan that has ended, so that empty lanes do not use up the
+            // limit.
             rows += chunk.rows_read - 1 + usize::from(chunk.end.is_some());
             count += chunk.views.len() as u64;
             chunk.views.into_iter().for_each(&mut visit);

@@ -137,8 +137,8 @@ pub fn original_fingerprint_and_reply(
     )))
 }
 
-/// Returns whether a trigger is visible at `current_time`, and was created by or remembers a request with this
-/// fingerprint.
+/// Returns whether a trigger is visible at `current_time`, and this fingerprint is that of its creation, or of a later
+/// request that its id record still lists.
 pub fn has_fingerprint(
     store: &dyn Read,
     namespace: &str,
@@ -179,6 +179,7 @@ pub(super) fn view(
     };
     let view = assemble_view(topic, id, record.lane, record.position, record.created, content, receipt)?;
     match state {
+        // A trigger that has ended outside a run has a history row of its own.
         TriggerState::EndedIndividually => Ok(view.with_history(trigger_state::read_history(store, record)?)),
         _ => links::add_link_state(store, view),
     }

@@ -1,4 +1,5 @@
-//! Finds the longest waits on links, for operators. Links have no timeout, so such a wait may never end.
+//! Finds the triggers that their links have blocked for the longest time, for operators. Links have no timeout, so such
+//! a wait may never end.
 
 use std::collections::BTreeSet;
 

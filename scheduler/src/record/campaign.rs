@@ -1,7 +1,7 @@
 //! The counts of a campaign: the triggers of one topic that have the same value in the label `campaign`. Since feature
 //! level 4.
 //!
-//! The key has the names of the namespace and the topic, because a row may outlive the topic's number.
+//! The row's key has the names of the namespace and the topic, because the row may outlive the topic's numeric id.
 
 use crate::command::Label;
 use crate::store::StoreError;
@@ -23,7 +23,7 @@ pub struct Campaign {
     pub dead: u64,
     #[prost(uint64, tag = "3")]
     pub completed: u64,
-    /// Dead letters that were dropped, or whose id was restarted.
+    /// Dead letters that were dropped, or that a new trigger with the same id has replaced.
     #[prost(uint64, tag = "4")]
     pub dropped: u64,
     /// Triggers that were cancelled or aborted.

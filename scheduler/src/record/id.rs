@@ -14,7 +14,7 @@ use super::{FORMAT, FieldReader, StoredReceipt, corrupt};
 /// The stored stage of a trigger. The public state of a `Live` trigger also depends on the watermark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// In a first-attempt lane: waiting, fired, or completed in a run (one row for many successes).
+    /// In a first-attempt lane: waiting, fired, or completed in a run.
     Live = 0,
     /// In the retry lane.
     Retry = 1,
@@ -62,7 +62,8 @@ pub struct IdExtras {
     /// not in that list may still be a duplicate.
     #[prost(uint64, tag = "5")]
     pub requests_evicted_before_ms: u64,
-    /// The newest replacement, if its content differs from the first. Since feature level 2.
+    /// The latest request that replaced the trigger, if its content differs from that of the first version. Since
+    /// feature level 2.
     #[prost(message, optional, boxed, tag = "6")]
     pub latest_replacement: Option<Box<PastRequest>>,
     /// A trigger was started after an earlier one with this id had ended. Since feature level 3.
@@ -93,7 +94,7 @@ pub struct PastRequest {
     /// For a replacement or a Transact, the hash of its content. Since feature level 2.
     #[prost(fixed64, tag = "4")]
     pub fingerprint: u64,
-    /// For a Schedule, whether it kept or replaced a trigger. Since feature level 2.
+    /// For a Schedule, true if the id already had a trigger, which the request kept or replaced. Since feature level 2.
     #[prost(bool, tag = "5")]
     pub trigger_existed: bool,
     /// When the request was applied, in milliseconds. 0 means the time in its receipt. The two differ for a trigger

@@ -54,7 +54,8 @@ pub struct TriggerLinks {
     /// The generation whose request set the limit of its key.
     #[prost(uint64, tag = "11")]
     pub limit_generation: u64,
-    /// The later generation that last looked up its parent and dependencies, or 0. Since feature level 5.
+    /// The generation that last *relinked* the trigger: looked up its parent and dependencies again. 0 if none did.
+    /// Since feature level 5.
     #[prost(uint64, tag = "12")]
     pub relinked_generation: u64,
 }
@@ -101,7 +102,7 @@ pub struct Dependency {
     /// Copied from the history row of the dependency, so it may be encrypted.
     #[prost(bytes = "bytes", tag = "3")]
     pub output: Bytes,
-    /// The output did not fit into the dependent.
+    /// The output was left out, because it would exceed the dependent's size limit.
     #[prost(bool, tag = "4")]
     pub output_omitted: bool,
 }
@@ -132,7 +133,7 @@ pub struct Dependent {
     pub id: String,
     #[prost(uint64, tag = "2")]
     pub first_generation: u64,
-    /// As in [`TriggerLinks`]. A result that is on its way does not reach a trigger that was relinked since.
+    /// As in [`TriggerLinks`]. A pending follow-up does not pass its result to a trigger that was relinked since.
     #[prost(uint64, tag = "3")]
     pub relinked_generation: u64,
 }
@@ -153,7 +154,8 @@ pub struct Parent {
 }
 
 impl Parent {
-    /// Returns whether it counts this trigger. A child of an earlier parent with the same id was linked before it.
+    /// Returns whether this trigger is its child. The id is not enough, because an earlier parent may have had the same
+    /// one. A child of that parent was linked before this parent's first generation.
     pub fn has_child(&self, child: &TriggerLinks) -> bool {
         child.parent == self.id && child.first_generation.max(child.relinked_generation) > self.first_generation
     }
@@ -228,7 +230,8 @@ pub enum FollowUpMoves {
     /// Passes the result of a dependency to its dependents.
     #[prost(message, tag = "2")]
     PassResultToDependents(Box<DependencyEnding>),
-    /// Makes the counts of the parent with this id final, if it is closed and has no pending child.
+    /// Makes the counts of the parent with this id final, if the caller has declared that all its children are
+    /// scheduled, and none is pending.
     #[prost(string, tag = "3")]
     FinalizeChildCounts(String),
     /// Gives the free slots of this key to its queue.

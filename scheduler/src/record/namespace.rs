@@ -20,10 +20,11 @@ impl Namespace {
     pub fn to_pause_command(&self) -> SetPause {
         let namespace = self.namespace.clone();
         let pause = self.pause.clone();
+        // An empty topic means the whole namespace.
         SetPause { namespace, topic: String::new(), stamp: self.pause_stamp, pause }
     }
 
-    /// Takes a pause or resume of this namespace, if it is newer. Returns whether it was.
+    /// Applies a pause or resume of this namespace, if its stamp is higher than the stored one. Returns whether it was.
     pub fn apply_pause_if_newer(&mut self, command: &SetPause) -> bool {
         let is_newer = command.stamp > self.pause_stamp;
         if is_newer {

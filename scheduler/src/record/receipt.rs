@@ -37,7 +37,7 @@ pub struct StoredReceipt {
     /// Counted from 1; 0 when it never fired.
     #[prost(uint32, tag = "9")]
     pub attempt: u32,
-    /// The token of the delivery that ended it.
+    /// The fencing token of the delivery that ended the trigger.
     #[prost(message, optional, tag = "10")]
     pub token: Option<Token>,
 }

@@ -1,9 +1,10 @@
 //! Decides which rows a compaction may drop.
 //!
-//! Apply never deletes the id row of a trigger that was completed in a run (one row for many successes). Once its
-//! position is before the lane's `forgotten` mark, its retention has passed: readers treat the row as absent, and a
-//! compaction may drop it. The compaction must use the marks of the last *completed flush*: a crash returns the replica
-//! to that state, so the row must already be invisible there.
+//! A trigger's *id row* maps its id to its lane and position. Apply never deletes the id row of a trigger that was
+//! completed in a run (one row for many successes). Once its position is before the lane's `forgotten` mark, its
+//! retention has passed: readers treat the row as absent, and a compaction may drop it. The compaction must use the
+//! marks of the last *completed flush*: a crash returns the replica to that state, so the row must already be invisible
+//! there.
 
 use std::collections::BTreeMap;
 
@@ -38,6 +39,7 @@ impl RetentionMarks {
             return false;
         }
         match IdRecord::decode_location(value) {
+            // A completion in a run does not change the id row, so its stage stays `Live`.
             Ok((Stage::Live, lane, position)) => {
                 self.forgotten.get(&lane).is_some_and(|&forgotten| position < forgotten)
             }

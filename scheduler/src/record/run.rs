@@ -1,7 +1,8 @@
 //! Runs: rows that each record many successes, so that a burst needs few writes. See `machine/complete_run.rs`.
 //!
-//! A run holds triggers of one lane and due time that one entry scheduled and one entry completed. Its key has those
-//! four facts. So each success, an **item**, needs only its **place** in the scheduling entry to name its generation.
+//! A run holds triggers of one lane and due time that one entry scheduled and one entry completed. Its key has the
+//! lane, the due time and the indexes of both entries. So to name its generation, each success (an **item**) needs only
+//! its **place**: its sequence number within the scheduling entry.
 
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
@@ -17,7 +18,7 @@ use super::{FORMAT, FieldReader, corrupt};
 /// Successes at one (lane, due, scheduling index), reported by one entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Run {
-    /// When they stop being visible.
+    /// The end of their retention, after which reads no longer return them.
     pub visible_until: Timestamp,
     /// Time of the entry that reported them.
     pub decided_at: Timestamp,
@@ -44,10 +45,10 @@ pub struct RunGroup {
     pub executors: Vec<String>,
     #[prost(uint32, repeated, tag = "6")]
     pub executor_counts: Vec<u32>,
-    /// The epoch of their tokens.
+    /// The epoch of their fencing tokens.
     #[prost(uint64, tag = "7")]
     pub epoch: u64,
-    /// The term of their tokens.
+    /// The term of their fencing tokens.
     #[prost(uint64, tag = "8")]
     pub term: u64,
     /// Each token counter as the difference from the previous one. The first is relative to 0.
@@ -127,7 +128,7 @@ impl RunGroup {
         ""
     }
 
-    /// Returns the token of the item at this index.
+    /// Returns the fencing token of the item at this index.
     pub fn token(&self, item: usize) -> Token {
         let deltas = self.counter_deltas.iter().take(item + 1);
         let counter = deltas.fold(0u64, |counter, &delta| counter.wrapping_add_signed(delta));

@@ -124,7 +124,7 @@ impl Topic {
         self.settings.paused || self.namespace_paused
     }
 
-    /// Returns whether its triggers fire only when released, because it is paused or rate-limited.
+    /// If this is true, its triggers fire only up to the released marks of their lanes.
     pub fn is_held_back(&self) -> bool {
         self.is_paused() || self.settings.rate_milli_per_second > 0
     }
@@ -211,6 +211,7 @@ pub(crate) fn encode_topic_number(topic: TopicId) -> Vec<u8> {
     value
 }
 
+/// Encodes the highest settings version of any deleted topic.
 pub(crate) fn encode_deleted_version(version: u64) -> Vec<u8> {
     encode_u64(version)
 }

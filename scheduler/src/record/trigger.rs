@@ -59,7 +59,7 @@ pub struct Trigger {
     /// The time by which waiting for its links has delayed this generation. Since feature level 4.
     #[prost(uint64, tag = "14")]
     pub blocked_ms: u64,
-    /// Whether the campaign that its labels name counts it. Since feature level 4.
+    /// Whether the trigger is included in the counts of the campaign that its labels name. Since feature level 4.
     #[prost(bool, tag = "15")]
     pub in_campaign: bool,
 }
@@ -71,8 +71,8 @@ struct OnlyLinks {
     links: Option<Box<TriggerLinks>>,
 }
 
-/// The content of a history row, which remains after a trigger has ended individually. As in a trigger's row, the id
-/// precedes it. Since feature level 4.
+/// The content of a history row, which remains after a trigger has ended individually, and not in a run. As in a
+/// trigger's row, the id precedes it. Since feature level 4.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct History {
     /// The output of a completed trigger. It may be encrypted.
@@ -84,7 +84,8 @@ pub struct History {
     /// The id of its parent, or empty. Since feature level 5.
     #[prost(string, tag = "3")]
     pub parent: String,
-    /// The first generation of a parent, or 0. Older children belong to an earlier parent. Since feature level 5.
+    /// If this trigger is a parent, its first generation, and otherwise 0. Children that are older than that belong to
+    /// an earlier parent with the same id. Since feature level 5.
     #[prost(uint64, tag = "4")]
     pub first_generation: u64,
 }
@@ -118,6 +119,7 @@ impl Trigger {
 /// The history of a generation's attempts.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct AttemptProgress {
+    /// The number of the first attempt's [`Class`](crate::lane::Class), which is the trigger's priority.
     #[prost(uint32, tag = "1")]
     pub first_attempt_class_number: u32,
     /// Due time of the first attempt, in milliseconds.
@@ -137,7 +139,7 @@ pub struct AttemptProgress {
     /// The executor of that attempt.
     #[prost(string, tag = "7")]
     pub executor: String,
-    /// The token of that attempt.
+    /// The fencing token of that attempt.
     #[prost(message, optional, tag = "8")]
     pub token: Option<Token>,
     /// Time of the entry that recorded the failure, in milliseconds.

@@ -15,10 +15,12 @@ use super::{AttemptProgress, campaign, corrupt, trigger_id};
 pub(crate) struct TriggerRef<'a> {
     pub shard_key: &'a str,
     pub retry: Option<RetryPolicy>,
+    /// The lateness above which the trigger is dead-lettered instead of delivered.
     pub skip_when_later_ms: u64,
     pub progress: Option<Box<AttemptProgress>>,
     pub has_links: bool,
     pub has_concurrency_key: bool,
+    /// The time by which waiting for its links has delayed the trigger.
     pub blocked_ms: u64,
 }
 
@@ -35,6 +37,7 @@ impl<'a> TriggerRef<'a> {
                 (10, FieldValue::Bytes(bytes)) => {
                     trigger.progress = Some(Box::new(AttemptProgress::decode(bytes).ok()?))
                 }
+                // The trace context is only validated.
                 (11, FieldValue::Bytes(bytes)) => _ = std::str::from_utf8(bytes).ok()?,
                 (13, FieldValue::Bytes(mut links)) => {
                     trigger.has_links = true;
@@ -52,6 +55,7 @@ impl<'a> TriggerRef<'a> {
 
 /// Returns the campaign that counts the trigger in a row, like [`Trigger::campaign`](super::Trigger::campaign).
 pub(crate) fn decode_campaign(row: &[u8]) -> Result<Option<&str>, StoreError> {
+    // The fields follow the format byte, the id's length byte and the id.
     parse_campaign(&row[2 + trigger_id(row)?.len()..]).ok_or_else(|| corrupt("trigger"))
 }
 

@@ -1,4 +1,4 @@
-//! Divides one limit among the partitions. The [parent module](super) defines granted, owned, wanted and starved.
+//! Divides a topic's concurrency or rate limit among the partitions. See the [parent module](super) for the protocol.
 //!
 //! It first computes a **target** for each partition, which ignores what is still in use. A decrease to the target is
 //! granted at once, but an increase only as far as the amount is free.
@@ -10,9 +10,11 @@ use crate::time::Uptime;
 /// One partition's claim to a limit.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Claim {
+    /// The amount that it may use for new deliveries.
     pub granted: u32,
-    /// At least `granted`.
+    /// The amount that no other partition may use. After a decrease, it exceeds `granted` until running work has ended.
     pub owned: u32,
+    /// The amount that its running and waiting work could use.
     pub wanted: u32,
     /// Since when it has wanted a share while owning none.
     pub starved_since: Option<Uptime>,
@@ -84,7 +86,7 @@ fn fair_shares(total: u32, claims: &[Claim]) -> Vec<u32> {
 fn distribute_spare(total: u32, claims: &[Claim], targets: &mut [u32]) {
     let count = claims.len().max(1) as u32;
     let mut spare = remaining(total, targets.iter().copied());
-    // A borrower gets more than it needs, so that it does not have to ask again at once.
+    // A partition whose grant must grow gets more than it needs, so that it does not have to ask again at once.
     let headroom = spare / count;
     for (target, claim) in targets.iter_mut().zip(claims) {
         if *target > claim.granted {

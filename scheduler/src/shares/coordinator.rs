@@ -1,10 +1,10 @@
 //! Decides which partition gets which share, from the reports of all partitions. The [parent module](super) defines the
 //! terms.
 //!
-//! Scarce shares take turns. If more partitions have work than there are shares, a holder gives way after 100 ms and
+//! If more partitions have work than there are shares, the partitions take turns. A holder gives way after 100 ms and
 //! one delivery, or after a second without a delivery. The partition that has waited longest comes next. A partition
-//! asks for the rate only when it has a free slot, so that two partitions cannot each hold one of the two limits and
-//! wait.
+//! asks for the rate only when it has a free *slot*, a unit of the concurrency limit, so that two partitions cannot
+//! each hold one of the two limits and wait.
 //!
 //! Each partition enforces the rate with its own token bucket, so a move of rate must not create tokens. The rate is
 //! therefore divided into [units](super::rate_units) that each hold one token. A partition gives up a unit only when
@@ -192,7 +192,8 @@ impl PartitionView {
         let Usage { part, wanted, .. } = usage(state, limit);
         let assigned = self.unconfirmed.and_then(|(_, grants)| grants);
         let granted = assigned.map_or(part.granted, |grants| [grants.slots, grants.rate][limit]);
-        // Owned is what no other partition may use. That includes an increase that is not confirmed yet.
+        // Owned is what no other partition may use: the amount that the partition reports as `reserved`, or a larger
+        // grant that it has not confirmed yet.
         let owned = part.reserved.max(granted);
         let held_for = now.since(self.share_received_at);
         // A partition keeps its slots while it waits for the rate. Otherwise it might never have both at once.

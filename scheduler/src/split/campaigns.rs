@@ -1,8 +1,8 @@
-//! Divides the counts of campaigns among the children, which are the partitions that replace the one that is split. A
-//! campaign is a named group of a topic's triggers.
+//! Divides the counts of campaigns among the children, which are the partitions that replace the one that is split.
 //!
-//! Unfinished triggers are counted again for each child. Ended triggers have lost their labels, so they cannot be.
-//! Their counts all go to the child whose part of the campaign is likely to end last, and is thus retained longest.
+//! Unfinished triggers are counted again for each child. Ended triggers cannot be, because they no longer have the
+//! label that names their campaign. Their counts all go to the child whose part of the campaign is likely to end last,
+//! and is thus retained longest.
 
 use std::collections::BTreeMap;
 

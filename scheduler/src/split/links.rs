@@ -1,7 +1,8 @@
-//! Divides the rows of links: the counts of parent triggers, concurrency keys and follow-ups. Linked triggers share one
-//! hash slot, so each row goes with any one of the triggers that it names.
+//! Divides the rows of links when a restore splits a partition: the child counts of parent triggers, concurrency keys
+//! and follow-ups. Linked triggers share one hash slot, so each row goes with any one of the triggers that it names.
 //!
-//! `child` and `self.parent` are partitions here, as in the whole split. Only the row type [`Parent`] is a trigger.
+//! `self.parent` is the partition that is split, and a `child` is one of the new partitions. Only the row type
+//! [`Parent`] and its table `CHILDREN` are about parent and child triggers.
 
 use prost::Message;
 

@@ -111,7 +111,7 @@ enum TableRule {
     Topics,
     /// By the slot of the trigger.
     Triggers,
-    /// A run is a row that records many completed triggers. It is cut into one run for each child, by their slots.
+    /// Each run is cut into one run for each child, by the slots of its triggers.
     Runs,
     /// By the slot of the ended trigger.
     History,

@@ -1,7 +1,7 @@
 //! Divides the triggers of a partition, with their id rows, runs, history and counters.
 //!
 //! The parent is the partition that is split, and the children replace it. An id row maps a trigger's id to its
-//! position. A run is one row that records many completions. A history row holds a trigger that ended outside a run.
+//! position. A history row holds a trigger that ended outside a run.
 
 use std::collections::BTreeMap;
 
@@ -66,6 +66,7 @@ impl TriggerDivider {
             if position.due > self.watermark && lane.class() != Class::Dead {
                 split.add_to_counter(child, &keys::minute_counter(keys::minute_of(position.due), lane), 1)?;
             }
+            // `false`: this is not a history row.
             self.move_id_row(split, trigger, false).map(drop)
         })
     }
@@ -126,6 +127,7 @@ impl TriggerDivider {
         if found == moved { Ok(()) } else { Err(StoreError(format!("{moved} of {found} id rows have a trigger"))) }
     }
 
+    /// Divides one group of a run's items among the children. `scheduling_index` is the log entry that scheduled them.
     fn divide_group(
         &mut self,
         split: &mut Split<'_>,
@@ -228,7 +230,8 @@ impl TriggerDivider {
     }
 }
 
-/// Moves one completion out of the parent's total, which the first child gets.
+/// Counts one completion for the trigger's child. The first child inherits the parent's whole total, so the completion
+/// is subtracted there.
 fn move_completion(split: &mut Split<'_>, trigger: RoutedTrigger<'_>) -> Result<(), StoreError> {
     split.add_to_counter(FIRST_CHILD, &keys::completions_counter(trigger.lane), -1)?;
     split.add_to_counter(trigger.child, &keys::completions_counter(trigger.lane), 1)

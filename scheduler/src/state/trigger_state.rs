@@ -1,9 +1,8 @@
 //! Derives the state of a trigger from its rows and the watermark. All commands and queries use this module.
 //!
-//! Neither firing nor a completion in a run (one row that records many successes) changes a trigger's own rows. So for
-//! a trigger in a first-attempt lane, the state follows from its position, the [marks of the lane](crate::lane), and
-//! the runs. The module also builds **receipts**, which report the log's decision about a trigger, with its index and
-//! time.
+//! Neither firing nor a completion in a run changes a trigger's own rows. So for a trigger in a first-attempt lane, the
+//! state follows from its position, the [marks of the lane](crate::lane), and the runs. The module also builds
+//! receipts.
 //!
 //! A trigger's row does not store the entry that fired it, so that entry is looked up. In a paused or rate-limited
 //! lane, a **release** records the range of positions that an entry fired. Without one, it is the first entry that
@@ -86,6 +85,7 @@ fn first_attempt_state(
     if !partition.lane_marks.has_fired(position, partition.watermark) {
         return Ok(Some(TriggerState::Scheduled));
     }
+    // Everything before the `forgotten` mark is past its retention.
     if position < partition.lane_marks.forgotten {
         return Ok(None);
     }
@@ -200,6 +200,7 @@ fn base_receipt(position: Position, decided: Timestamp) -> Receipt {
 
 /// Returns the receipt of a generation that has not fired, which is also that of the command that created it.
 pub(crate) fn scheduled_receipt(position: Position, trigger: &Trigger) -> Receipt {
+    // The stored value is 0 if the first Schedule created this generation.
     let decided = trigger.changed_at_plus_one.checked_sub(1).unwrap_or(trigger.created_ms);
     base_receipt(position, Timestamp::from_millis(decided))
 }

@@ -1,5 +1,7 @@
 //! Checks the counts of campaigns against their triggers. A campaign is the triggers of a topic that have the same
 //! campaign label. Ended triggers have no labels, so only the unfinished ones can be counted.
+//!
+//! Each problem is reported with its consequence, a constant from `describe`.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +14,7 @@ use crate::time::Timestamp;
 
 use super::{Verifier, describe};
 
-/// The waiting triggers and the dead letters of each campaign, by its key.
+/// The counts `[waiting triggers, dead letters]` of each campaign, by the key of its row.
 pub(super) type UnfinishedByCampaign = BTreeMap<Vec<u8>, [u64; 2]>;
 
 impl Verifier<'_> {

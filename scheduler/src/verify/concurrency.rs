@@ -15,7 +15,8 @@ use super::links::{LinkedTrigger, PendingMove};
 use super::{Verifier, describe};
 
 impl Verifier<'_> {
-    /// Checks that a trigger that waits for no other is in the queue of its key, or holds a slot.
+    /// Checks that a trigger with a concurrency key is in that key's queue, or holds a slot. A trigger that still waits
+    /// for other triggers is exempt.
     pub(super) fn check_key_membership(
         &mut self,
         key: &[u8],
@@ -93,6 +94,7 @@ impl Verifier<'_> {
                 );
                 continue;
             };
+            // A holder that has fired never gives up its slot, so only the others must obey the order and the limit.
             let overtakes_queue =
                 row.queue_head.as_ref().is_some_and(|head| head.queue_position() < holder.queue_position());
             if !trigger.has_fired && !holder.has_fired && (overtakes_queue || row.holders.len() > row.limit as usize) {
@@ -122,6 +124,7 @@ impl Verifier<'_> {
             );
             self.report(key, message, describe::STAYS_BLOCKED);
         }
+        // A free slot beside a queue is valid only while a follow-up that advances the queue is pending.
         if queued > 0
             && row.holders.len() < row.limit as usize
             && !self.link_facts.pending_moves.contains(&PendingMove::AdvanceKeyQueue(hash.0))

@@ -1,4 +1,4 @@
-//! Texts for reports: descriptions of keys, and the consequences of problems.
+//! Texts for the report of `verify`: descriptions of stored keys, and the consequences of problems.
 
 use std::fmt::Write;
 
@@ -52,6 +52,7 @@ pub fn row(key: &[u8], topics: &[Option<Topic>]) -> String {
             Some(time) => format!("fire record for {time}"),
             None => "fire record with a malformed key".to_owned(),
         },
+        // The range of triggers that one entry allowed to fire in a paused or rate-limited lane.
         Some(&keys::RELEASE) => format!("release{}", lane_and_position()),
         Some(&keys::MINUTE_COUNT) => match keys::minute_counter_fields(key).filter(|_| key.len() == 13) {
             Some((minute, lane)) => format!("count of {} in the minute from {minute}", self::lane(lane, topics)),

@@ -1,6 +1,5 @@
-//! Checks the rows of triggers that ended individually, and not in a run (one row for many successes). Each has a
-//! **history row**, by which lists find it, and an **expiry row**, by which the sweep finds the history row to delete
-//! it after the retention.
+//! Checks the rows of triggers that ended individually, and not in a run. Each has a **history row**, by which lists
+//! find it, and an **expiry row**, by which the sweep finds the history row to delete it after the retention.
 
 use crate::keys::{self, IdHash};
 use crate::lane::Position;
@@ -45,8 +44,9 @@ impl Verifier<'_> {
                 self.report(key, format!("refers to a missing row: {row}"), describe::LISTS_WRONG);
             }
         }
-        // If a trigger was completed in a run and its id was then restarted, the id row belongs to the new trigger, so
-        // it cannot match. The sweep may delete the run a few milliseconds before this row.
+        // If a trigger was completed in a run and its id was then scheduled again (restarted), the id row belongs to
+        // the new trigger, so it cannot match. The sweep may delete the run a few milliseconds before this row; the
+        // position is then below the `forgotten` mark, before which every trigger is past its retention.
         if self.is_restarted(lane, position)?
             && (position < self.lane_marks(lane).forgotten || self.is_in_a_run(lane, position, hash)?)
             && !self.id_ended_at(hash, position)?

@@ -14,6 +14,7 @@ impl Verifier<'_> {
         let watermark = self.watermark();
         let mut previous_record: Option<(Timestamp, u64)> = None;
         self.for_each_row(keys::FIRE_RECORD, |verifier, key, value| {
+            // A key is the table's tag and 8 bytes of time.
             let Some(time) = keys::fire_record_time(key).filter(|_| key.len() == 9) else {
                 return verifier.skip_malformed_key(key);
             };
@@ -22,6 +23,7 @@ impl Verifier<'_> {
                 let message = format!(
                     "refers to entry {index}, and is newer than the last applied entry ({applied_index} at {watermark})"
                 );
+                // The last argument describes the consequence of the damage.
                 verifier.report(key, message, describe::REPLICA_DIVERGES);
             }
             if let Some((previous_time, previous_index)) =

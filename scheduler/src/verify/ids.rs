@@ -13,7 +13,7 @@ use super::{ReferenceCounts, Verifier, describe};
 /// The row that an id row refers to.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum IdTarget {
-    /// A trigger row. If the command `Clear` has deleted that row after its completion, it is an item of a run instead.
+    /// A trigger row. If the command `ClearCompleted` has deleted that row, it is an item of a run instead.
     TriggerRow,
     /// An item of a run, whose trigger row is deleted.
     RunItem,
@@ -29,6 +29,7 @@ impl Verifier<'_> {
         self.for_each_row(keys::ID, |verifier, key, value| {
             verifier.summary.ids += 1;
             let Some(record) = verifier.ok_or_report(key, IdRecord::decode(value)) else { return Ok(()) };
+            // A key is the table's tag byte and a hash of 16 bytes.
             if key.len() != 17 {
                 verifier.report(key, "has a malformed key", describe::ROW_UNREACHABLE);
                 return Ok(());
@@ -59,6 +60,8 @@ impl Verifier<'_> {
         match record.stage {
             Stage::Retry | Stage::Dead | Stage::Blocked => IdTarget::TriggerRow,
             Stage::Ended => IdTarget::History,
+            // A completion in a run does not rewrite the id row, so its stage stays `Live`. Everything before the
+            // `forgotten` mark is past its retention.
             Stage::Live if record.position >= marks.floor => IdTarget::TriggerRow,
             Stage::Live if record.position >= marks.forgotten => IdTarget::RunItem,
             Stage::Live => IdTarget::Nothing,

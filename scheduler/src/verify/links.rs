@@ -2,6 +2,8 @@
 //!
 //! A trigger that has ended has no links, so only the pending children and the dead letters of a parent can be counted.
 //! A trigger's list of dependents is pruned lazily, so it may name triggers that no longer wait.
+//!
+//! Each finding names its consequence with a text such as `describe::STAYS_BLOCKED`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -83,6 +85,7 @@ impl Verifier<'_> {
             }
             Ok(())
         })?;
+        // An empty sequence must have been reset to 0.
         if next != end || (end > 0 && start == end) {
             let message = format!("has follow-ups from {start} to before {end}, but number {next} is missing");
             self.report(&keys::meta(), message, describe::REPLICA_HALTS);
@@ -148,6 +151,7 @@ impl Verifier<'_> {
                 may_be_requeued,
             })
         };
+        // A dependency that may be requeued is a dead letter. Its result ends the wait only if failures are ignored.
         if is_pending(false) || (links.ignore_failed_dependencies && is_pending(true)) {
             return Ok(true);
         }
@@ -184,6 +188,7 @@ impl Verifier<'_> {
                     if counts.pending > pending { describe::STAYS_BLOCKED } else { describe::FIRES_EARLY },
                 );
             }
+            // `closed`: the caller has declared that all children are scheduled.
             if counts.closed
                 && counts.pending == 0
                 && !verifier.link_facts.pending_moves.contains(&PendingMove::UnblockParent(hash.0))
@@ -216,6 +221,7 @@ impl Verifier<'_> {
         let Some((stage, lane, position)) = location.filter(|location| location.0 != Stage::Ended) else {
             return Ok(None);
         };
+        // A `Live` trigger is in the lane of its first attempt. It keeps that stage if it completes in a run.
         let has_fired = match stage {
             Stage::Live => self.lane_marks(lane).has_fired(position, self.watermark()),
             _ => stage != Stage::Blocked,

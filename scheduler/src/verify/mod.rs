@@ -67,6 +67,7 @@ pub struct Summary {
     pub completed_in_runs: u64,
     /// Triggers that ended individually and are still retained.
     pub ended_individually: u64,
+    /// Rows that count the triggers of a lane that are due in one minute.
     pub minute_counters: u64,
     /// Rows of the business domains, which are counted but not checked.
     pub domain_rows: u64,
@@ -241,6 +242,7 @@ impl Verifier<'_> {
         self.summary.rows += u64::from(value.is_some());
         self.summary.applied_index = self.meta.applied_index;
         self.summary.watermark = self.meta.watermark();
+        // A generation has 52 bits for the log index.
         if self.meta.applied_index >= 1 << 52 || self.meta.epoch == 0 {
             let message = format!(
                 "has an impossible applied index or epoch: index {}, epoch {}",
@@ -273,6 +275,7 @@ impl Verifier<'_> {
     fn check_unknown_rows(&mut self) -> Result<(), StoreError> {
         let store = self.store;
         let first_unused_tag = keys::IN_CAMPAIGNS_COUNT + 1;
+        // The first byte of a key is the tag of its table. These are the gaps between the tags in use.
         for (from, to) in [(0, keys::META), (keys::LANE + 1, keys::TRIGGER), (first_unused_tag, keys::FIRST_DOMAIN_TAG)]
         {
             store.scan(&[from], &[to], &mut |key, _| {

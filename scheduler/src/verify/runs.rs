@@ -1,5 +1,7 @@
-//! Checks runs against their ids, the floor, and the trigger rows above the floor. A **run** is one row that records
-//! many successes. An **item** is one of them, and its **place** is its number in the entry that scheduled it.
+//! Checks runs against their ids, the floor, and the trigger rows above the floor. An **item** is one of the successes
+//! that a run records, and its **place** is its number in the entry that scheduled it.
+//!
+//! The last argument of `report` is the consequence of the problem, as shown to the operator.
 
 use std::collections::BTreeSet;
 
@@ -83,6 +85,7 @@ impl Verifier<'_> {
             );
             self.report(key, message, describe::REPLICA_DIVERGES);
         }
+        // Everything before a lane's `forgotten` mark is past its retention.
         let forgotten = self.lane_marks(lane).forgotten;
         if (Position { due, generation: Generation::new(scheduling_index, 0) }) < forgotten {
             let message = format!(

@@ -1,4 +1,5 @@
-//! Checks topics, their name index, namespaces, and the marks of lanes.
+//! Checks topics, their name index, namespaces, and the marks of lanes. The last argument of each `report` is the
+//! consequence of the damage.
 
 use crate::keys;
 use crate::lane::{Class, LaneId, Position, TopicId};
@@ -65,7 +66,8 @@ impl Verifier<'_> {
         self.check_topic_names()
     }
 
-    /// Checks that deleted topics have only ended triggers, and that the stored highest version covers theirs.
+    /// Checks that deleted topics have only ended triggers, and that none has a version above the stored highest
+    /// version of deleted topics.
     pub(super) fn check_deleted_topics(&mut self) -> Result<(), StoreError> {
         let mut highest_version = 0;
         self.for_each_row(keys::DELETED_TOPIC_VERSION, |verifier, key, value| {
@@ -135,6 +137,7 @@ impl Verifier<'_> {
 
     pub(super) fn check_lanes(&mut self) -> Result<(), StoreError> {
         self.for_each_row(keys::LANE, |verifier, key, value| {
+            // The key is one byte for the table and four for the lane.
             let Some(lane) = verifier.known_lane_of(key).filter(|_| key.len() == 5) else { return Ok(()) };
             match LaneMarks::decode(value) {
                 Ok(marks) if marks.encode() == value => {
@@ -163,6 +166,7 @@ impl Verifier<'_> {
     fn check_lane_marks(&mut self, topic: &Topic, class: Class) {
         let lane = LaneId::new(topic.id, class);
         let key = keys::lane(lane);
+        // Every trigger before the `forgotten` mark is past its retention.
         let LaneMarks { floor, forgotten, released } = topic.lane_marks[class as usize];
         let watermark = Position::end_of(self.watermark());
         if floor > watermark {

@@ -13,12 +13,12 @@ use crate::time::Timestamp;
 
 use super::{Verifier, describe, has_minute_counters};
 
-/// The items of the runs that were read last.
+/// The completed triggers (items) of the runs that were read last.
 #[derive(Default)]
 struct RunCache {
-    /// The lane, due time and scheduling entry of those runs.
+    /// The lane and due time of their triggers, and the index of the log entry that scheduled them.
     key_prefix: Option<(LaneId, Timestamp, u64)>,
-    /// By place in the scheduling entry: the end of the item's visibility, and its id.
+    /// By the trigger's place in that entry: the end of its retention, and its id.
     items: BTreeMap<u32, (Timestamp, String)>,
 }
 

@@ -37,6 +37,7 @@ pub struct PartitionForecast {
     grid: Grid,
     /// `None` means all topics.
     topic: Option<TopicId>,
+    /// The wheel's time when the part was taken.
     as_of: Timestamp,
     /// By cell number.
     cells: BTreeMap<u64, BTreeMap<TopicId, i64>>,
@@ -184,6 +185,8 @@ impl Wheel {
                 return;
             }
             let last = Timestamp::from_millis(range.to.as_millis() - 1);
+            // A wheel slot is counted directly only if it lies within one cell, and none of its time has passed.
+            // Otherwise it becomes a gap.
             let is_all_pending = range.from > self.now() || range.level == Level::Millisecond;
             let cell = grid
                 .cell_number_at(range.from)
@@ -270,7 +273,7 @@ impl Forecast {
         Forecast { grid, as_of: None, cells: BTreeMap::new(), after_last_cell: 0 }
     }
 
-    /// Adds a partition's part. `name` returns the names of that partition's topics.
+    /// Adds a partition's part. `topic_name` returns the names of that partition's topics.
     ///
     /// Panics if the part has gaps or a different grid.
     pub fn add(&mut self, part: &PartitionForecast, name: impl Fn(TopicId) -> String) {

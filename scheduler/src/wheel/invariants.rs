@@ -5,6 +5,9 @@ use super::{Level, Wheel};
 impl Wheel {
     /// Panics unless every slot in use lies in its level's window, the totals equal the sums of the slots, and every
     /// active split still has its coarse slot.
+    ///
+    /// A level's *window* is the span of time that it covers. A *split* distributes the counts of a coarse slot over
+    /// finer slots.
     pub fn check_invariants(&self) {
         let mut lane_totals = vec![0; self.pending.lanes.len()];
         for level in Level::ALL {

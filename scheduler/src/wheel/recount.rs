@@ -1,4 +1,5 @@
-//! Adds up the rows of a split, without holding the wheel's lock.
+//! Adds up the rows of a split, without holding the wheel's lock. A *split* divides a coarse wheel slot into finer
+//! ones, and must count its triggers again, because only the stored rows have their exact due times.
 
 use crate::lane::LaneId;
 use crate::time::Timestamp;

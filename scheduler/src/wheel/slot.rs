@@ -1,4 +1,4 @@
-//! The trigger counts of one slot, by lane.
+//! The trigger counts of one wheel slot, by lane.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +6,8 @@ use crate::lane::LaneId;
 
 /// Counts by lane. Most slots have one or two lanes, which are stored inline. More lanes use a map.
 ///
-/// Counts are signed, because during the split of a coarser slot, a removal can arrive before the count that it
-/// reduces.
+/// Counts can be negative for a while. When a coarser slot is split into finer ones, its triggers are counted from the
+/// rows, and the removal of a trigger can arrive before that count does.
 #[derive(Clone, Debug)]
 pub(super) enum SlotCounts {
     /// A count of zero marks an unused element.

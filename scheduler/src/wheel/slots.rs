@@ -1,4 +1,4 @@
-//! The slots of one level, with occupancy bitmaps to find the next non-empty slot quickly.
+//! The slots of one level of the timing wheel, with occupancy bitmaps to find the next non-empty slot quickly.
 //!
 //! A page has 64 slots and a one-word bitmap. A bounded level is a ring of 64 pages with one more bitmap, so finding
 //! the next slot in use reads two words. The hour level is unbounded, and uses a sparse map of the same pages.

@@ -161,6 +161,7 @@ impl<R> Queue<R> {
         let mut generations = 0;
         while let Some(QueuedCommands { commands, .. }) = self.waiting.front() {
             bytes += commands.bytes();
+            // A generation includes the trigger's place in its entry, and an entry has a limited number of places.
             generations += commands.reserved_generations();
             if (bytes > self.limits.entry_bytes_max || generations > Generation::COMMANDS_PER_ENTRY_MAX)
                 && !batch.is_empty()

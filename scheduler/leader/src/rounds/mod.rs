@@ -24,7 +24,7 @@
 //!
 //! - The job has links, or this was its last attempt, which occupies its handler until the report is answered.
 //! - Its topic has a backlog or a concurrency limit.
-//! - Its partition has another undecided outcome, or a caller in `Wait`.
+//! - Its partition has another undecided outcome, or a client that is in a `Wait` call.
 //! - Its stream has no credit left.
 //! - It comes in a `Complete` call, and no poll for the worker's topics has been waiting on that node for 100 ms. A
 //!   simple worker polls only after the response, and the libraries send one report at a time.
@@ -52,7 +52,8 @@ const DEFERRAL_MAX: Duration = Duration::from_millis(50);
 /// For this long after a delivery whose report cannot wait, nothing is deferred.
 const DEFERRAL_SUSPENSION: Delay = Delay::from_secs(1);
 
-/// The rounds of one node. `P` identifies a partition. A call is a group of commands that were queued together.
+/// The rounds of one node. `P` identifies a partition. A call is a group of commands that were queued together. A
+/// `Duration` that stands for a point in time is a reading of the monotonic clock.
 #[derive(Debug)]
 pub struct Rounds<P> {
     busy_round_calls: usize,
@@ -119,7 +120,7 @@ impl<P> Rounds<P> {
         self.joined_partitions.push(partition);
     }
 
-    /// Ends the deferral, and returns its partitions. The caller must admit them.
+    /// Ends the deferral, and returns its partitions. The caller must let them propose.
     pub fn take_deferred(&mut self) -> Vec<P> {
         if self.deferred_until.take().is_some() { std::mem::take(&mut self.joined_partitions) } else { Vec::new() }
     }

@@ -19,7 +19,8 @@ use crate::time::{Now, Uptime};
 pub(super) struct DeliveryState {
     namespace_turn: RoundRobin,
     poll_number: u64,
-    /// Whether the last poll held rows back until the end of the grace period.
+    /// Whether the last poll held rows back until the end of the grace period, in which a new leader waits for
+    /// executors to report their leases.
     waits_for_grace: bool,
     /// When delivery must run again without an event, for example because a rate limit allows the next row.
     wake_at: Option<Uptime>,
@@ -128,8 +129,9 @@ impl Dispatcher {
         actions: &mut Vec<Action>,
     ) -> Result<usize, StoreError> {
         let mut yielded = 0;
-        // So that retries cannot starve lower priorities, they regularly let some of those rows go first. Start with
-        // the lowest priority, because rows that a higher one gives up may again go to retries.
+        // Retries must not starve lower priorities. So delivered retries build up a *debt*, which is paid here by
+        // letting rows of lower priorities go first. Start with the lowest priority, because deliveries that a higher
+        // one gives up may again go to retries.
         for (priority, lane) in YIELDING_LANES.into_iter().enumerate().rev() {
             let namespace = &mut self.namespace_turns[namespace_index];
             if namespace.retry_debts[priority].is_due() && namespace.can_deliver(lane, &self.topics, &self.sessions) {

@@ -1,4 +1,9 @@
-//! One visit to a topic: reads its lanes, and dispatches their rows in due order, within credit and limits.
+//! One visit to a topic: reads its lanes of one priority, and dispatches their rows in due order, within credit and
+//! limits.
+//!
+//! A *member* is an executor's session among which the topic's shards are divided. A row is *ready* once it was read
+//! into the lane's *look-ahead*, a buffer of limited size. A *hot* shard has many rows that wait for its executor.
+//! During the *grace period* at the start of a term, executors report the leases that they still hold.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -22,7 +27,8 @@ const READS_MAX: u32 = 64;
 struct VisitLimits {
     concurrency: usize,
     rate_tokens: usize,
-    /// The rate at which the delivery bucket fills, if `rate_tokens` comes from it.
+    /// The rate at which the token bucket for deliveries fills, in thousandths per second, if `rate_tokens` comes from
+    /// it.
     rate: Option<u64>,
     /// The smallest of these numbers and the visit's own maximum.
     rows_max: usize,
@@ -40,8 +46,8 @@ struct VisitProgress {
     waits_for_grace: bool,
     /// The commands that dead-letter rows whose first delivery would be too late.
     skip_commands: Vec<(Generation, SkipLate)>,
-    /// Jobs that must run alone, and are snoozed for now. They do not count as taken, because they use none of the
-    /// concurrency limit.
+    /// Jobs that are suspected of crashing executors, and so must run alone. They are snoozed for now. They do not
+    /// count as taken, because they use none of the concurrency limit.
     suspects: Vec<Generation>,
     /// Executors whose shards must move.
     stalled_sessions: Vec<SessionId>,
@@ -49,7 +55,8 @@ struct VisitProgress {
 }
 
 impl Dispatcher {
-    /// Returns how many rows it dispatched or skipped. Fewer than offered means that there are no more in this poll.
+    /// Returns how many rows it dispatched or skipped. Fewer than `visit.rows_max` means that there are no more in this
+    /// call of [`Dispatcher::poll`].
     pub(super) fn deliver_topic(
         &mut self,
         id: TopicId,
@@ -62,6 +69,7 @@ impl Dispatcher {
         self.topics = topics;
         let Some(progress) = progress else { return Ok(0) };
         for (generation, command) in progress.skip_commands {
+            // `None`: no caller waits for the result.
             self.proposals.propose_single(Kind::SkipLate(command), self.leases.get(generation), None);
         }
         for generation in progress.suspects {
@@ -73,7 +81,7 @@ impl Dispatcher {
         progress.read_error.map_or(Ok(progress.rows_taken), Err)
     }
 
-    /// Reads and dispatches in turns. Returns `None` if the topic has no backlog or is paused.
+    /// Alternates between reading and dispatching. Returns `None` if the topic has no backlog or is paused.
     fn visit_topic(
         &mut self,
         id: TopicId,
@@ -121,6 +129,7 @@ impl Dispatcher {
                 {
                     break;
                 }
+                // The executors must be notified of their new numbers of shards.
                 self.unannounced_topics.insert(id);
                 // Rows of other priorities may have moved too.
                 self.delivery.wake_at = Some(now);
@@ -147,12 +156,14 @@ impl Dispatcher {
         let mut has_read = false;
         for &lane_index in visit.lanes {
             let lane = &mut topic.lanes[lane_index];
+            // Rows with a concurrency key that fired before this term wait for a grace period of their own.
             lane.defers_before_index = self.concurrency_key_grace_end.map_or(0, |_| self.term.first_index);
             let shards = &topic.shards;
             let leases = &self.leases;
             let bytes_before = lane.ready_bytes;
             let rows_before = lane.ready_count;
             match lane.refill_hot_shards(&self.config, shards, leases, visit.source) {
+                // There is more to read.
                 Ok(true) => self.delivery.wake_at = Some(visit.now.uptime),
                 Ok(false) => {}
                 Err(error) => *read_error = Some(error),
@@ -201,11 +212,13 @@ impl Dispatcher {
             let lane = &mut topic.lanes[lane_index];
             let token = self.leases.next_token(&self.term);
             lane.mark_leased(row.position);
+            // A lease without an executor keeps the row from being dispatched until it is snoozed.
             self.leases.insert(Lease { token, ..Lease::new(row.location(lane.id), row.id.clone(), "".into()) });
             progress.suspects.push(row.position.generation);
             return Some(());
         }
         progress.rows_taken += 1;
+        // Retries are counted, so that they regularly yield to lower priorities.
         if let Some(debt) = debt_of(&mut self.namespace_turns[topic.namespace_index].retry_debts, lane_index) {
             debt.add(1);
         }
@@ -274,6 +287,7 @@ impl Dispatcher {
         // so only the token of its report can show that.
         let is_inherited = !lane.id.class().is_retry() && row.position.generation.log_index() < self.term.first_index;
         let first = lane.is_first_delivery(row.position) && !is_inherited;
+        // A delivery is *in doubt* if an earlier delivery of the row, in this lane, may have had an effect.
         let in_doubt_from_this_term = lane.effect_of_taken_back(row.position) == Some(DeliveryEffect::InDoubt);
         let in_doubt = is_inherited || in_doubt_from_this_term;
         let delivered_before = lane.previous_delivery_time(row.position);
@@ -288,6 +302,7 @@ impl Dispatcher {
             in_doubt,
             in_doubt_from_this_term,
             is_offer,
+            // The offer has waited too long to run alone, so its executor must start no other work before it.
             needs_drain: suspect_plan == Some(SuspectPlan::Drain),
             previous_delivery_time: delivered_before,
             late_cause: None,
@@ -309,7 +324,7 @@ impl Dispatcher {
             self.delivery.wake_at = Some(now);
         }
         if taken == limits.concurrency && !progress.skip_commands.is_empty() {
-            // The skipped rows have left their slots free.
+            // The skipped rows have left their concurrency slots free.
             self.delivery.wake_at = Some(now);
         }
         if taken < visit.rows_max {
@@ -350,7 +365,8 @@ impl Dispatcher {
 }
 
 impl TopicState {
-    /// Holds a row that is too late, so that no further read queues it again. Returns the command that skips it.
+    /// Gives a row that is too late a lease without an executor, so that no further read queues it again. Returns the
+    /// command that skips it.
     fn hold_late_row(&mut self, leases: &mut Leases, lane_index: usize, row: &Row) -> SkipLate {
         let held = Lease::new(row.location(self.lanes[lane_index].id), row.id.clone(), "".into());
         self.lanes[lane_index].mark_leased(row.position);

@@ -1,5 +1,5 @@
-//! Keeps a hot shard from filling the look-ahead. Only its first rows stay in memory, and the others are read again
-//! when they are needed.
+//! Keeps a hot shard from filling a lane's *look-ahead*: the limited buffer of *ready* rows, which were read but not
+//! yet dispatched. Only the shard's first rows stay in memory, and the others are read again when they are needed.
 //!
 //! A shard is *hot* if many rows wait for its executor. If they filled the look-ahead, the lane could not read the rows
 //! behind them, and the other executors would be idle.
@@ -14,7 +14,7 @@ use crate::dispatcher::types::RowSource;
 use crate::lane::Position;
 use crate::store::StoreError;
 
-/// A shard is hot if it has at least `1 / HOT_SHARE_DIVISOR` of the lane's ready rows.
+/// A shard is hot if it has at least `1 / HOT_FRACTION_DIVISOR` of the lane's ready rows.
 const HOT_SHARE_DIVISOR: usize = 8;
 /// Maximum number of reads in one refill.
 const READS_MAX: usize = 4;
@@ -24,7 +24,7 @@ const READS_MAX: usize = 4;
 pub struct HotShard {
     /// Rows from this position on were read but dropped from memory.
     pub dropped_from: Position,
-    /// Number of ready rows before `from`.
+    /// Number of ready rows before `dropped_from`.
     pub ready_count: usize,
 }
 
@@ -32,6 +32,7 @@ impl LaneState {
     /// Frees look-ahead space by dropping rows of the largest shard that waits for an executor without credit. Returns
     /// false if no shard is hot.
     pub fn trim_hottest_shard(&mut self, free_credits: &[u32]) -> bool {
+        // For each shard: its number of ready rows, and the index of its executor (member).
         let mut counts = BTreeMap::<u16, (usize, usize)>::new();
         for member in (0..free_credits.len()).filter(|&member| free_credits[member] == 0) {
             for row in self.ready_rows(member) {

@@ -8,7 +8,10 @@
 //! removed  |  ended, held or ready rows   |  unread rows  |  rows that have not fired
 //! ```
 //!
-//! Each member of the topic has its own queue of ready rows, so that a busy executor does not block the others.
+//! A *held* row is under an executor's lease. The *look-ahead* is the limit on a lane's ready rows.
+//!
+//! Each *member*, an executor of the topic, has its own queue of ready rows, so that a busy executor does not block the
+//! others.
 
 mod hot_shards;
 
@@ -32,7 +35,8 @@ const CHUNK_ROWS_MIN: usize = 16;
 /// Maximum number of rows in one read for a hot shard. Such a read may exceed the look-ahead.
 pub(super) const REFILL_ROWS_MAX: usize = 256;
 
-/// Whether the deliveries of a row that were taken back may have had an effect. The safer case sorts first.
+/// Whether the earlier deliveries of a row that was taken back from its executor may have had a side effect. The safer
+/// case sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum DeliveryEffect {
     /// Their executors have guaranteed that they had none.
@@ -59,7 +63,8 @@ pub(super) struct LaneState {
     pub ready_bytes: usize,
     /// Shards of which only the first rows are ready.
     pub hot_shards: BTreeMap<u16, HotShard>,
-    /// Rows with a concurrency key are deferred if they fired before this log index. 0 after their grace period.
+    /// Rows with a concurrency key are deferred if they fired before this log index, because an earlier leader may have
+    /// delivered them. 0 after the grace period, in which executors report such deliveries.
     pub defers_before_index: u64,
     /// The first deferred row of each shard. It and the later rows of its shard were dropped, and will be read again.
     pub first_deferred_by_shard: BTreeMap<u16, Position>,
@@ -67,8 +72,8 @@ pub(super) struct LaneState {
     pub leased_positions: BTreeSet<Position>,
     /// The latest reason why delivery had to wait.
     pub delivery_wait: Option<WaitCause>,
-    /// Whether the last visit left ready rows because the executors were full. Unlike `delivery_wait`, it stays
-    /// unchanged when the session of a unary poll closes.
+    /// Whether the last dispatch from this lane left ready rows because the executors were full. Unlike
+    /// `delivery_wait`, it stays unchanged when the session of a unary poll closes.
     pub is_saturated: bool,
     /// The latest reason why firing had to wait.
     pub firing_wait: Option<WaitCause>,
@@ -76,9 +81,9 @@ pub(super) struct LaneState {
     pub ended_since_floor_check: u64,
     /// Ended rows between the floor and this position have been removed, where that was worthwhile.
     pub cleared_to: Position,
-    /// Whether a RaiseFloor or Clear is in flight.
+    /// Whether a command that deletes ended rows, `RaiseFloor` or `ClearCompleted`, is in flight.
     pub is_removing: bool,
-    /// Whether a Release is in flight.
+    /// Whether a `Release` command, which advances the released mark, is in flight.
     pub is_releasing: bool,
     /// Whether there may be due rows after the released mark.
     pub may_have_unreleased: bool,
@@ -310,7 +315,7 @@ impl LaneState {
 
     /// Reads a chunk of rows. Returns false if there is no space or nothing to read.
     ///
-    /// `ready_bytes` is the size of the ready rows of all lanes. The caller keeps it up to date.
+    /// `total_ready_bytes` is the size of the ready rows of all lanes. The caller keeps it up to date.
     pub fn read(
         &mut self,
         config: &Config,

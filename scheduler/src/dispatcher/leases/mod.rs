@@ -56,7 +56,7 @@ impl Dispatcher {
     }
 
     /// Restarts the maximum run time of work whose handlers have not started yet. Call it before
-    /// [`extend`](Self::extend).
+    /// [`extend_leases`](Self::extend_leases).
     pub fn restart_max_run_time(&mut self, now: Now, leases: &[HeldLease]) {
         for lease in leases {
             if self.leases.find_in_flight(lease, &self.topics).is_some()
@@ -67,8 +67,8 @@ impl Dispatcher {
         }
     }
 
-    /// Begins the attempts of the offers among these leases. Call it before [`extend`](Self::extend), instead of
-    /// [`restart_max_run_time`](Self::restart_max_run_time).
+    /// Begins the attempts of the offers among these leases. Call it before [`extend_leases`](Self::extend_leases),
+    /// instead of [`restart_max_run_time`](Self::restart_max_run_time).
     pub fn claim_offers(&mut self, now: Now, leases: &[HeldLease]) {
         for lease in leases {
             if self.leases.find_in_flight(lease, &self.topics).is_some_and(|held| held.is_offer)
@@ -82,7 +82,8 @@ impl Dispatcher {
     }
 
     /// Returns when a lease that is granted now expires, for work that started at `started`. It lasts at least
-    /// `length`, because an executor does not learn that its topic's lease was lowered.
+    /// `stated_duration`, which the executor received with the delivery, because an executor does not learn that its
+    /// topic's lease duration was lowered.
     pub(super) fn lease_deadline(&self, now: Now, lane: LaneId, started: Uptime, length: Delay) -> Uptime {
         let lease = self.topics.get(&lane.topic()).map_or(Delay::ZERO, |topic| topic.lease_duration());
         now.uptime
@@ -99,7 +100,10 @@ impl Dispatcher {
         }
     }
 
-    /// Proposes a failed attempt for each expired lease, and a snooze for each suspect that was not claimed in time.
+    /// Proposes a failed attempt for each expired lease.
+    ///
+    /// A *suspect*, a job that may have crashed executors, must run alone. If no executor has claimed it in time, it is
+    /// snoozed instead: postponed without using an attempt.
     pub(super) fn expire_leases(&mut self, now: Now) {
         while let Some(generation) = self.leases.pop_expired(now.uptime) {
             let held = self.leases.get(generation);
@@ -148,9 +152,11 @@ impl Dispatcher {
             LeaseLoss::ExceededMaxRunTime => "exceeded the topic's maximum run time",
             LeaseLoss::ExecutorRestarted => "executor came back without it",
         };
-        // Work that overruns has not crashed its executor, so it need not run alone.
+        // `lease_expired` counts towards making the job a suspect. A job that only ran too long has not crashed its
+        // executor, so it need not run alone.
         let lease_expired = loss != LeaseLoss::ExceededMaxRunTime;
         let retry = Retry { delivery: Some(report), error: error.to_owned(), lease_expired, ..Retry::default() };
+        // `None`: no executor waits for the result of this command.
         self.proposals.propose_single(Kind::Retry(retry), self.leases.get(generation), None);
     }
 

@@ -2,8 +2,8 @@
 //! executor claims (starts) it only when idle. Until then, it uses a slot of the topic's concurrency limit.
 //!
 //! To keep those slots free most of the time, all suspects of a topic are offered together. If one is not claimed soon
-//! after its due time, the partition snoozes it and all others until the next multiple of `OFFER_INTERVAL_MS`, which is
-//! the same moment in all partitions.
+//! after its due time, the partition snoozes (postpones) it and all others until the next multiple of
+//! `OFFER_INTERVAL_MS`, which is the same moment in all partitions.
 
 use crate::command::{Kind, Retry};
 use crate::dispatcher::types::Row;
@@ -16,7 +16,8 @@ const OFFER_INTERVAL_MS: u64 = 15_000;
 const CLAIM_WAIT_MS: u64 = 1_000;
 /// The time for the claim of a suspect that is offered late. It is enough for an executor that is already idle.
 const CLAIM_WAIT_MIN_MS: u64 = 100;
-/// After this many snoozes, which take five minutes, a suspect keeps its slot, and its executor drains for it.
+/// After this many snoozes, which take five minutes, a suspect keeps its slot, and its executor starts no other work
+/// before it.
 const SNOOZES_MAX: u32 = 20;
 
 /// What happens to a suspect under a concurrency limit.
@@ -31,7 +32,8 @@ pub enum SuspectPlan {
 }
 
 impl TopicState {
-    /// Returns `None` unless an offer of this row could block a slot.
+    /// Decides what happens to a suspect. Returns `None` if the row is no suspect, or the topic has no concurrency
+    /// limit.
     pub(in crate::dispatcher) fn plan_suspect(&self, now: Now, row: &Row) -> Option<SuspectPlan> {
         if !row.runs_alone(&self.info) || self.slots_free().is_none() {
             return None;
@@ -66,6 +68,7 @@ impl Dispatcher {
         };
         self.queue_lease_revocation(held.lane, held.position);
         self.mark_outcome_known(now, generation);
+        // `None`: no caller waits for the result.
         self.proposals.propose_single(Kind::Retry(snooze), self.leases.get(generation), None);
     }
 }

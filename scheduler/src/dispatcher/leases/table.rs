@@ -13,7 +13,8 @@ use crate::lane::{Generation, LaneId, Position};
 use crate::reply::FiringEntry;
 use crate::time::{Delay, Uptime};
 
-/// A row that was dispatched, or is being skipped or withheld, and whose outcome the log has not decided.
+/// A row whose outcome the log has not decided. It was dispatched, or is kept from dispatch while a command skips,
+/// aborts or withdraws it.
 #[derive(Clone, Debug)]
 pub struct Lease {
     pub lane: LaneId,
@@ -26,16 +27,18 @@ pub struct Lease {
     pub executor: Arc<str>,
     /// The session may be closed, because a lease outlives its session.
     pub session: SessionId,
-    /// Whether a unary poll received it. No later hello will list such a lease.
+    /// Whether a unary poll received it. The hello message of a reconnecting executor never lists such a lease.
     pub is_poll: bool,
-    /// The [`Hello::instance`](crate::dispatcher::Hello::instance) of its session.
+    /// Identifies the executor process or the poll: the [`Hello::instance`](crate::dispatcher::Hello::instance) of its
+    /// session.
     pub instance: u64,
     /// Whether another process took its executor's name while the stream was open. The holder may still be working, so
     /// only the deadline ends the lease.
     pub is_displaced: bool,
     /// Whether it is an [offer](crate::dispatcher::Delivery::is_offer) that has not been claimed.
     pub is_offer: bool,
-    /// When it is snoozed unless it has been claimed, or [`Uptime::MAX`]. The deadline is never later.
+    /// The time at which an unclaimed offer is snoozed (postponed without using an attempt), or [`Uptime::MAX`]. The
+    /// deadline is never later.
     pub claim_by: Uptime,
     /// The length of the lease that the delivery stated, by which the executor times its extensions. If an earlier
     /// leader made the delivery, the longest that it can have stated.

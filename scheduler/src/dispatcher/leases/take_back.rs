@@ -17,7 +17,8 @@ impl Dispatcher {
         }
     }
 
-    /// Takes back the deliveries of polls whose responses never reached this executor.
+    /// Takes back the deliveries of polls whose responses never reached this executor. The session and the leases of a
+    /// poll have its id in `instance`, which is 0 if the executor gave none.
     pub(in crate::dispatcher) fn take_back_lost_polls(
         &mut self,
         now: Now,

@@ -3,6 +3,8 @@
 //! A session is an executor's stream, or one unary poll. It begins with a *hello*, which lists the leases that the
 //! executor still works on. To *adopt* such a lease is to continue it, instead of delivering its row again. A session
 //! is *stalled* while its shards are with other executors, because it accepted no deliveries for too long.
+//!
+//! A hello's *instance* identifies the executor's process, or the poll. It is 0 if the executor gives none.
 
 mod table;
 
@@ -85,10 +87,12 @@ impl Dispatcher {
         }
         if let Some(session) = self.sessions.get_mut(id) {
             session.credit = session.in_flight_max.saturating_sub(adopted.len().try_into().unwrap_or(u32::MAX));
+            // A credit of 0 in the hello means the full `in_flight_max`.
             if hello.credit > 0 {
                 session.credit = session.credit.min(hello.credit);
             }
         }
+        // A lost poll is one whose response never reached the executor.
         self.take_back_lost_polls(now, &namespace, &executor, &hello.lost_polls);
         if !hello.is_poll {
             self.shares.record_hello(&mut self.topics, &namespace, &executor);
@@ -122,7 +126,8 @@ impl Dispatcher {
         }
     }
 
-    /// Marks the leases of an open stream as displaced, if `hello` comes from another process with the same name.
+    /// Marks the leases of an open stream as displaced, if `hello` comes from another process with the same name. The
+    /// old process may still be working, so only their deadlines end such leases.
     fn displace_if_other_process(&mut self, session: SessionId, hello: &Hello) {
         let instance = self.sessions.get(session).map_or(0, |session| session.instance);
         // A process changes its instance when it has forgotten work, but it still lists its other leases.
@@ -178,6 +183,7 @@ impl Dispatcher {
         // A new leader does not know when the work started, so its maximum run time counts from the adoption.
         let known_lease = self.leases.get(lease.generation);
         let topic = self.topics.get(&lane.topic());
+        // It does not know the lease's duration either, so it assumes the longest that the topic can have had.
         let longest = topic.map_or(Delay::ZERO, |topic| {
             topic.lease_duration().max(topic.lease_history.longest_for_due_time(position.due))
         });
@@ -199,6 +205,7 @@ impl Dispatcher {
         let Some(topic) = self.topics.get_mut(&lane.topic()) else {
             return false;
         };
+        // Until now, this leader could only assume that such a lease occupies a slot of the concurrency limit.
         if let Some(limit_share) = topic.limit_share.as_mut().filter(|_| is_inherited) {
             limit_share.unknown_leases.adopt(lease.generation);
         }
@@ -313,6 +320,7 @@ impl Dispatcher {
         for lane in topic.lanes.iter_mut().filter(|lane| lane.has_backlog() && topic.shards.members().is_empty()) {
             lane.delivery_wait = Some(WaitCause::NoExecutor);
         }
+        // The topic's executors must be notified of their new numbers of shards.
         self.unannounced_topics.insert(id);
     }
 }

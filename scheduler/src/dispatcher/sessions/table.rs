@@ -1,4 +1,5 @@
-//! The open sessions, with their credit and the messages that wait to be sent to executors.
+//! The executors' open sessions, with their credit and the messages that wait to be sent: deliveries, and *verdicts*,
+//! the responses to outcomes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,6 +22,7 @@ pub struct Session {
     pub topics: Vec<TopicId>,
     pub is_poll: bool,
     pub accepts_offers: bool,
+    /// The number of jobs that the executor can run at once, or 0 if that is unknown.
     pub handlers: u32,
     /// See [`crate::dispatcher::Hello::instance`].
     pub instance: u64,
@@ -30,12 +32,13 @@ pub struct Session {
     pub in_flight_max: u32,
     /// Bytes of deliveries that the executor still accepts.
     pub bytes_left: usize,
+    /// Whether the executor only finishes its work in flight, and gets no new deliveries.
     pub draining: bool,
     /// Whether its shards were moved to other executors until it responds again.
     pub stalled: bool,
     /// Since when it has accepted no deliveries. Meaningful only while `free_credit()` is 0.
     pub full_since: Uptime,
-    /// Deliveries collected during the current poll.
+    /// Deliveries collected during the current call of `Dispatcher::poll`.
     pub outbox: Vec<Delivery>,
     pub outbox_bytes: usize,
     pub delivery_count: u64,
@@ -109,8 +112,8 @@ impl Sessions {
         self.by_id.get(&session).map_or(0, Session::free_credit)
     }
 
-    /// Charges a delivery to the executor's credit and `free_credit`, and puts it into the outbox, which is sent when
-    /// full.
+    /// Charges a delivery to the session's credit and to `free_credit`, the caller's copy of [`Session::free_credit`].
+    /// Then puts it into the outbox, which is sent when full. Returns `None` if the session is closed.
     pub fn enqueue(
         &mut self,
         id: SessionId,

@@ -1,5 +1,8 @@
 //! Measures how much of a topic's limits this partition could use, and reports that to the coordinator of
 //! [shares](crate::shares).
+//!
+//! A concurrency limit is counted in *slots*, one for each delivery. A rate limit is divided into [units](rate_units),
+//! each of which has one *token* in the partition's token bucket.
 
 use super::unknown_leases::{SCAN_BYTES, SCAN_ROWS};
 use crate::command::LimitPart;
@@ -20,7 +23,7 @@ const REPORT_DELAY: Delay = Delay::from_millis(50);
 /// The reports on one topic.
 #[derive(Debug, Default)]
 pub(super) struct DemandReporter {
-    /// The state at the last poll.
+    /// The state at the last update.
     latest: Option<ShareState>,
     /// The state that was last marked for sending, and when.
     reported: Option<(ShareState, Uptime)>,
@@ -59,6 +62,7 @@ fn coarse_state(state: ShareState) -> ShareState {
 impl LaneState {
     /// Returns the number of due rows that wait for their release or delivery. It may stop at `WAITING_MAX`.
     fn count_waiting(&mut self, watermark: Timestamp, source: &dyn RowSource) -> Result<u32, StoreError> {
+        // Ready rows are in memory already. A hot shard has only its first rows there, and counts as one more.
         let ready = (self.ready_count + self.hot_shards.len()).min(WAITING_MAX as usize) as u32;
         if ready == WAITING_MAX {
             return Ok(ready);
@@ -121,7 +125,8 @@ impl TopicState {
         Ok(waiting.min(WAITING_MAX))
     }
 
-    /// Updates the topic's report. Returns when it may change without an event.
+    /// Updates the topic's report. Returns when to call again: when a delayed report is due, or the token bucket is
+    /// full.
     pub(super) fn update_demand(&mut self, now: Uptime, waiting: u32) -> Option<Uptime> {
         let used = self.slots_used();
         let free = self.slots_free();
@@ -139,6 +144,7 @@ impl TopicState {
             .map(|share| (share.assignment, share.concurrency, share.rate))
             .unwrap_or_default();
         if settings.concurrency_total > 0 {
+            // No other partition may get the slots that are in use here.
             slots.reserved = slots.reserved.max(used);
         }
         let tokens_spent = limit_share.rate_units.saturating_sub(tokens);

@@ -5,8 +5,14 @@
 //! applies as soon as it is proposed, and an increase only when it is committed.
 //!
 //! A *slot* is the right to have one delivery in flight, and a *unit* is a fraction of the rate. The coordinator
-//! *grants* both. When a grant is lowered, the partition still *owns* the excess until its work has ended or it has
-//! saved up the tokens. Until a share is stored, the limit is divided equally: that is the *even share*.
+//! *grants* both. When a grant is lowered, the excess stays *reserved* for the partition until its work has ended or it
+//! has saved up the tokens. Until a share is stored, the limit is divided equally: that is the *even share*.
+//!
+//! A topic has two token buckets: one paces firing, and one paces deliveries. Each partition sends the coordinator
+//! *reports* of its demand.
+//!
+//! *Unknown leases* are those that an earlier leader may have granted. They occupy slots too. The share lists the
+//! topic's executors, so that a new leader knows when all of them have presented their leases.
 
 mod demand;
 mod unknown_leases;
@@ -48,6 +54,7 @@ pub(super) struct LimitShare {
     /// The units of rate that the topic's buckets stand for, and their rate in thousandths of a trigger per second.
     pub rate_units: u32,
     pub rate_milli: u64,
+    /// Whether this leader has delivered anything since a grant last rose from zero.
     pub has_delivered: bool,
     pub has_executor_until: Uptime,
     expects_pollers_until: Uptime,
@@ -200,7 +207,7 @@ impl TopicState {
         let (absent, may_be_unlisted) = limit_share.unknown_leases.possible_holders();
         names.extend(absent);
         let positions = self.lanes.iter().flat_map(|lane| &lane.leased_positions);
-        // A withheld row has no executor.
+        // A row that is withheld from delivery while it is aborted or completed has a lease, but no executor.
         for held in positions.filter_map(|at| leases.get(at.generation)).filter(|held| !held.executor.is_empty()) {
             has_unlisted |= held.is_poll;
             names.insert(&held.executor);
@@ -255,7 +262,8 @@ impl Dispatcher {
         }
         self.shares.topic_ids.insert(id);
         let epoch = self.term.epoch;
-        // A restore combines partitions from different moments, and may copy one share into two partitions.
+        // A restore combines partitions from different moments, and may copy one share into two partitions. So the
+        // grants of a share from another epoch are dropped.
         let share = share.cloned().map(|share| match share {
             Share { revision, long_leases_until_ms, .. } if share.epoch != epoch => {
                 Share { epoch, revision, long_leases_until_ms, ..Share::default() }
@@ -266,6 +274,7 @@ impl Dispatcher {
         let lease = topic.lease_duration();
         let limit_share = topic.limit_share.get_or_insert_default();
         if let Some(share) = share.as_ref().filter(|_| is_first) {
+            // If the topic's lease duration was shortened, an older lease may outlast the current duration.
             let longest = lease.max(Timestamp::from_millis(share.long_leases_until_ms).since(now.time));
             limit_share.unknown_leases =
                 UnknownLeases::new(share, now.uptime.after(longest).after(self.config.lease_slack));

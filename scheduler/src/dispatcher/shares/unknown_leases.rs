@@ -1,8 +1,9 @@
 //! Counts the leases that earlier leaders may have granted and that this one does not know. They occupy slots of a
 //! concurrency limit.
 //!
-//! A new leader assumes that every slot of its share is occupied. The count falls as executors present their leases. It
-//! is zero when all executors that the share lists have said hello, and at the latest after one lease.
+//! A new leader assumes that every slot of its share is occupied. The count falls as executors reconnect: the *hello*
+//! that opens an executor's session lists its leases. The stored share lists the executors that may hold leases, so the
+//! count is zero when all of them have sent a hello, and at the latest after one lease duration.
 
 use std::collections::BTreeSet;
 
@@ -25,8 +26,9 @@ pub struct UnknownLeases {
     count: u32,
     /// When the last of them expires.
     expires_at: Uptime,
-    /// The listed executors that have not said hello in this term.
+    /// The executors that the share lists, and that have sent no hello in this term.
     absent_executors: BTreeSet<String>,
+    /// Whether executors that the share does not list, such as polling workers, may hold leases too.
     has_unlisted_executors: bool,
     adopted: BTreeSet<Generation>,
     is_scanned: bool,
@@ -75,8 +77,11 @@ impl UnknownLeases {
         }
     }
 
-    /// Ends the count when its time has passed. The first call also limits it to the rows that had fired at `watermark`
-    /// and have not ended, and prolongs it if one of them may have a former, longer lease.
+    /// Sets the count to zero once all unknown leases must have expired.
+    ///
+    /// The first call also scans the lanes. Only rows that had fired at `watermark` and have not ended can have a
+    /// lease, so their number limits the count. If one of them may have been delivered when the topic had a longer
+    /// lease duration, the expiry is postponed.
     pub fn update(
         &mut self,
         now: Uptime,

@@ -116,6 +116,7 @@ fn move_row(
 ) {
     let old_position = record.position;
     if due != old_position.due {
+        // A duplicate of the request that created the trigger must still get the original due time.
         remember_first_generation_and_due(&mut record, old_position.due);
     }
     partition.remove_trigger_row(record.lane, old_position);

@@ -1,7 +1,8 @@
 //! Concurrency keys: at most `limit` triggers with the same key may run at once.
 //!
-//! A key has `limit` **slots**. A **holder** has one, and lies in its usual lane. The other triggers are blocked, and
-//! wait in the key's **queue**. Both are ordered by **queue position**: the due time, then the first generation.
+//! A key has `limit` **slots**. A **holder** is a trigger that has one, and lies in its usual lane. The other triggers
+//! are blocked, and wait in the key's **queue**. Both are ordered by **queue position**: the due time, then the
+//! trigger's first generation.
 //!
 //! Firing writes nothing, so a trigger must get its slot before it is due. An earlier trigger that arrives later takes
 //! the slot from a holder that has not fired:
@@ -62,17 +63,20 @@ impl Linker<'_, '_, '_> {
         let Some(concurrency) = &links.concurrency else { return Ok(true) };
         let mut key = load_key(self.partition, namespace, &concurrency.key)?;
         let first_generation = links.first_generation;
-        // A strict dead letter has kept its slot, and is now requeued or restarted.
+        // A dead letter of a strict key has kept its slot, and is now requeued, or restarted (scheduled again with its
+        // id).
         if let Some(holder) = key.row.holders.iter_mut().find(|holder| holder.first_generation == first_generation) {
             holder.has_fired = true;
             self.store_key(key);
             return Ok(true);
         }
+        // Requests may name different limits for one key. The newest request decides.
         if links.limit_generation >= key.row.limit_generation {
             key.row.limit = concurrency.limit;
             key.row.limit_generation = links.limit_generation;
         }
         let limit = key.row.limit as usize;
+        // The limit may have been lowered. With `Position::MIN`, every holder that has not fired can lose its slot.
         revoke_slots(self.partition, &mut key, limit, Position::MIN)?;
         let member = ConcurrencyKeyMember {
             id: id.to_owned(),
@@ -111,6 +115,8 @@ impl Linker<'_, '_, '_> {
             return Ok(());
         }
         let first_generation = old_links.first_generation;
+        // The queue position needs the old first generation. The new one is kept as the generation that last looked up
+        // the parent and the dependencies.
         links.relinked_generation = std::mem::replace(&mut links.first_generation, first_generation);
         links.queue_due_ms = if due > self.partition.now { due.as_millis() } else { old_links.queue_due_ms };
         let mut key = load_key(self.partition, &command.namespace, &concurrency.key)?;

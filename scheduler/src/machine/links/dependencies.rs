@@ -27,7 +27,8 @@ use super::follow_up::FollowUpWork;
 const CONTENT_BYTES_MAX: usize = 64 << 10;
 
 impl ApplyContext<'_, '_> {
-    /// Gives each dependent the result, cancels it, or leaves it waiting for a requeue.
+    /// Gives each dependent the result, or cancels it if the dependency has failed. If the dependency is a dead letter
+    /// that may still be requeued, the dependent keeps waiting instead of being cancelled.
     pub(super) fn pass_result_to_dependents(
         &mut self,
         namespace: &str,
@@ -38,6 +39,7 @@ impl ApplyContext<'_, '_> {
         let outcome = result.outcome().ok_or_else(|| corrupt("follow-up"))?;
         for dependent in &ending.dependents {
             let waiting = waiting_dependent(self.partition, namespace, &result.id, dependent)?;
+            // An entry may do only a limited amount of follow-up work.
             work.count_move(waiting.as_ref().map_or(0, |(blocked, _)| blocked.row_bytes() + result.output.len()));
             let Some((mut blocked, index)) = waiting else { continue };
             if outcome == Outcome::Completed || blocked.links.ignore_failed_dependencies {
@@ -85,6 +87,7 @@ pub(super) fn add_dependency(
         return Err(link_refusal(&dependency_id, LinkProblem::UnknownDependency));
     };
     let (outcome, output) = match lookup.state {
+        // `Completed` is a success in a run, which stores no output. Other ended triggers have a history row.
         TriggerState::Completed(_) => (Outcome::Completed, Bytes::new()),
         TriggerState::EndedIndividually => (
             partition.current_receipt(&lookup)?.outcome,
@@ -119,7 +122,8 @@ fn add_dependent(
         let expected = "expected children of the same parent or triggers that have ended, because this is a child";
         return Err(invalid("depends_on", expected));
     }
-    // A replaced dependent registers again, so its earlier registration is removed.
+    // `relinked_generation` is set when a dependent was replaced and has looked up its dependencies again. Its earlier
+    // registration is then removed.
     if dependent.relinked_generation > 0 {
         links.dependents.retain(|earlier| earlier.id != dependent.id);
     }

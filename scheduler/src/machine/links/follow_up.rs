@@ -5,8 +5,8 @@
 //! exceeds the entry's budget is stored, and the next entries run it first.
 //!
 //! A Schedule with links or with `IfExists::Restart` must see the effects of the entry's earlier commands on their
-//! dependents. So before it runs, the queued results are passed to those dependents **early**. That work has a separate
-//! budget of the same size.
+//! dependents. So before it runs, the queued **results**, which record how dependencies have ended, are passed to those
+//! dependents **early**. That work has a separate budget of the same size.
 
 use std::collections::VecDeque;
 

@@ -13,7 +13,8 @@
 //! ```
 //!
 //! A trigger first waits for its `dependencies` and `children`. Then it waits for a slot of its `concurrency` key, in
-//! the order of its **queue position**: a due time (`queue_due_ms`) and its first generation.
+//! the order of its **queue position**: a due time (`queue_due_ms`) and its first generation, the one with which it was
+//! created. Under a **strict** key, a trigger keeps its slot even as a dead letter.
 //!
 //! This file has the functions that commands call. They update counts and slots at once. Other triggers are unblocked
 //! or cancelled later, in `follow_up`, which bounds that work. `blocked` moves the rows, and `rebind` renews the links
@@ -206,7 +207,9 @@ impl Linker<'_, '_, '_> {
 
     /// Updates the links of a dead letter whose next generation is about to be inserted.
     pub(super) fn record_requeue(&mut self, lane: LaneId, links: &mut TriggerLinks) -> Result<(), StoreError> {
+        // Inserting the next generation counts the trigger again.
         add_to_linked_count(self.partition, lane.topic(), -1);
+        // From feature level 5 on, every requeued trigger keeps its queue position.
         if links.concurrency.is_some() && !has_strict_concurrency_key(links) && self.partition.feature_level < LEVEL_0_5
         {
             links.queue_due_ms = QUEUE_DUE_UNSET;
@@ -227,6 +230,7 @@ impl Linker<'_, '_, '_> {
         add_to_linked_count(self.partition, record.lane.topic(), -1);
         if self.partition.feature_level >= LEVEL_0_5 {
             history.parent.clone_from(&links.parent);
+            // Only a parent needs this, to tell its children from those of an earlier parent with the same id.
             history.first_generation = links.children.as_ref().map_or(0, |_| links.first_generation);
         }
         let result = Dependency::ended(id.to_owned(), outcome, history.output.clone());

@@ -28,6 +28,7 @@ impl Linker<'_, '_, '_> {
         links: &mut TriggerLinks,
     ) -> Result<(), CommandError> {
         let parent = load_parent(self.partition, namespace, &links.parent)?;
+        // A parent that does not count this trigger is a new one with the old parent's id.
         if parent.as_ref().is_some_and(|parent| !parent.has_child(links)) {
             reject_cycle(self.partition, namespace, "parent", &links.parent, id)?;
             self.add_child(namespace, links)?;
@@ -57,6 +58,7 @@ fn reject_cycle(
     waiter: &str,
     awaited: &str,
 ) -> Result<(), CommandError> {
+    // Search the triggers that wait for `waiter`, directly or not. A search that is too long counts as a cycle.
     let mut unvisited = vec![waiter.to_owned()];
     let mut visited = BTreeSet::new();
     let mut links_followed = 0;

@@ -20,6 +20,7 @@ pub(crate) fn delete_topic(
     let &DeleteTopic { ref namespace, topic: ref name, version, pause_stamp } = command;
     check::namespace(namespace)?;
     check::topic_name(name)?;
+    // New topics start above this version, so that a partition that still has the deleted row accepts their settings.
     if version > read::deleted_topic_version(partition.overlay)? {
         partition.overlay.put(&keys::deleted_topic_version(), encode_deleted_version(version));
     }
@@ -33,7 +34,9 @@ pub(crate) fn delete_topic(
     share::adapt_to_settings(&mut topic, &settings, partition.now);
     topic.former_lease_durations.record_change(topic.settings.lease_ms, settings.lease_ms, partition.now);
     let id = topic.id;
+    // A topic that is paused or has unfinished triggers only has its settings reset.
     let deleted = !settings.paused && read::unfinished_count(partition.overlay, id)? == 0;
+    // `idle` means that a sweep has found the topic empty, so that its number may be reused.
     partition.topics.replace(Topic { settings, version, deleted, idle: false, ..topic });
     store_topic(partition, id, partition.current_position());
     Ok(Reply::Done)

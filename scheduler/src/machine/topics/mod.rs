@@ -1,4 +1,4 @@
-//! The commands about topics and namespaces, and the limits on their number.
+//! Applies the commands about topics and namespaces, and limits how many of them there can be.
 
 pub(crate) mod delete;
 pub(crate) mod limits;

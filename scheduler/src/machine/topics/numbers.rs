@@ -116,7 +116,8 @@ fn rewrite_topic(partition: &mut PartitionWriter<'_, '_>, topic: Topic) -> Topic
     id
 }
 
-/// Updates a topic's idle flag, if topic numbers may become scarce. Returns the number of seeks used.
+/// Updates a topic's idle flag, if topic numbers may become scarce. Returns its cost for the sweep: the number of seeks
+/// in the store.
 pub(crate) fn update_idle_flag(partition: &mut PartitionWriter<'_, '_>, id: TopicId) -> Result<usize, StoreError> {
     let Some(topic) = partition.topics.topic(id) else { return Ok(0) };
     let half = |max: u32| max as usize / 2;
@@ -172,6 +173,7 @@ fn reuse_number(partition: &mut PartitionWriter<'_, '_>, mut topic: Topic) {
             partition
                 .overlay
                 .delete_range(&keys::first_run_key_for(lane, Position::MIN), &keys::lane_end(keys::RUN, lane));
+            // Every trigger before the mark `forgotten` counts as past its retention.
             partition.set_lane_marks(lane, LaneMarks { floor: start, forgotten: start, released: None });
         } else if partition.topics.lane_marks(lane).released.is_some() {
             // The namespace of the old topic is paused.

@@ -140,7 +140,8 @@ fn store_namespace(partition: &mut PartitionWriter<'_, '_>, row: Namespace) -> R
     Ok(Reply::Done)
 }
 
-/// Holds back a lane that did not exist when its topic was paused or rate-limited. Call it before inserting a row.
+/// Holds back a lane that did not exist when its topic was paused or rate-limited, because its class was added with
+/// feature level 4. Call it before inserting a row.
 pub(crate) fn hold_back_lane_if_needed(
     partition: &mut PartitionWriter<'_, '_>,
     lane: LaneId,

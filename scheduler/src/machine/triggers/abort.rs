@@ -29,6 +29,7 @@ impl ApplyContext<'_, '_> {
         let (outcome, attempt, first_lane) = match lookup.state {
             TriggerState::Scheduled => (Outcome::Cancelled, 0, lane_when_unblocked(self.partition, &lookup.record)?),
             TriggerState::Fired(_) => {
+                // The leader names the generation that was never delivered, if any, and keeps it from delivery.
                 let is_withheld = undelivered_generation == position.generation.number()
                     || injected_bugs::is_enabled(Bug::ClaimsNeverDelivered);
                 // A requeue gives the same work a new generation, and an earlier one may have been delivered.
@@ -37,7 +38,8 @@ impl ApplyContext<'_, '_> {
                     is_withheld && self.partition.read_trigger(&lookup.record)?.1.idempotency_generation == 0;
                 (Outcome::Aborted, u32::from(!is_undelivered), lane)
             }
-            // A snoozed trigger has been delivered, although no attempt has failed.
+            // An executor may have snoozed (postponed) the trigger. It has then been delivered, although no attempt has
+            // failed.
             TriggerState::Retrying => {
                 (Outcome::Aborted, old_receipt.attempt.max(1), first_attempt_lane(self.partition, &lookup)?)
             }

@@ -26,6 +26,7 @@ impl ApplyContext<'_, '_> {
         };
         let mut record = lookup.record;
         let receipt = cancellation_receipt(self.partition, &record);
+        // Store the request id, so that a duplicate request gets the same receipt.
         self.request_window.remember(&mut record.extras, &request_id, RequestKind::Cancel, &receipt);
         let lane = lane_when_unblocked(self.partition, &record)?;
         self.end_individually(lookup.hash, &id, record, lane, &receipt, History::default())?;

@@ -39,6 +39,7 @@ impl ApplyContext<'_, '_> {
                 self.create_or_replace(lookup, command, hash)
             }
             (Ok(IfExists::Keep), Some(lookup)) => keep_existing(self.partition, &lookup, &command),
+            // `Same` is a plain Schedule: it replays a duplicate request, and rejects different content.
             (Ok(IfExists::Keep | IfExists::Same), lookup) => {
                 self.create_or_replay(lookup, command, hash, TopicLimits::Normal)
             }
@@ -87,6 +88,7 @@ impl ApplyContext<'_, '_> {
         let is_restart =
             has_ended && command.if_exists() == IfExists::Restart && self.partition.feature_level >= LEVEL_0_3;
         let hash = lookup.hash;
+        // With a strict concurrency key, a dead letter keeps its slot. The restarted trigger inherits it below.
         let dead_letter_links = strict_dead_letter_links(self.partition, &lookup)?;
         let mut record = if is_restart {
             self.free_id_for_restart(&command.id, lookup)?
@@ -105,6 +107,7 @@ impl ApplyContext<'_, '_> {
         if let (Some(old), Some(links)) = (dead_letter_links, &mut trigger.links) {
             self.linker().inherit_concurrency_slot(&command, &old, links, due.time)?;
         }
+        // The time is stored plus one, because 0 marks a trigger that has not changed since its first Schedule.
         trigger.changed_at_plus_one = self.partition.now.as_millis() + 1;
         let receipt = scheduled_receipt(Position { due: due.time, generation: self.partition.generation() }, &trigger);
 
@@ -117,6 +120,7 @@ impl ApplyContext<'_, '_> {
                 ..PastRequest::default()
             })
         });
+        // In the counts of campaigns, `None` means "not counted": the old trigger leaves them, and the new one enters.
         if !is_restart {
             self.campaign_changes.move_stored_trigger(self.partition, &record, None)?;
             self.partition.remove_trigger_row(record.lane, old_position);

@@ -56,6 +56,7 @@ impl ApplyContext<'_, '_> {
             CampaignCount::Waiting,
         );
         self.partition.remove_trigger_row(lookup.record.lane, lookup.record.position);
+        // `requested_due_plus_one` records a requested due time that was in the past. 0 means that there is none.
         let due = ResolvedDue { time: self.partition.now, requested_due_plus_one: 0 };
         let receipt = self.write_new_generation(
             lookup.hash,
@@ -85,6 +86,7 @@ impl ApplyContext<'_, '_> {
         let failure_receipt = trigger_state::failed_attempt_receipt(record.position, &progress, Outcome::DeadLettered);
         let receipt =
             Receipt { log_index: self.partition.log_index, decided_at: self.partition.now, ..failure_receipt };
+        // Stores the request id in the id row, so that a duplicate request gets the same receipt.
         self.request_window.remember(&mut record.extras, &request_id, RequestKind::Drop, &receipt);
         self.end_individually(lookup.hash, &id, record, lane, &receipt, History::default())?;
         self.partition.notify_watchers(&namespace, &id);

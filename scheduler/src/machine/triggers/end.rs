@@ -10,8 +10,7 @@ use crate::state::trigger_state;
 use crate::store::StoreError;
 
 impl ApplyContext<'_, '_> {
-    /// Ends a trigger individually: removes its row, and stores its receipt and history. `lane` is the lane of its
-    /// first attempt.
+    /// Removes a trigger's row, stores its receipt and history, and updates its links and the counts of its campaign.
     pub(crate) fn end_individually(
         &mut self,
         hash: IdHash,
@@ -31,7 +30,8 @@ impl ApplyContext<'_, '_> {
         let position = Position { due: receipt.due, generation: receipt.generation };
         let mut visible_until =
             trigger_state::visible_until(self.partition.now, self.partition.topic_of(lane)?.settings.retention_ms);
-        // An earlier trigger with this id may still have an expiry row, whose key must not be reused.
+        // An expiry row tells the sweep when to delete an ended trigger. An earlier trigger with this id may still have
+        // one, whose key must not be reused.
         if record.extras.was_restarted {
             visible_until = self.partition.unused_expiry_time(visible_until, hash)?;
         }

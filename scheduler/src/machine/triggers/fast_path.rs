@@ -36,6 +36,7 @@ pub(crate) struct SimpleSchedule<'a> {
     campaign: &'a str,
     class: Class,
     retry: Option<RetryPolicy>,
+    /// The hash of the request's content, by which a duplicate request is recognized.
     fingerprint: u64,
     traceparent: &'a str,
     when: When,
@@ -77,6 +78,7 @@ impl<'a> SimpleSchedule<'a> {
         let is_valid = check::names(namespace, id, topic).is_ok()
             && check::sizes(shard_key, payload.len(), label_count).is_ok()
             && check::traceparent(traceparent).is_ok()
+            // `true`: a field may be 0, to inherit the topic's value.
             && retry.is_none_or(|policy| check::retry_policy(&policy, true).is_ok());
         (is_simple && is_valid).then(|| {
             let hash = IdHash::of(namespace, id);
@@ -136,6 +138,7 @@ impl ApplyContext<'_, '_> {
             ..Trigger::default()
         };
         if other_fields.in_campaign {
+            // The trigger is new, so it leaves no count (`None`).
             self.campaign_changes.move_in_campaign(
                 self.partition.cache,
                 lane.topic(),

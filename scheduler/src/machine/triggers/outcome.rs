@@ -73,7 +73,8 @@ impl FirstAttempt {
 }
 
 impl ApplyContext<'_, '_> {
-    /// Completes one trigger. The first success of a generation wins, regardless of its token.
+    /// Completes one trigger. The first success of a generation wins, regardless of its fencing token. `hash` is the
+    /// hash of the trigger's id, if the caller has already calculated it.
     pub(crate) fn complete(&mut self, command: Complete, hash: Option<IdHash>) -> Result<Reply, CommandError> {
         let report = check::delivery_ref(command.delivery)?;
         let output = if self.partition.feature_level >= LEVEL_0_4 { command.output } else { Bytes::new() };
@@ -317,7 +318,8 @@ impl ApplyContext<'_, '_> {
     }
 }
 
-/// Finds the trigger if the report is about its current attempt. Answers a duplicate or outdated report.
+/// Finds the trigger if `delivery` is its current attempt. For a duplicate or outdated outcome, returns the reply
+/// instead.
 fn find_current_attempt(
     partition: &PartitionWriter<'_, '_>,
     report: &DeliveryRef,

@@ -1,4 +1,4 @@
-//! Lets a domain remove personal data from the row of a trigger, without changing its state or generation.
+//! Lets a business command remove personal data from the row of a trigger, without changing its state or generation.
 
 use bytes::Bytes;
 

@@ -48,6 +48,8 @@ impl ApplyContext<'_, '_> {
         trigger.local_time = local_time;
         if let Some(links) = &mut trigger.links {
             self.linker().unregister_old_generation(&record, links)?;
+            // The triggers of a concurrency key queue by their *queue due* time. A bulk shift moves that time even into
+            // the past, whereas any other change moves it only to a time in the future.
             if is_bulk_shift && let When::At(new_due_ms) = when {
                 let old_due_ms = position.due.as_millis().saturating_sub(trigger.blocked_ms);
                 shift_queue_due(self.partition, links, old_due_ms, new_due_ms);
@@ -75,6 +77,7 @@ impl ApplyContext<'_, '_> {
         kind: RequestKind,
     ) -> Result<Receipt, CommandError> {
         let position = Position { due: due.time, generation: self.partition.generation() };
+        // These times are stored plus one, so that 0 can mean none.
         trigger.requested_due_plus_one = due.requested_due_plus_one;
         trigger.changed_at_plus_one = self.partition.now.as_millis() + 1;
         trigger.progress = None;

@@ -17,10 +17,12 @@ impl ApplyContext<'_, '_> {
         let position = record.position;
         match state {
             TriggerState::Dead => {
+                // The dead letter can no longer be requeued, so its links and its campaign's counts are updated.
                 self.linker().record_end(id, &record, Outcome::DeadLettered, &mut History::default())?;
                 self.campaign_changes.move_stored_trigger(self.partition, &record, Some(CampaignCount::Dropped))?;
                 self.partition.remove_trigger_row(lane, position);
             }
+            // The trigger has its own history row, and an expiry row that schedules the deletion of that row.
             TriggerState::EndedIndividually => {
                 self.partition.overlay.delete(&keys::history(lane, position));
                 self.partition.overlay.delete(&keys::expiry(record.visible_until, hash));

@@ -42,6 +42,7 @@ impl ApplyContext<'_, '_> {
             self.partition.insert_trigger_row(record.lane, record.position, &id, &trigger);
             self.partition.notify_watchers(&namespace, &id);
         }
+        // Store the reply in the id's row, to answer a duplicate of this request.
         self.request_window.remember(&mut record.extras, &request_id, RequestKind::RetryNow, &receipt);
         self.partition.put_id_record(lookup.hash, &record);
         Ok(Reply::Moved(receipt))
@@ -50,9 +51,9 @@ impl ApplyContext<'_, '_> {
 
 /// Returns the earliest time at which a retry can be due: now, or else the next millisecond.
 ///
-/// A retry keeps its old generation, so in this millisecond it could sort before the lane's floor and be lost. A leader
-/// never raises the floor that far. So from feature level 4 on the result is in practice now, and the retry is
-/// delivered even on a virtual clock that stands still.
+/// A retry keeps its old generation, so in this millisecond it could sort before the lane's floor and be lost. Lower
+/// feature levels therefore always use the next millisecond. From level 4 on, that happens only if the floor is in the
+/// way, and a leader never raises it that far. So the retry is delivered even on a virtual clock that stands still.
 pub(crate) fn earliest_retry_time(
     partition: &PartitionWriter<'_, '_>,
     lane: LaneId,

@@ -1,7 +1,7 @@
 //! Schedule: creates a trigger.
 //!
-//! A caller may send the same request twice. So the id row keeps its **fingerprint**, a hash of its content, which
-//! tells a duplicate from a different trigger with the same id.
+//! A caller may send the same request twice. So the id row, by which a trigger is looked up, keeps the request's
+//! **fingerprint**: a hash of its content, which tells a duplicate from a different trigger with the same id.
 
 use std::mem::take;
 
@@ -35,9 +35,12 @@ impl ApplyContext<'_, '_> {
         if self.partition.feature_level >= LEVEL_0_5
             && (command.links.is_some() || command.if_exists() == IfExists::Restart)
         {
+            // Earlier commands of this entry may have ended triggers. Update their dependents now, so that this command
+            // sees them as it would in a later entry.
             self.pass_results_early()?;
         }
         let lookup = self.partition.look_up_id(hash)?;
+        // `Same` is the default: it accepts a duplicate request, and rejects other content.
         if command.if_exists != IfExists::Same as i32 && self.partition.feature_level >= LEVEL_0_2 {
             return self.schedule_with_condition(lookup, command, hash);
         }
@@ -45,7 +48,7 @@ impl ApplyContext<'_, '_> {
     }
 
     /// Like [`schedule`](Self::schedule), for an id that contains a generation of this entry, so that no older trigger
-    /// can have it.
+    /// can have it. The lookup therefore reads only the writes that are not stored yet, the overlay.
     pub(crate) fn schedule_with_unique_id(&mut self, command: Schedule, hash: IdHash) -> Result<Reply, CommandError> {
         let lookup = self.partition.look_up_id_in_overlay(hash)?;
         self.create_or_replay(lookup, command, hash, TopicLimits::Relaxed)

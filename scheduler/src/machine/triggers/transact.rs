@@ -1,7 +1,7 @@
-//! Transact: applies several changes atomically, under the savepoint of one command.
+//! Transact: applies several changes atomically. They form one command, so a failure rolls back all of them.
 //!
-//! The row of each id stores the request id with the reply to its own operation. A duplicate request is answered from
-//! those rows.
+//! The row of each trigger id stores the request id with the reply to its own operation. A duplicate request is
+//! answered from those rows.
 
 use sha2::{Digest, Sha256};
 
@@ -32,7 +32,8 @@ impl ApplyContext<'_, '_> {
         }
         let mut replies = Vec::with_capacity(operations.len());
         for (index, HashedOperation { change, hash }) in operations.into_iter().enumerate() {
-            // The first operation uses the command's own generation.
+            // Each operation needs a generation, and an entry has only a limited number. The first operation uses the
+            // command's own.
             if index > 0 && !self.partition.try_advance_generation() {
                 return Err(invalid("entry", "a place for each operation"));
             }
@@ -135,7 +136,8 @@ fn fingerprint(operations: &[HashedOperation]) -> u64 {
 fn replayed_reply(change: &Change, original_reply: OriginalReply) -> Reply {
     match change {
         Change::Schedule(command) => {
-            // A trigger that was kept is not due at this request's local time.
+            // If `IfExists::Keep` left an existing trigger unchanged, that trigger is not due at this request's local
+            // time.
             let is_kept = original_reply.trigger_existed && command.if_exists() == IfExists::Keep;
             original_reply.into_schedule_reply(command.local_time.clone().filter(|_| !is_kept))
         }

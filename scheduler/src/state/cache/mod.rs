@@ -1,8 +1,8 @@
 //! In-memory summaries that save apply from reading the store: which lanes have no runs or releases, which topics have
 //! no links or campaigns, which ids are unused, from where a lane has lost no row, and the latest fire records.
 //!
-//! A **run** is a row that merges many successes. A **release** records which triggers of a paused or rate-limited lane
-//! one entry fired. A **fire record** has the time and log index of an entry that advanced the watermark.
+//! A **release** records which triggers of a paused or rate-limited lane one entry fired. A **fire record** has the
+//! time and log index of an entry that advanced the watermark.
 //!
 //! Finding that a key range is empty is the most expensive read in an LSM store, because every file must be checked.
 //! Without this cache, a report about one trigger needs three such reads.
@@ -61,22 +61,18 @@ impl ApplyCache {
         })
     }
 
-    /// Records that the lane may have runs.
     pub fn record_run(&mut self, lane: LaneId) {
         self.lanes_with_runs.insert(lane);
     }
 
-    /// Records that the lane may have releases.
     pub fn record_release(&mut self, lane: LaneId) {
         self.lanes_with_releases.insert(lane);
     }
 
-    /// Records that the topic may have triggers with links.
     pub fn record_links(&mut self, topic: TopicId) {
         self.topics_with_links.insert(topic);
     }
 
-    /// Records that the topic may have triggers in campaigns.
     pub fn record_campaigns(&mut self, topic: TopicId) {
         self.topics_with_campaigns.insert(topic);
     }
