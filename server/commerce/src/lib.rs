@@ -81,7 +81,8 @@ pub struct Commerce {
 }
 
 impl Commerce {
-    /// Creates the handlers. Fails if the file `gift.kakao_directory` is unreadable or malformed.
+    /// Creates the handlers. Fails if the file `gift.kakao_directory`, which maps KakaoTalk users to their addresses,
+    /// is unreadable or malformed.
     pub fn new(node: &Node) -> anyhow::Result<Commerce> {
         let directory = node.config().gift_kakao_directory.as_deref().filter(|_| node.commerce_vault().is_ok());
         let directory = KakaoDirectory::open(directory)?;
@@ -113,10 +114,13 @@ impl Commerce {
         let mut tasks = Vec::new();
         for partition in self.node.partitions() {
             tasks.push(steps::run(self.steps.clone(), partition.clone()).boxed());
+            // Checks sessions, and carries out erasures.
             tasks.push(users::run(self.users.clone(), partition.clone()).boxed());
             tasks.push(gift::delete_ended(self.gifts.clone(), partition.clone()).boxed());
             tasks.push(gift::prepare_bursts(self.node.clone(), partition.clone()).boxed());
+            // Merges the second row of each prepared gift into the gift's row, after it was sent.
             tasks.push(gift::settle_sent(self.gifts.settlement_pacer.clone(), partition.clone()).boxed());
+            // Adds older gifts to the indexes.
             tasks.push(gift::complete_index(partition.clone()).boxed());
             tasks.push(payment::merge_refunds(partition.clone()).boxed());
         }

@@ -1,5 +1,5 @@
 //! Waits for changes of a record. A node that has a replica of the record's partition sees them there. Any other node
-//! keeps a query open at the leader.
+//! keeps a query open at the leader, which answers when the *digest*, a hash of the record's rows, has changed.
 //!
 //! A change can be missed: when a replica installs a snapshot or moves, or while the leader is unreachable. So every
 //! subscriber also reads its record at an interval.
@@ -54,7 +54,7 @@ impl RecordSubscription {
         }
     }
 
-    /// Adds a second row that holds a part of the record.
+    /// Adds a second row that holds a part of the record, such as that of a prepared gift.
     pub fn with_second_row(mut self, key: Vec<u8>) -> RecordSubscription {
         if let Some(query) = &mut self.leader_query {
             query.second_row_key = key;

@@ -34,6 +34,8 @@ impl LeaderHandler<v1::ChargeWalletRequest> for WalletHandler {
     ) -> Result<v1::ChargeWalletResponse, Error> {
         require_wallets_enabled(&self.node)?;
         let v1::ChargeWalletRequest { user_id: user, charge_id: id, amount_won: won, .. } = message;
+        // `id` detects a duplicate request, and `reference` is shown in the wallet's history. Only partial refunds have
+        // a `refund_number`.
         let command = Command { kind: Kind::Charge.into(), user, reference: id.clone(), id, refund_number: 0, won };
         wallet::check_command(&command).map_err(invalid_field_from_refusal)?;
         let outcome = leader.replica.commit_business_command::<Wallets>(leader.namespace, command).await?;

@@ -21,8 +21,8 @@ pub(crate) trait WatchedRecord: Clone + Send + Sync + 'static {
     fn supersedes(&self, previous: &Self) -> bool;
     /// Returns whether this state ends the stream.
     fn is_final(&self) -> bool;
-    /// Returns the time after which to read the record again, even if its own row has not changed.
-    /// Even a versioned record is polled, because a replica that catches up from a snapshot does not notify watchers.
+    /// Returns the time after which to read the record again, even without a change notification. Every record needs
+    /// this, because a replica that catches up from a snapshot does not notify watchers.
     fn poll_interval(&self) -> Duration {
         Duration::from_secs(5)
     }

@@ -43,13 +43,14 @@ pub fn pre_restore_secrets(
     let Some((gift, prepared)) = gift::get_with_prepared_secrets(rows, namespace, id)? else { return Ok(None) };
     if let Some(prepared) = prepared {
         // These secrets were stored in advance, perhaps below level 4. They matter only if they differ from the usual
-        // ones, which have fingerprint 0 and attempt 1.
+        // ones, which are derived with fingerprint 0 in attempt 1.
         let link = |secrets: &GiftSecrets| secrets.link.as_ref().map(|link| link.hash.clone());
         return Ok((link(&prepared) != link(&derive_secrets(vault, namespace, &gift, 0, 1))).then_some(prepared));
     }
     if gift.secrets.is_some() || fingerprint_in_seed(&gift, feature_level) == 0 {
         return Ok(None);
     }
+    // A code that another gift has is derived again in the next attempt, so find the first unused one.
     for attempt_number in 1..=ATTEMPTS_MAX {
         let secrets = first_secrets(vault, namespace, &gift, feature_level, attempt_number);
         let code = secrets.code.as_ref().map_or(&[][..], |code| &code.hash);
@@ -67,6 +68,7 @@ pub(super) fn earliest_send_time(gift: &Gift, begun_ms: u64) -> prost_types::Tim
 }
 
 /// Describes the send attempts that the lost cluster may have made. Returns `None` if the gift was not restored.
+/// `resumed` means that an earlier attempt on the channel has an unknown outcome, regardless of the restore.
 pub(super) fn possible_lost_sends(namespace: &str, gift: &Gift, resumed: bool) -> Option<v1::LostSends> {
     let keys = |channel: Channel| v1::lost_sends::Keys {
         channel: convert::channel_to_proto(channel).into(),
@@ -123,5 +125,6 @@ pub(super) async fn record_lost_redemption(
 }
 
 fn was_restored_from_backup(rows: &dyn Read) -> Result<bool, StoreError> {
+    // Every restore raises the cluster epoch.
     Ok(scheduler::read::meta(rows)?.epoch > 1)
 }

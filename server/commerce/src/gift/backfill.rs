@@ -14,7 +14,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The pause after each command, which leaves the partition to other work.
 const COMMAND_PAUSE: Duration = Duration::from_millis(20);
 
-/// Runs the passes whenever this node leads the partition. The progress is replicated, so a new leader continues.
+/// Goes through the older gifts whenever this node leads the partition. The progress is replicated, so a new leader
+/// continues.
 pub(crate) async fn run(partition: Partition) {
     loop {
         sleep_until_aligned_tick(CHECK_INTERVAL).await;
@@ -38,6 +39,7 @@ async fn update_older_gifts(replica: &Replica) -> Result<(), Error> {
         tracing::info!(partition = replica.number(), "all gifts are indexed by their send time and phone numbers");
     }
     if !is_cleaned {
+        // Among other things, this removes the erased people and former recipients that feature levels below 4 left.
         run_pass::<Level4Cleanup>(replica).await?;
         tracing::info!(partition = replica.number(), "all earlier erasures of gifts are complete");
     }

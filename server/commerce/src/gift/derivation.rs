@@ -28,6 +28,7 @@ pub(super) fn first_secrets(
 /// on, the seed always has 0. The exception is a gift that was restored from a backup below that level, whose link may
 /// already have been sent.
 pub(super) fn fingerprint_in_seed(gift: &Gift, feature_level: u32) -> u64 {
+    // Only a restore at level 4 or later sets `restore_marks`.
     let was_restored_below_level_4 = gift.restored_at != 0 && gift.restore_marks.is_none();
     if feature_level < LEVEL_0_4 || was_restored_below_level_4 { gift.reservation_fingerprint } else { 0 }
 }

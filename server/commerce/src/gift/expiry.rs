@@ -4,7 +4,7 @@
 use domain::product::Product;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
-use jiff::{Span, Timestamp as Instant};
+use jiff::Span;
 use node::error::Error;
 use node::time::zones::TimeZones;
 use scheduler::time::Timestamp;
@@ -32,7 +32,7 @@ pub(crate) fn expiry_times(
     let out_of_range = || Error::Internal("the expiry date of a gift is out of range".to_owned());
     let sent_at = i64::try_from(now.as_millis())
         .ok()
-        .and_then(|ms| Instant::from_millisecond(ms).ok())
+        .and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok())
         .ok_or_else(out_of_range)?;
     let days = |days: u32| Span::new().try_days(i64::from(days)).map_err(|_| out_of_range());
     let send_day = sent_at.to_zoned(zone.clone()).date();
@@ -64,7 +64,7 @@ mod tests {
     }
 
     fn at(text: &str) -> Timestamp {
-        let instant: Instant = text.parse().expect("a moment");
+        let instant: jiff::Timestamp = text.parse().expect("a moment");
         Timestamp::from_millis(instant.as_millisecond() as u64)
     }
 
@@ -72,7 +72,7 @@ mod tests {
         let zone = TimeZone::get(zone).expect("a zone");
         let all = moments.remind_at.iter().chain([&moments.expires_at]);
         all.map(|ms| {
-            Instant::from_millisecond(*ms as i64).expect("a moment").to_zoned(zone.clone()).datetime().to_string()
+            jiff::Timestamp::from_millisecond(*ms as i64).expect("a moment").to_zoned(zone.clone()).datetime().to_string()
         })
         .collect()
     }

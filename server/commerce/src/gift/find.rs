@@ -33,6 +33,7 @@ impl AnyNodeHandler<v1::FindGiftsRequest> for GiftHandler {
             [true, false, false, false] => {
                 let expected = "expected a Korean number, or one with + and its country code";
                 let phone = parse_search_phone(&phone).ok_or_else(|| Error::invalid("phone", expected))?;
+                // `None`: search all partitions.
                 pagination::list(node, GiftsByPhone { namespace, phone }, None, call, page_size, &page_token).await?
             }
             [false, true, false, false] => {

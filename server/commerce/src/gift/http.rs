@@ -24,6 +24,7 @@ pub(crate) async fn watch(
     let seen_version = headers.get("last-event-id").and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
     let path = format!("/v1/namespaces/{namespace}/gifts/{gift_id}/watch");
     let mut message = v1::WatchGiftRequest { namespace, gift_id, sender_id: query.sender_id.unwrap_or_default() };
+    // A signed-in user may only watch the gifts that they have sent.
     caller.bind_user_id(&mut message.sender_id)?;
     let changes =
         api.handler.watch_gift(message).map_err(|error| Problem::from(error).with_renamed_fields(path_field_name))?;

@@ -49,6 +49,7 @@ impl AnyNodeHandler<v1::SearchGiftsRequest> for GiftHandler {
         let from_ms = from.unwrap_or(0);
         let to_ms = to.unwrap_or(u64::MAX);
         let list = GiftSearch { namespace: namespace.to_owned(), sender_id: sender_id.clone(), shop, from_ms, to_ms };
+        // `None`: the list covers all partitions.
         let (gifts, next_page_token) =
             pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::SearchGiftsResponse { gifts, next_page_token })

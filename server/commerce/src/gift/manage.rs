@@ -34,7 +34,8 @@ impl LeaderHandler<v1::EditGiftRequest> for GiftHandler {
     ) -> Result<v1::EditGiftResponse, Error> {
         loop {
             match self.edit_gift_once(leader, message.clone()).await {
-                // A concurrent change came first. The caller expects no version, so edit the new one.
+                // A concurrent change came first. The caller did not ask for a specific version (0), so retry on the
+                // new one.
                 Err(Error::Domain { refusal, .. })
                     if refusal.reason() == Reason::VersionMismatch && message.expected_version == 0 => {}
                 answer => return answer,
@@ -70,8 +71,8 @@ impl GiftHandler {
             None => (0, None),
         };
         v.finish(())?;
-        // The new link (the recipient's secret URL) and code are used only if the current link has not reached the
-        // recipient.
+        // Apply cannot generate random values, so a new link (the recipient's secret URL) and code are made here. It
+        // uses them only if the current link has not reached the recipient.
         let secrets = stored.state().is_held_by_recipient().then(|| random_secrets(vault, leader.namespace, &stored));
         let command = Kind::Edit(gift::Edit {
             secrets,
@@ -127,7 +128,8 @@ impl LeaderHandler<v1::CancelGiftRequest> for GiftHandler {
             gift_id: message.gift_id,
             request_id,
             expected_version: message.expected_version,
-            // An application may omit the sender's id too, but only staff give a reason for the audit log.
+            // `by_seller` means that the seller's staff cancels. A missing sender id does not prove that, because an
+            // application may omit it too. But only staff give a reason for the audit log.
             by_seller: message.sender_id.is_empty() && !message.reason.is_empty(),
             expected_sender_id: message.sender_id,
         });

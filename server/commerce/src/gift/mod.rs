@@ -1,11 +1,9 @@
 //! The handlers of `GiftService` and `GiftDeliveryService`, which cover a gift from reservation to redemption.
 //!
-//! # Terms
+//! The *link* opens the recipient's page, and the *code* redeems the gift at a shop. Together they are its *secrets*. A
+//! `Vault` holds the gift key, which encrypts and hashes them. A transfer changes the holder, the link and the code.
 //!
-//! - The *link* opens the recipient's page, and the *code* redeems the gift at a shop. Together they are its *secrets*.
-//! - The *gift key* is the cluster's secret that encrypts and hashes all links and codes. A `Vault` holds it.
-//! - The *holder* is the current recipient. A transfer changes the holder, the link and the code.
-//! - A *nonce* of a page is a keyed hash that ties its forms to the current holder.
+//! The *nonce* of a page is a keyed hash that ties its forms to the current holder.
 
 mod after_restore;
 mod backfill;
@@ -54,6 +52,7 @@ pub(crate) struct GiftHandler {
     /// Resolves the ids of KakaoTalk users to their message addresses. It is empty without `gift.key_file`.
     pub(crate) kakao_directory: KakaoDirectory,
     pub(crate) products: ProductHandler,
+    /// Paces the task that *settles* prepared gifts: after they were sent, it updates their main rows.
     pub(crate) settlement_pacer: sending::settle::SettlementPacer,
 }
 

@@ -1,7 +1,7 @@
 //! The calls with which recipients open, accept and transfer gifts, and shops redeem them.
 //!
-//! A recipient has a **link**, a secret URL with a token. Accepting the gift reveals its **code**, which a shop
-//! redeems. The **holder** is the current recipient, and a **terminal** is a shop's device with its own secret.
+//! A recipient has a **link**, a secret URL with a token. Accepting the gift reveals its code. A **terminal** is a
+//! shop's device with its own secret.
 
 use bytes::Bytes;
 use domain::Kind;
@@ -145,6 +145,7 @@ impl AnyNodeHandler<v1::RedeemGiftRequest> for GiftHandler {
             terminal_secret,
             ..message
         };
+        // A forwarded request may carry a node's proof that it has already authenticated the terminal.
         let is_terminal_authenticated = terminal::check_fields_and_proof(&mut v, vault, &message, &code);
         v.finish(())?;
         let at_terminal = !message.terminal.is_empty();
@@ -180,6 +181,7 @@ impl GiftHandler {
         let terminal = message.terminal;
         let shop_key = self.node.api_keys().key_if_shop_role(call.api_key_id())?;
         let command = gift::Redeem { code_hash: hash, request_id, shop, terminal, shop_key };
+        // A restore from backup may have lost the recipient's acceptance, which is then repeated first.
         let reply = super::after_restore::redeem_accepting_if_restored(partition, namespace, command).await?;
         Ok(v1::RedeemGiftResponse {
             receipt: Some(convert::commit_receipt(partition.number(), &reply)),

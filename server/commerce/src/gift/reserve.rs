@@ -74,6 +74,7 @@ impl LeaderHandler<v1::ReserveRequest> for GiftHandler {
         let receipt = convert::commit_receipt(partition.number(), &reply);
         let read = || read_gift_and_payment(partition, namespace, &message.gift_id);
         let is_unpaid = |gift: &Option<Gift>| gift.as_ref().is_some_and(|gift| gift.state() == State::PendingPayment);
+        // If the provider could not be reached, apply has deleted the unpaid gift.
         let (Some(gift), payment) = await_payment(partition, call, changes, read, is_unpaid).await? else {
             return Err(Error::PaymentNotReached { partition: partition.number() });
         };

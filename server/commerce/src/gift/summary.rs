@@ -87,6 +87,7 @@ impl Query for CountGiftsQuery {
         let now = replica.time_for_expiry_checks();
         let namespace = &self.namespace;
         let period = self.from_ms..self.to_ms;
+        // The result has the id of each examined gift, and the gift itself only if its send time is in the period.
         let gifts =
             replica.read_local(|rows| gift::list_in_period(rows, namespace, &period, &self.after, GIFTS_PER_READ))?;
         let next_page_token = gifts.get(GIFTS_PER_READ - 1).map(|(id, _)| id.clone()).unwrap_or_default();

@@ -20,7 +20,8 @@ impl LeaderHandler<v1::ResendGiftRequest> for GiftHandler {
         leader: LeaderContext<'_>,
         message: v1::ResendGiftRequest,
     ) -> Result<v1::ResendGiftResponse, Error> {
-        // The number is checked first, so that a client can detect an older node, which would ignore it.
+        // Older nodes ignore `phone`. It is validated before the other fields, so that a client can tell from the error
+        // whether this node supports it.
         let phone = match people::parse_contact(&message.phone) {
             _ if message.phone.is_empty() => None,
             Some(people::Contact::Phone(phone)) => Some(phone),
@@ -58,7 +59,8 @@ impl GiftHandler {
         // The empty sender id matches every gift.
         let gift = find_gift(leader, &command.gift_id, "").await?;
         let hash = vault.keyed_hash(&["correct", leader.namespace, &gift.id], &phone);
-        // 16 bits are enough to detect a reused request id, and too few to reveal the number.
+        // The checksum detects a request id that is reused with another number. 16 bits are enough for that, and too
+        // few to reveal the number.
         let checksum = u16::from_be_bytes([hash[0], hash[1]]).into();
         let attempt = |_| {
             let correction = PhoneCorrection {
@@ -88,6 +90,7 @@ impl LeaderHandler<v1::RefundGiftRequest> for GiftHandler {
 fn support_command(kind: SupportAction, gift_id: String, request_id: &str) -> Result<SupportCommand, Error> {
     require_valid_gift_id(&gift_id)?;
     let request = Violations::collect(|v| v.parse_request_id("request_id", request_id))?;
+    // The expected version 0 matches any version.
     Ok(SupportCommand { gift_id, request_id: request, expected_version: 0, kind: Some(kind), secrets: None })
 }
 

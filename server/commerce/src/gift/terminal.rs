@@ -129,6 +129,7 @@ impl GiftHandler {
         let terminal = &message.terminal;
         let secret = secret_hash(vault, namespace, shop, terminal, &message.terminal_secret);
         let reject = |refusal| Err(Error::Domain { partition: partition.number(), refusal });
+        // Only numeric codes can be guessed. For any other, a read authenticates the terminal, without a log entry.
         if code.form != CodeForm::Digits {
             let (stored, now) = partition
                 .read_linearizable(|rows| {

@@ -36,6 +36,7 @@ impl GiftHandler {
             let handler = self.clone();
             async move {
                 caller.check_namespace(&message.namespace)?;
+                // A signed-in user may watch only the gifts that they sent.
                 caller.bind_user_id(&mut message.sender_id)?;
                 Ok(handler.watch_gift(message)?.map_ok(|gift| v1::WatchGiftResponse { gift: Some(gift) }))
             }

@@ -1,7 +1,6 @@
 //! Converts a notification to the public protocol, from its stored record and from its trigger while that is retained.
 //!
-//! In the protocol, `news` is the kind of notification, a `Way` is a channel with an address, `Told` means sent, and
-//! `Moot` means no longer needed.
+//! In the protocol, a `Way` is a channel with an address, `Told` means sent, and `Moot` means no longer needed.
 
 use domain::notification::{Notification, NotificationKind, NotificationStatus};
 use domain::triggers::{self, Purpose};
@@ -65,6 +64,8 @@ fn state_and_end(notification: &Notification, trigger: Option<&TriggerView>) -> 
 }
 
 fn kind_to_proto(kind: NotificationKind) -> v1::News {
+    // `PassOn` asks the sender to forward the gift's link. `Arrived` announces a transferred or resent gift, and
+    // `Withdrawn` a link that no longer works.
     same_variant!(kind, NotificationKind => v1::News, [
         Unspecified, Reserved, Sent, Received, Failed, PassOn, Refunded, Arrived, ExpiresSoon, Attention, Declined,
         Withdrawn, TerminalLocked,

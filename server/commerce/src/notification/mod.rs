@@ -12,7 +12,7 @@ use proto::notification::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::command::{Kind, Requeue};
 use scheduler::read::{self, TriggerView};
-use scheduler::reply::{Refusal as Refused, Reply};
+use scheduler::reply::{Refusal, Reply};
 use scheduler::store::{Read, StoreError};
 
 use crate::gift::check_gift_id;
@@ -84,7 +84,7 @@ impl LeaderHandler<v1::RetryNotificationRequest> for NotificationHandler {
         match leader.replica.commit_scheduler_command(Kind::Requeue(requeue)).await {
             Ok(Reply::Moved(_)) => {}
             Ok(other) => return Err(unexpected_reply("Requeue", other)),
-            Err(Error::Refused { partition, refusal: Refused::NotFound }) => {
+            Err(Error::Refused { partition, refusal: Refusal::NotFound }) => {
                 return Err(not_found(partition, "notification"));
             }
             Err(error) => return Err(error),
@@ -94,7 +94,7 @@ impl LeaderHandler<v1::RetryNotificationRequest> for NotificationHandler {
     }
 }
 
-/// Parses the id of a notification, which is also the id of its trigger. Its `subject` is the id of the gift or order.
+/// Parses the id of a notification, which is also the id of its trigger.
 fn parse_id(id: &str) -> Result<ParsedTriggerId, Error> {
     let parsed_id = triggers::parse_id(id).filter(|parsed_id| parsed_id.purpose == Purpose::Notify);
     parsed_id.ok_or_else(|| Error::invalid("id", "expected the id of a notification, as ListNotifications returns it"))

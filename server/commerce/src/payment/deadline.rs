@@ -1,4 +1,5 @@
-//! The deadline for refunds of a payment. Before feature level 4 it was not stored, so it is derived from the method.
+//! The deadline for refunds of a payment. Before feature level 4 it was not stored, so it is derived from the payment
+//! method.
 
 use domain::payment::Payment;
 use jiff::tz::{Offset, TimeZone};

@@ -23,6 +23,7 @@ impl AnyNodeHandler<v1::ListPaymentsRequest> for PaymentHandler {
             sale::check_id("sale_id", &message.sale_id).map_err(invalid_field_from_refusal)?;
         }
         let list = PaymentList { namespace: namespace.to_owned(), sale_id: message.sale_id, state: message.state };
+        // `None`: the list is not restricted to one partition.
         let (payments, next_page_token) =
             pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListPaymentsResponse { payments, next_page_token })
@@ -54,6 +55,7 @@ impl PagedList for PaymentList {
         };
         let matches = |payment: &v1::Payment| self.state == 0 || payment.state == self.state;
         let payments = list(source.rows, &self.namespace, sale, after, limit)?.into_iter();
+        // Every examined row is returned with its id, so that paging advances. One that does not match has `None`.
         Ok(payments.map(|payment| (payment.id.clone(), Some(payment_to_proto(payment)).filter(matches))).collect())
     }
 }

@@ -50,6 +50,7 @@ async fn merge_in_all_orders(replica: &Replica) -> Result<(), Error> {
 async fn merge_refunds_of(replica: &Replica, namespace: &str, payment_id: String) -> Result<(), Error> {
     let stored = replica.point_read_local(|rows| payment::get(rows, namespace, &payment_id))?;
     if stored.is_some_and(|payment| payment.can_merge_refunds()) {
+        // Applying this retry merges the refunds.
         let command =
             RetryRefund { payment: payment_id.clone(), operator: "the cluster".to_owned(), ..RetryRefund::default() };
         replica.commit(namespace, Kind::RetryRefund(command)).await?;

@@ -47,6 +47,7 @@ impl LeaderHandler<v1::GetPaymentRequest> for PaymentHandler {
     ) -> Result<v1::GetPaymentResponse, Error> {
         Violations::collect(|v| v.check_trigger_id("id", &message.id))?;
         let read = |rows: &dyn Read| match payment::get(rows, leader.namespace, &message.id)? {
+            // A deleted payment leaves its amounts in the archive.
             None => payment::get_archived(rows, leader.namespace, &message.id),
             stored => Ok(stored),
         };

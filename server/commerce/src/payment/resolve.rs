@@ -15,6 +15,7 @@ impl LeaderHandler<v1::ResolvePaymentRequest> for PaymentHandler {
         message: v1::ResolvePaymentRequest,
     ) -> Result<v1::ResolvePaymentResponse, Error> {
         let mut v = Violations::new();
+        // A payment's id is checked with the same rules as a trigger's.
         v.check_trigger_id("id", &message.id);
         check_finding(&mut v, &message);
         let operator = check_operator(&mut v, &message.operator);
@@ -75,8 +76,8 @@ impl PaymentHandler {
     }
 }
 
-/// Validates an operator's finding. A captured payment needs its payment key; any other may have neither a key nor an
-/// amount.
+/// Validates an operator's finding on whether the provider captured the payment. A captured payment needs its payment
+/// key (the provider's id for it); any other may have neither a key nor an amount.
 fn check_finding(v: &mut Violations, message: &v1::ResolvePaymentRequest) {
     let has_key = !message.payment_key.is_empty();
     v.require(has_key == message.was_captured, "payment_key", || {

@@ -11,8 +11,9 @@ use node::replica::record_watchers::RecordWatcher;
 /// The time before the call's deadline at which waiting ends, so that the response still arrives.
 const RESPONSE_MARGIN: Duration = Duration::from_millis(300);
 
-/// Waits until the payment of a gift or an order is no longer in progress, and returns both. The result may be UNKNOWN.
-/// Near the call's deadline it returns their current state: the payment continues, and a retry gets its result.
+/// Waits until the payment of a gift or an order is no longer in progress, and returns the gift or order with its
+/// payment. The payment's state may be UNKNOWN. Near the call's deadline it returns their current state: the payment
+/// continues, and a retry gets its result.
 pub(crate) async fn await_payment<T>(
     partition: &Partition,
     call: Call,

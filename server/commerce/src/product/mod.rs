@@ -52,6 +52,7 @@ impl LeaderHandler<v1::GetProductRequest> for ProductHandler {
         leader: LeaderContext<'_>,
         message: v1::GetProductRequest,
     ) -> Result<v1::GetProductResponse, Error> {
+        // A product id is validated like a trigger id.
         Violations::collect(|v| v.check_trigger_id("id", &message.id))?;
         let stored =
             leader.replica.point_read_linearizable(|rows| product::get(rows, leader.namespace, &message.id)).await?;
@@ -68,6 +69,7 @@ impl AnyNodeHandler<v1::ListProductsRequest> for ProductHandler {
         call: Call,
     ) -> Result<v1::ListProductsResponse, Error> {
         let list = ProductList { namespace: namespace.to_owned() };
+        // `None`: the list covers all partitions.
         let (products, next_page_token) =
             pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListProductsResponse { products, next_page_token })
@@ -92,8 +94,8 @@ impl PagedList for ProductList {
 }
 
 impl ProductHandler {
-    /// Returns the product for a reservation from the local replica. Asks the leader if there is no such replica, or if
-    /// it lacks the product or has it off sale.
+    /// Returns the product for a gift's reservation from the local replica. Asks the leader if there is no such
+    /// replica, or if the product is missing or not on sale there, because the replica may be behind.
     pub(crate) async fn product_for_gift(
         &self,
         namespace: &str,

@@ -1,5 +1,4 @@
-//! Watches of orders and of places, as server-sent events. A place is a user's entry in the waiting line of a sale.
-//! Places can also be watched over WebSocket.
+//! Watches of orders and of places in a waiting line, as server-sent events. Places can also be watched over WebSocket.
 
 use axum::extract::State;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
@@ -20,7 +19,8 @@ use serde_json::json;
 use super::SaleHandler;
 use crate::watch::WatchedRecord;
 
-/// The id of the last event. EventSource reconnects with this id when the stream ends, and gets 204, which stops it.
+/// The id of a stream's final event. EventSource reconnects with this id when the stream ends, and gets 204, which
+/// stops it.
 const LAST_EVENT_ID: &str = "last";
 /// The limit for incoming WebSocket messages. Clients do not need to send any.
 const INCOMING_BYTES_MAX: usize = 1_024;
@@ -108,7 +108,7 @@ async fn start_place_watch(
     api.try_acquire_watch_permit()?.await_first_item(places).await
 }
 
-/// Returns the WebSocket messages for one change. A problem is followed by a close frame.
+/// Returns the WebSocket messages for one change. An error is followed by a close frame.
 fn to_messages(change: Result<v1::Place, Error>, uri: &Uri) -> Vec<Message> {
     match change {
         Ok(place) => {

@@ -36,6 +36,7 @@ const REPORT_MARGIN: Delay = Delay::from_secs(3_600);
 
 /// Writes the metrics of the sales that are open, open soon or closed recently.
 pub fn write_gauges(page: &mut MetricsPage, led_replicas: &[Replica]) {
+    // Pairs of a namespace and an `Answer`, which here holds a sale with its items and the counts of its line.
     let mut sales = Vec::new();
     page.begin_gauge(
         COUNTDOWN,
@@ -65,6 +66,7 @@ pub fn write_gauges(page: &mut MetricsPage, led_replicas: &[Replica]) {
     page.begin_counter(REQUESTS, "Requests to place an order. Labels: namespace, sale, item, result.");
     for_each_item(&sales, |labels, _, counts| {
         let refused = counts.refused.iter().map(|refused| (refused.reason.as_str(), refused.count));
+        // `repeated` counts duplicate requests for existing orders.
         for (result, count) in [("placed", counts.orders), ("repeated", counts.repeated)].into_iter().chain(refused) {
             page.add_sample(&with_label(labels, "result", result), count as f64);
         }
@@ -146,6 +148,7 @@ pub fn write_payment_metrics(page: &mut MetricsPage, led_replicas: &[Replica]) {
                 count as f64,
             );
         }
+        // `None` selects all sales of the partition.
         if let Ok(totals) = partition.read_local(|rows| sale::unknown_payments(rows, None)) {
             let age_ms =
                 totals.oldest_started_at.map_or(0, |since| partition.current_time().as_millis().saturating_sub(since));

@@ -69,7 +69,7 @@ pub(crate) struct SaleMemory {
     stock: stock::StockCaches,
     place_rate_limit: line::PlaceRateLimit,
     shows: recent_cache::RecentCache<v1::ListShowsResponse>,
-    /// Whether the line of a sale restricts reads.
+    /// Whether a sale shows its dates and seats only to the users whom its waiting line has let in.
     restricts_reads: recent_cache::RecentCache<bool>,
 }
 
@@ -165,6 +165,7 @@ impl LeaderHandler<v1::GetSaleRequest> for SaleHandler {
         // still sees them, for the date and the description of the show.
         let state = self.place_state_if_denied(leader.namespace, &message.sale_id, reader, leader.call).await?;
         let is_hidden = state.is_some_and(|state| state != sale::PlaceState::Completed);
+        // The payments whose outcome at the provider is unknown.
         let unknown = leader
             .replica
             .read_local(|rows| sale::unknown_payments(rows, Some((leader.namespace, &message.sale_id))))?;
@@ -188,6 +189,7 @@ impl AnyNodeHandler<v1::ListSalesRequest> for SaleHandler {
         call: Call,
     ) -> Result<v1::ListSalesResponse, Error> {
         let list = SaleList { namespace: namespace.to_owned() };
+        // `None` lists all partitions.
         let (sales, next_page_token) =
             pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListSalesResponse { sales, next_page_token })

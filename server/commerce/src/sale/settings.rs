@@ -32,7 +32,8 @@ const DEFAULT_APPROVE_WITHIN: Delay = Delay::from_secs(60);
 const DEFAULT_VALID_DAYS: u32 = 30;
 /// The default number of days for which a gift card is valid.
 const DEFAULT_GIFT_CARD_VALID_DAYS: u32 = 365;
-/// The default refund terms of gift cards.
+/// The default refund terms of gift cards. An unused card is refunded within 7 days. The balance is refunded once 60 %
+/// of the value is spent, and 90 % of the balance after the card has expired.
 const DEFAULT_GIFT_CARD_TERMS: GiftCardTerms =
     GiftCardTerms { full_within_days: 7, spent_percent: 60, expired_percent: 90 };
 /// The default number of seats in a block without a section or rows.
@@ -329,6 +330,8 @@ fn item_to_proto(item_stock: ItemStock) -> v1::Item {
 }
 
 fn counts_to_proto(counts: ItemCounts) -> v1::Results {
+    // `refused` counts the requests that created no order, and `repeated` the duplicate requests. Of the orders,
+    // `declined` failed in their payment, and `rejected` were denied approval.
     let refusals: u64 = counts.refused.iter().map(|refused| refused.count).sum();
     v1::Results {
         requests: counts.orders + counts.repeated + refusals,

@@ -38,17 +38,20 @@ impl AnyNodeHandler<v1::ListShowsRequest> for SaleHandler {
                 )
                 .await
         };
+        // `memory.shows` is this node's cache of the lists.
         let mut listed = match self.memory.shows.get_or_read(&[namespace, id], read).await {
             Ok(listed) => listed,
             // This replica may not have a new sale yet.
             Err(_) => match self.node.forward_unless_leader(partition, &message, call).await? {
                 Some(listed) => listed,
                 None => {
+                    // This node is the leader.
                     partition.require_local_replica()?.read_barrier().await?;
                     Box::pin(read()).await?
                 }
             },
         };
+        // `available` asks for only the shows with free seats.
         listed.shows.retain(|show| show.free > 0 || !message.available);
         Ok(listed)
     }
@@ -73,6 +76,7 @@ impl Query for ShowsQuery {
         let Some(Answer { sale: Some(sale), items, .. }) = stored else {
             return Err(not_found(replica.number(), "sale"));
         };
+        // No log entry is written when a sale opens, so the node's clock may advance `now` up to the opening.
         Ok(group_into_shows(&sale, &items, time_for_sale_state(replica, now, &sale)))
     }
 }

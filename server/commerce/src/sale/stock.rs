@@ -217,6 +217,7 @@ impl Query for SeatPlanQuery {
 fn seats_to_proto(plan: sale::SeatOccupancy, with_names: bool) -> v1::ListSeatsResponse {
     let mut response = v1::ListSeatsResponse::default();
     if with_names {
+        // `plan.seats` has one character for each seat: `.` free, `h` held, `s` sold.
         for (name, state) in plan.blocks.iter().flat_map(sale::SeatBlock::seat_names).zip(plan.seats.chars()) {
             match state {
                 '.' => response.free_seats.push(name),

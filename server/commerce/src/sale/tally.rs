@@ -80,7 +80,8 @@ impl PendingTallies {
 
 /// Returns whether a sale would still be open if it had not sold out.
 fn is_closed_as_sold_out(leader: LeaderContext<'_>, id: &str) -> bool {
-    // Only the sale's own row is needed, so the user id is empty.
+    // `line_status` is a cheap way to read the sale's own row. No user's entry in the line is needed, so the user id is
+    // empty.
     let status =
         leader.replica.point_read_local(|rows| sale::line_status(rows, leader.namespace, id, "")).ok().flatten();
     status.is_some_and(|status| {
@@ -118,8 +119,8 @@ async fn commit_counts(tallies: PendingTallies, partition: Replica, key: SaleKey
     }
 }
 
-/// Returns the number of a tally. It follows the time, so that it also grows across a restart within one term, and it
-/// grows while the clock stands still.
+/// Returns the sequence number of a tally, by which apply recognizes a retry. It is at least the current time, so that
+/// it also grows across a restart within one term. It grows even while the clock stands still.
 fn next_tally_number(now_ms: u64) -> u64 {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     NEXT.fetch_max(now_ms, Ordering::Relaxed);

@@ -15,7 +15,9 @@ pub(super) fn change_warnings(details: &Answer) -> Vec<String> {
 }
 
 fn item_warning(item: &Item, former: &FormerDates) -> String {
+    // A start time of 0 means that there is none.
     let change = match (former.starts_at, item.starts_at) {
+        // The former dates count as a mistake, which this change corrects.
         _ if former.last_excluded_order != 0 => {
             "its last dates stood for less than an hour, so only the tickets that were ordered in that time keep them"
         }
@@ -23,6 +25,7 @@ fn item_warning(item: &Item, former: &FormerDates) -> String {
         (_, 0) => "its start was removed, so its tickets get their first refund step until it has a new one",
         (0, _) => "it now has a start, and a voucher that was bought without one can be cancelled as before",
         (before, after) if after < before => "it starts earlier, but its tickets keep their refunds and their validity",
+        // The dates were replaced before feature level 5.
         _ if former.replaced_at == 0 => "it starts later, and so do the refund deadlines of its tickets, for good",
         _ => "it starts later, and so do the refund deadlines of its tickets, unless you correct it within an hour",
     };

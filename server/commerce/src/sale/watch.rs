@@ -38,6 +38,8 @@ impl WatchedRecord for v1::Order {
 
 impl WatchedRecord for v1::Place {
     fn supersedes(&self, previous: &Self) -> bool {
+        // A place has no version. Its state only advances, unless the user is sent back to the end of the line, which
+        // raises `rejoins`.
         let is_not_older = self.is_final() || (self.rejoins, self.state()) >= (previous.rejoins, previous.state());
         is_not_older && *previous != v1::Place { poll_after_ms: previous.poll_after_ms, ..self.clone() }
     }
@@ -73,8 +75,8 @@ impl SaleHandler {
     async fn read_order(self, request: v1::GetOrderRequest, call: Call) -> Result<v1::Order, Error> {
         let v1::GetOrderRequest { namespace, sale_id, order_id } = &request;
         if let Some(replica) = self.node.partition_of(namespace, sale_id).complete_replica() {
-            // Use log time, and read it before the rows. With a time that is ahead of the rows, an order that was paid
-            // in time could appear to have failed.
+            // Use the watermark as the time, and read it before the rows. With a time that is ahead of the rows, an
+            // order that was paid in time could appear to have failed.
             let now = replica.published_state().watermark();
             if let Some(order) = replica.point_read_local(|rows| sale::order(rows, namespace, sale_id, order_id))? {
                 return convert::order_to_proto(
@@ -116,6 +118,7 @@ impl SaleHandler {
             move |handler, call, previous: Option<v1::Place>| {
                 let place_ref = place_ref.clone();
                 let request = v1::GetPlaceRequest {
+                    // The last position that the client saw. It keeps the reported position from rising.
                     seen: previous.map_or(seen, |previous| Some(previous.position)),
                     ..request.clone()
                 };

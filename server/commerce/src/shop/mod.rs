@@ -66,6 +66,7 @@ impl AnyNodeHandler<v1::ListShopsRequest> for ShopHandler {
         call: Call,
     ) -> Result<v1::ListShopsResponse, Error> {
         let list = ShopList { namespace: namespace.to_owned() };
+        // `None`: list all partitions.
         let (shops, next_page_token) =
             pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListShopsResponse { shops, next_page_token })

@@ -11,7 +11,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
 
-/// The time after which a hold expires, in case the node that takes the backup dies.
+/// The time after which a backup's hold on a fence expires, in case the node that takes the backup dies.
 pub const BACKUP_HOLD_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A read-write lock for each partition. Steps share it, and a backup takes it exclusively.

@@ -30,6 +30,7 @@ use fences::StepFences;
 #[derive(Clone)]
 pub struct StepHandler {
     pub node: Node,
+    /// The locks with which a backup holds back steps.
     pub fences: Arc<StepFences>,
 }
 

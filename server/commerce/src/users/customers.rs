@@ -56,6 +56,7 @@ impl CommerceLookups for UserHandler {
     }
 
     fn normalized_product_settings(&self, product: proto::product::v1::Product) -> proto::product::v1::Product {
+        // Converting to the stored form and back fills in the defaults.
         crate::product::product_to_proto(crate::product::product_from_proto(product))
     }
 }

@@ -18,6 +18,7 @@ use super::UserHandler;
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const BATCH_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Carries out the due erasures of the users of `partition` whenever this node leads it. Never returns.
 pub(super) async fn run(handler: &UserHandler, partition: &Partition) {
     loop {
         sleep_until_aligned_tick(POLL_INTERVAL).await;
@@ -70,6 +71,7 @@ impl AnyNodeHandler<v1::EraseGiftsRequest> for UserHandler {
         if before == 0 {
             erase_from_received_gifts(partition, namespace, &user_id).await?;
         }
+        // Look for one sent gift, so that a partition without any needs no command.
         if partition
             .read_linearizable(|rows| gift::list_by_sender(rows, namespace, &user_id, before, 1))
             .await?
@@ -95,6 +97,7 @@ async fn erase_from_received_gifts(partition: &Partition, namespace: &str, user:
         let (erase, next) = partition.read_linearizable(search).await?;
         let has_gifts = !erase.gifts.is_empty();
         let command = PrivacyCommand { kind: Some(PrivacyAction::Erase(erase)) };
+        // The answer `false` means that a gift has changed since it was read, so the same page is searched again.
         let is_batch_complete =
             !has_gifts || partition.commit_business_command::<Privacy>(namespace, command).await?.answer;
         cursor = if is_batch_complete { next } else { Some(after) };

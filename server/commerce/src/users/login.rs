@@ -26,7 +26,8 @@ impl AnyNodeHandler<v1::SignUpRequest> for UserHandler {
         if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);
         }
-        // This check only saves the cost of hashing. Apply decides between concurrent sign-ups.
+        // This check only avoids hashing the password for a login that is taken. Apply checks again, and decides
+        // between concurrent sign-ups.
         if partition
             .point_read_linearizable(|rows| users::get_by_login_hash(rows, namespace, &login_hash))
             .await?
@@ -64,6 +65,7 @@ impl AnyNodeHandler<v1::LogInRequest> for UserHandler {
             Some(password) => {
                 self.verify_password(&login_hash, stored, password, call).await.map(|user| (user.id, user.password))?
             }
+            // With `without_password`, a service opens the session on the user's behalf.
             None => (stored.ok_or_else(|| not_found(partition.number(), "user"))?.id, None),
         };
         let log_in = |session| Kind::LogIn(LogIn { session, verified_password });
@@ -81,6 +83,8 @@ impl UserHandler {
     ) -> Result<User, Error> {
         let throttle = &self.memory.login_throttle;
         let clock = self.node.clock();
+        // The first check rejects a locked login before it waits for the hasher. The attempt counts only once it has a
+        // permit.
         throttle.check(login_hash, clock.monotonic_time())?;
         let permit = self.memory.hasher.acquire(call).await?;
         throttle.check_and_record_attempt(login_hash, clock.monotonic_time())?;
@@ -101,7 +105,9 @@ impl UserHandler {
         let token = SessionToken::generate(namespace, &user_id);
         let session = Session {
             token_hash: SessionToken::hash(&token),
+            // A restore changes the epoch, which ends all earlier sessions.
             epoch: cluster_epoch(&partition.require_local_replica()?)?,
+            // Apply sets the expiry time.
             expires_at: 0,
         };
         let user = self.commit_user_command(partition, namespace, &user_id, build_command(session)).await?.user;

@@ -1,7 +1,7 @@
 //! Slows down password guessing. Attempts are counted in the leader's memory, so a wrong password costs no log entry.
 //!
-//! Unknown logins are counted like known ones. Each counted attempt needs a password hash, so the hashing rate bounds
-//! the memory.
+//! Unknown login names are counted like known ones. Each counted attempt needs a password hash, so the hashing rate
+//! bounds the memory.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -29,6 +29,7 @@ impl LoginThrottle {
     /// [`reset`](Self::reset) after a success.
     pub fn check_and_record_attempt(&self, login_hash: &Bytes, now: Duration) -> Result<(), Error> {
         let mut logins = self.0.lock();
+        // Remove expired entries only when the map would have to grow.
         if logins.len() == logins.capacity() {
             logins.retain(|_, times| times.last().is_some_and(|last| now < *last + ATTEMPT_WINDOW));
         }

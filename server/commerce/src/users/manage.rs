@@ -99,6 +99,7 @@ async fn find_user(partition: &Partition, namespace: &str, user_ref: &UserRef) -
 fn user_to_proto(partition: &Partition, user: User) -> Result<v1::User, Error> {
     let replica = partition.require_local_replica()?;
     Ok(v1::User {
+        // A restore from backup raises the cluster epoch, which ends all earlier sessions.
         sessions: user.valid_sessions(cluster_epoch(&replica)?, replica.current_time()).count() as u32,
         id: user.id,
         created: Some(proto_time(user.created_at)),

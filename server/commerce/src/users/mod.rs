@@ -48,6 +48,7 @@ impl UserMemory {
     pub fn new(partitions: usize) -> UserMemory {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         UserMemory {
+            // Hash passwords on at most half of the processors.
             hasher: passwords::PasswordHasher::new((processors / 2).max(1)),
             login_throttle: login_throttle::LoginThrottle::default(),
             session_check_queues: (0..partitions).map(|_| sessions::SessionCheckQueue::default()).collect(),

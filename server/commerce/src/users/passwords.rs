@@ -61,6 +61,7 @@ impl HashPermit {
         let computed = tokio::task::spawn_blocking(move || {
             // The thread holds the permit, because it keeps running if the caller disconnects.
             let _permit = permit;
+            // The parallelism is 1. With `None`, the output is as long as the buffer `hash`.
             let params = Params::new(settings.memory_kib, settings.passes, 1, None)?;
             let mut hash = vec![0; 32];
             Argon2::new(Algorithm::Argon2id, Version::V0x13, params).hash_password_into(
@@ -96,7 +97,8 @@ pub(super) fn validate_new_password(given: &str) -> Result<String, Error> {
 /// Normalizes a password from a login attempt to NFC. A password that is too short passes here, and then fails to
 /// match.
 pub(super) fn normalize(given: &str) -> Result<String, Error> {
-    // A syllable of Hangul takes nine bytes when it is decomposed.
+    // The length in bytes is limited before the work of normalizing. The factor 16 is generous: a syllable of Hangul
+    // takes nine bytes when it is decomposed.
     (1..=16 * LENGTH_CHARS.end())
         .contains(&given.len())
         .then(|| input::text::to_nfc(given).into_owned())

@@ -26,6 +26,7 @@ impl UserHandler {
         message: Bytes,
     ) -> Result<Bytes, Error> {
         let Caller::User(token) = caller else { return authorize_anonymous_call(caller, method, message) };
+        // These calls name an order instead of a user, so the order's buyer is checked.
         let (sale_id, order_id) = match method {
             sale::GetOrderRequest::METHOD => decode_request(message.clone())
                 .map(|request: sale::GetOrderRequest| (request.sale_id, request.order_id))?,
@@ -33,6 +34,7 @@ impl UserHandler {
                 .map(|request: sale::PayOrderRequest| (request.sale_id, request.order_id))?,
             sale::CancelOrderRequest::METHOD => {
                 let request: sale::CancelOrderRequest = decode_request(message.clone())?;
+                // `in_full` refunds the whole price, whatever the cancellation terms are.
                 reject_service_only(request.in_full, "in_full")?;
                 (request.sale_id, request.order_id)
             }
@@ -67,6 +69,7 @@ fn bind_request_to_user(caller: &Caller, token: &str, method: &str, message: Byt
     rules.apply(|request: &mut gift::CancelGiftRequest| caller.bind_user_id(&mut request.sender_id));
     rules.apply(|request: &mut notification::ListNotificationsRequest| caller.bind_user_id(&mut request.sender_id));
     rules.apply(|request: &mut sale::PlaceOrderRequest| {
+        // An order with `given_by` is issued by staff, free of charge.
         reject_service_only(!request.given_by.is_empty(), "given_by")?;
         caller.bind_user_id(&mut request.user_id)
     });

@@ -1,5 +1,5 @@
-//! Checks session tokens at the leader of the user's partition. Nothing is cached, so a session that has ended is
-//! rejected immediately.
+//! Checks the tokens of users' login sessions at the leader of the user's partition. Nothing is cached, so a session
+//! that has ended is rejected immediately.
 //!
 //! While one request to a leader is in flight, further tokens are batched for the next. Under load, hundreds of calls
 //! share one round trip.

@@ -1,14 +1,13 @@
 //! The three pages that transfer a gift to another person: the empty form, the review, and the confirmation.
 //!
-//! The **holder** is the gift's current recipient. Each form carries a **nonce**, a keyed hash that is valid only for
-//! that holder.
+//! Each form carries a **nonce**, a keyed hash that is valid only for the gift's current holder.
 
 use axum::body::Bytes;
 use axum::extract::{FromRequest, Request, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::response::Response;
 use node::wire::status::Reason;
-use pages::{ConfirmView, Failure, FieldError, FieldProblem as Wrong, Notice, TransferField, TransferView};
+use pages::{ConfirmView, Failure, FieldError, FieldProblem, Notice, TransferField, TransferView};
 use proto::gift::v1;
 use rpc::http::Problem;
 use serde::Deserialize;
@@ -66,21 +65,21 @@ impl TransferInput {
         let mut errors = Vec::new();
         let mut reject = |field, problem| errors.push(FieldError { field, problem });
         match input::text::grapheme_count(name) {
-            0 => reject(TransferField::Name, Wrong::Missing),
+            0 => reject(TransferField::Name, FieldProblem::Missing),
             count if count > pages::TRANSFER_NAME_CHARS_MAX => {
-                reject(TransferField::Name, Wrong::TooLong { max: pages::TRANSFER_NAME_CHARS_MAX })
+                reject(TransferField::Name, FieldProblem::TooLong { max: pages::TRANSFER_NAME_CHARS_MAX })
             }
             _ => {}
         }
         let mut party = v1::Party { name: name.to_owned(), ..v1::Party::default() };
         match parse_contact(address) {
-            _ if address.is_empty() => reject(TransferField::Contact, Wrong::Missing),
+            _ if address.is_empty() => reject(TransferField::Contact, FieldProblem::Missing),
             // The limit for e-mail addresses is in bytes. An address of that length is ASCII, so bytes equal
             // characters.
             _ if address.len() > pages::CONTACT_CHARS_MAX => {
-                reject(TransferField::Contact, Wrong::TooLong { max: pages::CONTACT_CHARS_MAX })
+                reject(TransferField::Contact, FieldProblem::TooLong { max: pages::CONTACT_CHARS_MAX })
             }
-            None => reject(TransferField::Contact, Wrong::NotAContact),
+            None => reject(TransferField::Contact, FieldProblem::NotAContact),
             Some(Contact::Phone(phone)) => party.phone = phone,
             Some(Contact::Email(email)) => party.email = email,
         }
@@ -93,12 +92,12 @@ impl TransferInput {
             return Vec::new();
         }
         let error = |field: &str| match field {
-            "to" => FieldError { field: TransferField::Contact, problem: Wrong::CurrentHolder },
+            "to" => FieldError { field: TransferField::Contact, problem: FieldProblem::CurrentHolder },
             "to.name" => FieldError {
                 field: TransferField::Name,
-                problem: Wrong::TooLong { max: pages::TRANSFER_NAME_CHARS_MAX },
+                problem: FieldProblem::TooLong { max: pages::TRANSFER_NAME_CHARS_MAX },
             },
-            _ => FieldError { field: TransferField::Contact, problem: Wrong::NotAContact },
+            _ => FieldError { field: TransferField::Contact, problem: FieldProblem::NotAContact },
         };
         problem.errors().iter().map(|violation| error(&violation.field)).collect()
     }
@@ -224,7 +223,7 @@ pub(super) async fn confirm_transfer(
 mod tests {
     use super::*;
 
-    fn validate(name: &str, contact: &str) -> Result<v1::Party, Vec<(TransferField, Wrong)>> {
+    fn validate(name: &str, contact: &str) -> Result<v1::Party, Vec<(TransferField, FieldProblem)>> {
         let entered = TransferInput::from_form(SubmittedForm {
             nonce: Some(String::new()),
             name: Some(name.into()),
@@ -250,11 +249,11 @@ mod tests {
         let contact = TransferField::Contact;
         let long = format!("{}@example.com", "h".repeat(250));
         for (entered, expected) in [
-            (("", ""), vec![(name, Wrong::Missing), (contact, Wrong::Missing)]),
-            ((" \u{3000}", "12"), vec![(name, Wrong::Missing), (contact, Wrong::NotAContact)]),
-            ((&"가".repeat(61), "a@b.kr"), vec![(name, Wrong::TooLong { max: 60 })]),
-            (("박", &long), vec![(contact, Wrong::TooLong { max: 254 })]),
-            (("박", "park@example"), vec![(contact, Wrong::NotAContact)]),
+            (("", ""), vec![(name, FieldProblem::Missing), (contact, FieldProblem::Missing)]),
+            ((" \u{3000}", "12"), vec![(name, FieldProblem::Missing), (contact, FieldProblem::NotAContact)]),
+            ((&"가".repeat(61), "a@b.kr"), vec![(name, FieldProblem::TooLong { max: 60 })]),
+            (("박", &long), vec![(contact, FieldProblem::TooLong { max: 254 })]),
+            (("박", "park@example"), vec![(contact, FieldProblem::NotAContact)]),
         ] {
             assert_eq!(validate(entered.0, entered.1).expect_err("wrong"), expected, "{entered:?}");
         }

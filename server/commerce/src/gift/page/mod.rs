@@ -25,7 +25,7 @@ use axum::routing::{get, post};
 use node::call::Call;
 use node::wire::status::Reason;
 use pages::{Failure, Language, Page, paths};
-use proto::calls::Request as Asked;
+use proto::calls::Request as ApiRequest;
 use proto::gift::v1;
 use rpc::address;
 use rpc::calls::LeaderHandler;
@@ -47,6 +47,7 @@ const RETRY_AFTER_S: u32 = 5;
 struct PageState {
     gifts: GiftHandler,
     rate_limit: Option<Arc<AddressRateLimit>>,
+    /// The origin of the times that `rate_limit` is given.
     started: Instant,
     has_warned_of_proxy: Arc<AtomicBool>,
 }
@@ -108,7 +109,7 @@ async fn limit_rate(State(pages): State<PageState>, request: Request, next: Next
 struct PageRequest {
     /// The link's last path segment. It contains only characters that are safe to put in a page.
     link_segment: String,
-    /// The prefix of the links in the response.
+    /// The prefix of the URLs in the response.
     base_path: String,
     seller: String,
     language: Language,
@@ -215,7 +216,7 @@ impl PageState {
     }
 
     /// Makes the same call that gRPC and HTTP/JSON serve, with the usual timeout.
-    async fn call<R: Asked>(&self, message: R) -> Result<R::Response, Problem>
+    async fn call<R: ApiRequest>(&self, message: R) -> Result<R::Response, Problem>
     where
         GiftHandler: LeaderHandler<R>,
     {

@@ -3,7 +3,7 @@
 use domain::gift::{ERASED_NAME_EN, ERASED_NAME_KO};
 use domain::gifticon;
 use pages::{CodeView, GiftState, GiftView, Language, Notice, ProductView};
-use prost_types::Timestamp as Moment;
+use prost_types::Timestamp;
 use proto::gift::v1;
 use proto::product::v1::CodeForm;
 
@@ -11,7 +11,8 @@ use super::PageRequest;
 
 /// The time zone of recipients who have none.
 const DEFAULT_ZONE: &str = "Asia/Seoul";
-/// The placeholder for pages without a form, because every view must have a nonce.
+/// A page's forms send the nonce back to accept or transfer the gift. Every view must have one, so pages without a form
+/// get this placeholder.
 const NO_NONCE: &str = "-";
 
 /// Returns the recipient's view of a gift.
@@ -29,7 +30,8 @@ pub(super) fn gift(visit: &PageRequest, opened: v1::OpenGiftResponse, notice: Op
         now: opened.now.as_ref().map_or(0, millis),
         product: product(Some(&gift)),
         sender_name: gift.sender.map(|sender| sender_name(&sender.name, visit.language)).unwrap_or_default(),
-        // The given name cannot be separated from a full name reliably, and a whole chat room sees the preview.
+        // This name is for the link preview in chat apps, which a whole chat room sees. It is left out, because a given
+        // name cannot be separated from a full name reliably.
         sender_given_name: None,
         message: gift.message,
         state,
@@ -67,8 +69,8 @@ fn page_state(opened: &v1::OpenGiftResponse) -> GiftState {
     let Some(gift) = &opened.gift else { return GiftState::NotSentYet };
     let expires_at = gift.expires_at.as_ref().map_or(0, millis);
     match gift.state() {
-        // The recipient may have the link before the executor reports it as sent. Only that report makes the gift
-        // acceptable.
+        // The recipient may have the gift's URL before the executor reports it as sent. The gift can be accepted only
+        // after that report.
         ProtoState::Unspecified
         | ProtoState::PendingPayment
         | ProtoState::Reserved
@@ -89,7 +91,7 @@ fn page_state(opened: &v1::OpenGiftResponse) -> GiftState {
     }
 }
 
-fn millis(at: &Moment) -> i64 {
+fn millis(at: &Timestamp) -> i64 {
     at.seconds.saturating_mul(1_000).saturating_add(i64::from(at.nanos) / 1_000_000)
 }
 
@@ -98,7 +100,7 @@ mod tests {
     use super::*;
 
     fn opened(state: v1::GiftState) -> v1::OpenGiftResponse {
-        let moment = |seconds| Some(Moment { seconds, nanos: 7_000_000 });
+        let moment = |seconds| Some(Timestamp { seconds, nanos: 7_000_000 });
         let product = proto::product::v1::Product { name: "커피".into(), ..Default::default() };
         let gift =
             v1::Gift { state: state.into(), product: Some(product), expires_at: moment(30), ..Default::default() };

@@ -20,11 +20,13 @@ impl AnyNodeHandler<v1::EraseGiftDataRequest> for GiftHandler {
         message: v1::EraseGiftDataRequest,
         call: Call,
     ) -> Result<v1::EraseGiftDataResponse, Error> {
+        // This only rejects an invalid request early. Each step parses the person again.
         person::parse_person_to_erase(&message, &self.kakao_directory)?;
         let partition_count = self.node.partitions().len();
         let mut page =
             Violations::collect(|v| PageStart::parse_token(v, "page_token", &message.page_token, partition_count))?;
         let mut total = v1::EraseGiftDataResponse::default();
+        // After half of the call's time, return a page token instead of starting another step.
         let time_reserve = call.time_left() / 2;
         loop {
             let step = v1::EraseGiftDataStepRequest {

@@ -26,6 +26,7 @@ pub(crate) fn parse_person_to_erase(
         }
         ("", address, "") => parse_address(address)
             .ok_or_else(|| Error::invalid("recipient_address", "expected one phone number or one e-mail address")),
+        // The directory maps a KakaoTalk user id to the address to which messages are sent.
         ("", "", id) => Ok(PersonToErase::Kakao(id.to_owned(), directory.resolve(id).ok())),
         _ => Err(Error::invalid("sender_id", "expected only one of sender_id, recipient_address and recipient_kakao")),
     }
@@ -43,7 +44,8 @@ pub(crate) fn parse_address(text: &str) -> Option<PersonToErase> {
     parse_search_phone(&address).map(PersonToErase::Phone)
 }
 
-/// Parses a phone number that is searched for, and returns it in E.164.
+/// Parses a phone number that is searched for, and returns it in E.164. It also accepts a number from a spreadsheet
+/// cell that has lost its leading 0 or +.
 pub(crate) fn parse_search_phone(text: &str) -> Option<String> {
     input::contact::normalize_phone_in_cell(text).filter(|phone| domain::gift::is_phone(phone))
 }

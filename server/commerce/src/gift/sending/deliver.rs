@@ -1,6 +1,5 @@
-//! Starts a turn of a gift, and serves the other calls of executors. A **turn** is the permission for one executor to
-//! try to send the gift's link (the recipient's secret URL) on one channel. Prepared gifts have a faster path, in
-//! `turns`.
+//! Starts a turn of a gift, and serves the other calls of the executors that send gifts. A *link* here is the
+//! recipient's secret URL. Prepared gifts have a faster path, in `turns`.
 
 use domain::Kind;
 use domain::gift::{self, Gift, GiftSecrets, SendAttempt, SendTurn};
@@ -66,6 +65,7 @@ impl GiftHandler {
                 ..SendAttempt::default()
             })
             .collect();
+        // A new link or code may collide with that of another gift. The command is then repeated with other secrets.
         let attempt = |attempt_number| {
             let command = Kind::BeginSend(gift::BeginSend {
                 gift_id: gift.id.clone(),
@@ -133,6 +133,8 @@ pub(crate) fn turn_response(namespace: &str, gift: Gift, turn: &SendTurn, link: 
         busy: false,
         turn: turn.number,
         channel: convert::channel_to_proto(turn.channel()).into(),
+        // `resumed` means that an earlier attempt may have sent the message. `restored_at` is set by a restore from a
+        // backup.
         resumed: turn.resumed || gift.restored_at != 0,
         lost: after_restore::possible_lost_sends(namespace, &gift, turn.resumed),
         begun: Some(after_restore::earliest_send_time(&gift, turn.begun_at)),
@@ -146,6 +148,7 @@ pub(crate) fn turn_response(namespace: &str, gift: Gift, turn: &SendTurn, link: 
     }
 }
 
+/// Records an executor's report of whether its turn has sent the gift's e-mail.
 impl LeaderHandler<v1::ReportMailRequest> for GiftHandler {
     async fn handle_on_leader(
         &self,
@@ -156,7 +159,8 @@ impl LeaderHandler<v1::ReportMailRequest> for GiftHandler {
         if message.nonce == 0 {
             return Err(Error::invalid("nonce", "expected the nonce of a turn, got 0"));
         }
-        // An error would make executors repeat the report of every e-mail until the upgrade is finished.
+        // Below this level the report is ignored. An error would make executors repeat the report of every e-mail until
+        // the upgrade is finished.
         if leader.replica.feature_level_for_writes() >= LEVEL_0_5 {
             let result = if message.sent { gift::SendCheckResult::Sent } else { gift::SendCheckResult::NotSent };
             let report = gift::ResolveSend {
@@ -178,6 +182,7 @@ impl LeaderHandler<v1::GetLinkRequest> for GiftHandler {
         leader: LeaderContext<'_>,
         message: v1::GetLinkRequest,
     ) -> Result<v1::GetLinkResponse, Error> {
+        // Fail early if this node has no gift key.
         self.node.commerce_vault()?;
         // The empty sender id matches every gift.
         let gift = find_gift(leader, &message.gift_id, "").await?;

@@ -2,7 +2,8 @@
 //!
 //! A *turn* is the cluster's permission for one executor to send a gift on one channel. A *round* is a series of turns;
 //! the next round starts only if no message was accepted. A *burst* is a minute in which many gifts are due. Its gifts
-//! are *prepared*: their links and codes are stored in advance, so that their first turns are cheap.
+//! are *prepared*: their links and codes are stored in advance, so that their first turns are cheap. After sending,
+//! they are *settled*: their own rows are updated, and their reminders and notifications are scheduled.
 
 pub(crate) mod deliver;
 pub(crate) mod prepare;

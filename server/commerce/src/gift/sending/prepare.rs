@@ -27,7 +27,7 @@ type ReadPositions = BTreeMap<(LaneId, Timestamp), Position>;
 /// Prepares gifts whenever this node leads the partition. A gift that is missed is sent in the usual way.
 pub(crate) async fn run(node: Node, partition: Partition) {
     // 0 turns preparation off. A virtual clock needs that: its advance returns when all due triggers are done, and
-    // would not wait for the task that settles prepared gifts.
+    // would not wait for the task that rewrites the rows of prepared gifts after sending.
     let burst_gifts_min = if node.clock().is_virtual() { 0 } else { node.config().gift_prepare_threshold };
     let mut progress = ReadPositions::new();
     loop {

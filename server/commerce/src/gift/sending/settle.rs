@@ -112,7 +112,7 @@ async fn settle_batch(replica: &Replica, mut batch: Vec<UnsettledGift>) -> Resul
 async fn settle(replica: &Replica, gifts: &[UnsettledGift]) -> Result<Result<(), Error>, Error> {
     let command =
         prepared::Command { settle: gifts.iter().map(|one| one.gift_id.clone()).collect(), ..Default::default() };
-    // The messages are out, so a full disk must not keep their gifts from expiring and being refunded.
+    // The recipients have these gifts already, so a full disk must not keep them from expiring and being refunded.
     match replica.commit_even_if_disk_low::<Preparation>(&gifts[0].namespace, command).await {
         Err(error @ Error::Domain { .. }) => Ok(Err(error)),
         answer => answer.map(|_| Ok(())),

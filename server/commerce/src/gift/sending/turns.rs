@@ -185,6 +185,8 @@ impl GiftHandler {
 fn read_gifts(group: &LocalItems) -> Vec<Option<GiftWithSecrets>> {
     let gifts = group.partition.point_read_local(|rows| {
         let read_one = |(_, item): &(usize, BeginSendRequest)| {
+            // `round` is the retry round, counted from 1. `turn` and `rejected` report the channels that rejected the
+            // gift in an earlier turn.
             let is_first = item.round == 1 && item.turn == 0 && item.rejected.is_empty();
             let stored = gift::get_with_prepared_secrets(rows, &group.namespace, &item.gift_id)?;
             Ok(stored.map(|(gift, secrets)| (Box::new(gift), secrets.filter(|_| is_first))))

@@ -1,5 +1,5 @@
 //! The waiting line. Any replica serves positions. The leader answers retries and rejections from its rows, so only a
-//! change of a place (a user's entry in the line) costs a log entry.
+//! change of a place costs a log entry.
 //!
 //! A user *joins* the line and waits. At position 0 the user is offered entry, and *enters* to become active. A *line
 //! token* identifies the place in later calls.
@@ -209,6 +209,8 @@ impl SaleHandler {
         call: Call,
     ) -> Result<v1::Place, Error> {
         let partition = self.node.partition_of(namespace, &status.sale.id);
+        // A user who missed the offer may be due to wait again. Show that even before its trigger has run, because
+        // clients stop polling an expired place.
         let rejoined = status.after_due_rejoin(now);
         let status = rejoined.as_ref().unwrap_or(status);
         let place = status.place.as_ref().ok_or_else(|| not_found(partition.number(), "place"))?;

@@ -11,7 +11,7 @@ use rpc::auth::caller::Caller;
 use super::token::PlaceRef;
 use crate::sale::SaleHandler;
 
-/// Stands for a caller without a key or a session. No user id has a space.
+/// The user id that stands for a caller without an API key or a session. No real user id has a space.
 const PUBLIC_USER: &str = "public caller";
 
 /// The user for whom a request reads. Both fields are empty if the seller reads.
@@ -57,6 +57,7 @@ impl SaleHandler {
         }
         let place_ref = match (user, token) {
             (PUBLIC_USER, "") => return Ok(Some(PlaceState::Unspecified)),
+            // With an empty user, the token alone identifies the place.
             (PUBLIC_USER, _) => self.identify_place(namespace, sale, token, "")?,
             _ => self.identify_place(namespace, sale, token, user)?,
         };
@@ -92,6 +93,7 @@ impl SaleHandler {
         let sale_id = sale.to_owned();
         let user_id = user.clone();
         let request = v1::GetPlaceRequest { namespace: namespace.to_owned(), sale_id, user_id, ..Default::default() };
+        // Generation 0 selects the user's newest place.
         let state = match self.read_place(namespace, &PlaceRef { user, created_generation: 0 }, &request, call).await {
             Err(error) if Reason::NotFound.matches(&error) => v1::PlaceState::Unspecified,
             place => place?.state(),

@@ -2,7 +2,8 @@
 //! The crate `pages` renders it; this module checks the URL to which the user returns afterwards.
 //!
 //! The page reads no rows, so a node serves it without a quorum, and it reveals nothing about a sale. It has no rate
-//! limit per address, because many phones share one. The calls that its script makes are limited per line token.
+//! limit per IP address, because many phones share one. The calls that its script makes are limited per line token,
+//! which identifies a user in the line.
 
 use std::sync::Arc;
 

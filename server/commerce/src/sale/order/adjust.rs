@@ -45,6 +45,7 @@ impl LeaderHandler<v1::ExtendVoucherRequest> for SaleHandler {
 fn check_common_fields((sale, order): (&str, &str), reason: &str, operator: &str) -> Result<Violations, Error> {
     sale::check_id("sale_id", sale).map_err(invalid_field_from_refusal)?;
     let mut v = Violations::new();
+    // An order id has the same format as a trigger id.
     v.check_trigger_id("order_id", order);
     v.check_name("reason", reason, 1..=200);
     v.check_name("operator", operator, 0..=64);

@@ -33,6 +33,7 @@ impl LeaderHandler<v1::QuoteCancelRequest> for SaleHandler {
         leader: LeaderContext<'_>,
         message: v1::QuoteCancelRequest,
     ) -> Result<v1::QuoteCancelResponse, Error> {
+        // `in_full` ignores the cancellation terms, and refunds the whole price.
         let v1::QuoteCancelRequest { sale_id, order_id, units, seats, vouchers, in_full, .. } = message;
         let cancellation =
             v1::CancelOrderRequest { sale_id, order_id, units, seats, vouchers, in_full, ..Default::default() };

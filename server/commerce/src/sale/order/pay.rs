@@ -33,7 +33,7 @@ impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
         let v1::PayOrderRequest { sale_id: sale, order_id: id, payment_key, amount_won, .. } = message;
         let order = find_order(leader, &sale, &id).await?;
         let payment_id = subject::of_order(&sale, &id);
-        // Only a payment from a wallet may lack a key. Its key is the wallet's user.
+        // Only a payment from a wallet may lack a payment key. Its key is then the id of the buyer.
         let payment_key = if has_key { payment_key } else { order.user.clone() };
         let payment = payment::PaymentAuthorization { provider, payment_key, order_id: payment_id.clone(), amount_won };
         // Subscribe before proposing, so that no change is missed.

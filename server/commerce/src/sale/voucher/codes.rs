@@ -13,7 +13,8 @@ use crate::collisions;
 use crate::sale::{SaleHandler, convert};
 
 impl SaleHandler {
-    /// Proposes a command about an order, with new codes for its vouchers. Retries with other codes after a collision.
+    /// Proposes a command about an order, with new codes for its vouchers. Retries with other codes if one is already
+    /// in use.
     pub(crate) async fn commit_with_codes(
         &self,
         leader: LeaderContext<'_>,

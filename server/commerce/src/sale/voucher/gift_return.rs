@@ -23,8 +23,8 @@ impl SaleHandler {
         ReturnVoucher { use_request_id: request, shop_key, .. }: ReturnVoucher,
     ) -> Result<v1::ReturnVoucherResponse, Error> {
         let code = rpc::codes::parse_code_field(code)?;
-        // A terminal is locked after too many wrong codes, but this call has no such limit. So it must not show a shop
-        // whether a guessed numeric code exists.
+        // A shop's terminal is locked after too many wrong codes, but this call has no such limit. So it must not show
+        // a shop whether a guessed numeric code exists. `shop_key` is set if the caller uses a shop's API key.
         let is_guessable = code.form == CodeForm::Digits && shop_key.is_some();
         let unknown_code = Err(not_found(leader.replica.number(), "voucher"));
         let has_use_id = !request.is_empty();
@@ -42,6 +42,8 @@ impl SaleHandler {
         };
         let receipt = Some(convert::commit_receipt(leader.replica.number(), &outcome));
         let gift = outcome.answer;
+        // The gift has no such redemption yet. The command still succeeded, because a return that arrives before its
+        // redemption must be stored, and a rejected command stores nothing.
         if gift.is_use_unknown {
             return if is_guessable { unknown_code } else { Err(unknown_use_error(leader, has_use_id)) };
         }

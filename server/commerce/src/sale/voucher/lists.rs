@@ -67,6 +67,7 @@ impl AnyNodeHandler<v1::ListVouchersRequest> for SaleHandler {
         let vault = self.node.commerce_vault()?;
         domain::check_user_id("user_id", &message.user_id).map_err(invalid_field_from_refusal)?;
         let list = UsableVouchers { namespace: namespace.to_owned(), user: message.user_id };
+        // `None`: the list covers all partitions.
         let (orders, next_page_token) =
             pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         let mut vouchers = Vec::new();
@@ -144,6 +145,7 @@ fn usable_in_order(
     let item = sale::item(rows, namespace, &order.sale, &order.item)?.unwrap_or_default();
     let mut usable = OrderVouchers::default();
     for index in indexes {
+        // Without a vault (`None`), the code is not decrypted.
         let voucher = convert::voucher_to_proto(order, index, now, feature_level, namespace, None);
         usable.vouchers.push(v1::UserVoucher {
             voucher: Some(voucher.map_err(|error| StoreError(error.to_string()))?),

@@ -35,7 +35,8 @@ impl SaleHandler {
         let order = answer.order.unwrap_or_default();
         let item = answer.item.unwrap_or_default();
         let index = answer.voucher_index as usize;
-        // A caller with a replaced code must not learn the new one.
+        // A caller with a replaced code must not learn the new one. So the key that decrypts the code is passed on only
+        // if the caller's code is current.
         let current_code = order.vouchers.get(index).and_then(|voucher| voucher.code.as_ref());
         let vault =
             Some(self.node.commerce_vault()?).filter(|_| current_code.is_some_and(|current| current.hash == code_hash));
@@ -66,6 +67,7 @@ impl SaleHandler {
     ) -> Result<(v1::GetVoucherResponse, v1::Receipt, bool), Error> {
         let outcome = self.commit_sale(leader, kind).await?;
         if outcome.answer.is_use_unknown {
+            // `true`: the command has stored the id of the unknown use.
             return Err(unknown_use_error(leader, true));
         }
         let receipt = convert::commit_receipt(leader.replica.number(), &outcome);
@@ -117,6 +119,8 @@ impl LeaderHandler<v1::UseVoucherRequest> for SaleHandler {
         });
         let shop_key = self.node.api_keys().key_if_shop_role(leader.call.api_key_id())?;
         let shop = v.check_name("shop", &shop_of_call(shop_key.as_ref(), &message.shop)?, 0..=SHOP_CHARS_MAX);
+        // The caller may require that the voucher belongs to a certain sale, item or show. A show is a group of items
+        // that are the price classes of one event.
         let v1::UseVoucherRequest { sale_id: sale, item_id: item, show, amount_won, .. } = message;
         for (field, expected) in [("sale_id", &sale), ("item_id", &item), ("show", &show)] {
             v.require(expected.len() <= 32, field, || "expected at most 32 characters".into());
@@ -162,7 +166,8 @@ impl LeaderHandler<v1::ReturnVoucherRequest> for SaleHandler {
         let command = ReturnVoucher { code_hash: code_hash.clone(), use_request_id, shop_key, use_number };
         let (response, receipt, replayed) =
             match self.change_voucher(leader, Kind::ReturnVoucher(command.clone()), &code_hash).await {
-                // The uses of a gift have no numbers.
+                // No voucher has this code, so try it as the code of a gift. That is pointless with a use number,
+                // because the uses of a gift have none.
                 Err(Error::Domain { refusal, .. }) if refusal.reason() == Reason::NotFound && use_number == 0 => {
                     return self.undo_gift_redemption(leader, &message.code, command).await;
                 }

@@ -20,6 +20,7 @@ impl LeaderHandler<v1::ReissueVoucherRequest> for SaleHandler {
         let vault = self.node.commerce_vault()?;
         let v1::ReissueVoucherRequest { sale_id: sale, order_id: order, voucher, user_id: user, .. } = message;
         sale::check_id("sale_id", &sale).map_err(invalid_field_from_refusal)?;
+        // Without a user, the voucher keeps its holder and only gets a new code.
         if !user.is_empty() {
             domain::check_user_id("user_id", &user).map_err(invalid_field_from_refusal)?;
         }
@@ -33,6 +34,7 @@ impl LeaderHandler<v1::ReissueVoucherRequest> for SaleHandler {
         let command = v.finish(ReissueVoucher { sale, order, voucher, user, code: None, request_id })?;
         self.check_new_holder_exists(leader, &command).await?;
         let reissue = |mut codes: Vec<_>| Kind::ReissueVoucher(ReissueVoucher { code: codes.pop(), ..command.clone() });
+        // Generates 1 new code, and builds the command again with another one if that code is taken.
         let order = self.commit_with_codes(leader, vault, (&command.sale, &command.order), 1, reissue).await?.answer;
         let order = order_with_codes(leader, order, vault)?;
         Ok(v1::ReissueVoucherResponse { order: Some(order) })
