@@ -37,7 +37,10 @@ pub const TABS: [(Tab, &str, &str, &str); 10] = [
 /// The roles that may sign in.
 pub const CONSOLE_ROLES: &[Role] = &[Role::Operator, Role::Reader, Role::Marketer, Role::Support];
 
-/// The screens, with their tab and the roles that may open them in addition to operators.
+/// The names of the screens, with their tab and the roles that may open them in addition to operators.
+///
+/// `selected` acts on the selected rows of a list, `settle` resolves a manual review, and `campaign` creates a coupon
+/// sale.
 const SCREENS: &[(Option<Tab>, &[Role], &[&str])] = &[
     (None, CONSOLE_ROLES, &["sign-in", "sign-out", "settings", "header"]),
     (Some(Tab::Tonight), &[Role::Reader], &["tonight", "topic", "gifts-today"]),

@@ -44,6 +44,7 @@ impl Cx {
 
     /// Makes the call of a live panel. The response is cached briefly, for all callers with the same role.
     pub async fn call_cached<R: Request>(&self, request: R) -> Result<R::Response, Error> {
+        // Only the calls that the role `reader` may make are exempt from the audit log.
         assert!(R::CALL.roles.contains(&"reader"), "{} is audited", R::CALL.name);
         decode(self.send_cached(R::CALL.path, self.fill_and_encode(request)).await?)
     }

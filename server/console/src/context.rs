@@ -24,11 +24,12 @@ use crate::worker::ImportWorker;
 /// The state that all requests of a node share.
 pub struct Console {
     pub gateway: Arc<Gateway>,
-    /// The responses behind live panels, so that ten open consoles cost as much as one.
+    /// The cached API responses of panels that refresh themselves, so that ten open consoles cost as much as one.
     pub panel_responses: TaskCache<Bytes>,
     /// The submitted forms, so that a double click counts once.
     pub submitted_forms: TaskCache<Reply>,
-    /// The live pages that each sign-in has opened with an audit entry. Refreshes of these pages are not audited again.
+    /// The auto-refreshing pages that each sign-in has opened with an audit entry. Their refreshes are not audited
+    /// again.
     pub audited_pages: ExpiringSet,
     /// A node runs one import at a time.
     pub import_worker: tokio::sync::Mutex<ImportWorker>,
@@ -64,7 +65,7 @@ pub struct Cx {
     pub params: Vec<(String, String)>,
     pub uploaded_file: Arc<Upload>,
     pub is_post: bool,
-    /// The request refreshes a live page whose calls are in the audit log already.
+    /// The request is an automatic refresh of a page whose calls are in the audit log already.
     pub is_already_audited: bool,
     pub csrf_token: String,
     /// The seconds until the sign-in expires, if there is one.

@@ -36,8 +36,9 @@ impl Cx {
         Form { action: screen, hidden, button: button.into(), ..Form::default() }
     }
 
-    /// Adds a checkbox to each row of a table. Each of `buttons` is an action, a text and a tone. It opens the screen
-    /// `selected` with its `action`, with `hidden`, and with the key of each checked row as `id`.
+    /// Adds a checkbox to each row of a table. Each of `buttons` is an action, a text and a tone (its colour). A button
+    /// opens the screen named `selected` with its `action`, with `hidden`, and with the key of each checked row as
+    /// `id`.
     pub fn with_checkboxes(
         &self,
         mut table: Block,
@@ -140,6 +141,7 @@ impl Cx {
     }
 
     pub fn required_number<T: TryFrom<u64>>(&self, name: &str) -> Result<T, Error> {
+        // People may type a Korean counter word after the number: pieces, tickets, people or days.
         let number = input::number::parse_whole(self.param(name).trim_end_matches(['개', '장', '명', '일']))
             .and_then(|number| T::try_from(number).ok());
         number.ok_or_else(|| {
@@ -159,6 +161,7 @@ impl Cx {
         let invalid = |text: String| Error::invalid(name, text);
         let unreadable =
             || invalid(tr!(self, "2030-03-01 12:00과 같이 입력하세요.", "Enter a time such as 2030-03-01 12:00."));
+        // `None`: the order of day and month is not known.
         let (day, time) = input::date_formats::parse_date_and_time(text, None).map_err(|_| unreadable())?;
         let time = time.ok_or_else(|| {
             invalid(tr!(

@@ -13,7 +13,7 @@ use crate::view::{Cell, Link, NoticeLine, Tone};
 
 /// A state that is shown as a badge.
 pub trait BadgeState {
-    /// Returns the tone, the Korean name and the English name.
+    /// Returns the tone (the badge's colour), the Korean name and the English name.
     fn tone_and_names(self) -> (Tone, &'static str, &'static str);
 }
 
@@ -149,6 +149,7 @@ impl Cx {
     /// Describes the pause that stops a topic: what is paused, why, by whom and since when.
     pub fn pause_text(&self, pause: &Pause, topic: &str) -> String {
         let target = match pause.namespace.as_str() {
+            // The pause of a single topic has no namespace.
             "" => tr!(self, "토픽 {topic}", "Topic {topic}"),
             "*" => tr!(self, "모든 네임스페이스", "All namespaces"),
             name => tr!(self, "네임스페이스 {name}", "Namespace {name}"),

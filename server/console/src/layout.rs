@@ -81,6 +81,7 @@ pub async fn load_frame(cx: &Cx) -> Option<Frame> {
     });
     Some(Frame {
         tabs: tabs.collect(),
+        // A caller without a role has no API key: this is local access, which needs no sign-in.
         session: if caller.role().is_some() { session::short_hash(&cx.csrf_token) } else { "local".to_owned() },
         pauses: namespaces.ok().zip(topics).map(|(namespaces, topics)| pause_notices(cx, namespaces, topics)),
         cluster: cx.node().config().cluster_name.clone(),
@@ -118,6 +119,7 @@ fn tab_count(cx: &Cx, tab: Tab, topics: &[Topic]) -> Option<(String, Tone, Strin
 
 /// Returns a notice with the pauses of all namespaces that the person sees, and of this namespace's topics.
 fn pause_notices(cx: &Cx, namespaces: Vec<Namespace>, topics: Vec<Topic>) -> Vec<Notice> {
+    // Each pause is paired with the name of its topic, which is empty for the pause of a whole namespace.
     let namespace_pauses = namespaces.into_iter().filter_map(|namespace| Some((namespace.pause?, String::new())));
     let topic_pauses = topics.into_iter().filter_map(|topic| Some((topic.pause?, topic.name)));
     let mut lines: Vec<NoticeLine> = Vec::new();

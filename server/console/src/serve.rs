@@ -131,6 +131,7 @@ impl<'a> RequestHandler<'a> {
     async fn prepare_and_authorize(&mut self, name: &str, body: Body) -> Result<Option<String>, Error> {
         let head = self.head;
         let cx = &mut self.cx;
+        // Without a keys file, there is no sign-in, and the console serves only the local machine.
         if !cx.node().api_keys().has_file() {
             cx.signed_in_caller = Some(session::localhost_caller(head, cx.client_ip)?);
         }
@@ -247,13 +248,15 @@ impl<'a> RequestHandler<'a> {
     async fn handle_get(&mut self) -> Response {
         let is_refresh = self.head.headers.contains_key("console-refresh");
         let url = self.cx.current_url();
-        // The header alone does not skip the audit log: this node must have audited the same page for this sign-in.
+        // An automatic refresh of a live page is not audited again. But any caller can send the header, so this node
+        // must also have audited the same page for this sign-in.
         let page_key = cache::hash_parts([self.session_secret.as_bytes(), url.as_bytes()]);
         self.cx.is_already_audited = is_refresh && self.cx.console.audited_pages.contains(&page_key);
         let (reply, frame) = tokio::join!(screens::show(&self.cx), layout::load_frame(&self.cx));
         if !self.cx.is_already_audited && matches!(&reply, Ok(Reply::Page(page)) if page.refresh_url == url) {
             self.cx.console.audited_pages.insert(page_key);
         }
+        // The success message of a form arrives in a cookie. Show it once, and delete the cookie.
         let name = session::notice_cookie_name(&self.session_secret);
         let notice = session::cookie(self.head, &name).filter(|_| !is_refresh).map(|text| {
             self.response_cookies.push(session::set_cookie_header(self.head, &name, "", 0));
@@ -274,6 +277,7 @@ impl<'a> RequestHandler<'a> {
                 .await
                 .map(|(key, url)| self.replace_session(&session::signed_cookie_value(self.cx.node(), &key), url)),
             "sign-out" => Ok(self.replace_session("", "./".to_owned())),
+            // The file was discarded because the node is already handling too many uploads.
             _ if self.cx.uploaded_file.is_discarded => Err(upload::IMPORT_BUSY_ERROR),
             _ => self.submit_once().await,
         };
@@ -306,7 +310,8 @@ impl<'a> RequestHandler<'a> {
     }
 
     /// Runs a form in a task of its own, so that it completes even if the tab is closed. A duplicate, such as a double
-    /// click, gets the cached reply. Only redirects stay cached, and not those of `TOGGLE_FORMS`.
+    /// click, gets the cached reply. Only redirects stay cached, and not those of `TOGGLE_FORMS`, such as a pause,
+    /// whose state may have been switched back since.
     async fn submit_once(&self) -> Result<Reply, Error> {
         let cx = self.cx.clone();
         let console = &self.cx.console;
@@ -314,6 +319,7 @@ impl<'a> RequestHandler<'a> {
         let key = cache::hash_parts(params.chain([cx.screen.as_bytes(), &cx.uploaded_file.sha256]));
         let work = async move {
             let result = screens::submit(&cx).await;
+            // The form may have changed what the live panels show, so drop their cached data.
             cx.console.panel_responses.clear();
             if screens::TOGGLE_FORMS.contains(&cx.screen) || !matches!(result, Ok(Reply::Redirect { .. })) {
                 cx.console.submitted_forms.remove(&key);
@@ -392,6 +398,7 @@ impl<'a> RequestHandler<'a> {
                 Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
             },
             Reply::Redirect { url, notice } => {
+                // The cookie carries the notice to the next page, and expires after 60 s.
                 self.response_cookies.push(session::set_cookie_header(
                     self.head,
                     &session::notice_cookie_name(&self.session_secret),

@@ -1,8 +1,8 @@
 //! Cookies, and the person whom they identify.
 //!
-//! Cookies have no `Path`, so a browser limits them to the folder of the page that set them, also behind a proxy.
-//! But it sends them to every port of the host. So a sign-in is stored under a name with the port, and a node uses the
-//! one that its own cluster has signed.
+//! Cookies have no `Path`, so a browser limits them to the folder of the page that set them, also behind a proxy. But
+//! it sends them to every port of the host, where other clusters may run. So the name of a session cookie includes the
+//! port, and a node accepts only the cookies that its own cluster has signed.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -17,8 +17,8 @@ use rpc::auth::caller::Caller;
 
 use crate::cache;
 
-/// The name of the session cookie. Before the sign-in, it holds a random nonce for the CSRF token. A sign-in holds
-/// `ID.EXPIRY.CLUSTER-NONCE.SIGNATURE`, under this name with the port appended, if the URL has one.
+/// The name of the session cookie. Before the sign-in, it holds a random nonce for the CSRF token. After the sign-in,
+/// it holds `KEY_ID.EXPIRY.CLUSTER_HASH-NONCE.SIGNATURE`, and its name ends with the port, if the URL has one.
 pub const SESSION_COOKIE: &str = "bosingak-console";
 pub const LANGUAGE_COOKIE: &str = "bosingak-language";
 pub const ZONE_COOKIE: &str = "bosingak-zone";

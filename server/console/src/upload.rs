@@ -1,4 +1,4 @@
-//! Receives a form with a file, and limits the files that a node holds at once.
+//! Receives a form with the spreadsheet of an import, and limits the files that a node holds in memory at once.
 //!
 //! Each file needs a **permit** of a semaphore. A file that gets none is read and discarded.
 

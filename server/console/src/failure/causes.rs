@@ -150,7 +150,8 @@ impl Cx {
             VoucherState::from_str_name(&format!("VOUCHER_STATE_{state}")).map(|parsed| self.state_name(parsed));
         let order = OrderState::from_str_name(&format!("ORDER_STATE_{state}")).map(|parsed| self.state_name(parsed));
         let gift = GiftState::from_str_name(&format!("GIFT_STATE_{state}")).map(|parsed| self.state_name(parsed));
-        // Gifts, orders and vouchers share some names of states. Of these, only the errors of gifts have `wanted`.
+        // Gifts, orders and vouchers share some names of states. Only the errors of gifts have `wanted`, the state that
+        // the command tried to reach.
         if problem.metadata_value("wanted").is_some() { gift } else { order.or(voucher) }
     }
 }

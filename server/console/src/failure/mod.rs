@@ -1,4 +1,4 @@
-//! Explains errors in the person's language.
+//! Explains errors in the language of the console's user.
 
 mod causes;
 mod violations;
@@ -54,7 +54,7 @@ impl Cx {
         self.signed_in_caller.as_ref().is_some_and(Caller::is_staff)
     }
 
-    /// Returns a section with the blocks, or with the error. If a section of a live page fails during a refresh, the
+    /// Returns a section with the blocks, or with the error. If a section fails while its page refreshes itself, the
     /// browser keeps its earlier content.
     pub fn section_or_error(&self, title: impl Into<String>, blocks: Result<Vec<Block>, Error>) -> Section {
         let has_failed = blocks.is_err();

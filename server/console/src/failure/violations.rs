@@ -118,7 +118,8 @@ impl Cx {
         }
     }
 
-    /// Returns the console's own description of a field's valid values, if it has one.
+    /// Returns the console's own description of a field's valid values, if it has one. `field` is a result of
+    /// [`normalized_name`].
     fn valid_values_text(&self, field: &str, expectation: Option<Expectation<'_>>) -> Option<&'static str> {
         let t = |korean, english| self.t(korean, english);
         Some(match field {

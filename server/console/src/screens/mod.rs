@@ -61,8 +61,9 @@ pub fn show(cx: &Cx) -> BoxFuture<'_, ScreenResult> {
     }
 }
 
-/// The forms that set a state which can be switched back, such as a pause. When one is sent twice, the cached reply
-/// could be out of date. So the duplicate runs again, and is checked against the current state.
+/// The forms that set a state which can be switched back, such as a pause. A form that is sent twice normally gets its
+/// cached reply, which for these could be out of date. So the duplicate runs again, and is checked against the current
+/// state.
 pub const TOGGLE_FORMS: [&str; 5] = ["pause", "resume", "rate", "series-change", "sale-state"];
 
 pub fn submit(cx: &Cx) -> BoxFuture<'_, ScreenResult> {

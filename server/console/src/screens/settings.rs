@@ -12,6 +12,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let names = match allowed {
         Some(names) => Ok(names),
         None => cx.call_cached(ListNamespacesRequest {}).await.map(|list| {
+            // `*` stands for all namespaces, and cannot be chosen.
             let others = list
                 .namespaces
                 .into_iter()

@@ -16,7 +16,7 @@ pub fn show(cx: &Cx) -> Reply {
         cx.field("id", cx.t("키 ID", "Key id")).input(Input::Username).required(),
         cx.field("secret", cx.t("시크릿", "Secret")).input(Input::Password).required().hint(hint),
     ]);
-    // Without a namespace, the person starts in the first one that the API key lists.
+    // Remove the namespace parameter `ns`, so that the person starts in the first namespace that the API key lists.
     form.hidden.retain(|(name, _)| name != "ns");
     let why = cx.t(
         "방금 보낸 양식은 처리되지 않았습니다. 로그인한 뒤 다시 입력해 주세요.",
@@ -52,6 +52,7 @@ pub async fn submit(cx: &Cx) -> Result<(Arc<ApiKey>, String), Error> {
         ));
     }
     let cx = Cx { signed_in_caller: Some(Caller::ApiKey(key.clone())), namespace: String::new(), ..cx.clone() };
+    // Only writes the audit entry: a sign-in has no target, and nothing else to run.
     cx.with_audit_entry("SignIn", "", async { Ok(()) }).await?;
     // Only a screen of the console is accepted, so the link cannot lead to another site.
     let next = cx.param("next");

@@ -63,6 +63,7 @@ impl Page {
             Block::Form(form) => Some(form),
             _ => None,
         });
+        // `more` has a heading, and the rarely needed fields that are collapsed below it.
         forms.flat_map(|form| form.fields.iter().chain(form.more.iter().flat_map(|(_, fields)| fields)))
     }
 }
@@ -120,6 +121,7 @@ pub enum Block {
     /// Text that is shown character for character.
     Code(String),
     Notice(Notice),
+    /// Large numbers, each with its name.
     Figures(Vec<Figure>),
     Json(Json),
     /// A list of names and their values.
@@ -134,7 +136,7 @@ pub enum Block {
     Chart(Chart),
     Form(Form),
     Links(Vec<Link>),
-    /// A heading that unfolds the blocks.
+    /// A heading, and the blocks that are collapsed below it until it is clicked.
     Details(&'static str, Vec<Block>),
     /// A button that submits the form of a screen again, to confirm a dry run.
     Resubmit {

@@ -1,4 +1,4 @@
-//! Tables, whose rows keep their identity in a refresh and may be selected.
+//! The console's HTML tables. Each row has a key, which identifies it in a page refresh and in a selection.
 
 use askama::Template;
 

@@ -209,6 +209,7 @@ fn failed_link(cx: &Cx, campaign: &Campaign) -> Option<Link> {
     trigger_list_link(cx, campaign, campaign.failed, "DEAD_LETTERED").filter(|_| campaign.dead_lettered > 0)
 }
 
+/// Returns `count` as a link to the campaign's triggers. An empty `state` sets no filter on the state.
 fn trigger_list_link(cx: &Cx, campaign: &Campaign, count: u64, state: &str) -> Option<Link> {
     let label = format!("campaign={}", campaign.name);
     cx.link(grouped(count), "triggers", &[("topic", &campaign.topic), ("label", &label), ("state", state)])

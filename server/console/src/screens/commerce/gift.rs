@@ -86,6 +86,7 @@ fn allowed_actions(cx: &Cx, gift: &Gift) -> Vec<(&'static str, String)> {
     actions
 }
 
+/// Shows the gift with its personal data masked.
 pub async fn show(cx: &Cx) -> ScreenResult {
     Ok(cx.live_page(page(cx, cx.call(get_request(cx)).await?.gift.unwrap_or_default(), false).await?))
 }
@@ -113,6 +114,7 @@ async fn page(cx: &Cx, gift: Gift, is_revealed: bool) -> Result<Page, Error> {
     }
     if !is_revealed && cx.has_right(Right::FullData) {
         let form = cx.post_form("gift", &[("id", id)], cx.t("개인정보 보기 (기록됨)", "Show personal data (audited)"));
+        // Posting this form calls `reveal_personal_data`.
         blocks.push(Form { tone: Tone::Plain, is_in_place: true, ..form }.into());
     }
     let events =
@@ -123,6 +125,7 @@ async fn page(cx: &Cx, gift: Gift, is_revealed: bool) -> Result<Page, Error> {
         let link = cx.link(button, "gift-change", &[("id", id), ("action", action)]);
         if action == "resend" { link } else { link.map(Link::dangerous) }
     };
+    // The screen `settle` resolves a problem that needs manual review.
     let settle =
         cx.link(cx.t("처리", "Settle"), "settle", &[("id", id)]).filter(|_| !gift.trouble.is_empty() && !gift.ended);
     let page =

@@ -1,6 +1,7 @@
 //! Records an operator's finding on a gift or a payment that needs manual review (docs/commerce/gift-review.md).
 //!
-//! A **finding** is what the operator has learned from the provider's records, such as "the message was sent".
+//! A **finding** is what the operator has learned from the provider's records, such as "the message was sent". In URLs
+//! this screen is `settle`, and the list of cases is `attention`.
 
 use node::error::Error;
 use proto::gift::v1::{EditGiftRequest, GetGiftRequest, GiftState, Party, ResolveGiftRequest};

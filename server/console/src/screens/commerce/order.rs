@@ -73,13 +73,14 @@ async fn page(cx: &Cx) -> Result<Page, Error> {
     let reissue = cx
         .link(cx.t("재발급 또는 양도", "Reissue or pass on"), "order-reissue", &cx.params_named(ORDER_PARAMS))
         .filter(|_| order.vouchers.iter().any(can_be_reissued));
-    // `attention` means that the order needs manual review.
+    // `attention` means that the order needs manual review, which an operator resolves on the screen "settle".
     let settle = cx.link(cx.t("처리", "Settle"), "settle", &[("id", &id)]).filter(|_| order.attention);
     Ok(Page::new(tr!(cx, "주문 {id}", "Order {id}"), sections).actions([reissue, cancel, settle]))
 }
 
 fn voucher_section(cx: &Cx, order: &Order) -> Section {
     let row = |(number, voucher): (u32, &Voucher)| {
+        // Only a voucher with a money value has a balance.
         let seat_or_balance =
             if voucher.value_won > 0 { cx.format_won(voucher.balance_won) } else { voucher.seat.clone() };
         let used = format!("{} {}", cx.format_time(voucher.used_at), voucher.shop).trim().to_owned();
@@ -197,7 +198,8 @@ fn chosen_voucher_numbers(cx: &Cx) -> Vec<u32> {
     cx.param_values("unit").iter().filter_map(|number| number.parse().ok()).collect()
 }
 
-/// Shows the choice of units, and after it the refund with the form that confirms it.
+/// Shows the choice of units. Once that is submitted, which sets the parameter `quote`, it also shows the refund with
+/// the form that confirms it.
 pub async fn cancel_form(cx: &Cx) -> ScreenResult {
     let order = get_order(cx).await?;
     let unit = |(number, voucher): (u32, &Voucher)| {

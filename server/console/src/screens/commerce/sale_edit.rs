@@ -81,6 +81,7 @@ pub fn form(cx: &Cx, sale: &Sale, item: Option<usize>) -> Form {
         form.hidden.push((format!("was-{}", field.name), shown_fingerprint));
         match setting {
             SaleSetting::Stock(_) | SaleSetting::OpensAt | SaleSetting::ClosesAt => form.fields.push(field),
+            // On the sale's own page, the form shows only the stock and the times at first.
             _ if cx.screen == "sale" => collapsed_fields.push(field),
             _ => form.fields.push(field),
         }

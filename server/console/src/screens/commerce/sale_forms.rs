@@ -120,13 +120,15 @@ pub async fn create_coupon_campaign(cx: &Cx) -> ScreenResult {
     Ok(cx.redirect_with_notice(notice, "sale", &[("id", &id)]))
 }
 
-/// Returns the fingerprint of the values that opening or closing a sale replaces. The form sends it back as `was`.
+/// Returns the fingerprint of the values that opening or closing a sale replaces. The form sends it back in the hidden
+/// field `was`, to detect that the sale has changed since the form was shown.
 fn state_fingerprint(sale: &Sale) -> String {
     let [opens, closes] =
         [sale.opens_at, sale.closes_at].map(|at| from_proto_time(at).unwrap_or_default().as_millisecond());
     fingerprint(&format!("{opens} {closes} {}", sale.state() == SaleState::Closed))
 }
 
+/// Shows the form that opens the sale if the parameter `to` is `open`, and otherwise the form that closes it.
 pub async fn open_or_close_form(cx: &Cx) -> ScreenResult {
     let sale = get_sale(cx).await?;
     let id = &sale.id;

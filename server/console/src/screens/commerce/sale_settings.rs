@@ -24,11 +24,12 @@ pub enum SaleSetting {
     ClosesAt,
     Title,
     CloseWhenSoldOut,
-    /// How often a user whose time has run out may rejoin the waiting line.
+    /// How often a user who was admitted, and did not order in time, may rejoin the waiting line.
     RejoinMax,
     /// Only users who were admitted from the waiting line may see the seats.
     RestrictReads,
     Description(usize),
+    /// The length of the performance.
     RunningTime(usize),
 }
 
@@ -50,6 +51,8 @@ impl SaleSetting {
         matches!(self, SaleSetting::OpensAt | SaleSetting::ClosesAt | SaleSetting::CloseWhenSoldOut)
     }
 
+    /// Returns the name of the form field. It has no dots, because errors are matched to fields by the last part of a
+    /// dotted path.
     pub fn field_name(self, sale: &Sale) -> String {
         String::from(match self {
             SaleSetting::Stock(index) => return format!("stock-{}", sale.items[index].id.replace('.', ":")),

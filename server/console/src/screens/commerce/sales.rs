@@ -50,7 +50,7 @@ fn sale_row(cx: &Cx, sale: &Sale) -> [Cell; 5] {
     ]
 }
 
-/// Returns the reason why nothing of an open sale can be ordered.
+/// Returns the reason why nothing of an open sale can be ordered. Every availability after `OnSale` is such a reason.
 fn unavailability_reason(sale: &Sale) -> Option<Availability> {
     Some(sale.availability())
         .filter(|availability| sale.state() == SaleState::Open && *availability > Availability::OnSale)
@@ -163,6 +163,7 @@ fn sale_figures(cx: &Cx, sale: &Sale, orders: u64, rate: Option<u64>, export: Op
 }
 
 fn setting_facts(cx: &Cx, sale: &Sale) -> Block {
+    // The title and the stock are shown elsewhere on the page. `None` selects the settings of the sale, not of an item.
     let is_listed = |setting: &SaleSetting| !matches!(setting, SaleSetting::Stock(_) | SaleSetting::Title);
     let listed = SaleSetting::all_in_form(sale, None).into_iter().filter(is_listed);
     let mut facts: Vec<_> =

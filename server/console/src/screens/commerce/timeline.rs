@@ -67,6 +67,7 @@ pub fn notification_event(cx: &Cx, notification: &Notification) -> TimelineEvent
     let error = cx.translate_event(&notification.last_error);
     let parts = [
         subject,
+        // The addressee's masked name.
         &notification.to,
         route.map_or("", |route| cx.channel_name(route.channel())),
         route.map_or("", |route| &route.address),

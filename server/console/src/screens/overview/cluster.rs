@@ -105,7 +105,6 @@ fn partition_row(cx: &Cx, partition: &PartitionStatus) -> [Cell; 7] {
         true => Cell::Number(Tone::Muted, cx.t("알 수 없음", "unknown").into()),
         false => cx.count_cell(count, Tone::Plain),
     };
-    // A canary is an end-to-end test trigger that each partition runs regularly.
     let age = cx.format_duration(duration_ms(partition.canary_age));
     [
         Cell::text(partition.partition.to_string()),
@@ -144,6 +143,7 @@ fn executors_note(cx: &Cx, status: &StatusResponse) -> String {
 
 fn executor_table(cx: &Cx, status: &StatusResponse) -> Block {
     let mut executors = BTreeMap::<(&str, String), u64>::new();
+    // `remote_executors` are those of the partitions that other nodes lead.
     for executor in status.executors.iter().chain(&status.remote_executors) {
         *executors.entry((&executor.executor, executor.subscribed.join(", "))).or_default() +=
             u64::from(executor.in_flight);

@@ -28,7 +28,8 @@ impl CountKind {
         }
     }
 
-    /// Returns the link to the list. An empty `topic` means the whole namespace.
+    /// Returns the link to the list, or `None` if the person may not open it. An empty `topic` means the whole
+    /// namespace.
     pub fn list_link(self, cx: &Cx, topic: &str, count: u64) -> Option<Link> {
         // Waiting triggers are selected by due time, not by state: a pause or a rate limit keeps a due trigger in
         // SCHEDULED.
@@ -39,11 +40,13 @@ impl CountKind {
             CountKind::Waiting => ("triggers", ("to", &*due)),
             // A trigger stays fired between its attempts.
             CountKind::Retrying => ("triggers", ("state", "FIRED")),
+            // This screen needs no filter.
             CountKind::DeadLetters => ("dead-letters", ("", "")),
         };
         cx.link(grouped(count), screen, &[("topic", topic), filter])
     }
 
+    /// Returns the count as a large, labeled number.
     pub fn figure(self, cx: &Cx, topic: &str, count: u64) -> Figure {
         Figure::new(self.name(cx), grouped(count)).link(self.list_link(cx, topic, count))
     }

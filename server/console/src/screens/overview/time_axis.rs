@@ -1,4 +1,4 @@
-//! Draws counts over a span of time, with labels in the person's zone.
+//! Draws counts over a span of time, with labels in the console user's time zone.
 
 use input::number::grouped;
 use jiff::{SignedDuration, Timestamp};

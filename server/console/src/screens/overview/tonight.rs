@@ -1,6 +1,5 @@
-//! The overview page, called Tonight: the verdict, what is due, the state of each topic, and what was late.
-//!
-//! The **verdict** predicts whether the work of the next 24 hours will start on time.
+//! The overview page, called Tonight: the verdict on the next 24 hours, what is due, the state of each topic, and what
+//! was late.
 
 use std::collections::BTreeMap;
 
@@ -33,6 +32,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         OptionFuture::from(sees_all_namespaces.then(|| cx.call_cached(Resolution::Minute.forecast_request()))),
         OptionFuture::from(sees_all_namespaces.then(|| cx.call_cached(Resolution::Second.forecast_request()))),
         OptionFuture::from(
+            // Node 0 means all nodes.
             sees_all_namespaces.then(|| cx.call_cached(ListLateRequest { node: 0, limit: LATE_TRIGGERS_SHOWN }))
         ),
         // `*` means all namespaces, and an empty one means that of the page.
@@ -108,6 +108,7 @@ fn summary_figures(cx: &Cx, day_forecast: Option<ForecastResponse>, backlog: &Li
             [&this_namespace, &other_namespaces].map(|topics| topics.iter().copied().map(counter).sum::<u64>());
         let others = (others > 0).then(|| grouped(others));
         let others = others.map(|count| tr!(cx, "다른 네임스페이스에 {count}", "{count} in other namespaces"));
+        // With an empty topic, the figure links to the list of the whole namespace.
         count.figure(cx, "", this_namespace).remark(join_details([note, others.unwrap_or_default()]))
     };
     let running = grouped(this_namespace.iter().map(|entry| entry.outstanding).sum());
@@ -129,6 +130,7 @@ fn forecast_figures(cx: &Cx, day_forecast: &ForecastResponse, other_namespaces: 
     };
     let [from, to] =
         [0, 24].map(|hours| cx.format_time_for_input(to_proto_time(cx.now() + SignedDuration::from_hours(hours))));
+    // A cell of the forecast is one minute, and `beyond` counts the triggers that are due after the last cell.
     let due = grouped(day_forecast.cells.iter().map(|cell| cell.count).sum());
     let later = grouped(day_forecast.beyond);
     let busiest = day_forecast.cells.iter().rev().max_by_key(|cell| cell.count);

@@ -36,6 +36,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         }
         answer => answer.map(|answer| answer.topic.unwrap_or_default()),
     };
+    // `unconfirmed` lists the partitions whose counts may be missing.
     let is_partial = backlog.as_ref().is_ok_and(|backlog| !backlog.unconfirmed.is_empty())
         || activity.as_ref().is_ok_and(|activity| activity.partial);
     let backlog = backlog.map(|backlog| backlog.topics.into_iter().next().unwrap_or_default());
@@ -59,6 +60,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         }),
         cx.section_or_error(cx.t("설정", "Settings"), settings).refresh_id("settings"),
     ];
+    // `back` names the screen to which a form returns.
     let params = [("topic", name), ("back", "topic")];
     Ok(cx.live_page(Page::new(tr!(cx, "토픽 {name}", "Topic {name}"), sections).actions([
         cx.link(cx.t("트리거 보기", "Show triggers"), "triggers", &params[..1]),
@@ -195,7 +197,7 @@ fn error_blocks(cx: &Cx, activity: &GetTopicActivityResponse) -> Vec<Block> {
 }
 
 fn recent_work_blocks(cx: &Cx, name: &str, activity: &GetTopicActivityResponse) -> Vec<Block> {
-    // A step holds the counts of one minute.
+    // An `ActivityStep` holds the counts of one minute.
     let steps: Vec<_> = activity.steps.iter().filter_map(|step| Some((from_proto_time(step.start)?, step))).collect();
     let (Some((first, _)), Some(end)) = (steps.first(), from_proto_time(activity.as_of)) else {
         return vec![Block::Text(cx.t("이 기간에는 작업이 없었습니다.", "There was no work in this time.").into())];

@@ -35,6 +35,7 @@ pub async fn sections(cx: &Cx, status: Option<&Result<StatusResponse, Error>>) -
     };
     let problem_count = format_total(&problems, &verdict.problems, "problem");
     let doubt_count = format_total(&doubts, &verdict.doubts, "doubt");
+    // The last argument is `is_certain`.
     problems.extend(finding_lines(cx, &verdict.problems, true));
     doubts.extend(finding_lines(cx, &verdict.doubts, false));
 
@@ -64,6 +65,7 @@ pub async fn sections(cx: &Cx, status: Option<&Result<StatusResponse, Error>>) -
         };
         notices.push(Notice::new(Tone::Good, cx.t("준비 완료", "Ready"), [format!("{work} {alarms}")]).into());
     }
+    // `unjudged` is blocked work, whose start cannot be predicted.
     if !verdict.unjudged.is_empty() {
         let title = cx.t("판정 제외", "Not judged");
         notices.push(Notice::new(Tone::Plain, title, finding_lines(cx, &verdict.unjudged, false)).into());

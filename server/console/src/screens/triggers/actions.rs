@@ -69,7 +69,7 @@ impl TriggerAction {
         if self.is_dangerous() { Tone::Bad } else { Tone::Plain }
     }
 
-    /// Returns whether the action is of use for a trigger, and the API accepts it.
+    /// Returns whether the action would have an effect on a trigger, and the API accepts it.
     pub fn applies_to(self, trigger: &Trigger) -> bool {
         self.is_allowed_in_state(trigger) && self.is_allowed_for_id(&trigger.id)
     }

@@ -18,6 +18,7 @@ pub fn section(cx: &Cx, trigger: &Trigger) -> Option<Section> {
         )
     };
     let failed = || cx.badge(Tone::Bad, "실패", "Failed");
+    // `trigger.attempt` is the number of failed attempts.
     let next_attempt = trigger.attempt + 1;
     let decided_at = cx.format_time(receipt.decided);
     let has_details = trigger.retry_at.is_some() || trigger.state() == TriggerState::DeadLettered && !trigger.dropped;

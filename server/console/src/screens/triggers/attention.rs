@@ -19,6 +19,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     if cx.has_param("topic") {
         return dead_letters::show(cx).await;
     }
+    // "settle" is the screen on which an operator resolves a manual review.
     let reviews = OptionFuture::from(cx.may_open("settle").then(|| join(gifts_to_review(cx), orders_to_review(cx))));
     let topics_and_parents = async {
         let topics = list_topics(cx).await;
@@ -153,6 +154,7 @@ async fn orders_to_review(cx: &Cx) -> Result<Vec<Block>, Error> {
 }
 
 fn order_row(cx: &Cx, order: &Order) -> [Cell; 4] {
+    // This is the id of the order's payment.
     let id = format!("{}={}", order.sale_id, order.id);
     let problem = Cell::Text(cx.translate_event(order.events.last().map_or("", |event| &event.what)));
     let settle = cx.link(cx.t("처리", "Settle"), "settle", &[("id", &id)]);

@@ -78,6 +78,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     if matches!(filter::selected_state(cx), Ok(Some(TriggerState::DeadLettered))) {
         fields.retain(|field| field.name != "blocked");
         fields.extend(filter::dead_letter_fields(cx));
+        // `group` is the common text of a group of similar errors.
         blocks.push(Block::facts([(cx.t("오류", "Error"), Cell::text(cx.param("group")))]));
     }
     fields.push(cx.select_field("action", cx.t("작업", "Action"), &options));
@@ -174,6 +175,7 @@ async fn preview_blocks(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error
         read_preview(cx, &change).await?;
     let mut blocks = earlier_shifts::warning_blocks(cx, &shifts, &change_params(cx));
     let identical_shifts: Vec<_> = shifts.iter().filter(|shift| shift.change.as_ref() == Some(&change)).collect();
+    // The same shift is unfinished. Starting another would move some triggers twice.
     if identical_shifts.iter().any(|shift| shift.finished.is_none()) {
         return Ok(blocks);
     }
@@ -300,6 +302,7 @@ pub async fn apply(cx: &Cx) -> ScreenResult {
     let mut missed = 0;
     loop {
         changed += page.changed;
+        // `outstanding` counts the triggers that executors hold, which cannot be skipped.
         missed += page.fired + page.outstanding;
         if page.next_page_token.is_empty() {
             break;

@@ -67,6 +67,7 @@ async fn error_groups_section(cx: &Cx, conditions: &DeadLetterFilter) -> Section
     let empty = cx.t("조건에 맞는 데드 레터가 없습니다.", "No dead letter matches.");
     let total = summary.total.unwrap_or_default();
     let count = grouped(total.count);
+    // `at_least` means that the server stopped counting, so there may be more.
     let note = if total.at_least {
         tr!(
             cx,

@@ -96,7 +96,8 @@ fn read_time_range(cx: &Cx, from: &str, to: &str) -> Result<(OptionalTime, Optio
     Ok((start, end))
 }
 
-/// Returns the bulk actions that would change only triggers which the request's filter lists.
+/// Returns the bulk actions that would change only triggers which the request's filter lists. `later` and `earlier`
+/// shift the due times.
 pub fn applicable_bulk_actions(cx: &Cx) -> &'static [&'static str] {
     bulk_actions_for(&cx.params_named(&PARAMS))
 }
@@ -151,6 +152,7 @@ pub async fn form_fields(cx: &Cx) -> Vec<Field> {
     vec![
         topic_field(cx).await,
         cx.field("label", cx.t("레이블", "Label")).example("campaign=spring"),
+        // `None`: the field has no initial time.
         cx.time_field("from", cx.t("이 시각부터", "Due from"), None),
         cx.time_field("to", cx.t("이 시각 전까지", "Due before"), None),
         cx.select_field("blocked", cx.t("차단 여부", "Blocked"), &blocked),

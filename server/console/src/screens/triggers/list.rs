@@ -94,6 +94,7 @@ fn table(cx: &Cx, trigger_page: &TriggerPage) -> Block {
     )
 }
 
+/// Returns the key that identifies the row in a selection, and its cells.
 fn trigger_row(cx: &Cx, trigger: &Trigger) -> (String, [Cell; 6]) {
     // This column has the time by which the list is ordered.
     let distance = match (trigger.retry_at, &trigger.receipt) {

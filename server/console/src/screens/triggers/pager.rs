@@ -58,7 +58,8 @@ pub struct TriggerPage {
 }
 
 impl TriggerPage {
-    /// Reads the request's page. `request` must ask for the order by time.
+    /// Reads the page that the URL selects. `request` builds the API request, which must ask for the order by time.
+    /// `split_response` returns a response's triggers, its next page token and the list's total.
     pub async fn read<R: Request>(
         cx: &Cx,
         request: impl Fn(Paging) -> R + Send + Sync,

@@ -22,7 +22,8 @@ pub fn row_key(trigger: &Trigger) -> String {
     format!("{} {}", trigger.id, trigger.generation)
 }
 
-/// Adds checkboxes to the table of the screen `list`, with the actions that apply to any of its triggers.
+/// Adds checkboxes to a table, with the actions that apply to any of its triggers. `list` is the name of the table's
+/// screen.
 pub fn make_selectable(cx: &Cx, list: &str, table: Block, triggers: &[Trigger]) -> Block {
     let actions = TriggerAction::FOR_SELECTED_ROWS
         .into_iter()
@@ -133,6 +134,7 @@ fn confirmation(cx: &Cx, action: TriggerAction, chosen: &[Trigger]) -> Vec<Block
     hidden.extend(keys.iter().map(|key| ("id", key.as_str())));
     let count = cx.format_trigger_count(chosen.len() as u64);
     let verb = short_button_text(cx, action);
+    // In English, the count goes after the first word, as in "Run 3 triggers now".
     let button = match verb.split_once(' ') {
         Some((verb, rest)) => tr!(cx, "{count} {verb} {rest}", "{verb} {count} {rest}"),
         None => tr!(cx, "{count} {verb}", "{verb} {count}"),

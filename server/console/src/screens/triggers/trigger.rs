@@ -18,6 +18,7 @@ async fn get_trigger(cx: &Cx) -> Result<Trigger, Error> {
 pub async fn show(cx: &Cx) -> ScreenResult {
     let trigger = get_trigger(cx).await?;
     let mut sections = Vec::new();
+    // This section has no title, so it needs an id by which a page refresh can match it.
     let explanation = |blocks| cx.section_or_error("", blocks).without_frame().refresh_id("why");
     if trigger.blocked.is_some() {
         sections =
@@ -89,7 +90,7 @@ fn payload_or_output_block(cx: &Cx, trigger: &Trigger, bytes: &[u8]) -> Block {
         state => matches!(state, TriggerState::Scheduled | TriggerState::Fired),
     };
     let remark = match std::str::from_utf8(bytes) {
-        // The payload may describe a gift, an order or another record.
+        // The trigger belongs to a gift, an order or the server, so its payload may hold personal data.
         _ if !is_caller_owned(&trigger.id) => cx.t(
             "선물과 주문의 페이로드는 개인정보가 있어 표시하지 않습니다.",
             "The payloads of gifts and orders are not shown, because they hold personal data.",
@@ -123,6 +124,7 @@ pub async fn explain_waiting(cx: &Cx, trigger: &Trigger) -> Result<Notice, Error
         None => tr!(cx, "{distance} 실행됩니다", "It is due {distance}"),
     };
     let mut lines = Vec::new();
+    // Topics with the prefix `bosingak.` are the server's own.
     if !trigger.delivered && !topic.starts_with("bosingak.") {
         let mut response = cx.call_unaudited(ListBacklogRequest { topic: topic.clone(), ..Default::default() }).await?;
         // `unconfirmed` lists the partitions that did not answer. Without them, the sums would be too low.

@@ -30,7 +30,8 @@ pub fn id_cell(cx: &Cx, id: &str) -> Cell {
     cx.id_cell(id, "trigger", &[("id", id)])
 }
 
-/// Returns the state badge of a trigger. Blocked, dropped and blocking triggers have their own badges.
+/// Returns the state badge of a trigger. Blocked triggers have their own badge, and so do dead letters that were
+/// dropped or that block others.
 pub fn state_badge(cx: &Cx, trigger: &Trigger) -> Cell {
     match trigger.blocked {
         Some(_) => cx.badge(Tone::Warning, "차단됨", "Blocked"),
@@ -75,6 +76,7 @@ pub async fn explain_blocking(cx: &Cx, trigger: &Trigger) -> Result<Vec<Section>
     chain.sort_by_key(|linked| (linked.state() != TriggerState::DeadLettered, !is_open_parent(linked)));
     let open_link = |id: &str| {
         let link = cx.link(cx.t("열기", "Open"), "trigger", &[("id", id)]).filter(|_| id != trigger.id);
+        // Screen readers add the `subject` to the text of the hyperlink.
         link.map(|link| Link { subject: id.to_owned(), ..link })
     };
     let mut lines: Vec<NoticeLine> = chain

@@ -1,4 +1,4 @@
-//! Compares the rows with the triggers that have their ids, and schedules them.
+//! Compares the rows of an imported spreadsheet with the triggers that have their ids, and schedules them.
 //!
 //! A row keeps its id when it is corrected, so a trigger with that id may exist. If it was cancelled before any
 //! executor received it, the import can *restart* it: schedule it again under the same id. If an executor may have
@@ -214,7 +214,7 @@ pub async fn schedule_ready_rows(cx: &Cx, rows: &mut ImportRows, worker: &mut Im
 struct GatewaySender<'a> {
     cx: &'a Cx,
     file: &'a Arc<ImportFile>,
-    /// See [`ImportRows::restartable_rows`].
+    /// The generation of the cancelled trigger that a row may replace, by the row's index.
     restartable_rows: &'a BTreeMap<usize, u64>,
     worker: &'a mut ImportWorker,
     first_error: Option<Error>,

@@ -75,6 +75,7 @@ pub fn page(cx: &Cx, result: Option<Section>) -> Reply {
             tr!(cx, "토픽이 없는 행에 적용됩니다. 허용: {allowed}", "For rows without a topic. Allowed: {allowed}")
         }),
     ]);
+    // `more` is a collapsed group of fields. The result appears without leaving the page, so the file stays chosen.
     let form = Form { more: Some((cx.t("추가 옵션", "More options"), advanced_fields)), is_in_place: true, ..form };
     let note = tr!(
         cx,
@@ -171,8 +172,10 @@ pub fn file_and_options_hash(cx: &Cx) -> String {
     hex::encode(cache::hash_parts(values.chain([&cx.uploaded_file.sha256[..]])))
 }
 
-/// Returns the token that a confirm button sends as the parameter `checked`. With an empty `restarts`, the button
-/// schedules only the new rows. With the fingerprint of the previously cancelled rows, it schedules those too.
+/// Returns the token that a confirm button sends as the parameter `checked`.
+///
+/// A *restart* schedules a row again whose trigger was cancelled. With an empty `restarts_fingerprint`, the button
+/// schedules only the new rows. With the fingerprint of the cancelled rows, it schedules those too.
 pub fn confirmation_token(digest: &str, restarts: &str) -> String {
     if restarts.is_empty() { digest.to_owned() } else { format!("{digest}-{restarts}") }
 }

@@ -22,13 +22,13 @@ pub struct ImportFile {
     allow_past: bool,
 }
 
-/// The rows of a file, and what the person should know about them.
+/// The rows of a file, with the results and warnings of their check.
 pub struct ImportRows {
     pub file: Arc<ImportFile>,
     pub entries: Vec<ReportEntry>,
     pub warnings: Vec<Message>,
-    /// The ready rows whose trigger was cancelled before any executor received it. Maps the row's index to that
-    /// trigger's generation.
+    /// The rows that can be scheduled again, because their trigger was cancelled before any executor received it. Maps
+    /// the row's index to that trigger's generation.
     pub restartable_rows: BTreeMap<usize, u64>,
     /// The number of rows that exist already as dead letters.
     pub dead_letter_count: u64,
@@ -36,7 +36,7 @@ pub struct ImportRows {
     pub conflicting_campaign: Option<(String, String)>,
     /// The topics of the rows that passed the check.
     pub topics: BTreeSet<String>,
-    /// The start of the payload of the first such row.
+    /// The start of the payload of the first row that passed the check.
     pub first_payload: Option<String>,
 }
 

@@ -1,4 +1,4 @@
-//! Warns about the topics of a file that would deliver nothing.
+//! Warns if an imported file names topics whose triggers would not be delivered.
 
 use std::collections::BTreeSet;
 
