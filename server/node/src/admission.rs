@@ -47,6 +47,7 @@ impl<'a> TriggerIntake<'a> {
     pub fn can_be_skipped(node: &Node, partition: &Replica, namespace: &str, topic: &str) -> bool {
         partition.is_leader_ready()
             && partition.published_state().namespaces().settings(namespace).is_none()
+            // `None` would mean that only other nodes know whether a business has reserved the topic.
             && node.cluster().reserved_topics.contains_locally(node.partitions(), namespace, topic) == Some(false)
     }
 
@@ -105,6 +106,7 @@ impl<'a> TriggerIntake<'a> {
     /// Like [`Self::encrypt_payload`], and also replaces the request's fingerprint with a keyed hash. With a plain
     /// fingerprint, a reader of the disk could confirm a guessed payload.
     pub fn encrypt_schedule(&self, command: &mut Schedule) -> Result<(), Error> {
+        // `Same` is the default, which accepts an existing id only for a duplicate request. Any other is conditional.
         if command.if_exists() != IfExists::Same {
             return self.encrypt_conditional_schedule(command);
         }

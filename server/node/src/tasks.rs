@@ -17,8 +17,8 @@ use crate::security::payload_keys::Keyring;
 use crate::time::clock::{Clock, sleep_until_aligned_tick};
 
 const DISK_CHECK_EVERY: Duration = Duration::from_secs(2);
-/// How often the client port's limit follows the files that the stores need. Only a few stores open in this time, and
-/// the spare file descriptors are enough for them.
+/// How often the client port's connection limit is adapted to the file descriptors that the stores need. Only a few
+/// stores open in this time, and the spare file descriptors are enough for them.
 const RESERVE_STORE_FILES_EVERY: Duration = Duration::from_millis(250);
 const POLL_API_KEYS_EVERY: Duration = Duration::from_secs(2);
 const POLL_TLS_AND_PAYLOAD_KEYS_EVERY: Duration = Duration::from_millis(500);
@@ -49,7 +49,8 @@ pub fn open_node(
 
 /// Returns the tasks that must run for as long as the node serves.
 pub fn background_tasks(node: &Node) -> Vec<BoxFuture<'static, ()>> {
-    // Export these counters as 0, so that Prometheus sees the first burst as an increase.
+    // Export the counters of met and missed lateness targets as 0, so that Prometheus sees the first burst as an
+    // increase.
     node.partitions().iter().for_each(|partition| crate::metrics::record_target_results(partition.number(), (0, 0)));
     let run_partition = |partition: &Partition| {
         let node = node.clone();
@@ -75,6 +76,7 @@ pub fn background_tasks(node: &Node) -> Vec<BoxFuture<'static, ()>> {
         .boxed(),
         warnings::exchange_with_peers(node.clone()).boxed(),
         peers::probes::run(node.clone()).boxed(),
+        // Logs alarms and raises alerts.
         watch::run(node.clone()).boxed(),
         manual_review::keep_counts_current(node.clone()).boxed(),
         quota::send_reports(node.cluster().quotas.clone(), node.raft().clone()).boxed(),
@@ -109,7 +111,7 @@ async fn poll_files<T: Clone + Send + 'static>(interval: Duration, owner: T, pol
     }
 }
 
-/// Keeps the client port from using the files that the replicas on this node need.
+/// Keeps the client port from using the file descriptors that the replicas on this node need.
 async fn keep_store_files_reserved(node: Node) {
     loop {
         sleep_until_aligned_tick(RESERVE_STORE_FILES_EVERY).await;

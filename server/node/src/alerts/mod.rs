@@ -20,6 +20,7 @@ pub(crate) fn raise_for_dead_letter(Topic { namespace, name, .. }: &Topic) {
     if name != ALERT_TOPIC {
         let text =
             format!("a trigger of {name} is a dead letter: bosingak -n {namespace} dead-letter list --topic {name}");
+        // The text is also the kind, so each topic is throttled separately.
         raise(&text, &text);
     }
 }

@@ -40,7 +40,8 @@ impl PeerLevels {
         self.0.lock().get(&node).map(|reported| reported.level)
     }
 
-    /// Returns whether a node that can lead is known to run a build without this feature level.
+    /// Returns whether another node is known to run a build without this feature level. Outdated nodes do not count,
+    /// because they cannot become leaders.
     pub fn has_build_below(&self, level: u32) -> bool {
         self.0.lock().values().any(|reported| (LEVEL_PREVIOUS..level).contains(&reported.level))
     }
@@ -60,6 +61,7 @@ impl PeerLevels {
         level: u32,
     ) -> Option<String> {
         let node = member.node;
+        // `FEATURE_LEVEL` is the request that asks a node for the highest level that its build supports.
         let Ok(reply) = FEATURE_LEVEL.ask_at_address(raft, member, &(), POLL_INTERVAL).await else {
             return self.outdated_build_alarm(node);
         };

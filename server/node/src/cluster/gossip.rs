@@ -31,7 +31,8 @@ pub(super) trait Gossip: WireFormat + Clone + Default + PartialEq + Send + Sync 
     }
 }
 
-/// This node's copy of a gossiped value. Clones share it. Its owner merges the copies of other nodes into it.
+/// This node's copy of a gossiped value. Clones share it. The code that uses it must merge in the copies that other
+/// nodes send.
 #[derive(Clone, Debug)]
 pub(super) struct GossipedValue<T> {
     pub value: Arc<Mutex<T>>,
@@ -81,7 +82,7 @@ impl<T: Gossip> GossipedValue<T> {
         }
     }
 
-    /// Keeps the file and the other nodes up to date until dropped. Calls `before_publish` in each round.
+    /// Keeps the file and the other nodes up to date until dropped. Calls `before_publish` before each publication.
     pub async fn run(&self, raft: &raft::Node<PartitionMachine>, before_publish: impl Fn()) {
         loop {
             before_publish();

@@ -1,5 +1,5 @@
-//! The number of replicas that each partition should have, and the zone of each node. This is only the goal: the
-//! members of each Raft group show where its replicas are.
+//! The number of replicas that each partition should have, and the availability zone of each node. This is only the
+//! goal: the members of each Raft group show where its replicas are.
 //!
 //! A cluster without a count has every partition on every node. The count is set at bootstrap or by the leader of
 //! partition 0. It is gossiped, and the newer of two wins.

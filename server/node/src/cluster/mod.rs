@@ -8,7 +8,8 @@
 //! - `layout`: the number of replicas of each partition, and the zone of each node.
 //! - `pauses`: the newest pauses and resumes that any partition has stored.
 //! - `forward`: connections that carry calls to a leader.
-//! - `quota`, `shares`, `reserved_topics`: limits that span all partitions.
+//! - `quota`, `shares`: limits that span all partitions.
+//! - `reserved_topics`: the topics of the built-in executors, and the namespaces in which callers may not use them.
 
 pub(crate) mod clocks;
 pub mod drained;

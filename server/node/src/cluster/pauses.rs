@@ -22,7 +22,8 @@ const FROZEN_AFTER: Duration = Duration::from_secs(6);
 /// For this long after a freeze, leaders look for missed pauses before each entry.
 const CHECK_PERIOD_AFTER_FREEZE: Duration = Duration::from_secs(3);
 
-/// Pauses and resumes with stamps. Some partition has stored each of them, so they need no file. Clones share them.
+/// The newest known pauses and resumes. Some partition has stored each of them, so this table is only in memory. Clones
+/// share it.
 #[derive(Clone, Debug, Default)]
 pub struct KnownPauses(Arc<Mutex<PauseTable>>);
 

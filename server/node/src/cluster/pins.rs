@@ -2,7 +2,7 @@
 //! balancer prefers it to its own choice.
 //!
 //! The leader of a partition changes its pin, and the pins are gossiped. Of two pins the newer wins, by the leader's
-//! term and then by a sequence number.
+//! term and then by a sequence number. A removed pin stays in the table with node 0, so that it wins over older ones.
 
 use std::path::Path;
 

@@ -1,4 +1,5 @@
-//! Decides when a caller should stop waiting at this node, and try another one.
+//! Decides when a caller should stop waiting at this node, and try another one. That depends on whether this node is
+//! *fit* to serve: see [`Fitness`].
 
 use std::time::Duration;
 

@@ -38,7 +38,8 @@ pub struct PeerReport {
     pub initial_members: Vec<u64>,
 }
 
-/// The monotonic time since which a hash has differed from this node's.
+/// The monotonic time since which the hash of a peer's key file has differed from this node's, or `None` if it does
+/// not.
 #[derive(Default)]
 pub struct HashMismatch(Option<Duration>);
 

@@ -1,8 +1,9 @@
 //! The topics of the built-in executors, and the namespaces in which callers may not use them.
 //!
-//! A topic is reserved only where a business that uses it has a record, so a namespace that only schedules triggers
-//! keeps all names. The check may be a moment late, and passes over unavailable partitions. It exists to give callers
-//! a clear error: the executors protect themselves, by ignoring triggers that the server did not create.
+//! A topic is reserved only in a namespace that has a product, sale or shop that uses it. So a namespace that only
+//! schedules triggers can use any topic name. The check may be slightly out of date, and skips unavailable partitions.
+//! It exists to give callers a clear error: the executors protect themselves, by ignoring triggers that the server did
+//! not create.
 
 use std::collections::BTreeMap;
 use std::ops::{BitOr, ControlFlow};
@@ -48,6 +49,7 @@ impl ReservedTopics {
             return Some(false);
         }
         let businesses = self.cached(namespace).or_else(|| {
+            // A replica is complete if it has received all its data, and is still a member of its group.
             let read_local =
                 |partition: &Partition| businesses_with_records(&partition.complete_replica()?, namespace).ok();
             if !partitions.iter().all(|partition| partition.complete_replica().is_some()) {

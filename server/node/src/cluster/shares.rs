@@ -23,7 +23,8 @@ impl ShareCoordination {
         action: impl FnOnce(&mut Coordinator) -> T,
     ) -> Option<T> {
         let mut coordinator = self.coordinator.lock();
-        // Read under the lock, so that the term never goes back. A second coordinator in a term would reuse its ids.
+        // Read under the lock, so that the term never goes back. A second coordinator in a term would reuse the ids of
+        // assignments.
         let raft::Leadership { term, we_lead, .. } = partitions.first()?.raft_group().leadership().borrow().clone();
         coordinator.take_if(|coordinator| coordinator.term() < term);
         we_lead.then(|| action(coordinator.get_or_insert_with(|| Coordinator::new(term, partitions.len() as u32))))
@@ -39,9 +40,9 @@ impl ShareCoordination {
     }
 }
 
-/// Returns one partition's even share of the limits, which applies until the partition stores a share that can move.
-/// The shares add up to the total, except that each is at least 1: a concurrency limit below the number of partitions
-/// is exceeded.
+/// Returns the settings with one partition's even share of the limits, which applies until the partition stores a share
+/// that can move. The shares add up to the total, except that each is at least 1: a concurrency limit below the number
+/// of partitions is exceeded.
 pub fn even_share(settings: &TopicSettings, partition: u32, partition_count: u32) -> TopicSettings {
     let share = |total| divide_limit(total, partition.into(), partition_count.into());
     TopicSettings {

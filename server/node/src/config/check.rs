@@ -7,7 +7,7 @@ const SELLER_CHARS_MAX: usize = 60;
 const EXPECTED_NETWORKS_TEXT: &str = "addresses and networks such as \"10.0.0.0/8\"";
 
 impl Config {
-    /// Checks each value, and the rules between values. Returns the first error.
+    /// Checks each value, and the rules between values. Returns the first error. [`OPTIONS`] describes each option.
     pub fn from_options(values: &OptionValues) -> Result<Config, Error> {
         let raft::Timing { heartbeat, election_min, election_max } = raft_timing(values)?;
         let cluster_name = values.text("cluster.name")?;
@@ -93,6 +93,7 @@ impl Config {
             } else {
                 election_max * 2
             },
+            // These three have no option. The first limits the open calls of the method Wait.
             wait_calls_max: 10_000,
             serves_trial_page: false,
             loopback_hosts_only: false,
@@ -110,6 +111,7 @@ impl Config {
             clock_behind: values.duration("clock.behind")?,
             canary_interval: Some(canary_interval).filter(|interval| !interval.is_zero()),
             alerts_namespace: alerts_namespace(values)?,
+            // A trigger counts as late from this time after its due time. If it is set, it is also the default target.
             late_bound: values.duration("late.bound")?,
             default_lateness_target: match values.is_default("late.bound") {
                 true => Duration::from_secs(300),

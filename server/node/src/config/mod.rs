@@ -61,25 +61,25 @@ impl Error {
 /// [`OPTIONS`]: `listen_client` is `listen.client`, and a comment names the option where the names differ.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// `node_id.id`.
+    /// `node.id`.
     pub node_id: u64,
-    /// `node_id.data_dir`.
+    /// `node.data`.
     pub data_dir: PathBuf,
-    /// `node_id.zone`; empty if it is unset.
+    /// `node.zone`; empty if it is unset.
     pub zone: String,
-    /// `cluster_name.name`.
+    /// `cluster.name`.
     pub cluster_name: String,
-    /// `cluster_name.partition_count`.
+    /// `cluster.partitions`.
     pub partition_count: u32,
-    /// `cluster_name.initial_replica_count`; `None` is every node. The count in force is that of the node's `Layout`.
+    /// `cluster.replicas`; `None` is every node. The count in force is that of the node's `Layout`.
     pub initial_replica_count: Option<u32>,
-    /// `cluster_name.initial_members`.
+    /// `cluster.members`.
     pub initial_members: Vec<raft::Member>,
-    /// `cluster_name.joins_existing_cluster`.
+    /// `cluster.join`.
     pub joins_existing_cluster: bool,
     /// `rebalance.bandwidth`.
     pub rebalance_bytes_per_second: u64,
-    /// `rebalance.peak_triggers_per_minute`.
+    /// `rebalance.peak_per_minute`.
     pub peak_triggers_per_minute: u64,
     pub listen_client: SocketAddr,
     pub listen_peers: SocketAddr,
@@ -131,7 +131,7 @@ pub struct Config {
     pub port_limits: PortLimits,
     /// `api.keys_file`; `None` turns authentication off.
     pub api_keys_file: Option<PathBuf>,
-    /// `api.allows_anonymous_access`: callers without a key have full access.
+    /// `api.anonymous`: callers without a key have full access.
     pub allows_anonymous_access: bool,
     /// `api.public_namespaces`.
     pub public_namespaces: Vec<String>,

@@ -1,4 +1,6 @@
 //! Every option, with its meaning, default and bounds. docs/reference/configuration.md is generated from this list.
+//!
+//! The two numbers of a `ValueKind` are its minimum and maximum. Durations are in milliseconds, and sizes in bytes.
 
 use super::{OptionDefinition, ValueKind};
 

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use super::{Error, OptionValues, units};
 
-/// The limits of the ports. Each field is the option of the same name in the section `limits`.
+/// The limits of the ports. Each field is the option of the same name in the section `limits`. *Anonymous* means
+/// without an API key, and a *budget* is memory that requests share.
 #[derive(Clone, Copy, Debug)]
 pub struct PortLimits {
     /// `None` means that it is derived from the open file limit.

@@ -13,7 +13,8 @@ pub struct TlsConfig {
     pub ca_file: PathBuf,
     /// `tls.certificate_file` and `tls.private_key_file`.
     pub node_certificate: CertificateFiles,
-    /// `tls.public_certificate_file` and `tls.public_private_key_file`.
+    /// `tls.public_certificate_file` and `tls.public_private_key_file`: a second certificate, which the client port
+    /// presents to callers that request one of its host names (SNI).
     pub public_certificate: Option<CertificateFiles>,
     /// `tls.client_certificates` is "required".
     pub requires_client_certificates: bool,

@@ -14,7 +14,7 @@ use crate::cluster::fitness::UnfitCause;
 use crate::cluster::{add_node_cli_command, format_partition_list, replace_node_cli_command};
 use crate::node::{Node, PEER_SILENCE_MAX};
 
-/// Returns the alarm for a partition whose canary, a periodic end-to-end test trigger, has not completed in time.
+/// Returns the alarm for a partition whose canary has not completed in time.
 pub fn overdue_canary(partition: u32, age: Duration) -> String {
     format!("partition {partition} may not be firing: no canary has completed for {} s", age.as_secs())
 }
@@ -101,7 +101,7 @@ fn unfit_alarm(node: &Node, id: u64, unreachable: &[u64]) -> Option<String> {
 fn unreachable_alarm(node: &Node, id: u64) -> String {
     let subject = match node.fitness().unfit_cause_of(id) {
         Some(UnfitCause::Network) => format!("node {id} is unreachable"),
-        // Until the other nodes confirm it, the fault may be that of this node or of the link.
+        // Until the other nodes confirm it, the fault may be that of this node or of the connection between the two.
         _ => format!("node {id} is unreachable from node {}", node.raft().id()),
     };
     node.cluster().feature_levels.outdated_build_alarm(id).unwrap_or_else(|| {
@@ -231,7 +231,8 @@ fn no_leader_alarm(status: &raft::GroupStatus, unreachable: &[u64], has_partial_
     })
 }
 
-/// Returns the alarm for a replica on this node that is halted or being rebuilt.
+/// Returns the alarm for a replica on this node that is halted, or is being *rebuilt*: reopened after its Raft task
+/// died.
 fn replica_alarm(status: &raft::GroupStatus) -> Option<String> {
     let partition = status.partition;
     match &status.health {

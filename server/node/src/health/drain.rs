@@ -1,7 +1,8 @@
-//! The checks that a partition keeps committing without a node: before a drain, and before a change of its voters.
+//! The checks that a partition keeps committing without a node. They run before a **drain**, which moves leadership off
+//! a node so that it can be stopped, and before a change of the partition's voters.
 //!
 //! An **objection** is the reason why such a request is rejected, as a text for the operator. A partition **stalls** if
-//! its remaining majority includes a replica that must catch up first.
+//! its remaining majority includes a replica that must catch up first. A **survey** has the health report of each node.
 
 use std::time::Duration;
 
@@ -196,7 +197,7 @@ fn stall_after_change(voters: &VotersByPartition, survey: &Survey, progress: &Re
     Some(format!("the change would stall {}", describe_stalled(voters, cause)?))
 }
 
-/// Lists the partitions that have a cause, and the cause of the first.
+/// Lists the partitions for which `cause` returns a reason to stall, followed by the first of those reasons.
 fn describe_stalled(voters: &VotersByPartition, cause: impl Fn(u32, &[u64]) -> Option<String>) -> Option<String> {
     let (stalled, causes): (Vec<u32>, Vec<String>) =
         voters.iter().filter_map(|(partition, voters)| Some((*partition, cause(*partition, voters)?))).unzip();

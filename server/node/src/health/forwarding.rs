@@ -38,7 +38,7 @@ pub(super) fn alarms(node: &Node, unreachable: &[u64]) -> Vec<String> {
     failures.into_values().collect()
 }
 
-/// Sends the probe of one round to a member, and records the result.
+/// Probes a member, and records the result. `round` is the number of the current round of probes.
 pub(crate) async fn probe_client_port(node: Node, member: raft::Member, round: u64, timeout: Duration) {
     let sent_at = Instant::now();
     match probe(&node, &member, timeout).await {

@@ -17,7 +17,8 @@ const RECORDS_MAX: usize = 10_000;
 /// The most namespaces of a list in a node's health report, which must stay small.
 const NAMESPACES_MAX: usize = 64;
 
-/// Returns an alarm for each list and namespace, with its number of records in the whole cluster.
+/// Returns an alarm for each list and namespace, with its number of records in the whole cluster. `survey` has the
+/// health reports of all nodes.
 pub fn alarms(survey: &Survey) -> Vec<String> {
     let mut totals: BTreeMap<_, u64> = BTreeMap::new();
     for report in survey.values().flatten() {

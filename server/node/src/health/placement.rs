@@ -8,15 +8,16 @@ use crate::node::Node;
 
 const REBALANCE_ADVICE: &str = "run `bosingak cluster rebalance --apply`";
 
-/// Returns the warnings about the layout of the cluster.
+/// Returns the warnings about the layout of the cluster. `survey` has the health report of each member.
 pub fn warnings(node: &Node, survey: &Survey) -> Vec<String> {
     let voters: Vec<_> = report::group_statuses(node, survey).iter().map(report::voters).collect();
     let zones = survey.keys().map(|member| (*member, node.cluster().layout.zone(*member))).collect();
     layout_warnings(node.cluster().layout.replicas_per_partition(), &voters, &zones)
 }
 
-/// `voters` is empty for a partition whose members are unknown. `zones` has every member, with `None` if its zone is
-/// unknown.
+/// `replicas` is the wanted number of replicas per partition. `voters` has the voting nodes of each partition, and is
+/// empty for one whose members are unknown. `zone_by_node` has every member, with `None` if its zone is unknown, and
+/// `""` if it has none.
 fn layout_warnings(replicas: Option<u32>, voters: &[Vec<u64>], zones: &BTreeMap<u64, Option<String>>) -> Vec<String> {
     let mut warnings = Vec::new();
     // A single node promises no redundancy.

@@ -49,12 +49,14 @@ impl ReplicaProgress {
     }
 
     /// Lowers each index to what the leader knows to be on that node's disk. A follower with a stalled disk still
-    /// applies entries, but cannot help to commit any. The survey must be newer than the indexes.
+    /// applies entries, but cannot help to commit any. `survey` has the health report of each node, and must be newer
+    /// than the indexes.
     pub fn cap_at_durable_indexes(&mut self, survey: &report::Survey) {
         for report in survey.values().flatten() {
             let Some(leader_indexes) = self.indexes_by_node.get(&report.node).cloned() else { continue };
             let replicas = report.replicas.iter().zip(leader_indexes).enumerate();
             for (partition, (replica, leader_index)) in replicas.filter(|(_, (replica, _))| replica.has_live_leader) {
+                // Only the report of the partition's leader lists any followers.
                 for (follower, lag) in &replica.entries_behind_by_node {
                     if let Some(index) =
                         self.indexes_by_node.get_mut(follower).and_then(|indexes| indexes.get_mut(partition))

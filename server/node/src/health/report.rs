@@ -97,7 +97,7 @@ fn reason_not_to_lead(node: &Node) -> String {
     match node.fitness().own_unfit_cause() {
         _ if node.cluster().drained_nodes.contains(node.raft().id()) => "it is drained".into(),
         _ if node.disk().check_free_space().is_err() => "its disk is nearly full".into(),
-        // The alarm about the clock is raised some rounds before the node counts as unfit.
+        // The alarm about the clock is raised a few measurements before the node counts as unfit.
         _ if node.compare_clocks().nodes_with_wrong_clock.contains(&node.raft().id()) => UnfitCause::Clock.to_string(),
         Some(cause) => cause.to_string(),
         None if candidacy != Candidacy::Willing => "it has had a fault in the last seconds".into(),
@@ -208,6 +208,7 @@ pub fn unreachable_members(node: &Node, survey: &Survey) -> Vec<u64> {
 /// Returns whether a member answers in time. Unlike a survey, it also finds a node that has just restarted.
 pub async fn responds_within(node: &Node, member: u64, timeout: Duration) -> bool {
     let answered = async {
+        // Any small request would do as a ping.
         while let Err(raft::CallError::Unreachable(_)) =
             protocol::FEATURE_LEVEL.ask(node.raft(), member, &(), timeout).await
         {

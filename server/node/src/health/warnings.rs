@@ -55,7 +55,7 @@ pub(super) fn log_changes(changes: EpisodeChanges) {
     changes.ended.into_iter().for_each(|text| tracing::info!("a warning has ended: {text}"));
 }
 
-/// Returns the warnings about nodes that are drained.
+/// Returns the warnings about drained nodes, from the health reports of all nodes.
 pub fn about_drained_nodes(survey: &Survey) -> Vec<String> {
     let drained = survey.iter().filter(|(_, report)| report.as_ref().is_ok_and(|report| report.drained));
     drained
@@ -121,6 +121,7 @@ fn describe_mismatches(
 
 /// Logs this node's own warnings, and exchanges reports with the other nodes, until dropped.
 pub async fn exchange_with_peers(node: Node) {
+    // With both delays at zero, a warning is logged as soon as it appears or disappears.
     let mut logged = EpisodeTracker::new(Duration::ZERO, Duration::ZERO);
     loop {
         let this = node.clone();

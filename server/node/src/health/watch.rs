@@ -18,6 +18,7 @@ const ALERT_AFTER: Duration = Duration::from_secs(30);
 
 /// Watches the alarms and the warnings about the cluster until dropped.
 pub async fn run(node: Node) {
+    // The arguments are how long a text must be present to count as started, and absent to count as ended.
     let mut logged_alarms = EpisodeTracker::new(LOG_AFTER, LOG_AFTER);
     let mut logged_warnings = EpisodeTracker::new(LOG_AFTER, LOG_AFTER);
     let mut alerted_alarms = EpisodeTracker::new(ALERT_AFTER, LOG_AFTER);

@@ -3,7 +3,8 @@
 //!
 //! In every interval the leader schedules a canary for the near future. The canary takes the same path as any trigger:
 //! the wheel fires it, the dispatcher delivers it to a built-in session, and its outcome goes through the log. The
-//! *age* is the time since the newest completed canary was due. Other nodes learn it from the leader's clock response.
+//! *age* is the time since the newest completed canary was due. Other nodes learn it when they ask the leader for its
+//! clock.
 //!
 //! Canaries do not accumulate: a partition reuses four ids in rotation, and their topic has the shortest retention.
 

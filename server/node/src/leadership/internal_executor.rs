@@ -177,6 +177,7 @@ async fn run_delivery<F: Future<Output = WorkResult>>(
     let generation = row.position.generation;
     let lease =
         HeldLease { namespace, id: row.id, generation, token: delivery.token, attempt: row.attempt, progress: None };
+    // The dispatcher only echoes `sequence` in its response.
     Outcome { sequence: generation.number(), result, lease }
 }
 

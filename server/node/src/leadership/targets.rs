@@ -46,6 +46,7 @@ impl LatenessTargets {
     pub fn set(&mut self, topic: &Topic, now: Timestamp, default: Duration) {
         let previously_exempt_until = self.0.get(&topic.id).map_or(Timestamp::MIN, |entry| entry.exempt_until);
         let is_paused_or_limited = topic.is_held_back() || topic.settings.concurrency_per_partition > 0;
+        // When a pause or limit ends, the triggers that became due until now stay exempt.
         let exempt_until = if is_paused_or_limited { Timestamp::MAX } else { previously_exempt_until.min(now) };
         self.0.insert(
             topic.id,
@@ -87,6 +88,7 @@ impl LatenessTargets {
             {
                 true
             }
+            // Count a miss only once: at the first delivery after the target has passed.
             _ => (delivery.previous_delivery_time.unwrap_or(due)..now).contains(&due.after(target)),
         })
     }

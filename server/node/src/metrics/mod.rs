@@ -241,14 +241,14 @@ pub fn record_deliveries(now: Timestamp, deliveries: &[Delivery]) {
     }
 }
 
-/// Counts the triggers that met and missed their topic's target.
+/// Counts the triggers that met and missed their topic's lateness target.
 pub fn record_target_results(partition: u32, (met, missed): (u64, u64)) {
     for (result, count) in [("met", met), ("missed", missed)] {
         counter!(LATENESS_TARGET_RESULTS, "partition" => partition.to_string(), "result" => result).increment(count);
     }
 }
 
-/// Records the lateness of dispatched canaries, the end-to-end test triggers of each partition.
+/// Records the lateness of dispatched canaries.
 pub fn record_canary_deliveries(now: Timestamp, deliveries: &[Delivery]) {
     let lateness_histogram = histogram!(CANARY_LATENESS, "stage" => "dispatched");
     for delivery in deliveries.iter().filter(|delivery| delivery.row.attempt == 1) {
@@ -272,7 +272,7 @@ pub fn record_lateness_events(events: &LatenessEvents) {
     counter!(LEASES_EXPIRED).increment(events.leases_expired);
 }
 
-/// Counts the server's verdicts on the outcomes that executors reported, and records the lateness of completed first
+/// Counts the server's decisions on the outcomes that executors reported, and records the lateness of completed first
 /// attempts.
 pub fn record_outcomes(results: &[OutcomeResult]) {
     let lateness_histogram = histogram!(LATENESS, "stage" => "acked");

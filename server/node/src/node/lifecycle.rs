@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 pub struct Lifecycle {
     is_bootstrapping: AtomicBool,
     is_joining: AtomicBool,
-    /// Cancelled when a shutdown begins. Streams continue until `stopping`.
+    /// Cancelled when a shutdown begins. The node stays a member of the cluster, and streams continue until `stopping`.
     leaving: CancellationToken,
     stopping: CancellationToken,
 }

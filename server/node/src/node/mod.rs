@@ -83,7 +83,8 @@ impl Node {
         &self.0.parts.clock
     }
 
-    /// Returns the current time for clients: the node's clock, or the newest time in one of its replicas.
+    /// Returns the current time for clients: the node's clock, or the newest watermark of its replicas if that is
+    /// later.
     pub fn current_time(&self) -> Timestamp {
         let watermarks = self.0.partitions.iter().map(Partition::local_watermark);
         watermarks.fold(self.0.parts.clock.wall_time(), Timestamp::max)
@@ -137,6 +138,7 @@ impl Node {
         &self.0.forwarder
     }
 
+    /// Returns the guard that checks the free space of the disk.
     pub fn disk(&self) -> &DiskGuard {
         &self.0.parts.disk
     }
@@ -168,6 +170,7 @@ impl Node {
         }
     }
 
+    /// Returns the probes' findings on which nodes are fit to serve.
     pub fn fitness(&self) -> &Fitness {
         &self.0.fitness
     }
@@ -192,8 +195,7 @@ impl Node {
         self.partitions().iter().map(|partition| *partition.raft_group().watch_applied_index().borrow()).collect()
     }
 
-    /// Returns the partitions whose canary (their periodic end-to-end test trigger) is overdue, each with the canary's
-    /// age.
+    /// Returns the partitions whose canary is overdue, each with the canary's age.
     pub fn overdue_canaries(&self) -> Vec<(u32, Duration)> {
         let overdue = |partition: &Partition| Some((partition.number(), partition.canary_age_if_overdue()?));
         self.partitions().iter().filter_map(overdue).collect()

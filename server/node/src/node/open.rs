@@ -31,6 +31,7 @@ impl Node {
         let transport = PeerTransport { tls: tls.clone(), port: ports.peers.clone() };
         let time_zones = Arc::new(TimeZones::open(config.time_zone_database.as_deref())?);
         let payload_keyring = Keyring::from_directory(config.payload_key_directory.as_deref())?;
+        // This thread counts the triggers in coarse wheel slots, for all partitions.
         let recounter = Recounter::start()?;
         let published_states: Vec<Arc<PublishedState>> =
             (0..config.partition_count).map(|partition| PublishedState::new(partition, recounter.clone())).collect();
@@ -124,7 +125,8 @@ fn knows_its_addresses(config: &Config, member: &raft::Member) -> bool {
         && is_routable(&member.peer_endpoint)
 }
 
-/// The shortest and the longest interval between checks for a due checkpoint.
+/// The shortest and the longest interval between checks for a due checkpoint. A checkpoint makes the applied rows
+/// durable, so that the log can be purged.
 const CHECKPOINT_INTERVAL_MIN: Duration = Duration::from_millis(250);
 const CHECKPOINT_INTERVAL_MAX: Duration = Duration::from_secs(5);
 
@@ -136,6 +138,7 @@ fn raft_config(
 ) -> raft::Config {
     raft::Config {
         transport: Arc::new(transport),
+        // Rejects peers whose feature level is too old.
         admission: Some(Arc::new(feature_levels)),
         announce_addresses: knows_its_addresses(config, &member),
         partitions: config.partition_count,

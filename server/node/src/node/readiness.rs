@@ -1,7 +1,7 @@
 //! Decides whether a node should get calls.
 //!
 //! A node is **ready** when it can serve every partition. It is **available** when load balancers should use it, which
-//! also requires that it is fit, not drained and not shutting down.
+//! also requires that it is fit (its disk, clock and network work), not drained by an operator, and not shutting down.
 
 use std::time::Duration;
 
@@ -52,8 +52,8 @@ impl Node {
         self.wants_calls() && self.fitness().is_fit()
     }
 
-    /// Returns the partitions that lack a voter and have none here, while this node is joining. It may be the
-    /// replacement for that voter, and until it votes no other node must stop.
+    /// While this node is joining, returns the partitions that may need it as a voter: those that have too few voters,
+    /// and those in which it votes but has no usable replica yet. Until there are none, no other node may be stopped.
     pub fn partitions_awaiting_this_node(&self) -> Vec<u32> {
         if !self.lifecycle().is_joining() {
             return Vec::new();

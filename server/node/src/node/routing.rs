@@ -75,6 +75,7 @@ impl Node {
     /// Fails if a node may run a build below this feature level. Such a node would silently ignore the newer fields of
     /// a forwarded request.
     pub fn check_all_nodes_support_level(&self, partition: &Partition, level: u32) -> Result<(), Error> {
+        // Every node runs at least the previous release.
         if level <= LEVEL_PREVIOUS {
             return Ok(());
         }
@@ -127,7 +128,7 @@ impl Node {
     /// Forwards an encoded request on the stream to a node, or else as a unary call.
     ///
     /// The future is boxed, because the compiler would otherwise prove it `Send` again for every call that may be
-    /// forwarded. That of the unary call takes kilobytes.
+    /// forwarded. The future of the unary call is boxed too, because it takes kilobytes.
     fn forward_encoded<'a>(
         &'a self,
         endpoint: &'a str,

@@ -1,5 +1,4 @@
-//! Measures the triggers of a partition that wait for delivery: why they wait, and for how long. Canaries, the
-//! partition's own test triggers, are left out.
+//! Measures the triggers of a partition that wait for delivery: why they wait, and for how long. Canaries are left out.
 //!
 //! The dispatcher does not read topics that have no executor. For those, this module reads the rows itself.
 
@@ -67,7 +66,7 @@ impl Backlog {
     }
 }
 
-/// Returns by how much the oldest waiting trigger of a lane has missed its target.
+/// Returns by how much the oldest waiting trigger of a lane has missed the lateness target of its topic.
 pub fn lateness_beyond_target(
     partition: &Partition,
     status: &DispatchStatus,
@@ -79,6 +78,8 @@ pub fn lateness_beyond_target(
     first.map_or(Delay::ZERO, |first| status.lateness_targets.missed_by(lane.lane.topic(), first.due, now))
 }
 
+/// Returns the oldest row that the dispatcher has ready for delivery. If it has no rows of the lane in memory, and some
+/// may be unread, calls `read_first_waiting`.
 fn first_waiting(lane: &LaneStatus, read_first_waiting: impl Fn(&LaneStatus) -> Option<Position>) -> Option<Position> {
     match lane.oldest_ready {
         None if lane.may_have_unread && lane.held == 0 => read_first_waiting(lane),

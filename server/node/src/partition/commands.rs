@@ -22,7 +22,8 @@ impl Partition {
         self.commit_with_extra_triggers(namespace, kind, 0).await
     }
 
-    /// Like [`commit`](Self::commit), for a command that may schedule this many further triggers.
+    /// Like [`commit`](Self::commit), for a command about many records. Its log entry reserves room for
+    /// `extra_triggers`, beyond the few that every command may schedule.
     async fn commit_with_extra_triggers(
         &self,
         namespace: &str,

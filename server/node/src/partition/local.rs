@@ -70,6 +70,7 @@ impl Partition {
 }
 
 impl Replica {
+    /// Returns the in-memory state that the state machine publishes for readers, such as its topics and watermark.
     pub fn published_state(&self) -> &Arc<PublishedState> {
         &self.0.0.published_state
     }
@@ -79,8 +80,8 @@ impl Replica {
         self.leader_time_or_watermark()
     }
 
-    /// Returns the time by which a read of this replica decides that something has ended. Call it before reading the
-    /// rows, or it may be later than a change that they lack.
+    /// Returns the time against which a read of this replica decides that something has expired. Call it before reading
+    /// the rows. Otherwise the time could be later than a change, such as an extension, that the rows do not show yet.
     ///
     /// It is the time of the newest entry here, unless this node leads and a majority has confirmed that just now.
     pub fn time_for_expiry_checks(&self) -> Timestamp {
@@ -97,7 +98,8 @@ impl Replica {
         self.raft_group().store().map(drop).ok_or_else(|| self.not_open_error())
     }
 
-    /// Returns false while a new replica is being filled, and after it has been removed from its group.
+    /// Returns false while a new replica is still receiving the group's data, and after it has been removed from its
+    /// group.
     pub fn is_complete(&self) -> bool {
         self.raft_group().has_usable_replica()
     }

@@ -2,8 +2,6 @@
 //!
 //! Every node has a [`Partition`] for each partition, but that type gives no access to rows. Only a [`Replica`] reads
 //! rows, the state machine's published state and the wheel, and a node has one only for some partitions.
-//!
-//! A **canary** is an end-to-end test trigger, which the leader of each partition runs periodically.
 
 pub mod backlog;
 mod blocked;
@@ -64,6 +62,7 @@ struct Shared {
     canary_age: CanaryAge,
     /// The number of partitions in the cluster.
     partition_count: u32,
+    /// The delay after which a trigger counts as late.
     late_bound: Duration,
     default_lateness_target: Duration,
     late_triggers: LateTriggers,
@@ -81,6 +80,7 @@ struct Shared {
 #[derive(Clone)]
 pub(crate) struct NodeParts {
     pub node_id: u64,
+    /// Rejects writes while the disk is nearly full.
     pub disk: DiskGuard,
     pub rounds: Arc<SharedRounds>,
     pub late_triggers: LateTriggers,
@@ -282,7 +282,7 @@ impl Partition {
     /// Returns the time since the newest completed canary was due, or since this node started. A follower counts from
     /// the leader's latest report. `None` if canaries are off, or if this node gets no reports.
     pub fn canary_age(&self) -> Option<Duration> {
-        // Nodes on a virtual clock ignore clock responses, which also carry the canary ages.
+        // Canary ages arrive with the other nodes' clock samples, which a node on a virtual clock ignores.
         let is_elsewhere = || self.0.raft_group.has_no_replica() && !self.0.responding_members.lock().is_empty();
         let is_reported = !self.0.clock.is_virtual() && (self.0.raft_group.store().is_some() || is_elsewhere());
         if is_reported || self.is_leader() { self.0.canary_age.age() } else { None }
@@ -340,7 +340,8 @@ impl Partition {
         if let Some(clock) = self.leader_clock() {
             clock.set_voters(self.clock_voters());
             clock.record_sample(node, sample);
-            // Reading the clock updates its hold reason with the new sample.
+            // The partition's time may be held, for example after a clock jump. Reading the clock decides that again,
+            // with the new sample.
             clock.now();
             self.0.proposer.set_clock_hold_reason(clock.hold_reason());
         }

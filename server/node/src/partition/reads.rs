@@ -84,8 +84,8 @@ impl Replica {
         Error::Internal(error.to_string())
     }
 
-    /// Returns this partition's part of a forecast, the topics indexed by their local ids, and the matching snapshot of
-    /// the rows. Fails if the partition is not open on this node.
+    /// Returns this partition's part of a forecast over the time intervals of `grid`, the topics indexed by their local
+    /// ids, and the matching snapshot of the rows. Fails if the partition is not open on this node.
     pub async fn forecast(
         &self,
         grid: Grid,

@@ -1,8 +1,8 @@
 //! Runs the tasks of a leader for each term in which this node leads the partition.
 //!
 //! A term begins in this order: apply the entries of earlier terms, start the term's clock, and propose the pauses that
-//! the partition missed while it had no leader. Then the proposer, the dispatcher, the canary (a periodic test trigger)
-//! and the executor of internal triggers run side by side.
+//! the partition missed while it had no leader. Then the proposer, the dispatcher, the canary and the internal executor
+//! run side by side. The internal executor runs the businesses' triggers that only change stored state.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -252,8 +252,8 @@ impl Partition {
         }
     }
 
-    /// Waits briefly for a majority of clocks to agree, so that the term does not start at the time of the previous
-    /// term's end.
+    /// Waits briefly for a majority of the nodes' clocks to agree with this one. Until they do, the leader's clock is
+    /// *held*, and the term would start at the time of the previous term's end.
     async fn wait_for_clock_agreement(&self, clock: &LeaderClock) {
         let deadline = tokio::time::Instant::now() + CLOCK_AGREEMENT_TIMEOUT;
         let mut now = clock.now();

@@ -13,11 +13,13 @@ use crate::wire::{
     timestamp_to_proto, trigger_state_to_proto,
 };
 
-/// Converts a trigger, and decrypts its payload and outputs. `delivered` and `progress` are unset, because the rows do
-/// not record deliveries.
+/// Converts a trigger, and decrypts its payload and outputs. `delivered` and `progress`, which a running handler
+/// reports, are unset, because the rows do not record deliveries.
 pub fn trigger_to_proto(partition: &Partition, view: TriggerView) -> v1::Trigger {
+    // A dead letter that was dropped (discarded) has no content left.
     let dropped = view.state == Outcome::DeadLettered && view.content.is_none();
     let content = view.content.unwrap_or_default();
+    // `content.progress` is the history of attempts. A snooze is a postponement by the handler.
     let (snoozes, expired_leases) =
         content.progress.as_ref().map_or((0, 0), |progress| (progress.snoozes, progress.expired_leases));
     let mut unreadable = false;

@@ -111,8 +111,8 @@ fn propose_settings<C>(
     Ok(())
 }
 
-/// Polls the other nodes until dropped. With a virtual clock there are no times to compare, so only reachability and
-/// the drain state are used.
+/// Polls the other nodes until dropped. With a virtual clock, as in tests, there are no times to compare, so only
+/// reachability and the drain state are used.
 pub async fn poll_clocks(node: Node) {
     let own_id = node.raft().id();
     let started = tokio::time::Instant::now();

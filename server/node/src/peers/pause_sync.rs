@@ -1,8 +1,9 @@
 //! Carries pauses and resumes between partitions, also while partition 0 has no leader
 //! (`docs/adr/0020-pause-and-bulk.md`).
 //!
-//! Every node asks the others for the newest ones in their replicas, and proposes them in the partitions that it leads.
-//! Partition 0 stores them as a new version of the settings, which [`settings_sync`](super::settings_sync) then copies.
+//! In a periodic *comparison*, every node asks the others for the newest ones in their replicas. It then proposes them
+//! in the partitions that it leads. Partition 0 stores them as a new version of the settings, which
+//! [`settings_sync`](super::settings_sync) then copies.
 //!
 //! A [`SetPause`] whose field `pause` is `None` is a resume.
 
@@ -99,7 +100,7 @@ pub async fn compare_with_peers(node: &Node, timeout: Duration) {
     }
 }
 
-/// Offers a pause or resume to the leader of a partition, until that has stored it or a newer one.
+/// Sends a pause or resume to the leader of a partition, until the leader has stored it or a newer one.
 pub async fn offer_until_stored(node: &Node, partition: &Partition, pause: &SetPause) {
     let offer = PauseOffer { pause: pause.clone() };
     while !node.query_partition(partition, &offer, Call::with_timeout(QUERY_TIMEOUT)).await.unwrap_or(false) {
@@ -156,7 +157,8 @@ fn settings_version_in(replica: &Replica, SetPause { namespace, topic, .. }: &Se
 async fn store_missing(replica: &Replica, mut wanted: Vec<SetPause>) -> Result<(), Error> {
     let stored = KnownPauses::from_replica(replica);
     wanted.retain(|newest| !stored.has_same_or_newer(newest));
-    // Pauses first: a partition that missed the pause of a topic and the resume of its namespace must not run between.
+    // Pauses go first. If a partition missed both the pause of a topic and the resume of its namespace, the other order
+    // would let the topic run briefly.
     wanted.sort_by_key(|newest| newest.pause.is_none());
     let mut replies = Vec::new();
     for pause in wanted {
@@ -183,8 +185,8 @@ fn pause_command(replica: &Replica, pause: SetPause) -> Result<Kind, Error> {
     if replica.number() == 0 { next_settings_version(replica, &pause) } else { Ok(Kind::SetPause(pause)) }
 }
 
-/// Returns the next version of the settings in partition 0, with this pause or resume. If a concurrent change takes
-/// that version, the command has no effect, and the next round repeats it.
+/// Returns the command that stores the next version of the settings in partition 0, with this pause or resume. If a
+/// concurrent change takes that version, the command has no effect, and is proposed again later.
 fn next_settings_version(settings_replica: &Replica, pause: &SetPause) -> Result<Kind, Error> {
     let namespace = pause.namespace.clone();
     let topic = pause.topic.clone();

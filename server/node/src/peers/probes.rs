@@ -35,9 +35,11 @@ async fn run_rounds(node: Node, handler_runtime: Handle) {
             write_latency: raft.write_latency(),
             task_delay: latest_delay,
             has_wrong_clock: node.compare_clocks().nodes_with_wrong_clock.contains(&raft.id()),
+            // If the partitions have replicas on only some nodes, one may keep its leader while most nodes are down.
             can_serve_in_minority: raft.has_partial_placement()
                 && raft.groups().iter().any(raft::Group::has_live_leader),
         });
+        // Candidacy is whether this node is fit to become a leader.
         raft.set_candidacy(node.fitness().monitor().candidacy());
         let skips_probes = node.fitness().monitor().skips_probes();
         for member in members.into_iter().filter(|member| member.node != raft.id() && !skips_probes) {

@@ -19,7 +19,7 @@ use crate::node::Node;
 use crate::partition::{Partition, Replica};
 use crate::time::clock::sleep_until_aligned_tick;
 
-/// How often a change is offered again to a partition that has not applied it.
+/// How often a change is sent again to a partition that has not applied it.
 const OFFER_EVERY: Duration = Duration::from_millis(100);
 /// How often the leader of a partition without a replica here is asked whether it has applied a change.
 const APPLIED_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -63,7 +63,7 @@ impl SettingsChange {
         })
     }
 
-    /// Waits until every partition has applied the change, offering it to each.
+    /// Sends the change to every partition except 0, and waits until all have applied it.
     pub async fn copy_to_all_partitions(&self, node: &Node) {
         futures::future::join_all(
             node.partitions().iter().skip(1).map(|partition| self.offer_until_applied(node, partition)),
@@ -133,6 +133,7 @@ impl SettingsChange {
             .is_ok_and(|versions| self.is_covered_by(&versions))
     }
 
+    /// Returns whether a partition with these versions already has this change or a newer one.
     fn is_covered_by(&self, versions: &SettingsVersions) -> bool {
         let stored_version = match self {
             SettingsChange::Topic(command) => versions.topics.get(&topic_key(&command.namespace, &command.topic)),
@@ -210,6 +211,7 @@ impl Query for SettingsVersionsQuery {
 
     async fn run(&self, replica: &Replica) -> Result<SettingsVersions, Error> {
         let mut versions = SettingsVersions::default();
+        // A topic with version 0 still has the default settings.
         for topic in replica.published_state().topics().iter().filter(|topic| topic.version > 0) {
             if self.namespace.as_ref().is_none_or(|name| *name == topic.namespace) {
                 versions.topics.insert(topic_key(&topic.namespace, &topic.name), topic.version);
@@ -247,7 +249,8 @@ pub(crate) async fn reconcile_periodically(node: Node) {
         let mut hasher = DefaultHasher::new();
         changes.iter().for_each(|change| change.version().hash(&mut hasher));
         let hash = hasher.finish();
-        // Pauses first: a partition that missed a pause and a resume must not run in between.
+        // Pauses first (`false` sorts first). If a partition has missed the start of one pause and the end of another,
+        // it must not deliver between the two changes.
         changes.sort_by_key(|change| match change {
             SettingsChange::Topic(command) => !command.settings.as_ref().is_some_and(|settings| settings.paused),
             SettingsChange::Namespace(command) => command.pause.is_none(),
@@ -267,7 +270,7 @@ pub(crate) async fn reconcile_periodically(node: Node) {
     }
 }
 
-/// Offers a partition the changes that it lacks, in order. Returns whether it had all of them.
+/// Sends a partition the changes that it lacks, in order. Returns whether it already had all of them.
 async fn offer_missing_changes(node: &Node, partition: &Partition, changes: &[SettingsChange]) -> bool {
     let query = SettingsVersionsQuery { namespace: None };
     let Ok(versions) = node.query_partition(partition, &query, Call::with_timeout(QUERY_TIMEOUT)).await else {

@@ -197,6 +197,7 @@ pub async fn settle_for_virtual_clock(node: &Node, leaders: &[Replica]) -> Optio
     }
     let coordinator = node.nodes_in_process().into_iter().find(|node| node.partitions()[0].is_leader())?;
     accept_reports(&coordinator, reports).ok()?;
+    // `false` sends only new assignments, and repeats no unconfirmed ones.
     wakes.extend(
         send_assignments(&coordinator, false).filter(|status| !status.has_unconfirmed_assignments)?.next_wake_at,
     );

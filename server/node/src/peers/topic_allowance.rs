@@ -253,7 +253,8 @@ struct TopicPatterns {
     topics: Vec<String>,
 }
 
-/// The names of topics. Deleted topics are left out, and so are empty ones that only wait for their automatic removal.
+/// The names of topics, as `NAMESPACE/TOPIC`. Deleted topics are left out, and so are empty ones that only wait for
+/// their automatic removal.
 #[derive(prost::Message)]
 struct MatchingTopics {
     /// All their triggers have ended.
@@ -313,7 +314,7 @@ struct TopicClaim {
 
 #[derive(prost::Message)]
 struct ClaimResult {
-    /// Sorted.
+    /// The names that were not granted, sorted.
     #[prost(string, repeated, tag = "1")]
     denied: Vec<String>,
     /// The limit that they would exceed.

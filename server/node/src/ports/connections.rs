@@ -30,6 +30,7 @@ pub struct Port {
     connections_max: AtomicUsize,
     pub(super) body_budget: Arc<BodyBudget>,
     anonymous_max: usize,
+    /// One permit, or *slot*, for each connection that may be open.
     slots: Arc<Semaphore>,
     /// The number of slots, free or taken. It is above `connections_max` only while that is being lowered.
     slot_count: AtomicUsize,
@@ -45,7 +46,7 @@ struct ConnectionTable {
     anonymous: BTreeMap<u64, Arc<Connection>>,
     next_position: u64,
     /// The other connections, by the order in which they would lose their protection. The key is whether the caller is
-    /// essential, and the connection's position.
+    /// *essential* (a node, an executor or an operator), and the connection's position.
     protected: BTreeMap<(bool, u64), Arc<Connection>>,
 }
 
@@ -54,7 +55,8 @@ pub struct Connection {
     pub port: Arc<Port>,
     /// Cancelled when the port needs the connection's slot or memory.
     pub evicted: CancellationToken,
-    /// The key in [`ConnectionTable`]. This and `is_protected` change only under the table's lock.
+    /// The key in [`ConnectionTable`]: a sequence number that is higher for a more recent request. This and
+    /// `is_protected` change only under the table's lock.
     position: AtomicU64,
     is_protected: AtomicBool,
     charged_bytes: AtomicUsize,
@@ -122,6 +124,7 @@ impl Port {
         self.connections_max.store(connections_max, Relaxed);
         {
             let mut table = self.table.lock();
+            // At most 7/8 of the connections may be protected, as in `protect_from_eviction`.
             while table.protected.len() > connections_max * 7 / 8
                 && let Some((_, connection)) = table.protected.pop_first()
             {

@@ -159,13 +159,15 @@ impl MessageSplitter {
         meter: &BodyMeter,
         too_large: impl FnOnce(usize) -> Status,
     ) -> Result<(), Status> {
-        // Over the anonymous limit, the meter rejects the message next, with an error that names that limit.
+        // A caller without an API key has a lower limit. Above it, leave the rejection to the meter, whose error names
+        // that limit.
         if meter.anonymous_bytes_max().is_some_and(|max| size > max) {
             return Ok(());
         }
         if size > self.bytes_max {
             return Err(too_large(self.bytes_max));
         }
+        // `is_large` marks the methods that may exceed this limit.
         if size > limits::REQUEST_BYTES_MAX && !self.method.is_some_and(|method| method.is_large) {
             let expected = format!("expected at most {} bytes, got {size}", limits::REQUEST_BYTES_MAX);
             return Err(Error::invalid("request", expected).into());

@@ -15,7 +15,8 @@
 //! | with an API key | 15/16 | 12/16 |
 //! | essential: a node, an executor or an operator | 16/16 | 13/16 |
 //!
-//! An anonymous caller on an anonymous connection uses `limits.anonymous_budget` instead.
+//! A connection is *anonymous* until a request with an API key makes it *protected* from being closed when the port is
+//! full. An anonymous caller on an anonymous connection uses `limits.anonymous_budget` instead.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;

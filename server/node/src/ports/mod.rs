@@ -61,6 +61,7 @@ pub enum PortLimit {
     AnonymousBudget,
     FirstByteTimeout,
     IdleTimeout,
+    /// The size of an HTTP request line and its headers.
     HeadSize,
     BodyTimeout,
     AnonymousBodySize,
@@ -99,6 +100,7 @@ impl Ports {
     pub fn new(config: &Config) -> Result<Ports, config::Error> {
         let limits = config.port_limits;
         let open_files = open_files_max();
+        // The stores are not open yet. `reserve_descriptors_for_stores` accounts for their files later.
         let quotas = ConnectionQuotas::from_open_files(open_files, 0);
         let client = limits.connections_max.unwrap_or(quotas.client.min(CLIENT_CONNECTIONS_DEFAULT));
         if client > quotas.client {
@@ -172,7 +174,7 @@ impl Ports {
 }
 
 /// The most connections that each port may have. The stores take another quarter of the files. If they need more, the
-/// client port gives way.
+/// client port gets fewer.
 #[derive(Debug, PartialEq, Eq)]
 struct ConnectionQuotas {
     client: usize,

@@ -14,7 +14,7 @@ use super::BodyMeter;
 use super::messages::MessageSplitter;
 use super::meter::BodyRejection;
 
-/// Each time this many bytes arrive, the deadline moves by one second, so a large batch may use a slow link.
+/// Each time this many bytes arrive, the deadline moves by one second, so a large batch may use a slow connection.
 const BYTES_PER_EXTRA_SECOND: usize = 64 << 10;
 
 /// Fails with a [`Status`] when the body hits a limit.
@@ -80,7 +80,9 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Body for MeteredBody<
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
         let this = self.get_mut();
         let failed = |status: Status| Poll::Ready(Some(Err(status.into())));
-        // A handler asks for the next message only when it has dealt with the previous one, or has retained it.
+        // A handler asks for the next message only when it has dealt with the previous one, or has kept it counted with
+        // `BodyMeter::retain_message`. So the meter can release that message now. It holds up the stream while the
+        // retained messages take too much memory.
         if this.is_between_messages_of_stream() {
             ready!(this.meter.poll_next_message(cx));
         }

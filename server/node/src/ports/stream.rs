@@ -1,4 +1,7 @@
-//! The socket of one connection. It keeps the connection's slot, also after an upgrade to WebSocket.
+//! The socket of one connection. It keeps the connection's *slot*, which counts it as open, also after an upgrade to
+//! WebSocket.
+//!
+//! A full port may *evict*, or close, an anonymous connection, but not a *protected* one, whose caller it trusts.
 
 use std::io;
 use std::pin::Pin;

@@ -1,5 +1,4 @@
-//! The topic of the canaries, the test triggers with which each partition checks itself end to end. It is excluded from
-//! counts and lists.
+//! The topic of the canaries. It is excluded from counts and lists.
 
 use scheduler::record::Topic;
 

@@ -1,4 +1,5 @@
-//! Publishes a replica's applied entries to the rest of the node: the wheel, the leader's dispatcher and watches.
+//! Publishes a replica's applied entries to the rest of the node: the wheel, the leader's dispatcher and watches, which
+//! are clients' streams of changes.
 //!
 //! The wheel counts distant triggers in coarse slots. When such a slot comes near, it is **split** into finer ones.
 //! That needs a count of its rows, which `recount` makes on another thread.
@@ -154,6 +155,8 @@ impl PublishedState {
         }
         state.changes.trim();
         self.begin_splits(&mut state, store);
+        // A change of the topics or the feature level always wakes the dispatcher. `send` returns false if it has
+        // ended.
         if let Some(dispatcher) = &mut state.dispatcher
             && !dispatcher.send(entries, changes_topics || progress.feature_level != level)
         {

@@ -17,7 +17,7 @@ use scheduler::time::Timestamp;
 
 use super::feed::PublishedState;
 
-/// The test build `bosingakd-next` cannot apply an entry that contains this text.
+/// The test build `bosingakd-next`, which simulates the next release, halts on an entry that contains this text.
 const POISON_MARKER: &[u8] = b"POISON-ENTRY-DRILL";
 
 /// The result of an entry, for its proposer.
@@ -33,6 +33,8 @@ pub struct EntryReplies {
 pub struct PartitionMachine {
     machine: Machine<Domains>,
     published_state: Arc<PublishedState>,
+    /// For each lane, the position before which all triggers are past their retention, as of the last flush. The
+    /// compaction filter uses it to drop rows.
     retention_marks: Arc<RwLock<RetentionMarks>>,
     /// Entries that are applied but not yet readable.
     unpublished: Vec<Applied>,
@@ -158,7 +160,8 @@ impl<R: raft::ReadRows> Read for RaftRows<'_, R> {
         to: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
     ) -> Result<(), StoreError> {
-        // The id filter is built by a pass over all id rows, which would push the useful blocks out of the cache.
+        // The Bloom filter of trigger ids is built by a pass over all id rows, which would push the useful blocks out
+        // of the cache.
         if from.first() == Some(&scheduler::keys::ID) {
             return self.0.scan_uncached(from, to, visit).map_err(store_error);
         }

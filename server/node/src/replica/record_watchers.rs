@@ -22,14 +22,14 @@ pub struct RecordWatcher {
 }
 
 impl RecordWatchers {
-    /// Starts watching a record. `id` is the id in its change effects.
+    /// Starts watching a record. `id` is the id that apply puts into `Effect::NotifyWatchers` when the record changes.
     pub fn watch(&self, namespace: &str, id: &str) -> RecordWatcher {
         let key = (namespace.to_owned(), id.to_owned());
         let changes = self.0.lock().entry(key.clone()).or_default().subscribe();
         RecordWatcher { registry: self.clone(), key, changes }
     }
 
-    /// Notifies the watchers of a record. The entry at `index` changed it, and must be readable.
+    /// Notifies the watchers of a record. The log entry at `index` changed it, and its writes must already be readable.
     pub fn notify(&self, namespace: &str, id: &str, index: u64) {
         // Most records change without a watcher, so avoid building the key.
         let mut by_record = self.0.lock();

@@ -1,4 +1,5 @@
-//! Counts the rows of a coarse slot of the wheel, outside every lock, on one thread for all partitions of a node.
+//! A coarse slot of the wheel has only counts, so splitting it into finer slots needs the due times from its rows. This
+//! module counts those rows outside every lock, on one thread for all partitions of a node.
 
 use std::sync::{Arc, mpsc};
 

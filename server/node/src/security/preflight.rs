@@ -15,6 +15,7 @@ pub fn check_files(config: &Config) -> Result<(), Error> {
     if let Some(path) = &config.gift_key_file {
         let will_be_created = may_create_gift_key(config) && matches!(path.try_exists(), Ok(false));
         if !will_be_created {
+            // `false`: do not create a new key if the file is missing.
             Vault::from_key_file(path, false).map_err(unusable)?;
         }
     }

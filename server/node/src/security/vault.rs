@@ -67,6 +67,7 @@ impl Vault {
     pub fn new(key: [u8; KEY_BYTES]) -> Vault {
         let key = new_hmac(&key);
         let derived = |name: &str| -> [u8; KEY_BYTES] { mac(&key, &[b"bosingak", name.as_bytes()]) };
+        // These labels determine the keys, so they must never change.
         Vault(Arc::new(DerivedKeys {
             cipher: XChaCha20Poly1305::new(&Key::from(derived("seal"))),
             lookup_mac: new_hmac(&derived("find")),
@@ -160,7 +161,8 @@ fn create_key_file(path: &Path) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
     let written = file.write_all(hex::encode(rand::random::<[u8; KEY_BYTES]>()).as_bytes());
     let placed = written.and_then(|()| file.sync_all()).and_then(|()| match fs::hard_link(&temporary, path) {
-        // Unlike a rename, a link does not replace the key of a node that was faster. Some file systems have no links.
+        // Unlike a rename, a hard link does not replace a key that another node has just created. Some file systems
+        // have no hard links.
         Err(_) if !path.exists() => fs::rename(&temporary, path),
         _ => Ok(()),
     });

@@ -12,7 +12,8 @@ use tokio::sync::watch;
 use crate::config::Config;
 
 /// A wall clock and a monotonic clock. They are either real, possibly with the wall clock running behind, or virtual
-/// and standing still until they are advanced. Clones share the same clock.
+/// and standing still until they are advanced. The lag and the virtual clock are for development and tests. Clones
+/// share the same clock.
 #[derive(Clone, Debug)]
 pub struct Clock(ClockSource);
 
@@ -29,6 +30,7 @@ struct RealClock {
     initial_lag: Delay,
     /// The current lag. It never grows.
     lag_ms: AtomicU64,
+    /// Wakes sleepers when the clock catches up.
     advanced: watch::Sender<()>,
 }
 

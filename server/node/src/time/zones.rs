@@ -87,7 +87,7 @@ pub struct ResolvedTime {
     pub date_time: String,
     /// The canonical name of the zone.
     pub zone: String,
-    /// The requested policy, with the default filled in.
+    /// The requested policy for a time that a clock change skips or repeats, with the default filled in.
     pub policy: Policy,
     /// The version of the zone database.
     pub tzdb_version: String,
@@ -175,6 +175,8 @@ impl TimeZones {
     /// Resolves a local time to a timestamp.
     pub fn resolve(&self, date_time: &str, zone: &str, policy: i32) -> Result<ResolvedTime, Error> {
         let policy = match Policy::try_from(policy) {
+            // The default: a skipped time moves later by the length of the gap, and a repeated time means its first
+            // occurrence.
             Ok(Policy::Unspecified) => Policy::Compatible,
             Ok(policy) => policy,
             Err(_) => return Err(Error::UnknownPolicy { given: policy }),

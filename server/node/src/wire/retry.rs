@@ -39,6 +39,7 @@ impl Error {
             Error::PaymentNotReached { .. } | Error::UpgradeUnfinished { .. } => {
                 (RetryHorizon::Indefinitely, ms(1_000))
             }
+            // `ClockHeld`: the leader's clock has jumped, and no majority confirms it.
             Error::ClockHeld { .. } | Error::MembershipBusy { .. } => (RetryHorizon::Indefinitely, ms(1_000)),
             Error::DiskLow { .. } => (RetryHorizon::Indefinitely, ms(5_000)),
             Error::Domain { refusal, .. } => match refusal.reason() {

@@ -90,6 +90,8 @@ pub fn schedule_response(
     id: String,
     reply: Reply,
 ) -> Result<v1::ScheduleResponse, Error> {
+    // `replayed` marks a duplicate of an earlier request. `existed` means that the request kept or replaced a trigger
+    // with the same id.
     let (stored, replayed, local, existed) = match reply {
         Reply::Scheduled { receipt, replayed, local_time: local } => (receipt, replayed, local, false),
         Reply::Existed { receipt, replayed, local_time: local } => (receipt, replayed, local, true),
@@ -112,7 +114,7 @@ pub fn schedule_response(
 pub fn trigger_state_to_proto(outcome: Outcome) -> v1::TriggerState {
     match outcome {
         Outcome::Scheduled => v1::TriggerState::Scheduled,
-        // It has fired, and waits for its next attempt.
+        // The API has no state for a trigger that waits for its next attempt. It counts as fired.
         Outcome::Fired | Outcome::Retrying => v1::TriggerState::Fired,
         Outcome::Completed => v1::TriggerState::Completed,
         Outcome::Cancelled => v1::TriggerState::Cancelled,

@@ -27,7 +27,7 @@ type CallOutcome = Option<Result<Bytes, Error>>;
 #[derive(Default)]
 pub struct CallStream {
     state: Mutex<StreamState>,
-    /// Wakes the writer.
+    /// Wakes the writer: the connection's task, which waits in `next_item`.
     writer_wakeup: Notify,
 }
 
@@ -179,6 +179,7 @@ impl CallStream {
                 state.phase = StreamPhase::Closing;
             }
             state.unsent_calls.clear();
+            // A closing reply has the id of the last call that the other node accepted. Later calls never start.
             for (_, waiter) in state.waiting_callers.extract_if(|id, _| *id > reply.id) {
                 let _ = waiter.caller.send(None);
             }

@@ -1,5 +1,5 @@
-//! The bodies of the requests and responses that have an opcode. Those that are not Protobuf implement [`WireFormat`]
-//! here.
+//! The bodies of the requests and responses between nodes that are identified by an opcode. Those that are not Protobuf
+//! implement [`WireFormat`] here.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -99,7 +99,7 @@ pub struct ReplicaReport {
     pub voters: Vec<u64>,
     #[prost(uint64, repeated, tag = "8")]
     pub learners: Vec<u64>,
-    /// See [`raft::Group::entries_behind`].
+    /// The entries that this replica has yet to apply, while it is catching up. See [`raft::Group::entries_behind`].
     #[prost(uint64, optional, tag = "65")]
     pub entries_behind: Option<u64>,
 }
@@ -123,7 +123,8 @@ pub struct WarningReport {
     pub initial_members: Vec<u64>,
 }
 
-/// A replica count with its version. Ordered from older to newer.
+/// The number of replicas that each partition should have, with `term` and `sequence` as the version of that setting.
+/// Ordered from older to newer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
 pub struct ReplicaCount {
     /// The term of partition 0 in which it was set, or 0 for the count of the bootstrap.
@@ -135,7 +136,7 @@ pub struct ReplicaCount {
     pub replicas: u32,
 }
 
-/// The options from which the initial members calculate the first layout.
+/// The options from which the initial members calculate the first placement of replicas on nodes.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct BootstrapOptions {
     #[prost(string, tag = "1")]
@@ -168,6 +169,7 @@ pub struct NamespaceUse {
     pub count: u64,
 }
 
+/// Partitions' reports about their shares of topics' limits, for the leader of partition 0.
 #[derive(Message)]
 pub struct ShareReportBatch {
     #[prost(message, repeated, tag = "1")]
@@ -177,6 +179,7 @@ pub struct ShareReportBatch {
     pub term: u64,
 }
 
+/// The shares of topics' limits that the leader of partition 0 assigns to partitions.
 #[derive(Message)]
 pub struct AssignmentBatch {
     #[prost(message, repeated, tag = "1")]
@@ -219,8 +222,8 @@ impl WireFormat for PinTable {
 pub struct ClockReport {
     /// Encoded as milliseconds, in eight bytes.
     pub wall_time: Timestamp,
-    /// For each partition that the node leads and that runs canaries (end-to-end test triggers): its number and the age
-    /// of its last canary. Encoded in four bytes each, the age in milliseconds.
+    /// For each partition that the node leads and that runs canaries: its number and the age of its last canary.
+    /// Encoded in four bytes each, the age in milliseconds.
     pub canary_ages: Vec<(u32, Duration)>,
     /// Encoded as a final byte `d`, which is absent if this is false.
     pub drained: bool,

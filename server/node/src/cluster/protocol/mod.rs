@@ -17,7 +17,7 @@ pub use messages::*;
 
 pub(crate) const CLOCK: Opcode<(), ClockReport> = opcode(b'c');
 pub(crate) const WARNINGS: Opcode<(), WarningReport> = opcode(b'h');
-/// Every release answers it, and every connection begins with it.
+/// Requests the feature level of the node's build. Every release answers it, and every connection begins with it.
 pub(crate) const FEATURE_LEVEL: Opcode<(), BuildLevel> = opcode(b'l');
 /// Requests the node's last applied index of each partition.
 pub(crate) const APPLIED_INDEXES: Opcode<(), AppliedIndexes> = opcode(b'a');
@@ -29,6 +29,7 @@ pub const BOOTSTRAP_OPTIONS: Opcode<(), BootstrapOptions> = opcode(b'F');
 pub(crate) const SET_TOPIC: Opcode<PartitionCommand<SetTopic>, ()> = opcode(b't');
 pub(crate) const SET_NAMESPACE: Opcode<PartitionCommand<SetNamespace>, ()> = opcode(b'n');
 pub(crate) const QUOTA_USE: Opcode<QuotaReport, ()> = opcode(b'q');
+/// Sends the pins: the leaders that operators have chosen for partitions.
 pub(crate) const LEADER_PINS: Opcode<PinTable, ()> = opcode(b'p');
 pub(crate) const REPLICA_COUNT: Opcode<ReplicaCount, ()> = opcode(b'R');
 /// Reports on shares of limits, for the leader of partition 0.

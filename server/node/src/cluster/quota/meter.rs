@@ -31,7 +31,7 @@ impl QuotaMeter {
         self.reserved_triggers
     }
 
-    /// Reserves `count` triggers.
+    /// Counts the triggers of a call as reserved until [`Self::release`], because they are not stored yet.
     pub fn reserve(&mut self, count: u64) {
         self.reserved_triggers += count;
     }

@@ -73,6 +73,7 @@ pub(crate) struct QuotaCheck<'a> {
     pub queries: &'a QueryRouter,
     pub clock: &'a Clock,
     pub partitions: &'a [Partition],
+    /// This node's replica of the partition that would get the new triggers.
     pub partition: &'a Replica,
     pub namespace: &'a str,
     pub settings: &'a NamespaceSettings,
@@ -197,7 +198,7 @@ impl QuotaCheck<'_> {
 
     /// Checks a reservation against counts that are newer than it. So of two calls on different nodes, at least one
     /// sees the other. If they conflict, the node with the lower id keeps its reservation, and waits for the other to
-    /// release its own.
+    /// release its own. The outer error is a failure to get the counts.
     async fn confirm_reservation(
         &self,
         usage: &NamespaceUsage,
@@ -209,6 +210,7 @@ impl QuotaCheck<'_> {
             return Ok(Ok(()));
         }
         loop {
+            // The 0 adds no triggers, because those of this call are already reserved.
             let counts = self.recent_counts(usage, Instant::now(), 0).await?;
             let (pending, reserved_with_priority) = {
                 let meter = usage.meter.lock();

@@ -1,4 +1,5 @@
-//! Counts the pending triggers of a namespace in all partitions.
+//! Counts the pending triggers of a namespace in all partitions, for its quota `pending_max`. A *reservation* is the
+//! part of the quota that a call occupies until its command has a reply.
 //!
 //! Near the limit, every call waits until the other leaders have reported their counts and reservations. Further from
 //! the limit, only the replicas on this node are counted for every call. The counts of the other partitions come from
@@ -91,7 +92,7 @@ pub(super) struct PendingCounts {
     by_partition: Vec<PartitionCount>,
     /// Whether the other leaders were asked.
     is_exact: bool,
-    /// The reservations of the nodes with lower ids than this one.
+    /// The reservations of the nodes with lower ids than this one. They have priority over this node's.
     pub reserved_by_lower_nodes: u64,
     /// The reservations of the nodes with higher ids.
     pub reserved_by_higher_nodes: u64,
@@ -100,7 +101,7 @@ pub(super) struct PendingCounts {
 #[derive(Clone, Copy)]
 struct PartitionCount {
     pending: u64,
-    /// Whether the count comes from a complete replica on this node.
+    /// Whether the count comes from a replica on this node that has all its data.
     is_from_local_replica: bool,
 }
 
@@ -162,8 +163,8 @@ impl PendingCounts {
         self.is_exact && self.started_at >= since
     }
 
-    /// Returns whether the counts suffice to decide about the reservations at `since`. `headroom` is the number of
-    /// triggers that the quota allows beyond them.
+    /// Returns whether the counts are recent enough to admit or reject the reservations that existed at `since`.
+    /// `headroom` is the number of triggers that the quota allows beyond those reservations.
     pub fn are_recent_enough(&self, since: Instant, headroom: u64) -> bool {
         if headroom < NEAR_LIMIT_HEADROOM {
             return self.is_exact_since(since);

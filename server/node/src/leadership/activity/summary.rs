@@ -18,13 +18,13 @@ const SPEED_PERIOD_MS: u64 = 50 * 60 * MinuteActivity::MS;
 const ATTEMPTS_TO_SUPERSEDE: u64 = 3;
 /// The number of failures that the retries of one trigger can explain.
 const FAILURES_PER_TRIGGER: u64 = 10;
-/// The run time is that of the latest minutes with at least this many attempts.
+/// The mean run time is taken over the latest minutes that together have at least this many attempts.
 const RUN_TIME_ATTEMPTS: u64 = 1_000;
 /// The number of saturated minutes from which the speed is calculated.
 const SATURATED_MINUTES: usize = 5;
 /// With fewer attempts, the saturated minutes do not show the top speed.
 const SATURATED_ATTEMPTS_MIN: u64 = 8;
-/// The number of the busiest minutes that are kept as reference minutes.
+/// The number of the busiest minutes that are kept beyond the retention; see [`reference_minute_starts`].
 const BUSIEST_MINUTES: usize = 3;
 /// Shorter run times consist mostly of round trips, so a change in them does not show slower handlers.
 const SIGNIFICANT_RUN_MS_MIN: f64 = 100.0;
@@ -36,7 +36,7 @@ pub struct RecentActivity {
     /// The latest attempts that ended, and the sum of their times from dispatch to outcome.
     pub ended_attempts: u64,
     pub total_run_ms: u64,
-    /// The latest completed triggers and failed attempts.
+    /// The latest completed triggers and failed attempts. `completed` is 0 if the topic has since begun to fail.
     pub completed: u64,
     pub failed: u64,
     /// The most frequent error of those attempts, or empty.
@@ -208,7 +208,7 @@ fn measure_speed(
     for minute in minutes {
         let first_ms = minute.first_ms.max(counted_until_ms);
         // Take the smaller of two upper bounds on the busy time. The span from the first to the last attempt includes
-        // idle gaps, and `by_seconds` rounds up to whole seconds.
+        // idle gaps. `busy_seconds` has one bit for each second with an attempt in flight, so it rounds up.
         let by_seconds = minute.start_ms.saturating_sub(first_ms) + u64::from(minute.busy_seconds.count_ones()) * 1_000;
         busy_ms += minute.last_ms.saturating_sub(first_ms).min(by_seconds);
         counted_until_ms = minute.last_ms;

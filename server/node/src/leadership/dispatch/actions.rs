@@ -10,6 +10,8 @@ use super::{DecidedProposal, DispatchLoop, PendingProposals, SessionMessage, Tak
 use crate::error::Error;
 
 impl DispatchLoop {
+    /// Performs one action. If a poll is being served, `polled_work` collects the deliveries of its session instead of
+    /// sending them.
     pub(super) fn perform(&mut self, action: Action, decisions: &mut PendingProposals, taken: Option<&mut TakenWork>) {
         match action {
             // None of the payloads could be decrypted.
@@ -21,6 +23,8 @@ impl DispatchLoop {
                 } else {
                     crate::metrics::record_deliveries(now, &deliveries);
                     if deliveries.iter().any(has_urgent_report) {
+                        // To save log entries, the commit of a success may be deferred until the next entry. That would
+                        // delay the jobs that wait for this one.
                         self.context.proposer.rounds().suspend_deferrals(now);
                     }
                     self.lateness.add(now, &deliveries);
@@ -36,8 +40,9 @@ impl DispatchLoop {
                 self.send_to_session(session, SessionMessage::Deliveries(deliveries));
             }
             // The proposer outlives this dispatcher, so a late command could enter the log in a later term of this
-            // node. These commands are unsafe there: the next dispatcher may have delivered a trigger that this one
-            // withheld, or may use the share that this one gives away.
+            // node. Three kinds are unsafe there, and are dropped once the term has ended. An abort or a withdrawal may
+            // rely on its trigger being undelivered, but the next dispatcher may have delivered it. `SetShare` may give
+            // away a share that the next dispatcher uses.
             Action::Propose { command, .. }
                 if (matches!(command, Kind::Abort(_) | Kind::SetShare(_)) || Withdrawal::is_proposal(&command))
                     && !self.is_in_term() => {}
@@ -71,6 +76,7 @@ impl DispatchLoop {
                     SessionMessage::Extended(ExtendResult { extended: Vec::new(), lost: vec![lease] }),
                 );
             }
+            // `owned` is the number of the topic's shards that the executor now owns.
             Action::Assigned { session, topic, owned, version } => {
                 self.send_to_session(session, SessionMessage::Assigned { topic, owned, version });
             }

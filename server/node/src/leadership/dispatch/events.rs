@@ -1,4 +1,5 @@
-//! Passes the events of streams and calls to the dispatcher, and answers the calls that wait for verdicts.
+//! Passes the events of streams and calls to the dispatcher, and answers the calls that wait for the results of the
+//! outcomes that they reported. A *session* is the dispatcher's state for one executor's stream or poll.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -11,7 +12,7 @@ use tokio::sync::oneshot;
 
 use super::{DispatchContext, DispatchEvent, DispatchLoop, Outbox, RaftRows, SessionMessage, canary};
 
-/// A call without a stream that waits for its verdicts.
+/// A call without a stream that waits for the results of its outcomes, or of its abort.
 pub(super) struct PendingCall {
     /// False for an abort, which the metrics of outcomes do not count.
     is_report: bool,
@@ -61,6 +62,7 @@ impl DispatchLoop {
                 if *executor == *domain::triggers::INTERNAL_TOPIC {
                     self.withdraw_payments(&outcomes)?;
                 }
+                // `true`: an executor with a stream can always wait for the results.
                 self.decide_commit_deferral(now, Origin::Session(session), &outcomes, true)?;
                 self.driver.dispatcher.report_outcomes(now, Origin::Session(session), &executor, outcomes);
             }
@@ -126,7 +128,7 @@ impl DispatchLoop {
         }
     }
 
-    /// Takes the outcomes of an executor without a stream. `reply` receives the verdicts when all are known.
+    /// Takes the outcomes of an executor without a stream. `reply` receives their results when all are known.
     fn report_by_call(
         &mut self,
         now: Now,
@@ -151,7 +153,7 @@ impl DispatchLoop {
     }
 
     /// Decides whether the outcomes that are about to be reported wait for the node's next entry. That saves a log
-    /// write. `can_wait` is false if the executor needs its verdicts at once.
+    /// write. `can_wait` is false if the executor needs their results at once.
     fn decide_commit_deferral(
         &mut self,
         now: Now,
@@ -193,7 +195,7 @@ impl DispatchLoop {
         Origin::Call(self.last_call_number)
     }
 
-    /// Collects verdicts for a call, and responds when it has all of them.
+    /// Collects the results for a call, and responds when it has all of them.
     pub(super) fn add_call_results(&mut self, number: u64, results: Vec<OutcomeResult>) {
         if self.pending_calls.get(&number).is_none_or(|call| call.is_report) {
             crate::metrics::record_outcomes(&results);

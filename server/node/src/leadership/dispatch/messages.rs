@@ -20,9 +20,9 @@ use crate::error::Error;
 #[derive(Debug)]
 pub enum SessionMessage {
     Deliveries(Vec<Delivery>),
-    /// The verdicts on outcomes that the executor reported.
+    /// The leader's decisions on outcomes that the executor reported.
     Results(Vec<OutcomeResult>),
-    /// The session's share of a topic's shards.
+    /// The session now owns another set of a topic's shards.
     Assigned {
         topic: Arc<str>,
         /// The number of shards.
@@ -67,7 +67,8 @@ pub enum DispatchEvent {
     Extend {
         session: SessionId,
         leases: Vec<HeldLease>,
-        /// The handlers of these leases have not started before now.
+        /// The handlers have not started before now, so their maximum run time counts from now. If false, the
+        /// extension claims the offers among the leases.
         not_started: bool,
     },
     /// Extends the leases of an executor that has no stream.
@@ -77,15 +78,16 @@ pub enum DispatchEvent {
         namespace: Arc<str>,
         /// Leases of this term or an earlier one.
         leases: Vec<HeldLease>,
-        /// The handlers of these leases have not started before now.
+        /// The handlers have not started before now, so their maximum run time counts from now. If false, the
+        /// extension claims the offers among the leases.
         not_started: bool,
         reply: oneshot::Sender<ExtendResult>,
     },
     /// A polling worker made a call, which may not have reached this partition.
     PollerSeen(PollerName, PollerActivity),
-    /// Waits for a change in the readiness of topics, and reports the workers that poll them.
+    /// Waits for a change in whether topics have deliverable work, and reports the workers that poll them.
     AwaitReadiness(ReadinessWaiter, Vec<PollingWorker>),
-    /// An executor reports outcomes on its stream.
+    /// The executor with this name reports outcomes on its stream.
     Report(SessionId, Arc<str>, Vec<Outcome>),
     /// An executor reports outcomes without a stream.
     ReportByCall {
@@ -93,7 +95,7 @@ pub enum DispatchEvent {
         outcomes: Vec<Outcome>,
         /// Whether its workers are so idle that a later response delays no job.
         can_wait: bool,
-        /// The verdicts, in any order.
+        /// Receives the decision on each outcome, in any order.
         reply: oneshot::Sender<Vec<OutcomeResult>>,
     },
     /// A caller aborts a trigger.
@@ -108,7 +110,8 @@ pub enum DispatchEvent {
     Status(oneshot::Sender<DispatchStatus>),
     /// Requests figures for the history of topics.
     Activity(ActivityRequest),
-    /// Requests `all` reports on the shares of topic limits at once, or else the next ones that change.
+    /// Requests reports on this partition's shares of topic limits. With `all`, the reply comes at once and has every
+    /// report. Otherwise it has the next reports that change.
     ShareReports { all: bool, reply: oneshot::Sender<ShareReports> },
     /// The coordinator changes shares of topic limits.
     ShareAssignments(Vec<Assignment>),
@@ -122,7 +125,7 @@ pub enum DispatchEvent {
 
 /// A request for the figures that a dispatcher keeps about its topics.
 pub enum ActivityRequest {
-    /// Takes the minutes that were counted since the last request.
+    /// Takes each topic's per-minute counts since the last request.
     TakeActivity(oneshot::Sender<Vec<(Arc<Topic>, Vec<MinuteActivity>)>>),
     /// Takes the topics with triggers that are in flight or have become due, each with its number in flight.
     TakeDueTopics(oneshot::Sender<BTreeMap<TopicId, u64>>),

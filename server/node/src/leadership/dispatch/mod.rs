@@ -84,7 +84,7 @@ pub struct DispatchContext {
     pub default_lateness_target: Duration,
     pub late_triggers: LateTriggers,
     pub activity: ActivityHistory,
-    /// Decrypts sealed payloads.
+    /// Decrypts the payloads of deliveries.
     pub keyring: Keyring,
 }
 
@@ -92,14 +92,14 @@ pub struct DispatchContext {
 struct DispatchLoop {
     context: DispatchContext,
     handle: DispatcherHandle,
+    /// Wraps the dispatcher, and passes it applied entries and the results of its proposals.
     driver: Driver,
     /// Whether the dispatcher has more to do without an event.
     has_more_work: bool,
     /// The origin of the driver's monotonic clock.
     started_at: Instant,
     outboxes: HashMap<SessionId, Outbox>,
-    /// The session that completes canaries, the triggers with which the cluster tests itself. The metrics of other
-    /// triggers leave it out.
+    /// The session that completes canaries. The metrics of other triggers leave it out.
     canary_session: Option<SessionId>,
     pending_calls: HashMap<u64, events::PendingCall>,
     last_call_number: u64,
@@ -117,7 +117,8 @@ struct DispatchLoop {
     work_requests: Vec<(Hello, oneshot::Sender<TakenWork>)>,
     /// The number of calls that have renewed a lease without a stream.
     renewals: u64,
-    /// On a virtual clock: lanes that the grace period held back at their last poll, and until when that is certain.
+    /// On a virtual clock: lanes that were held back at their last poll, and until when that is certain. They wait for
+    /// the grace period, in which executors report their leases to a new leader.
     lanes_in_grace: HashMap<LaneId, Uptime>,
     /// Status requests. They are answered after dispatching, so that causes and timers are current.
     status_requests: Vec<oneshot::Sender<DispatchStatus>>,
@@ -131,14 +132,16 @@ impl DispatchLoop {
             late_bound: duration_to_delay(context.late_bound),
             lateness_excluded_namespace: Some(canary::NAMESPACE.into()),
             partition: context.partition,
-            // The first leader has no leases to wait for. On a standing virtual clock, that wait would never end.
+            // The first leader has no earlier leases to wait for. On a virtual clock that stands still, that wait would
+            // never end.
             grace: if context.term.watermark == Timestamp::MIN { Delay::ZERO } else { Config::default().grace },
             concurrency_key_grace: if context.clock.node_clock().is_virtual() {
                 Delay::ZERO
             } else {
                 duration_to_delay(timeouts::DISCONNECT_DETECTION_MAX)
             },
-            // The rows of one poll are encoded afterwards, and should still be in the processor's cache.
+            // Limits one call of the dispatcher's `poll`. Its rows are encoded afterwards, and should still be in the
+            // processor's cache.
             poll_rows_max: 1_024,
             ..Config::default()
         };
@@ -168,6 +171,8 @@ impl DispatchLoop {
         }
     }
 
+    /// Runs until it is stopped or fails, and then ends all sessions. `stopped` receives the new leader, if it is
+    /// known.
     async fn run(mut self, inbox: mpsc::Receiver<DispatchEvent>, mut stopped: oneshot::Receiver<Option<String>>) {
         let ended = tokio::select! {
             biased;
@@ -180,7 +185,8 @@ impl DispatchLoop {
                 tracing::error!(partition = self.context.partition, %error, "the dispatcher stopped");
                 (error, Err(()))
             }
-            // The dispatcher of the next term may already have taken over the feed.
+            // The error is expected: the dispatcher of the next term may have taken over the channel of applied
+            // entries.
             Err(_) => (TERM_OVER.to_owned(), stopped.await.map_err(drop)),
             Ok(leader) => (TERM_OVER.to_owned(), leader.map_err(drop)),
         };
@@ -248,7 +254,8 @@ impl DispatchLoop {
         }
     }
 
-    /// Delivers to streams, and then to polls. Returns when the readiness of polled topics changes without an event.
+    /// Delivers to streams, and then to polls. Returns the time at which the readiness of polled topics will change
+    /// without an event, if any.
     fn serve_executors(&mut self, decisions: &mut PendingProposals) -> Result<Option<Uptime>, StoreError> {
         self.dispatch(decisions, None)?;
         for (hello, reply) in
@@ -307,6 +314,7 @@ impl DispatchLoop {
         now(&self.context.clock)
     }
 
+    /// Collects the dispatcher's next actions in `actions`. Returns whether it has more work.
     fn poll_dispatcher(&mut self) -> Result<bool, StoreError> {
         let store = self.store()?;
         // Close disconnected sessions first, including those that sent no `Close` event.

@@ -7,8 +7,8 @@ use tokio::sync::mpsc;
 
 use super::SessionMessage;
 
-/// The limit of unread deliveries, verdicts and leases. It is several times what an executor may hold at once, and
-/// stops an executor that keeps requesting work but never reads.
+/// The limit of unread items: deliveries, results of reports, and responses to lease extensions. It is several times
+/// what an executor may hold at once, and stops an executor that keeps requesting work but never reads.
 const UNREAD_MAX: usize = 262_144;
 
 /// The dispatcher's end of the queue.

@@ -1,4 +1,5 @@
-//! Remembers workers that poll. The dispatcher knows them only while they take work.
+//! Remembers *workers* that poll: executors that fetch work with single calls instead of a stream. The dispatcher knows
+//! them only during such a call, so between polls their topics would seem to have no executor.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -101,6 +102,7 @@ impl Pollers {
         match activity {
             PollerActivity::Poll(topics) => {
                 self.mark_served(now, &name.namespace, &topics);
+                // 0 keeps the known number of handlers.
                 self.record_poll(now, name, &topics, 0);
             }
             PollerActivity::Renewal(topic) => {
@@ -143,7 +145,9 @@ impl Pollers {
         }
     }
 
-    /// Returns the serial number of the last retry that a worker has caused, or 0 if there is none.
+    /// Returns the serial number of the last retry that a worker has caused, or 0 if there is none. While retries wait,
+    /// the worker with the lowest number is served first, so that a job does not return to the worker on which it has
+    /// just failed.
     pub fn last_retry(&self, namespace: &Arc<str>, executor: &Arc<str>) -> u64 {
         let name = PollerName { namespace: namespace.clone(), executor: executor.clone() };
         self.workers.get(&name).map_or(0, |poller| poller.last_retry)
@@ -185,7 +189,7 @@ impl Pollers {
             .sum()
     }
 
-    /// Forgets rows that a stream has received. A polling worker may have released them.
+    /// Forgets rows that were delivered on a stream. A polling worker may have had them before, and handed them back.
     pub fn forget_deliveries(&mut self, deliveries: &[Delivery]) {
         if !self.worker_by_row.is_empty() {
             deliveries
@@ -194,7 +198,7 @@ impl Pollers {
         }
     }
 
-    /// Records deliveries to a worker. `is_held` returns whether a row is still in flight.
+    /// Records deliveries to a worker.
     pub fn record_deliveries(
         &mut self,
         name: &PollerName,

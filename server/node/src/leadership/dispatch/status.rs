@@ -1,4 +1,6 @@
 //! The dispatcher's report on its state, for status calls, metrics and the virtual clock.
+//!
+//! In the *grace period* at the start of a term, a new leader waits for executors to report their leases.
 
 use std::cell::LazyCell;
 use std::collections::HashSet;
@@ -52,7 +54,8 @@ impl DispatchLoop {
         self.pollers.prune(|lane, position| self.driver.dispatcher.has_lease(lane, position));
         self.pollers
             .add_to_status(&mut status, Instant::now(), |namespace, topic| topic_names.contains(&(namespace, topic)));
-        // Between two polls, the dispatcher does not know that work would wait for a limit anyway.
+        // Between two polls, a worker has no credit. If a rate or concurrency limit would hold the work back anyway,
+        // report that limit as the cause.
         for lane in status.lanes.iter_mut().filter(|lane| lane.wait_cause == Some(WaitCause::NoCredit)) {
             if let Some((cause, until)) = self.driver.dispatcher.reached_limit(now.uptime, lane.lane.topic()) {
                 lane.wait_cause = Some(cause);
@@ -71,7 +74,8 @@ impl DispatchLoop {
         }
     }
 
-    /// Answers the requests for reports on shares. One for changes waits until there are some.
+    /// Answers the requests for reports on shares. A request for `all` reports is answered at once. Any other waits
+    /// until a report has changed.
     pub(super) fn report_shares(&mut self) {
         let dispatcher = &mut self.driver.dispatcher;
         for (all, reply) in std::mem::take(&mut self.share_requests) {
@@ -90,7 +94,7 @@ impl DispatchLoop {
     pub(super) fn answer_activity(&mut self, request: ActivityRequest) {
         let dispatcher = &mut self.driver.dispatcher;
         match request {
-            // The caller records the minutes, so that this thread does not wait for the history's lock.
+            // The caller adds the per-minute figures to the history, so that this thread does not wait for its lock.
             ActivityRequest::TakeActivity(reply) => {
                 let mut activity = dispatcher.take_activity();
                 for (topic, minutes) in &mut activity {

@@ -1,4 +1,4 @@
-//! Leases the waiting work of a partition to one poll, in one step.
+//! Leases the waiting work of a partition to one *poll*: an executor's single call for work, as opposed to a stream.
 
 use std::time::Instant;
 
@@ -39,7 +39,8 @@ impl Drop for TakenWork {
 }
 
 impl DispatchLoop {
-    /// Opens a session for the poll, dispatches once, and closes it. Dispatch to the streams before calling this.
+    /// Opens a session for the poll, dispatches once, and closes it. `hello` names the poll's executor, topics and
+    /// limits. Dispatch to the streams before calling this.
     pub(super) fn take_work(
         &mut self,
         mut hello: Hello,
@@ -53,13 +54,14 @@ impl DispatchLoop {
         let mut work =
             TakenWork { partition: self.context.partition, deliveries: Vec::new(), session, return_to: None };
         self.dispatch(decisions, Some(&mut work))?;
+        // Note the lanes that a new leader's grace period holds back. The dispatcher forgets them when the poll ends.
         self.remember_lanes_in_grace();
         self.driver.dispatcher.close_session(session);
         self.pollers.record_deliveries(&name, &work.deliveries, |lane, position| {
             self.driver.dispatcher.has_lease(lane, position)
         });
         work.return_to = (!work.deliveries.is_empty()).then(|| self.handle.clone());
-        // The poll's shards have returned to the streams.
+        // The poll's shards belong to the streams again, so dispatch to those. `None`: no poll collects deliveries.
         self.dispatch(decisions, None)?;
         Ok(work)
     }

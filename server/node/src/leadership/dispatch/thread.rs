@@ -10,6 +10,7 @@ const EVENTS_MAX: usize = 1_024;
 /// A running dispatcher. Dropping it stops it.
 pub struct DispatcherThread {
     handle: DispatcherHandle,
+    /// Stops the dispatcher, and carries the address of the new leader if it is known.
     stop: oneshot::Sender<Option<String>>,
     /// Closed when the thread has ended.
     ended: oneshot::Receiver<()>,

@@ -12,7 +12,7 @@ use crate::security::payload_keys::Keyring;
 
 /// The executor name in the receipts of such dead letters.
 const EXECUTOR: &str = "bosingakd";
-/// Calls are numbered from 1, so these verdicts go to no caller.
+/// The dispatcher answers each reported outcome to its origin. Calls are numbered from 1, so these answers go nowhere.
 const NO_CALLER: Origin = Origin::Call(0);
 /// The number of the field `payload` of a [`Trigger`].
 const PAYLOAD_FIELD: u32 = 2;
@@ -78,5 +78,6 @@ fn failed_outcome(Delivery { topic, row, token, .. }: &Delivery, part_name: &str
     let error = format!("{part_name} is sealed, and the leader's {namespace}.key is missing or holds another key");
     let lease =
         HeldLease { namespace, id: row.id.clone(), generation, token: *token, attempt: row.attempt, progress: None };
+    // `sequence` is only echoed in the answer.
     Outcome { sequence: 0, lease, result: WorkResult::Fail { error } }
 }

@@ -1,6 +1,8 @@
 //! Hands new work to a poll that waits on this node, and reports the readiness of the remaining work to all nodes.
 //!
-//! The **readiness** of some topics states whether a poll for them would find work in this partition.
+//! A **poll** is a worker's single call for work, as opposed to a stream. The **readiness** of some topics states
+//! whether a poll for them would find work in this partition. A **waiter** is a node's request to learn when that
+//! changes.
 //!
 //! A retry should not return to a broken worker. So it goes to the worker that has caused no retry for the longest
 //! time. If that one does not wait here, the polls of this node **yield**: the other waiters get a head start.
@@ -106,10 +108,13 @@ impl DispatchLoop {
         if !self.driver.dispatcher.has_waiting_retries(namespace, topics) {
             return polls.pop();
         }
+        // A worker's rank is the serial number of the last retry that it caused. While the polls may yield, only the
+        // lowest rank of all connected workers qualifies.
         let rank_max = self.pollers.oldest_last_retry(Instant::now(), namespace, topics).filter(|_| may_yield);
         polls.pop_lowest(|hello| self.pollers.last_retry(namespace, &hello.executor), rank_max.unwrap_or(u64::MAX))
     }
 
+    /// Returns the readiness of a waiter's topics, and when it may change without an event.
     fn readiness_for(&mut self, waiter: &ReadinessWaiter) -> (Readiness, Option<Uptime>) {
         self.driver.dispatcher.record_waiting_polls(self.now().uptime, &waiter.namespace, &waiter.topics)
     }

@@ -1,4 +1,7 @@
 //! The queue in which the polls of one node wait for one set of topics.
+//!
+//! A *poll* is an executor's single call for work, as opposed to a stream. Its [`Hello`] names the executor, its topics
+//! and its limits.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,7 +28,7 @@ pub struct WaitingPolls(Mutex<PollQueue>);
 
 #[derive(Default)]
 struct PollQueue {
-    /// Each poll with the start of its wait.
+    /// Each poll with the start of its wait, by its number in the order of arrival.
     polls: BTreeMap<u64, (WaitingPoll, Instant)>,
     last_number: u64,
 }

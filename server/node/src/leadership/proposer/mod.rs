@@ -53,7 +53,8 @@ struct Shared {
 struct ProposerState {
     queue: Queue<ReplyTo>,
     role: PartitionRole,
-    /// Why the leader distrusts its clock. While it is set, commands with a relative due time are rejected.
+    /// Why the leader distrusts its clock, and *holds* the partition's time back. While it is set, commands with a
+    /// relative due time are rejected.
     clock_hold_reason: Option<String>,
     /// The timestamp of the last entry of this term.
     last_timestamp: Timestamp,
@@ -83,8 +84,8 @@ pub struct TermContext<'a> {
     pub find_missed_pauses: &'a FindMissedPauses,
 }
 
-/// Finds the pauses that a partition has missed while it had no working leader. They must apply before its time
-/// advances, or paused triggers would fire.
+/// Returns the commands for the pauses of topics and namespaces that a partition has missed while it had no working
+/// leader. They must apply before its time advances, or paused triggers would fire.
 ///
 /// The argument is true at the start of a term. Within a term, the result is `None` unless the node's process has just
 /// resumed after it was frozen.
@@ -289,6 +290,7 @@ impl Proposer {
             tokio::select! {
                 () = time_needs_entry => {
                     let batch = self.0.state.lock().queue.take_batch(rounds.now());
+                    // An entry is written anyway, so the deferred commands of all partitions need not wait any longer.
                     rounds.end_deferral();
                     if batch.is_empty() {
                         crate::metrics::increment(crate::metrics::EMPTY_ENTRIES);

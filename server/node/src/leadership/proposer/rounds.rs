@@ -26,8 +26,8 @@ pub struct SharedRounds {
 }
 
 impl SharedRounds {
-    /// Runs the rounds until `runtime` ends. It should be that of the Raft cores, so that all entries of a round reach
-    /// them before the first is sent.
+    /// Runs the rounds until `runtime` ends. It should be the runtime of the Raft groups' main tasks, so that all
+    /// entries of a round reach their groups before the first is sent.
     pub fn start(runtime: &Handle) -> Arc<SharedRounds> {
         let state = Mutex::new(leader::rounds::Rounds::new(BUSY_ROUND_CALLS));
         let rounds =
@@ -51,7 +51,7 @@ impl SharedRounds {
         crate::time::clock::sleep_until_or_forever(at.map(|at| self.started_at + at)).await;
     }
 
-    /// Records that a call was queued, and adds the `joining` proposer to the next round.
+    /// Records that a call was queued, and adds the `joining` proposer, if there is one, to the next round.
     pub(super) fn record_call_queued(&self, joining: Option<&Proposer>) {
         self.update_and_wake(|rounds, now| {
             rounds.record_call_queued(now);
@@ -64,6 +64,7 @@ impl SharedRounds {
         self.update_and_wake(|rounds, _| rounds.join(proposer.clone()));
     }
 
+    /// Records when a partition will propose its next entry to fire triggers. Deferred successes can wait for it.
     pub(super) fn expect_firing(&self, partition: u32, at: Timestamp) {
         self.state.lock().expect_firing(partition, at);
     }

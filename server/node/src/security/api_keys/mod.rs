@@ -76,7 +76,8 @@ struct KeyFile {
 }
 
 impl KeyFile {
-    /// Ends the streams of keys that had more rights in `old`. Other streams continue.
+    /// Ends the streams of keys that had more rights in `old`. Other streams continue, including those between nodes.
+    /// The forwarding stream checks its node secret itself (see `rpc::forwarded`).
     fn revoke_reduced_keys(&mut self, old: &KeyFile) {
         for (id, old) in &old.keys {
             match self.keys.get_mut(id) {
@@ -173,7 +174,8 @@ impl ApiKeys {
         }
     }
 
-    /// Identifies the caller by its `authorization` header. Without a keys file, every caller is anonymous.
+    /// Identifies the caller by its `authorization` header, comparing secrets in constant time. Without a keys file,
+    /// every caller is anonymous.
     pub fn identify_caller(&self, authorization: Option<&[u8]>) -> Result<CallerIdentity, Error> {
         let Some(file) = self.current_file() else { return Ok(CallerIdentity::Anonymous) };
         let unauthenticated = |why| Error::Unauthenticated { why };

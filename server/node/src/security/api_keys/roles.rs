@@ -62,7 +62,7 @@ pub fn is_role_declared(role: &str, path: &str) -> bool {
     CALLS.iter().any(|call| call.path == path && call.roles.contains(&role))
 }
 
-/// Returns whether a session token may call a method.
+/// Returns whether a signed-in end user, who has a session token, may call a method.
 pub fn allows_session_token(path: &str) -> bool {
     is_role_declared("user", path)
         || matches!(path.rsplit('/').next(), Some("WatchGift" | "WatchOrder" | "WatchPlace" | "Leaders"))

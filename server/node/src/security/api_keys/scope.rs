@@ -1,4 +1,4 @@
-//! The namespaces and topics that a key is limited to.
+//! The namespaces and topics that an API key is limited to.
 
 use super::Role;
 use crate::validate::Violations;
@@ -12,7 +12,7 @@ pub struct KeyScope {
 }
 
 impl KeyScope {
-    /// Validates the fields of a key's entry. An error begins with the name of the field.
+    /// Validates the fields of a key's entry in the keys file. An error begins with the name of the field.
     pub(super) fn new(
         role: Role,
         namespaces: Option<Vec<String>>,

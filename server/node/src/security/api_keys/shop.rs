@@ -1,4 +1,4 @@
-//! Keys of the role `shop`, and their binding to one shop.
+//! API keys of the role `shop`. Such a key can be *bound* to one shop, and then acts only in that shop's name.
 
 use domain::sale::ShopKey;
 

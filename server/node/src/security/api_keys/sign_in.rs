@@ -33,7 +33,8 @@ fn signer(node_secret: &str, key: &ApiKey, text: &str) -> Option<Hmac<Sha256>> {
     let topics = key.scope.topics.join(",");
     let hash = hex::encode(key.secret_hash);
     let mut signed_parts = vec!["bosingak sign-in", key.id, &hash, key.role.name(), &namespaces, &topics];
-    // A node that still has the key without its denials must not accept the sign-in.
+    // The denied rights are signed too. A node whose key file does not deny them yet then rejects the sign-in, instead
+    // of granting those rights.
     signed_parts.extend(key.denied_rights.iter().map(|right| right.name()));
     signed_parts.push(text);
     Some(Hmac::<Sha256>::new_from_slice(node_secret.as_bytes()).ok()?.chain_update(signed_parts.join("\n")))

@@ -44,7 +44,8 @@ impl Keyring {
         Ok(Keyring(Arc::new(Shared { directory: directory.map(Path::to_owned), cached: Mutex::default() })))
     }
 
-    /// Returns the key of a namespace, whose name must already be validated. A new file is found at once.
+    /// Returns the key of a namespace, whose name must already be validated. A missing key is not cached, so a new file
+    /// is found at once.
     pub fn key(&self, namespace: &str) -> Result<PayloadKey, PayloadKeyError> {
         let cached = self.0.cached.lock().get(namespace).map(|cached| cached.key.clone());
         cached.map_or_else(|| self.reload_key(namespace), Ok)

@@ -111,6 +111,7 @@ impl NodeTlsConfigs {
             Ok::<_, Error>(TlsAcceptor::from(Arc::new(config)))
         };
         Ok(NodeTlsConfigs {
+            // The peer port never presents the public certificate.
             peer_acceptor: acceptor(peer_verifier, None)?,
             client_acceptor: acceptor(client_verifier, public)?,
             connector: Connector::new(Some(ca), Some(own))?,

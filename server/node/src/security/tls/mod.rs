@@ -71,7 +71,8 @@ impl Tls {
         self.poll_files();
     }
 
-    /// Reads the files. A change takes effect when two calls in a row have seen it.
+    /// Reads the files. A change takes effect when two calls in a row have seen it, because a certificate and its key
+    /// are replaced one after the other.
     pub(crate) fn poll_files(&self) {
         self.certificates.iter().for_each(Certificates::reload);
     }

@@ -8,7 +8,8 @@ use tls::{Error, Pem};
 
 type Build<T> = Box<dyn Fn(&[Pem]) -> Result<T, Error> + Send + Sync>;
 
-/// The value and its files. Contents are compared, because copies and links may keep a file's modification time.
+/// The value and its files. Changes are detected by content, because a file that is replaced by a copy or a symbolic
+/// link may keep its modification time.
 pub(super) struct WatchedFiles<T> {
     files: Vec<(&'static str, PathBuf)>,
     build: Build<T>,
@@ -45,8 +46,8 @@ impl<T> WatchedFiles<T> {
         self.state.lock().error.clone()
     }
 
-    /// Reads the files. A change takes effect only when it is seen twice, because the files of a pair are copied one
-    /// after the other.
+    /// Reads the files. A change takes effect only when two calls in a row see it, because a certificate and its key
+    /// are replaced one after the other.
     pub fn reload(&self) {
         let contents = read(&self.files);
         let mut state = self.state.lock();

@@ -181,6 +181,7 @@ pub fn reason_of_status_message(status: &pb::Status) -> Option<String> {
 
 /// Returns the message of a business rejection, followed by the timestamps in its details.
 fn domain_rejection_text(refusal: &domain::Refusal) -> String {
+    // A detail is either a timestamp (`at`) or, if that is 0, a text.
     let timestamps = refusal.details.iter().filter(|detail| detail.at != 0);
     timestamps.fold(refusal.to_string(), |text, detail| format!("{text}, {} {}", detail.name, format_detail(detail)))
 }
@@ -193,6 +194,7 @@ fn format_detail(detail: &domain::Detail) -> String {
     }
 }
 
+/// Adds the details of a business's rejection, and returns its public reason.
 fn describe_domain_rejection(refusal: domain::Refusal, details: &mut ErrorDetails) -> Reason {
     use domain::Reason as DomainReason;
     let add_states = |details: &mut ErrorDetails| {
@@ -237,6 +239,7 @@ fn describe_domain_rejection(refusal: domain::Refusal, details: &mut ErrorDetail
             details.add_metadata("locked_until_ms", refusal.locked_until);
             Reason::TerminalLocked
         }
+        // The business has given the public reason by its name, such as `WRONG_STATE`.
         DomainReason::Named => {
             refusal.details.iter().for_each(|detail| details.add_metadata(&detail.name, format_detail(detail)));
             let known = REASONS.iter().find(|(_, text, ..)| *text == refusal.reason_name);
@@ -246,6 +249,7 @@ fn describe_domain_rejection(refusal: domain::Refusal, details: &mut ErrorDetail
     }
 }
 
+/// Adds the details of the scheduler's rejection, and returns its public reason.
 fn describe_rejection(partition: u32, refusal: Refusal, details: &mut ErrorDetails) -> Reason {
     let mut with_receipt = |receipt: &Receipt, reason| {
         details.push("bosingak.v1.Receipt", &wire::receipt_to_proto(partition, receipt));
@@ -290,6 +294,7 @@ fn describe_rejection(partition: u32, refusal: Refusal, details: &mut ErrorDetai
             Reason::InvalidField
         }
         Refusal::Link { id, problem } => describe_link_problem(&id, problem, details),
+        // One operation of a `Transact` was rejected.
         Refusal::Operation { index, refusal } => {
             details.add_metadata("operation", index);
             details.field_prefix = format!("operations[{index}].");
@@ -299,7 +304,8 @@ fn describe_rejection(partition: u32, refusal: Refusal, details: &mut ErrorDetai
     }
 }
 
-/// `what` and `id` show that the error concerns a dependency or a parent, and not the trigger of the request.
+/// Adds the metadata `what` and `id`, which show that the error concerns a dependency or a parent, and not the trigger
+/// of the request. Returns the public reason.
 fn describe_link_problem(id: &str, problem: LinkProblem, details: &mut ErrorDetails) -> Reason {
     let (what, reason, max) = match problem {
         LinkProblem::UnknownDependency => ("dependency", Reason::NotFound, None),
