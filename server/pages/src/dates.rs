@@ -45,7 +45,7 @@ pub(crate) fn days_left(now: Timestamp, expires_at: Timestamp, zone: &TimeZone) 
 fn format_in_zones(time: Timestamp, zone: &TimeZone, language: Language, is_deadline: bool) -> Vec<FormattedTime> {
     // The time zone database is bundled, so this lookup does not fail.
     let korea = TimeZone::get(KOREA_ZONE).unwrap_or_else(|_| TimeZone::fixed(jiff::tz::offset(9)));
-    // ROK is an alias of Asia/Seoul, so show only one of them.
+    // A recipient in Korea sees the time only once.
     let mut zones = vec![zone.clone(), korea.clone()];
     if is_korea(zone) {
         zones.remove(0);
@@ -63,6 +63,7 @@ fn format_in_zone(time: Timestamp, zone: TimeZone, language: Language, is_deadli
     }
 }
 
+/// `ROK` is an alias of `Asia/Seoul`.
 fn is_korea(zone: &TimeZone) -> bool {
     matches!(zone.iana_name(), Some(KOREA_ZONE | "ROK"))
 }

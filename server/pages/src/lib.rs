@@ -13,7 +13,8 @@
 //!   against forged requests.
 //! - A POST that changes something returns a 303 to [`paths::gift_url`] ([`redirect_to_gift`]), so that a reload does
 //!   not repeat it.
-//! - All headers of a [`Page`] are sent unchanged. Without them, a code could end up in a cache or a frame.
+//! - All headers of a [`Page`] are sent unchanged. Without them, a gift's redemption code could end up in a cache, or
+//!   in a frame of another site.
 //!
 //! # Why the style sheet is inline
 //!

@@ -24,7 +24,7 @@ pub const TRANSFER: &str = "/g/{token}/transfer";
 /// The target of the confirmation form.
 pub const CONFIRM: &str = "/g/{token}/transfer/confirm";
 
-/// Form field: the nonce the page was rendered with.
+/// Form field: the nonce, a single-use value with which the page was rendered.
 pub const NONCE_FIELD: &str = "nonce";
 /// Form field: name of the new recipient.
 pub const NAME_FIELD: &str = "name";

@@ -1,4 +1,7 @@
-//! Renders views: validates them, selects the texts, and fills in the templates.
+//! Renders the pages that a gift's recipient sees: validates a *view*, which is the data of one page, selects the
+//! texts, and fills in the templates.
+//!
+//! A `Frame` has the parts that all pages share. Its `"gift"`, `"form"` or `"over"` is the CSS class of the body.
 
 use askama::Template;
 use input::number::grouped;
@@ -131,6 +134,7 @@ pub fn redirect_to_gift(base: &str, token: &str, language: Language) -> Result<P
 
 // ---- gift states ----
 
+/// Renders a gift that was sent, and that its recipient has not accepted yet.
 fn arrived_page(view: &GiftView, zone: &TimeZone, expires_at: Timestamp) -> Result<Page, Error> {
     let frame = gift_frame(view);
     let texts = frame.texts;
@@ -271,7 +275,7 @@ fn error_text(error: FieldError, texts: &'static Texts) -> String {
     }
 }
 
-/// Renders a template and adds the headers.
+/// Renders a template and adds the headers. The content security policy allows the origin of the product's image.
 fn render_page(
     status: u16,
     language: Language,

@@ -1,4 +1,6 @@
-//! The data of the templates. Templates escape everything that they print, except the style sheet.
+//! The data of the templates of a gift's pages. Templates escape everything that they print, except the style sheet.
+//!
+//! A `nonce` is the single-use value that protects a page's forms.
 
 use askama::Template;
 
@@ -20,7 +22,7 @@ pub(crate) struct Frame<'a> {
     pub preview: LinkPreview<'a>,
     /// The link to the other language, if the page has its own URL.
     pub language_switch: Option<LanguageSwitch>,
-    /// Whether to show the warning not to share the link.
+    /// Whether to show the warning not to share the gift's secret URL.
     pub warns_against_sharing: bool,
 }
 
@@ -52,6 +54,7 @@ impl<'a> Frame<'a> {
     /// Creates a frame with a generic preview that reveals nothing about the gift.
     pub fn new(seller: &'a str, language: Language, body_class: &'static str, title: String) -> Self {
         let texts = Texts::of(language);
+        // The texts for an ended gift are generic: "A gift" and "The page of a gift".
         let preview =
             LinkPreview { title: texts.title_ended.into(), description: texts.preview_ended.into(), image: None };
         Self {
@@ -71,6 +74,7 @@ impl<'a> Frame<'a> {
     }
 }
 
+/// The page of a gift that its recipient has not accepted yet.
 #[derive(Template)]
 #[template(path = "arrived.html")]
 pub(crate) struct ArrivedPage<'a> {
@@ -87,6 +91,7 @@ pub(crate) struct ArrivedPage<'a> {
     pub deadline: Vec<FormattedTime>,
 }
 
+/// The page of an accepted gift, with the code that a shop redeems.
 #[derive(Template)]
 #[template(path = "accepted.html")]
 pub(crate) struct AcceptedPage<'a> {
@@ -104,6 +109,7 @@ pub(crate) struct AcceptedPage<'a> {
     pub deadline: Vec<FormattedTime>,
 }
 
+/// The form with which the holder transfers the gift to another person.
 #[derive(Template)]
 #[template(path = "transfer.html")]
 pub(crate) struct TransferPage<'a> {
@@ -136,6 +142,7 @@ pub(crate) struct FormField<'a> {
     pub errors: Vec<String>,
 }
 
+/// The page that asks the holder to confirm a transfer.
 #[derive(Template)]
 #[template(path = "confirm.html")]
 pub(crate) struct ConfirmPage<'a> {

@@ -1,4 +1,4 @@
-//! English.
+//! The English texts of the recipient's gift page.
 
 pub(super) static TEXTS: super::Texts = super::Texts {
     language: "English",

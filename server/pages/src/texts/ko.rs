@@ -1,4 +1,4 @@
-//! Korean.
+//! The Korean texts of the gift pages. `en.rs` has the same texts in English.
 
 pub(super) static TEXTS: super::Texts = super::Texts {
     language: "한국어",

@@ -44,7 +44,7 @@ texts! {
     accept_hint,
     accept_by,
 
-    /// A gift that can be used.
+    /// A gift that can be used. `bars` and `qr` describe the images of its code, and `won` formats an amount of money.
     accepted,
     accepted_from,
     accepted_unnamed,
