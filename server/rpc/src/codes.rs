@@ -1,10 +1,12 @@
-//! Generates gift and voucher codes that are easy to type, and parses them as people and scanners send them.
+//! Generates gift and voucher codes that are easy to type, and parses them as people and scanners send them. Their
+//! formats are in [`gifticon`], which is the Korean word for a mobile gift voucher.
 
 use domain::gifticon::{self, Code, CodeError, RandomBits};
 use domain::product::CodeForm;
 use node::error::Error;
 
-/// Generates a code that ends in a letter or digit, because people mistake a final `*` for a footnote mark.
+/// Generates a code that ends in a letter or digit. The final check character could otherwise be `*`, which people
+/// mistake for a footnote mark. The code contains `hash_slot`, so that a lookup goes to one partition only.
 pub fn generate(form: CodeForm, hash_slot: u16) -> String {
     generate_with_rng(form, hash_slot, rand::random)
 }

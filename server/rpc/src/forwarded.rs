@@ -42,7 +42,7 @@ use crate::grpc;
 /// meanwhile can be sent together.
 const COALESCE_REPLIES_FROM_CALLS: usize = 4;
 
-/// The declared calls, by path.
+/// The handlers of the unary calls, by gRPC path.
 type HandlersByPath = HashMap<&'static [u8], Arc<CallHandler>>;
 
 /// A request extension with which a stream takes part in the graceful shutdown of its connection.
@@ -76,6 +76,7 @@ struct ForwardedStream {
     /// The header with the sender's node secret. `None` if the sender needs no key.
     node_authorization: Option<HeaderValue>,
     address: Option<IpAddr>,
+    /// Charges the stream's items to the memory budget for request bodies.
     meter: BodyMeter,
     drain_begun: Pin<Box<WaitForCancellationFutureOwned>>,
     connection_calls: TaskTracker,
@@ -201,7 +202,8 @@ impl ForwardedStream {
         Some(())
     }
 
-    /// Returns the caller of an item, or `None` if the stream's secret has been removed from the keys file.
+    /// Returns the caller of an item: the sending node, on behalf of the original caller's API key. Returns `None` if
+    /// the stream's secret has been removed from the keys file.
     fn caller_of(&self, item: &ForwardedCall) -> Option<Caller> {
         let keys = self.gateway.node.api_keys();
         let Some(secret) = &self.node_authorization else {

@@ -1,4 +1,7 @@
-//! Checks, limits and audits a declared call before its handler gets it, over gRPC and HTTP alike.
+//! Checks, limits and audits a call before its handler gets it, over gRPC and HTTP alike.
+//!
+//! This applies to *declared* calls: those in `proto::calls::CALLS`, the table that is generated from the `.proto`
+//! files.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -60,7 +63,8 @@ impl Gateway {
         })
     }
 
-    /// Answers a request, if the caller may make it.
+    /// Answers a request, if the caller may make it. `address` is the caller's IP address, for the audit log, and
+    /// `call` is the context of the call, such as its deadline.
     pub async fn answer(
         &self,
         handler: &CallHandler,
@@ -75,6 +79,7 @@ impl Gateway {
         if caller.is_customer() {
             message = self.commerce.restrict_to_own_records(caller, handler.declaration.name, message).await?;
         }
+        // An old client does not send the settings that were added later, and would otherwise reset them.
         if handler.declaration.name == PutSaleRequest::METHOD {
             message = Box::pin(crate::old_clients::keep_unknown_sale_settings(&self.handlers, message, call)).await?;
         }
@@ -113,7 +118,8 @@ impl Gateway {
         }
     }
 
-    /// Passes a request that was checked to its handler.
+    /// Passes a request that was checked to its handler. A marketer's `PutSale` and `Schedule` go through wrappers with
+    /// further checks of their topics.
     fn run_handler<'a>(
         &'a self,
         handler: &'a CallHandler,

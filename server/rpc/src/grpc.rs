@@ -1,5 +1,5 @@
-//! Serves calls over gRPC whose handlers encode their own responses: the declared calls, watches, and the streams
-//! of triggers and of work.
+//! Serves calls over gRPC whose handlers encode their own responses: the declared calls, watches, and the streams of
+//! triggers and of work. A *declared* call is a unary method whose .proto file states its route, roles and partition.
 
 use std::convert::Infallible;
 use std::net::IpAddr;
@@ -74,6 +74,7 @@ where
         });
         async move {
             let mut grpc = tonic::server::Grpc::new(BytesCodec).accept_compressed(CompressionEncoding::Gzip);
+            // tonic gets an empty body, because `inbound` decodes the real one.
             Ok::<_, Infallible>(grpc.streaming(method, HttpRequest::from_parts(head, Body::empty())).await)
         }
         .boxed()
@@ -81,7 +82,7 @@ where
     Router::new().route_service(path, service_fn(serve))
 }
 
-/// Returns a router for a method that answers one request with a stream. Users can reach such methods, and their
+/// Returns a router for a method that answers one request with a stream. End users can reach such methods, and their
 /// requests hold only ids, so the size limit is small.
 ///
 /// A generated service could serve it too, but would compile a stub for each of its declared calls.

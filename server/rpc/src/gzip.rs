@@ -22,6 +22,7 @@ pub enum Error {
 pub(crate) fn limit_for(caller: &Caller, bytes_max: usize) -> usize {
     match caller {
         Caller::User(_) | Caller::Public(_) => bytes_max.min(CUSTOMER_REQUEST_BYTES_MAX),
+        // `Anonymous` needs no API key for this call, whereas `Public` lacks one and may make only public calls.
         Caller::ApiKey(_) | Caller::Node(_) | Caller::Anonymous => bytes_max,
     }
 }

@@ -42,7 +42,8 @@ pub(crate) async fn keep_unknown_sale_settings(
         return Ok(message);
     }
     copy_new_settings(&stored, sale);
-    // The leader, to which the call may be forwarded, need not read again.
+    // With `availability` set, the request no longer looks like an old client's. So if it is forwarded, the leader does
+    // not read the sale again.
     sale.availability = stored.availability;
     Ok(request.encode_to_vec().into())
 }

@@ -51,7 +51,7 @@ pub(super) fn shows_map_entries(field: &FieldDescriptor) -> bool {
     field.name() == "labels" && field.parent_message().name().ends_with("Filter")
 }
 
-/// Returns whether an entry shows only that a request sets this field.
+/// Returns whether a field holds personal data. An entry then shows only `*`, to record that the request has set it.
 fn is_personal(field: &FieldDescriptor) -> bool {
     let describes_person = field.parent_message().name() == "Party" && !["id", "time_zone"].contains(&field.name());
     describes_person || field.name() == "message" || field.full_name() == "bosingak.gift.v1.ResendGiftRequest.phone"
@@ -59,7 +59,7 @@ fn is_personal(field: &FieldDescriptor) -> bool {
 
 fn is_shown(field: &FieldDescriptor) -> bool {
     match field.name() {
-        // Callers may build these from a voucher's code.
+        // Callers may build these ids from a voucher's secret code, so they are hidden in messages that have a code.
         "request_id" | "use_id" => field.parent_message().get_field_by_name("code").is_none(),
         "kakao_id" => false,
         name => SHOWN_FIELDS.contains(&name) || name.ends_with("_id"),

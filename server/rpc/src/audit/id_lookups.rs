@@ -1,5 +1,6 @@
-//! Identifies the user of an audited call by id, and its voucher by sale, order and number, because an entry must hold
-//! neither a login nor a code.
+//! Identifies the user of an audited call by id, and its voucher by sale, order and number, because an audit entry must
+//! hold neither a login nor a redemption code. The ids go into the entry's `subject`, the text that names what the call
+//! was about.
 
 use std::time::Duration;
 

@@ -60,6 +60,7 @@ pub(crate) struct AuditLog {
     pub node: Node,
     pub commerce: Arc<dyn CommerceLookups>,
     retry_queue: Arc<RetryQueue>,
+    /// Limits the entries that a shop can add with `ReturnVoucher` calls that undo nothing.
     shop_return_limits: Arc<ShopReturnLimits>,
 }
 
@@ -88,8 +89,9 @@ pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: C
             declared.name,
             "ListAudit" | "PreviewBulk" | "BeginSend" | "BatchBeginSend" | "ReportMail" | "Wait"
         ),
-        // An import reads each of its triggers first.
+        // Staff are the roles `marketer` and `support`. Their imports call `Get` for every trigger.
         _ if caller.is_staff() => !matches!(declared.name, "Get" | "Wait" | "PreviewBulk"),
+        // The node that first received a forwarded call audits it.
         Caller::Node(_) => false,
         Caller::Anonymous if call.is_forwarded() => false,
         _ => is_sensitive_change && declared.verb != "GET",
@@ -155,8 +157,8 @@ impl AuditLog {
         }
     }
 
-    /// Writes to the node's log, and to partition 0 now or later. Returns the entry with its time, and with its number
-    /// if it is stored.
+    /// Writes to the node's text log, and to partition 0 now or later. Returns the entry with its time, and with its
+    /// sequence number if partition 0 has stored it.
     async fn write_audit(&self, mut entry: AuditEntry, timeout: Duration) -> AuditEntry {
         write_to_node_log(&entry);
         let began_ms = self.node.clock().wall_time().as_millis();

@@ -61,7 +61,8 @@ impl PendingEntries {
         }
     }
 
-    /// Removes an entry that partition 0 has stored, unless it has got its outcome meanwhile.
+    /// Removes an entry that partition 0 has stored. If the outcome of the audited call was added to the file
+    /// meanwhile, the file stays, so that the outcome is stored too.
     pub fn remove_if_unchanged(&mut self, stored: &AuditEntry) {
         let name = file_name_of(stored);
         if self.read(&name).is_ok_and(|entry| entry == *stored) {

@@ -1,5 +1,5 @@
-//! Reads the record that an audited call replaces, so that its entry can show what differs. The request alone does not
-//! show a field that it clears, and the one change in a long list would not fit.
+//! Reads the record that an audited call replaces, so that the audit entry can show what differs. The request alone
+//! does not show which fields it clears. And an entry has no room for a long list in which only one item changes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -77,6 +77,7 @@ impl AuditLog {
 }
 
 impl Replacement {
+    /// Wraps both versions of a record in the same kind of request, so that they can be compared field by field.
     fn from_records<T, R: Name>(before: Option<T>, after: T, to_request: impl Fn(T) -> R) -> Option<Replacement> {
         let before = before.and_then(|before| to_dynamic(&to_request(before)));
         Some(Replacement { before, after: to_dynamic(&to_request(after))? })

@@ -1,4 +1,5 @@
-//! Limits the entries that a shop key can add with returns that undo nothing. Returns are its only audited calls.
+//! Limits the audit entries that a shop's API key can add with returns that undo nothing. Returns are its only audited
+//! calls.
 //!
 //! A **return** (`ReturnVoucher`) undoes the use of a voucher. Without a limit, a shop could fill the audit log with
 //! returns that fail or are only retries.

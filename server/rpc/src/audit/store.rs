@@ -55,7 +55,7 @@ impl LeaderHandler<v1::ListAuditRequest> for AuditLog {
         });
         violations.finish(())?;
         let retained_from = context.replica.current_time().as_millis().saturating_sub(self.audit_retention_ms());
-        // Entries are ordered by (time, number).
+        // Entries are ordered by (time, number). One more entry than fits is read, to find the start of the next page.
         let from = (since.max(retained_from), 0).max(page_start.unwrap_or_default());
         let entries = context.replica.read_linearizable(|rows| audit::list(rows, from, budget.items_left + 1)).await?;
         let mut page = v1::ListAuditResponse::default();

@@ -116,8 +116,8 @@ fn changes_of(replacement: &Replacement) -> Vec<SubjectPart> {
         if old_value.is_empty() {
             removed_item = path.ends_with(']').then_some(path);
             changes.push((path.clone(), "removed".to_owned()));
-        // Protobuf omits a field with its default value, so a missing field has become 0, false or unset.
         } else {
+            // Protobuf omits a field with its default value, so a missing field has become 0, false or unset.
             let zero = is_price_or_stock(path).then_some("0");
             let cleared_value = zero.unwrap_or(if old_value == "true" { "false" } else { "unset" });
             changes.push((path.clone(), format!("{cleared_value} (was {old_value})")));

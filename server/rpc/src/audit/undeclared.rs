@@ -22,7 +22,8 @@ use crate::auth::caller::Caller;
 #[derive(Clone, Copy)]
 pub(crate) struct FailureReason(pub &'static str);
 
-/// Returns the method with this path, if the call must be audited and does not pass through `gateway`.
+/// Returns the method with this path, if it is not a declared call and must be audited. That is the case if an operator
+/// or a staff member calls a method that readers and executors may not call.
 pub(crate) fn undeclared_method_to_audit(caller: &Caller, path: &str, is_http: bool) -> Option<MethodDescriptor> {
     // A declaration without a verb has no HTTP route, so an HTTP request for that method has a hand-written one.
     let is_declared = || CALLS.iter().any(|call| call.path == path && !(is_http && call.verb.is_empty()));
@@ -31,6 +32,7 @@ pub(crate) fn undeclared_method_to_audit(caller: &Caller, path: &str, is_http: b
         return None;
     }
     let (service, name) = path.strip_prefix('/')?.split_once('/')?;
+    // Any known message leads to the descriptor pool, which has the services.
     let service = protojson::message_descriptor("bosingak.admin.v1.AuditEntry")
         .ok()?
         .parent_pool()

@@ -16,13 +16,14 @@ pub trait CommerceLookups: Send + Sync {
     /// Fails if the session of a token has ended.
     async fn check_session(&self, token: &SessionToken) -> Result<(), Error>;
 
-    /// Rejects one more stream of a user who has too many on this node.
+    /// Fails if the session's user already has too many open streams on this node.
     fn check_stream_limit(&self, token: &SessionToken) -> Result<(), Error>;
 
     /// Resolves when a session has ended, or can no longer be checked.
     fn wait_for_session_end(&self, token: Arc<SessionToken>) -> BoxFuture<'static, Error>;
 
-    /// Restricts the request of a user, or of a caller in a public namespace, to that caller's own records.
+    /// Restricts the request of a signed-in user, or of an anonymous caller in a public namespace, to that caller's own
+    /// records. Returns the request with the user's id filled in where needed.
     async fn restrict_to_own_records(&self, caller: &Caller, method: &str, message: Bytes) -> Result<Bytes, Error>;
 
     /// Returns the id of the user with this login or id. Returns `None` if there is none, or no replica responds.

@@ -19,6 +19,7 @@ const PATHS_WITHOUT_CREDENTIALS: &[&str] = &[
     "/docs",
     "/docs/",
     "/docs/{*rest}",
+    // Gift pages. The double slash results when a base URL that ends in a slash is joined with the path.
     "//g/{token}",
     "/g/{*rest}",
     "/wait/{namespace}/{sale}",
@@ -70,6 +71,8 @@ pub fn grpc_method_of(verb: &Method, path: &str) -> Option<&'static str> {
     }
     // HEAD is a GET without its body (RFC 9110, section 9.3.2).
     let verb = if verb == Method::HEAD { "GET" } else { verb.as_str() };
+    // `CALLS` is generated from the `.proto` files, and `call.path` is the gRPC method. `ROUTES` has the hand-written
+    // routes.
     let declared = CALLS.iter().map(|call| (call.verb, call.route, call.path));
     let mut routes = ROUTES.iter().map(|route| (route.http_method(), route.path, route.grpc_method)).chain(declared);
     routes

@@ -1,4 +1,5 @@
-//! Lets a marketer restart a cancelled trigger of its own topics, so that a corrected campaign can keep its ids.
+//! Lets a marketer (an API key with that role) restart a cancelled trigger of its own topics, so that a corrected
+//! campaign can keep its ids.
 //!
 //! Only `Schedule` allows this. A batch would need a read for each of its items.
 

@@ -13,7 +13,7 @@ use super::personal_data::hide_text;
 use super::staff::edit_response;
 use crate::calls::decode_request;
 
-/// Rejects a search by error, because its count would reveal the text.
+/// Rejects a search by error text, because the number of matches would let the caller guess the hidden text.
 pub(crate) fn check_request(method: &str, request: &Bytes) -> Result<(), Error> {
     if method == SummarizeDeadLettersRequest::METHOD {
         let request: SummarizeDeadLettersRequest = decode_request(request.clone())?;
@@ -24,7 +24,7 @@ pub(crate) fn check_request(method: &str, request: &Bytes) -> Result<(), Error> 
     Ok(())
 }
 
-/// Replaces the errors in a response.
+/// Hides the error texts of jobs in a response.
 pub(crate) fn restrict_response(method: &str, response: Bytes) -> Result<Bytes, Error> {
     let hide = |error: &mut String| *error = hide_text(error);
     match method {
@@ -38,6 +38,7 @@ pub(crate) fn restrict_response(method: &str, response: Bytes) -> Result<Bytes, 
             message.groups.iter_mut().for_each(|group| hide(&mut group.error))
         }),
         GetVerdictRequest::METHOD => edit_response(response, |message: &mut GetVerdictResponse| {
+            // `doubts` are findings about what may go wrong. The text of any finding may end with a copy of its error.
             for finding in message.problems.iter_mut().chain(&mut message.doubts) {
                 if let Some(start) = finding.text.strip_suffix(finding.error.as_str()) {
                     finding.text = format!("{start}{}", hide_text(&finding.error));

@@ -1,4 +1,5 @@
-//! Limits the topics that a marketer sets or removes in a sale. A topic that stays as it is needs no permission.
+//! Limits the topics that a *marketer*, an API key with that role, sets or removes in a sale: the key must list them. A
+//! topic that stays as it is needs no permission.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ type TopicChange<'a> = (&'static str, TopicUse<'a>);
 /// Answers `PutSale` for a marketer.
 ///
 /// The request is compared with the stored sale, and then applies only to that version. So the leader needs no
-/// knowledge of the key. If the sale changes in between, the comparison is repeated.
+/// knowledge of the API key. If the sale changes in between, the comparison is repeated.
 pub(crate) async fn put_sale_as_marketer(
     calls: &[Arc<CallHandler>],
     caller: &Caller,
@@ -77,6 +78,7 @@ fn pin_version_and_diff_topics<'a>(
 ) -> (PutSaleRequest, Vec<TopicChange<'a>>) {
     let version = stored.map_or(0, |sale| sale.version);
     let is_stale = ![0, version].contains(&request.expected_version);
+    // The caller's own precondition fails. The leader still decides the response, but must not change the sale.
     if is_stale || request.create_only && stored.is_some() {
         return (PutSaleRequest { expected_version: IMPOSSIBLE_VERSION, ..request.clone() }, Vec::new());
     }

@@ -5,7 +5,7 @@ use hex::FromHex;
 use node::error::Error;
 use sha2::{Digest, Sha256};
 
-/// The first part of every token. It cannot be mistaken for a key id, which has no capital letters.
+/// The first part of every token. It cannot be mistaken for the id of an API key, which has no capital letters.
 const TOKEN_PREFIX: &str = "User";
 
 /// A session token: `User.NAMESPACE.USER.SECRET`.
@@ -59,12 +59,13 @@ impl std::fmt::Debug for SessionToken {
     }
 }
 
-/// Returns the hash slot of a login's keyed hash.
+/// Returns the hash slot that stores a user: the first 12 bits of the keyed hash of the user's login name.
 pub fn hash_slot_of_login(hash: &[u8]) -> u16 {
     u16::from_be_bytes([hash[0], hash[1]]) >> 4
 }
 
-/// Returns the hash slot of a user id, or `None` if the text is no user id.
+/// Returns the hash slot of a user id, or `None` if the text is no user id. The digits of an id begin with the same 12
+/// bits as the hash of the user's login name.
 pub fn hash_slot_of_user_id(id: &str) -> Option<u16> {
     Some(hash_slot_of_login(&<[u8; 16]>::from_hex(id.strip_prefix("u_")?).ok()?))
 }

@@ -65,7 +65,7 @@ impl Caller {
         if self.role() == Some(Role::Marketer) && !has_default_rule {
             return Err(Error::Forbidden { why: "the role marketer cannot set if_exists".into() });
         }
-        // A link would read or delay a trigger of any topic.
+        // A link (a dependency, a parent or a concurrency key) could read or delay a trigger of any topic.
         if self.role() == Some(Role::Marketer) && request.has_links() {
             let why = "the role marketer cannot set depends_on, parent, children or concurrency".into();
             return Err(Error::Forbidden { why });
@@ -103,9 +103,10 @@ pub(crate) fn check_request(caller: &Caller, call: &Call, request: &Bytes) -> Re
 fn check_topics(caller: &Caller, call: &Call, request: &Bytes) -> Result<(), Error> {
     match topic_rule(call) {
         TopicRule::Schedule => {
+            // `marketer_restarts` checks `if_exists = RESTART` separately, so it is ignored here.
             caller.check_schedule(&super::marketer_restarts::without_restart(decode_request(request.clone())?))
         }
-        // Without a topic, the handler lists those of the key.
+        // Without a topic, the handler lists the campaigns of the key's topics.
         TopicRule::Campaigns => match decode_request::<ListCampaignsRequest>(request.clone())?.topic.as_str() {
             "" if caller.key_scope().is_some_and(|scope| !scope.topics.is_empty()) => Ok(()),
             topic => caller.check_marketer_topic(topic),
@@ -123,8 +124,8 @@ fn check_topics(caller: &Caller, call: &Call, request: &Bytes) -> Result<(), Err
     }
 }
 
-/// Removes the hidden field from a response, and masks its personal data if the caller is denied that. Rejects a
-/// response with a trigger outside the caller's topics.
+/// Removes the field that the call's policy hides from a response, and masks personal data if the caller is denied the
+/// right `FullData`. Rejects a response with a trigger outside the caller's topics.
 pub(crate) fn restrict_response(caller: &Caller, call: &Call, mut response: Bytes) -> Result<Bytes, Error> {
     // The calls that the role `reader` may make return no personal data.
     if caller.is_denied(Right::FullData) && !call.roles.contains(&"reader") {

@@ -1,4 +1,4 @@
-//! Rate limits for signed-in users: one on all calls, and a lower one on purchases, which leave rows and call the
+//! Rate limits for signed-in users: one on all calls, and a lower one on purchases, which store rows and call the
 //! payment provider. The node that receives a call counts it, for all sessions of the user together.
 
 use std::time::{Duration, Instant};
@@ -17,9 +17,10 @@ use super::caller::Caller;
 use super::session_token::SessionToken;
 use crate::rate_limit::RateLimit;
 
+/// The burst size of calls, as a duration at the full rate.
 const CALL_BURST: Duration = Duration::from_secs(10);
 const MINUTE: Duration = Duration::from_secs(60);
-/// The size of each limit's table: 2 MiB.
+/// The size of the fixed table into which each limit hashes the users. It takes 2 MiB.
 const LIMIT_TABLE_CELLS: usize = 1 << 18;
 
 /// The limits of one node.
@@ -47,6 +48,7 @@ impl UserRateLimits {
     pub fn new(config: &Config) -> UserRateLimits {
         UserRateLimits {
             calls: config.user_calls_per_second.map(|rate| RateLimit::new(rate, CALL_BURST, LIMIT_TABLE_CELLS)),
+            // The period and the burst are both one minute.
             purchases: config
                 .user_purchases_per_minute
                 .map(|rate| RateLimit::with_period(MINUTE, rate, MINUTE, LIMIT_TABLE_CELLS)),

@@ -98,6 +98,8 @@ impl Authenticator {
             return Ok(rejection_response(&request, Error::NotMember));
         }
         let is_long_lived = streams::is_long_lived(method);
+        // The gateway audits the calls that pass through it, those whose route is declared in a .proto file. The others
+        // are audited here.
         let audited_method = audit::undeclared_method_to_audit(&caller, method, mapped_method.is_some());
         request.extensions_mut().insert(caller);
         let Some(method) = audited_method else { return self.call_route(request, route, is_long_lived).await };
@@ -110,7 +112,8 @@ impl Authenticator {
         .await
     }
 
-    /// Selects the port limits that apply to the request and its connection.
+    /// Selects the port limits that apply to the request and its connection. A part of each limit is reserved for
+    /// `Essential` callers. A caller for which nothing is set counts as anonymous.
     fn set_caller_trust(&self, request: &Request, caller: &Caller) {
         let node = &self.gateway.node;
         let path = request.uri().path();
@@ -157,7 +160,7 @@ impl Authenticator {
         if path.starts_with(HEALTH_SERVICE) || http_routes::needs_no_credentials(path) {
             return Ok(Caller::Anonymous);
         }
-        // The handler checks the line token.
+        // A user in a sale's waiting line may send a line token instead of a key. The handler checks that token.
         if mapped_method.is_some_and(http_routes::takes_line_token)
             && http::WaitingLineToken::from_header_or_query(&head.headers, &head.uri).0.is_some()
         {

@@ -49,8 +49,9 @@ pub(super) async fn serve_until_revoked(
     let Some(revoked) = gateway.watch_revocation(&caller) else { return route.call(request).await };
     let revoked = revoked.shared();
     let path = request.uri().path().to_owned();
+    // These paths are the HTTP/JSON API. The others are gRPC.
     if path.starts_with("/v1/") {
-        // The response to a poll is not a stream. Its handler watches for the revocation.
+        // A POST is a long poll, whose response is not a stream. Its handler watches for the revocation.
         if request.method() == http::Method::POST {
             return route.call(request).await;
         }
@@ -80,7 +81,7 @@ pub fn interrupt_with<T>(items: impl Stream<Item = T>, last: impl Future<Output 
 }
 
 fn interrupt_body_with(response: Response, last: impl Future<Output = Frame<Bytes>> + Send + 'static) -> Response {
-    // Errors and upgrades have no stream in their body.
+    // Errors and protocol upgrades have no stream in their body.
     if response.status() != http::StatusCode::OK || response.headers().contains_key("grpc-status") {
         return response;
     }

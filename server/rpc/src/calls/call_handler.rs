@@ -1,4 +1,5 @@
-//! A declared call together with its handler. Requests and responses are encoded bytes here.
+//! A declared call, whose .proto file states its route, roles and partition, together with its handler. Requests and
+//! responses are encoded bytes here.
 
 use std::sync::Arc;
 
@@ -67,7 +68,7 @@ impl<H: Handler> EncodedHandler for (H, fn(&H, Bytes, Call) -> ResponseFuture<'_
 }
 
 impl CallHandler {
-    /// Serves a call that the leader of a partition answers.
+    /// Serves a call that the leader of a partition answers. Only a read (`GET`) runs in a task of its own.
     pub fn on_leader<R: Request, H: LeaderHandler<R>>(handler: &H) -> Arc<CallHandler> {
         CallHandler::new::<R, H>(handler, R::CALL.verb == "GET", |handler, message, call| {
             Box::pin(async move {
@@ -76,7 +77,7 @@ impl CallHandler {
         })
     }
 
-    /// Serves a call that any node answers.
+    /// Serves a call that any node answers. It always runs in a task of its own.
     pub fn on_any_node<R: Request, H: AnyNodeHandler<R>>(handler: &H) -> Arc<CallHandler> {
         CallHandler::new::<R, H>(handler, true, |handler, message, call| {
             Box::pin(async move {

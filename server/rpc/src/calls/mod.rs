@@ -54,10 +54,12 @@ pub trait LeaderHandler<R: Request>: Handler {
     fn call_leader(&self, mut message: R, call: Call) -> impl Future<Output = Result<R::Response, Error>> + Send {
         async move {
             let namespace = validated_namespace(&mut message)?;
-            // The partition depends on the id, so a generated id is written into the message before it is routed.
+            // If the caller left the id of a new record empty, generate it now, because the partition depends on the
+            // id.
             if let Some(id) = message.drawn_id().filter(|id| id.is_empty()) {
                 *id = uuid::Uuid::now_v7().to_string();
             }
+            // The call is routed by a record's id, a redemption code, or the token in a gift's secret URL.
             let partition = match message.place() {
                 Place::Record(id) => self.node().partition_of(&namespace, id),
                 Place::Code(code) => {
@@ -72,7 +74,8 @@ pub trait LeaderHandler<R: Request>: Handler {
             if let Some(answer) = self.node().forward_unless_leader(partition, &message, call).await? {
                 return Ok(answer);
             }
-            // A new leader does not know the time yet. Wait for it, but keep a tenth of the timeout for the error.
+            // A new leader does not know the partition's time yet. Wait for it, but keep a tenth of the timeout to
+            // return an error.
             partition.wait_until_leader_ready_within(call.time_left() * 9 / 10).await?;
             self.handle_on_leader(
                 LeaderContext { replica: &partition.require_local_replica()?, namespace: &namespace, call },

@@ -5,8 +5,8 @@
 //!
 //! - A call that creates a record recognizes a retry by the id that the caller chose. The key is used as the id if that
 //!   is omitted ([`IdempotencyKey::merge_with_id`]). If both are given, they must be equal.
-//! - A call that changes a record recognizes a retry by its request id, and the key replaces that in the same way. A
-//!   retry within a day gets the first response.
+//! - A call that changes a record recognizes a retry by its request id. The key is used as the request id if that is
+//!   omitted. A retry within a day gets the first response.
 //!
 //! In both cases the key is replicated together with the change, so it survives the loss of any node.
 

@@ -67,9 +67,11 @@ impl<S: Send + Sync> FromRequest<S> for JsonBody {
             ));
         };
         let decompressed_bytes_max = is_gzip(request.headers())?.then(|| decompression_limit(&request));
+        // The meter counts the body's bytes against the limits of the port.
         let meter = request.extensions().get::<BodyMeter>().cloned();
         let body = Bytes::from_request(request, state).await.map_err(|rejection| {
             if let Some(limit) = meter.as_ref().and_then(BodyMeter::rejection) {
+                // The read failed because the meter rejected the body.
                 return limit.into();
             }
             let status = rejection.status();
@@ -113,6 +115,8 @@ fn is_gzip(headers: &HeaderMap) -> Result<bool, Problem> {
     }
 }
 
+/// Returns the largest size of the body after decompression. A request with the token of a waiting line comes from an
+/// end user, and gets a small limit.
 fn decompression_limit(request: &Request) -> usize {
     match WaitingLineToken::from_header_or_query(request.headers(), request.uri()).0 {
         Some(_) => gzip::CUSTOMER_REQUEST_BYTES_MAX,

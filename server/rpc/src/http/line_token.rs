@@ -1,6 +1,4 @@
-//! The token of a place in a waiting line, which a browser sends instead of an API key.
-//!
-//! A **line** is the waiting room of a sale, and a **place** is one user's entry in it.
+//! The token of a user's place in a sale's waiting line, which a browser sends instead of an API key.
 
 use axum::http::{HeaderMap, Uri};
 

@@ -1,7 +1,7 @@
 //! Error responses in the format of RFC 9457: `application/problem+json`.
 //!
-//! A problem is built from the gRPC status, so both transports report the same reason for the same error. `exchange`
-//! writes the response, because only it knows the path and the request id.
+//! A problem is built from the gRPC status, so both transports report the same reason for the same error. The module
+//! `exchange` writes the response, because only it knows the path and the request id.
 
 use std::collections::BTreeMap;
 
@@ -236,6 +236,7 @@ impl From<Status> for Problem {
     }
 }
 
+/// Returns a response without a body, which carries the problem as an extension until `exchange` writes it.
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let mut response = self.status().into_response();
@@ -312,6 +313,7 @@ impl From<BodyRejection> for Problem {
             BodyRejection::TooSlow => {
                 Problem::invalid_field_with_status(StatusCode::REQUEST_TIMEOUT, "body", TOO_SLOW_MESSAGE)
             }
+            // The node has no memory left for request bodies.
             BodyRejection::BudgetFull => budget_full_error().into(),
         }
     }

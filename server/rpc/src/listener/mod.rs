@@ -32,7 +32,7 @@ const TIME_HEADER: http::HeaderName = http::HeaderName::from_static(proto::TIME_
 const CLOSE_GRACE_MIN: Duration = Duration::from_secs(30);
 /// The time that a caller has to read its last responses when the node stops.
 const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// The lifetime of a plain connection when TLS is required.
+/// The lifetime of a plaintext connection when TLS is required.
 const PLAINTEXT_AGE_MAX: Duration = Duration::from_secs(10);
 /// The largest request line and headers of HTTP/1.1. hyper limits those of HTTP/2 to 16 KiB.
 const HEAD_BYTES_MAX: usize = 64 << 10;
@@ -62,6 +62,7 @@ pub async fn serve(node: Node, role: PortRole, router: Router, listener: TcpList
         match accepted {
             Ok((stream, _)) => {
                 let Some(slot) = closing.run_until_cancelled(port.admit()).await else { break };
+                // The port evicts a connection when it needs its slot or its memory.
                 let evicted = slot.connection.evicted.clone();
                 let serving = serve_connection(node.clone(), role, router.clone(), stream, slot, closing.child_token());
                 connections.spawn(evicted.run_until_cancelled_owned(serving));
@@ -94,6 +95,7 @@ async fn serve_connection(
     let deadline = Instant::now() + port.limits.first_byte_timeout;
     let handshake = async {
         if matches!(role, PortRole::Admin) {
+            // `None`: the admin port has no TLS policy to apply.
             return Ok((Box::new(stream) as Box<dyn raft::Connection>, None));
         }
         let accepted = tokio::time::timeout_at(deadline, node.tls().accept_client(stream)).await;
@@ -117,6 +119,7 @@ async fn serve_connection(
     };
     let grace = CLOSE_GRACE_MIN.max(node.config().shutdown_grace);
     let idle_watch = connection.clone();
+    // The stream on which another node forwards calls needs this to take part in the graceful shutdown.
     let drain = ConnectionDrain::default();
     let request_drain: ConnectionDrain = drain.clone();
     let service = hyper::service::service_fn(move |mut request: http::Request<Incoming>| {
@@ -154,6 +157,7 @@ async fn serve_connection(
         })
     });
     let builder = connection_builder(port.limits.idle_timeout);
+    // This stream fails if the caller stays silent, or if the port evicts the connection.
     let stream = GuardedStream::new(stream, slot, deadline);
     let expired = async {
         tokio::select! {
@@ -172,6 +176,7 @@ async fn serve_connection(
         }),
         _ = closing.run_until_cancelled(expired) => {
             serving.as_mut().graceful_shutdown();
+            // Cancelling this token announces that the shutdown has begun.
             drain.begun.cancel();
             tokio::select! {
                 result = tokio::time::timeout(grace, serving) => result.unwrap_or(Ok(())),

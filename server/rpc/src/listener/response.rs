@@ -1,5 +1,7 @@
-//! Charges the memory of a response to its anonymous connection, until the bytes have left the HTTP library. This
-//! bounds the memory that a caller can occupy by not reading.
+//! Bounds the memory that a caller can occupy by not reading its responses. A response is charged to its connection
+//! until the bytes have left the HTTP library.
+//!
+//! This applies only to *anonymous* connections. A request with an API key makes a connection *protected*, and exempt.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};

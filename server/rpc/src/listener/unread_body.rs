@@ -13,7 +13,7 @@ use http::header::CONNECTION;
 use http::{HeaderValue, Version};
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 
-/// Tells whether a request's body has been read to its end. It is empty for HTTP/2, and without a body.
+/// Records whether a request's body has been read to its end. It holds `None` for HTTP/2, and without a body.
 #[derive(Clone)]
 pub(super) struct BodyProgress(Option<Arc<AtomicBool>>);
 

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-/// The size of the table: 256 KiB.
+/// The size of the fixed table into which addresses are hashed. It takes 256 KiB.
 const CELLS: usize = 1 << 15;
 /// The burst size, as a duration at the full rate.
 const BURST: Duration = Duration::from_secs(10);

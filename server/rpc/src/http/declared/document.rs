@@ -18,7 +18,8 @@ use crate::routes::{ROUTES, Route, RouteStyle};
 const JSON: &str = "application/json";
 const NAMESPACE_DESCRIPTION: &str = "The namespace (tenant). Use `default` if you have only one.";
 
-/// Returns the description of the declared calls, the handwritten routes and `/problems`.
+/// Returns the description of the *declared* calls, whose routes the .proto files define, of the handwritten routes and
+/// of `/problems`.
 pub(in crate::http) fn openapi_document() -> OpenApi {
     let methods_with_body = ROUTES.iter().filter(|route| route.has_body()).map(|route| route.grpc_method);
     let methods = http_calls().map(|call| call.path).chain(methods_with_body);

@@ -1,4 +1,5 @@
-//! Serves declared calls (see [`crate::calls`]) over HTTP/JSON: their routes, headers and responses.
+//! Serves the calls that the .proto files declare (see [`crate::calls`]) over HTTP/JSON: their routes, headers and
+//! responses.
 
 pub(crate) mod document;
 mod request;
@@ -94,6 +95,7 @@ pub(super) fn routes(gateway: &Gateway) -> Router<HttpState> {
                                      Query(query): Query<Vec<(String, String)>>| {
                 answer(api, handler_without_body, head, path_params, query, IdempotencyKey::default(), String::new())
             };
+            // `call.body` names the request field that is the HTTP body, and is empty if there is no body.
             let method_router = if call.body.is_empty() { on(verb, without_body) } else { on(verb, with_body) };
             router.route(&path_template(call), method_router)
         },
@@ -113,6 +115,7 @@ fn path_template(call: &Call) -> String {
 
 /// Returns the name of a field's path parameter: `id` for the record's id, and otherwise camelCase without `_id`.
 fn path_parameter_name(call: &Call, field: &str) -> String {
+    // `call.record` names the request field with the id of the record, such as a gift, that the call is about.
     if field == call.record {
         return "id".to_owned();
     }
@@ -155,10 +158,11 @@ async fn answer(
     let answer = api.answer_within_deadline(call.name, head.timeout, request.into_bytes().into(), handle).await;
     let answer = answer.map_err(|problem| problem.with_renamed_fields(|field| http_field_name(call, field)))?;
     let answer = EncodedMessage::new(call.response, answer.into())?;
+    // `replayed` marks the response to a duplicate request, and `existed` a record that was not created anew.
     let replayed = answer.number_field("replayed") != 0;
     let existed = answer.number_field("existed") != 0;
-    // The field `etag` covers only a seat map. But a cached response also becomes stale when its item goes on or off
-    // sale.
+    // Only a response with the seat map of a sale has the field `etag`, and it covers only the seats. But a cached
+    // response also becomes stale when its item goes on or off sale.
     let etag = answer.text_field("etag").map(|etag| match answer.number_field("availability") {
         // Unspecified, or on sale.
         0 | 1 => format!("\"{etag}\""),
@@ -187,7 +191,8 @@ async fn answer(
     if replayed {
         response.headers_mut().insert(REPLAYED_HEADER, HeaderValue::from_static("true"));
     } else if call.creates == "*" {
-        // The created record has no id, and so no `Location`.
+        // `creates` names the request field with the new record's id. `*` means that the record has no id, and so no
+        // `Location`.
         *response.status_mut() = StatusCode::CREATED;
     } else if !call.creates.is_empty() && !existed {
         let id = if id.is_empty() { response_body.text_field("id").unwrap_or_default() } else { id.as_str() };
@@ -248,7 +253,8 @@ fn http_field_name(call: &Call, field: &str) -> String {
             format!("id{suffix}")
         }
         Some(descriptor) => format!("{}{suffix}", protojson::http_field_name(&descriptor)),
-        // The domain's field `sendAt` is the field `send` of the request, which also accepts a day.
+        // An error may name `sendAt`, which is not a field of the request. It comes from the request's field `send`,
+        // which also accepts a day.
         None => match message
             .fields()
             .find(|field| json_options(field).accepts_date_shorthand && first == format!("{}At", field.json_name()))

@@ -1,4 +1,5 @@
-//! Builds the request message of a declared call from the path, the query and the body.
+//! Builds the request message of a call whose route is declared in its .proto file, from the path, the query and the
+//! body.
 //!
 //! `call.body` names the request field that the body fills, here called the **record**, such as the `sale` of
 //! `PutSale`. `*` means all fields that are not in the path. A **member** is a name and its value in a JSON object.
@@ -75,6 +76,7 @@ fn parse_query_parameters(
         });
         let field = field
             .ok_or_else(|| Problem::invalid_field(name.as_str(), "expected nothing: there is no such parameter"))?;
+        // Decoding the query has turned the `+` of a timestamp's UTC offset into a space.
         let text = if field.kind() == Kind::String { text } else { input::time::restore_offset_plus(text) };
         Ok((name, Document::from_string_value(&text)))
     };
