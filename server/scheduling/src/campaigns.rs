@@ -65,7 +65,8 @@ fn parse_page_token(token: &str) -> Option<(String, String)> {
     text.split_once('\0').map(|(topic, name)| (topic.into(), name.into()))
 }
 
-/// Merges the parts. Each has its first `size + 1` campaigns, so the sums of the first `size` are complete.
+/// Merges the partitions' responses. Each has its first `size + 1` campaigns, so the sums of the first `size` are
+/// complete.
 fn merge_page(parts: Vec<PartitionCampaigns>, size: usize) -> v1::ListCampaignsResponse {
     let mut sums = BTreeMap::<(String, String), Campaign>::new();
     let mut topics = BTreeMap::<String, v1::CampaignTopic>::new();
@@ -161,6 +162,7 @@ impl Query for CampaignsQuery {
         let stored = stored.iter().filter(|topic| topic.namespace == namespace && !topic.deleted);
         let mut paused: BTreeMap<&str, bool> = stored.map(|topic| (topic.name.as_str(), topic.is_paused())).collect();
         replica.read_local(|rows| {
+            // A topic may have executors but no row in this partition. The pause of its namespace still applies.
             for (_, name) in topics_with_executor.iter().filter(|(served_namespace, _)| *served_namespace == namespace)
             {
                 *paused.entry(name).or_default() |= read::paused_namespace(rows, namespace, name)?.is_some();

@@ -4,7 +4,8 @@
 //! # Invariants
 //!
 //! - A handler validates a request and resolves its local times before it proposes a command, so apply needs neither.
-//! - A call that creates triggers or stores a payload goes through `node::admission`.
+//! - A call that creates triggers or stores a payload goes through `node::admission`, which checks topics and quotas
+//!   and encrypts payloads.
 //!
 //! # Modules, in reading order
 //!
@@ -17,7 +18,8 @@
 //! - [`series`]: recurring schedules and their calendars.
 //! - `verdict`: judges whether the work of the next 24 hours will be on time.
 //! - `zone_moves`: moves triggers after an update of the time zone data.
-//! - [`unblocking`]: moves a virtual clock by the millisecond that an unblocked trigger waits for.
+//! - [`unblocking`]: advances the virtual clock of tests by one millisecond, so that a trigger fires once it is
+//!   unblocked.
 //! - `alerts`: schedules the node's alerts as triggers.
 
 mod alerts;

@@ -59,7 +59,7 @@ pub fn has_just_unblocked_trigger(replica: &Replica, now: Timestamp) -> bool {
         }
         Ok(false)
     };
-    // A failed read halts the replica.
+    // A failed read halts the replica, so its error needs no handling here.
     matches!(replica.published_state().next_entry_needed(), NextEntry::At(at) if at <= next)
         && replica.read_local(find).unwrap_or(false)
 }

@@ -45,7 +45,8 @@ pub(crate) async fn run(node: Node, partition: Partition) {
     let mut handled_agreement = None;
     loop {
         let leads = dispatcher_changes.borrow_and_update().is_some();
-        // Only leaders resolve local times, so older data has no effect for as long as this term lasts.
+        // The token is `None` unless all nodes have this node's zone data, and it changes if a node has reported other
+        // data meanwhile. One pass in a term is enough, because only the leader resolves local times.
         let agreement = node::health::warnings::tzdb_agreement_token(&node);
         if leads && (agreement.is_none() || agreement != handled_agreement) {
             tokio::select! {
@@ -103,6 +104,7 @@ impl ZoneMovePass<'_> {
             if self.moved == moved {
                 break;
             }
+            // The next scan counts the same unresolvable triggers again.
             self.unresolved = unresolved;
         }
         self.move_series().await

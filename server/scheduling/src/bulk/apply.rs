@@ -1,4 +1,9 @@
 //! ApplyBulk: changes the triggers that a preview counted.
+//!
+//! The preview's token has a *mark* for each partition: the position of its log at that time. The change goes through
+//! each partition in pages, and needs several *passes* if the partition has blocked triggers (see `passes`). If the
+//! pages do not add up to the preview's count, a response may have been lost, and further pages *recount* the changed
+//! triggers (see `total`).
 
 use std::time::Duration;
 
@@ -45,6 +50,7 @@ impl AnyNodeHandler<v1::ApplyBulkRequest> for BulkHandler {
             };
             sum.changed += page.changed;
             sum.fired += page.fired;
+            // The triggers that were not skipped, because executors hold them.
             sum.outstanding += page.outstanding;
             sum.changed_total = page.changed_total;
             sum.next_page_token = page.next_page_token;
@@ -82,6 +88,7 @@ impl BulkHandler {
         let partition = &partition.require_local_replica()?;
         let _permit = self.acquire_page_permit()?;
         if message.page_token.is_empty() {
+            // If the change is a shift of due times, record its start (`false`).
             shifts::record_start_or_end(partition, plan, message, false).await?;
         }
         let preview_mark = progress.preview_marks[progress.partition as usize].clone();
@@ -124,6 +131,7 @@ impl BulkHandler {
             progress.next_page_token(cursor, self.node.config().partition_count)
         };
         if response.next_page_token.is_empty() {
+            // If the change is a shift of due times, record its end (`true`).
             shifts::record_start_or_end(partition, plan, message, true).await?;
             response.changed_total = tally.map(|tally| tally.total);
         }
@@ -141,6 +149,8 @@ impl BulkHandler {
         let (items, mut next) =
             partition.read_linearizable(|rows| pass.read_page(rows, plan, &progress.encoded_cursor)).await?;
         if pass.goes_backwards(plan) {
+            // A backward pass first walks to the last page and saves the cursors, and then changes the pages in reverse
+            // order.
             if next.is_some() && progress.try_postpone_page() {
                 return Ok((v1::ApplyBulkResponse::default(), next));
             }
@@ -252,6 +262,7 @@ async fn abort(partition: &Replica, view: TriggerView) -> Result<Reply, Error> {
     let TriggerView { namespace, id, generation, .. } = view;
     let command = Abort { namespace, id, expected_generation: generation.number(), ..Abort::default() };
     match crate::triggers::abort_and_retry::abort(partition, command, generation).await {
+        // The flag is whether this command stopped the trigger.
         Ok((receipt, true)) => Ok(Reply::Decided(receipt)),
         Ok((receipt, false)) => Ok(Reply::AlreadyDecided(receipt)),
         Err(Error::Refused { refusal, .. }) => Ok(Reply::Refused(refusal)),

@@ -35,6 +35,7 @@ pub(super) fn read_page(
         if row.namespace != *namespace {
             continue;
         }
+        // `member` is the trigger that waits in the queue.
         let Some(job) = read::get(rows, namespace, &row.member.id)?.filter(|job| plan.matches(job)) else { continue };
         if let Some(obstacles) = job.blocked_by.as_ref().filter(|obstacles| obstacles.key_holders != last_holders) {
             last_holders.clone_from(&obstacles.key_holders);
@@ -48,7 +49,8 @@ pub(super) fn read_page(
     Ok((views, None))
 }
 
-/// Returns rows of the queues with their keys. An empty cursor, or that of a list, means the first row.
+/// Returns rows of the queues with their row keys. If the cursor is empty, or comes from `read::list` and so points
+/// into another table, it begins at the first row.
 fn queue_rows(rows: &dyn Read, cursor: &[u8], limit: usize) -> Result<Vec<(Bytes, QueuedTrigger)>, StoreError> {
     let table: &[u8] = &[keys::CONCURRENCY_QUEUE];
     let from = if cursor.starts_with(table) { cursor } else { table };

@@ -5,8 +5,8 @@
 //! partition's log index and time, the *preview mark*. The change affects only triggers that are older than those
 //! marks. It uses ordinary commands with an expected generation.
 //!
-//! Requeue and drop also require that the trigger was dead-lettered before the preview, because that does not change
-//! its version.
+//! A trigger keeps its generation when it becomes a dead letter. So requeue and drop also check that it was
+//! dead-lettered before the preview.
 
 mod apply;
 mod concurrency_queues;

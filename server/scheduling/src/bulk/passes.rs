@@ -1,4 +1,5 @@
-//! The passes of a bulk change over a partition that has blocked triggers.
+//! The passes of a bulk change over a partition that has blocked triggers. A bulk change is previewed first, and then
+//! applied one page at a time. A *shift* is one that moves due times by a duration.
 //!
 //! Changing one linked trigger can unblock another, which then fires before the change reaches it. So a first pass
 //! changes the triggers that others would release. A trigger that moves to another lane can also get behind the cursor,
@@ -80,7 +81,8 @@ impl BulkPass {
         if self == BulkPass::Only && plan.action != BulkAction::Requeue {
             return read::list(rows, &query, after).map(|page| (page.items, page.next.map(encode_cursor)));
         }
-        // A cursor from a node of release 0.4.0 is in the order of lanes, so the pass begins again.
+        // A cursor in time order has the default lane. One from a node of release 0.4.0 is in the order of lanes
+        // instead, so the pass begins again.
         let after = after.filter(|after| after.lane == LaneId::default()).map(|after| after.position);
         let mut page = read::list_by_time(rows, &query, after, PAGE_ROWS_MAX)?;
         page.items.sort_by_key(|view| Some(view.content.as_ref()?.links.as_ref()?.queue_position()));
@@ -146,7 +148,8 @@ pub(super) fn retain_safe_to_end(
     Ok(views)
 }
 
-/// Returns whether a change needs more than one pass. Dead letters do not move, and a skip leaves blocked triggers.
+/// Returns whether a change needs more than one pass. Changes of dead letters do not, because those never move. Nor
+/// does a skip to the dead letters, which does not change blocked triggers.
 pub(super) fn needs_several_passes(rows: &dyn Read, plan: &BulkPlan) -> Result<bool, StoreError> {
     let ListQuery { namespace, topic: name, .. } = &plan.query;
     let is_wanted =

@@ -1,4 +1,7 @@
 //! A validated bulk change: the triggers that it selects, and the command for each.
+//!
+//! A caller first gets a *preview* with a token, and then applies the change with that token. The token holds the log
+//! position of each partition, so that triggers created after the preview are left alone.
 
 use node::error::Error;
 use node::partition::Replica;
@@ -28,6 +31,7 @@ pub(super) enum BulkAction {
     Abort,
     /// Moves the due time by this many milliseconds.
     Shift(i64),
+    /// Dead-letters the due triggers of paused topics.
     Skip,
     Requeue,
     Drop,
@@ -37,8 +41,8 @@ pub(super) enum BulkAction {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum BulkEffect {
     Change,
-    /// It belongs to a gift, an order or another record, is debounced, or is the timer of a series. A skip also
-    /// keeps blocked triggers.
+    /// It is not changed, because it belongs to a gift, an order or another record, is debounced, or is the timer of a
+    /// series. A skip also leaves blocked triggers alone.
     Protected,
     /// It fired after the preview.
     FiredAfterPreview,
@@ -84,7 +88,8 @@ impl BulkPlan {
             }
         };
         let mut filter = change.filter.unwrap_or_default();
-        // Release 0.3.0 ignores these conditions but rejects states, so clients send a state with each.
+        // Release 0.3.0 ignores `blocked` and `dead_letters`, and would change too many triggers. It rejects `states`,
+        // so clients add the matching state to make it fail. Remove that state here.
         let is_for_dead_letters = filter.dead_letters.is_some();
         if filter.blocked && filter.states().eq([v1::TriggerState::Scheduled])
             || is_for_dead_letters && filter.states().eq([v1::TriggerState::DeadLettered])
@@ -216,6 +221,7 @@ impl BulkPlan {
                     id,
                     expected_generation,
                     when,
+                    // The flag only affects the order in a concurrency key's queue.
                     is_bulk_shift: is_shift,
                     ..Default::default()
                 })

@@ -27,6 +27,8 @@ impl AnyNodeHandler<v1::PreviewBulkRequest> for BulkHandler {
         loop {
             let page = self.preview_page(&plan, &message, call).await?;
             page.topics.into_iter().for_each(|(topic, count)| *sum.topics.entry(topic).or_default() += count);
+            // `kept` counts the matching triggers that are protected from the change, such as those of debounce and
+            // series. `left_pending` counts those that will still run because of their state. `first` has the samples.
             sum.kept += page.kept;
             sum.kept_debounced += page.kept_debounced;
             sum.kept_series += page.kept_series;
@@ -63,6 +65,7 @@ impl BulkHandler {
         let (status, page) = partition
             .read_linearizable(|rows| Ok((read::meta(rows)?, read::list(rows, &query, progress.cursor())?)))
             .await?;
+        // The first page of a partition records its log position.
         if progress.preview_marks.len() == progress.partition as usize {
             progress.preview_marks.push(PreviewMark {
                 applied_index: status.applied_index,

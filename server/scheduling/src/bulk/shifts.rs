@@ -27,6 +27,7 @@ pub(super) async fn record_start_or_end(
         return Ok(());
     }
     let preview = BulkToken::parse_for_plan("token", &message.token, plan)?;
+    // A shift whose preview counted no triggers is not recorded.
     if preview.preview_marks.iter().any(|mark| mark.counted != Some(0)) {
         let token = BulkToken {
             change_hash: preview.change_hash,
@@ -62,7 +63,7 @@ pub(super) async fn earlier_shifts(
     let ended = query.run(last_partition).await?;
     let describe = |shift: Shift| {
         let change = v1::BulkChange::decode(shift.change).ok().filter(|change| may_overlap(plan, change))?;
-        // A restore into more partitions makes a token useless.
+        // After a restore into more partitions, an older token no longer covers them all, and is ignored.
         let token = BulkToken::parse(&shift.preview_token)
             .filter(|token| token.preview_marks.len() == node.partitions().len())?;
         // A shift never moves triggers that were created after its preview.

@@ -1,7 +1,8 @@
 //! The preview token and the page token of bulk calls, which share one format.
 //!
-//! Some passes must change the last trigger first, but rows can only be read forwards. Such a *backward pass* first
-//! walks to the last page and stores the cursor of each page in the token. It then changes the pages in reverse order.
+//! A bulk change makes one or more [passes](super::passes) over each partition. Some passes must change the last
+//! trigger first, but rows can only be read forwards. Such a *backward pass* first walks to the last page and stores
+//! the cursor of each page in the token. It then *turns back*, and changes the pages in reverse order.
 
 use bytes::Bytes;
 use node::error::Error;
@@ -34,7 +35,7 @@ pub(super) struct BulkToken {
     /// The hash of the namespace and the change.
     #[prost(uint64, tag = "1")]
     pub change_hash: u64,
-    /// One mark for each partition that the preview has reached.
+    /// The log position of each partition that the preview has reached.
     #[prost(message, repeated, tag = "2")]
     pub preview_marks: Vec<PreviewMark>,
     /// The partition of the next page.

@@ -1,4 +1,5 @@
-//! The total of a bulk change, including the pages whose response was lost.
+//! The total of a bulk change, including the pages whose response was lost. A *preview* first counts the matching
+//! triggers. The caller then changes them in *pages*, with one call for each.
 //!
 //! A retried page does not find the triggers that its first try changed, so the pages can add up to too little. The
 //! page token therefore carries a tally. If the tally of a partition does not account for everything that the preview
@@ -78,6 +79,7 @@ pub(super) fn looks_changed(plan: &BulkPlan, view: &TriggerView, mark: &PreviewM
     let has_ended_since = !is_new_version && view.receipt.log_index > mark.applied_index;
     let was_moved_since = is_new_version
         && view.created.as_millis() <= mark.watermark_ms
+        // This is 0 for a trigger that has not been changed since it was first scheduled.
         && content.is_none_or(|content| content.changed_at_plus_one > 0);
     // Unblocking can have delayed a trigger beyond the filter's `due_to`, and an ended trigger no longer has its
     // requested time. That can only affect a trigger that was due when it ended.

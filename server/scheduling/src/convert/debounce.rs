@@ -1,4 +1,5 @@
-//! Converts a Debounce request to a command.
+//! Converts a Debounce request to a command. Calls with the same id share one trigger, which is due when no further
+//! call has come for the period `quiet`, or after `max_wait` at the latest.
 
 use domain::debounce::{Call, QUIET_MS_MAX, QUIET_MS_MIN, WAIT_MS_MAX};
 use node::error::Error;
@@ -16,6 +17,7 @@ const DEBOUNCE_LABEL: &str = "debounce";
 /// Validates a Debounce request.
 pub fn debounce_command(mut request: v1::DebounceRequest, zones: &TimeZones) -> Result<Call, Error> {
     let mut v = Violations::new();
+    // The id becomes the `{tag}` in the ids of its triggers, so it must be valid as a tag.
     let is_valid_id = domain::tag_id::is_valid(&request.id);
     v.require(is_valid_id, "id", || format!("expected {}", domain::tag_id::EXPECTED_FORMAT));
     let quiet_ms = match &request.quiet {

@@ -44,6 +44,7 @@ fn delivery_to_proto(partition: u32, delivery: Delivery) -> v1::Delivery {
         needs_drain,
         ..
     } = delivery;
+    // The position of a retry has the retry's due time, but the executor gets that of the first attempt.
     let due =
         record.progress.as_ref().map_or(row.position.due, |progress| Timestamp::from_millis(progress.first_due_ms));
     let requested_due = record.requested_due(due).map(timestamp_to_proto);
@@ -76,6 +77,8 @@ fn delivery_to_proto(partition: u32, delivery: Delivery) -> v1::Delivery {
         first,
         traceparent: record.traceparent,
         idempotency_key,
+        // A trigger whose leases keep expiring may be crashing its executor, so it runs without other jobs. `drain`
+        // asks the executor to start no other work until then.
         run_alone: row.runs_alone(&topic),
         offer: is_offer,
         drain: needs_drain,
@@ -125,7 +128,8 @@ pub fn lease_to_proto(lease: HeldLease) -> v1::HeldLease {
     }
 }
 
-/// Validates an outcome that an executor reported. `sequence` replaces the executor's own number.
+/// Validates an outcome that an executor reported. The returned outcome has the sequence number `sequence`, but an
+/// error names the executor's own number.
 pub fn parse_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Error> {
     let reported_sequence = outcome.sequence;
     check_outcome(outcome, sequence).map_err(|error| prefix_fields(&format!("outcomes[{reported_sequence}]."), error))

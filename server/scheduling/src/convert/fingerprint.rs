@@ -30,9 +30,9 @@ impl EncodedRequest {
         u64::from_le_bytes(Sha256::digest(&self.0)[..8].try_into().expect("8 of 32 bytes"))
     }
 
-    /// Returns whether the request has this fingerprint, with its defaults either explicit or omitted, and its payload
-    /// either exact or rounded. With a key, both the plain and the keyed fingerprint match, because encryption may have
-    /// been turned on between the request and its retry.
+    /// Returns whether the request has this fingerprint, with its defaults either explicit or omitted, and the JSON
+    /// numbers of its payload either exact or rounded, as releases up to 0.3.0 stored them. With a key, both the plain
+    /// and the keyed fingerprint match, because encryption may have been turned on between the request and its retry.
     pub fn matches_fingerprint(&self, fingerprint: u64, key: Option<&PayloadKey>) -> bool {
         let mut forms: Vec<ScheduleRequest> = ScheduleRequest::decode(&self.0[..]).into_iter().collect();
         let rewrites = [
@@ -54,11 +54,12 @@ impl EncodedRequest {
         })
     }
 
-    /// Gives the command the fingerprint that it would have with rounded JSON numbers, if only that one is stored for
-    /// its id. The payload stays exact.
+    /// Handles the retry of a request whose JSON numbers an older release has rounded. If the id has only the
+    /// fingerprint of the rounded form, the command gets that fingerprint. The payload stays exact.
     ///
-    /// This is needed unless `if_exists` is `Same`: apply itself must then recognize the retry, so
-    /// [`matches_fingerprint`](Self::matches_fingerprint) would come too late.
+    /// With `IfExists::Same`, apply rejects a differing fingerprint, and
+    /// [`matches_fingerprint`](Self::matches_fingerprint) can check that rejection afterwards. In the other modes,
+    /// apply itself must recognize the retry.
     pub fn adopt_rounded_fingerprint(&self, partition: &Replica, command: &mut Schedule) {
         if command.if_exists() == IfExists::Same {
             return;
@@ -112,7 +113,7 @@ fn toggle_zero_seconds(request: &mut ScheduleRequest) -> Option<()> {
     toggle(&mut local.date_time, [format!("{minute}:00"), minute])
 }
 
-/// The first release read a 0 in JSON as "not set".
+/// A jitter of 0 in JSON now becomes `proto::NONE`, "no jitter". The first release kept it as 0, which means "not set".
 fn toggle_zero_jitter(request: &mut ScheduleRequest) -> Option<()> {
     toggle(&mut request.retry.as_mut()?.jitter_percent, [0, proto::NONE])
 }

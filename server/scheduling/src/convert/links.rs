@@ -11,7 +11,8 @@ use scheduler::record::links::PARENT_LABEL;
 /// The label that the server adds, so that lists and bulk changes can select the triggers of a key.
 const CONCURRENCY_KEY_LABEL: &str = "concurrency-key";
 
-/// Writes the defaults into a request with links, so that its fingerprint does not depend on whether it has them.
+/// Writes the defaults into a request with links. A retry is recognized by the request's hash, which must be the same
+/// whether the caller states a default or omits it.
 pub(super) fn fill_defaults(v: &mut Violations, request: &mut v1::ScheduleRequest) {
     request.when.get_or_insert_default().when.get_or_insert(v1::when::When::After(Default::default()));
     let Some(concurrency) = &mut request.concurrency else { return };
@@ -58,10 +59,11 @@ pub(super) fn take_links(v: &mut Violations, request: &mut v1::ScheduleRequest) 
         .filter(|(_, value)| !value.is_empty());
     let label_count = request.labels.len();
     let labels_max = LABELS_MAX - link_labels.clone().count();
+    // More than `LABELS_MAX` is reported by the general check of labels.
     v.require(label_count <= labels_max || label_count > LABELS_MAX, "labels", || {
         format!("expected at most {labels_max} labels, because the server adds those of the links, got {label_count}")
     });
-    // An invalid link is reported on its own field.
+    // Skip a link that is too long for a label. The error is reported on the link's own field.
     for (name, value) in link_labels.filter(|(_, value)| label_count <= labels_max && value.len() <= ID_CHARS_MAX) {
         let is_new = request.labels.insert(name.to_owned(), value.to_owned()).is_none();
         v.require(is_new, "labels", || format!("expected no label {name} beside that link: the server adds it"));

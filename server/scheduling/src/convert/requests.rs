@@ -56,7 +56,8 @@ fn validate_schedule_fields(
     mut request: v1::ScheduleRequest,
     zones: &TimeZones,
 ) -> Result<ValidatedSchedule, Error> {
-    // These fields are not content, so they are removed before the request is hashed.
+    // A retry is recognized by a hash of the request. These fields do not describe the trigger, so they are removed
+    // before it is hashed.
     let if_exists = parse_if_exists(&mut v, take(&mut request.if_exists));
     let request_id = v.parse_request_id("request_id", &take(&mut request.request_id));
     let traceparent = v.check_traceparent(&take(&mut request.traceparent));
@@ -117,6 +118,8 @@ pub fn cancel_command(request: v1::CancelRequest, prefix: &str) -> Result<comman
     let mut v = Violations::with_prefix(prefix);
     let namespace = v.check_namespace("namespace", namespace);
     v.check_trigger_id("id", &id);
+    // Unlike `reject_reserved_name`, this allows the ids that the server generates for the work of series and for
+    // debounced calls.
     v.reject_internal_id("id", &id);
     let request = v.parse_request_id("request_id", &request_id);
     v.finish(command::Cancel { namespace, id, expected_generation, request_id: request })
@@ -327,7 +330,8 @@ pub(crate) fn parse_retry_policy(v: &mut Violations, field: &str, requested: &v1
         initial_backoff_ms: initial.map_or(0, |delay| delay.as_millis()),
         max_backoff_ms: max.map_or(0, |delay| delay.as_millis()),
         multiplier_percent: multiplier,
-        // In both forms 0 means "not set". A request asks for no jitter with `proto::NONE`.
+        // 0 means "not set", both in the request and in the command. So a request asks for no jitter with the special
+        // value `proto::NONE`, and the command stores the percentage plus one.
         jitter_percent_plus_one: match requested.jitter_percent {
             0 => 0,
             proto::NONE => 1,

@@ -30,7 +30,7 @@ pub(crate) fn parse_business_result(trigger_id: &str, result: &Any) -> Result<Wo
 }
 
 /// Decodes a result by its type name. `SendFound` is the result of asking the provider whether a gift was sent, and
-/// `Told` is the result of sending a notification.
+/// `Told` is the result of sending a notification. `round` is the gift's retry round, counted from 1.
 fn result_to_command(result: &Any) -> Result<Kind, String> {
     let name = result.type_url.rsplit('/').next().unwrap_or_default();
     Ok(match name {
@@ -63,6 +63,7 @@ fn result_to_command(result: &Any) -> Result<Kind, String> {
                 provider_id,
                 reported_by: by,
                 is_account_error: account,
+                // Only an executor's report on its own e-mail has a nonce.
                 nonce: 0,
             })
         }
@@ -70,6 +71,7 @@ fn result_to_command(result: &Any) -> Result<Kind, String> {
             let notification::Told { gift, channel, provider_id, moot } = decode_result(result)?;
             Kind::ReportNotification(NotificationReport {
                 gift,
+                // `to_work_result` takes the number from the trigger's id.
                 trigger_number: 0,
                 channel: channel_from_proto(channel).into(),
                 provider_id,

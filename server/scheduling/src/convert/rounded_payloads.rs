@@ -11,8 +11,8 @@ use proto::v1::operation::Operation as ProtoOperation;
 use rpc::calls::LeaderContext;
 use scheduler::command::{Change, Transact};
 
-/// Returns the command of a transaction with its exact payloads, but with the fingerprints of the rounded ones. Returns
-/// `None` if rounding changes no payload.
+/// Returns the command of a transaction with its exact payloads, but with the fingerprints of the rounded ones. A
+/// fingerprint is the hash by which a retried request is recognized. Returns `None` if rounding changes no payload.
 pub(crate) fn transact_with_rounded_fingerprints(exact: v1::TransactRequest, zones: &TimeZones) -> Option<Transact> {
     let mut rounded = exact.clone();
     for operation in &mut rounded.operations {

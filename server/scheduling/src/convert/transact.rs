@@ -1,4 +1,4 @@
-//! Converts a Transact request to a command.
+//! Converts a Transact request, which changes several triggers atomically, to a command.
 
 use node::error::Error;
 use node::replica::routing::hash_tag;
@@ -51,7 +51,7 @@ fn check_size(operations: &[v1::Operation]) -> Result<(), Error> {
     v.finish(())
 }
 
-/// Checks that the ids are distinct and have the same tag, because only that puts them into one partition in every
+/// Checks that the ids are distinct and have the same `{tag}`, because only that puts them into one partition in every
 /// cluster. A missing id is reported when its operation is validated.
 fn check_ids(v: &mut Violations, operations: &[v1::Operation]) {
     let indexed_ids: Vec<_> =
@@ -103,6 +103,7 @@ fn check_operation(
             }
             validate_schedule_operation(request, zones).map(|checked| Change::Schedule(checked.command))
         }
+        // The prefix for field paths is empty, because `v` adds it.
         ProtoOperation::Cancel(request) => cancel_command(request, "").map(Change::Cancel),
         ProtoOperation::Reschedule(request) => reschedule_command(request, zones).map(Change::Reschedule),
         ProtoOperation::RunNow(request) => run_now_command(request).map(Change::RunNow),

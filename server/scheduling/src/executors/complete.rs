@@ -1,4 +1,4 @@
-//! Outcomes reported by unary calls.
+//! The call `Complete`, with which an executor reports outcomes without a stream.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,6 +36,8 @@ impl ExecutorHandler {
         }
         let omit_receipts = message.omit_receipts;
         let executor: Arc<str> = message.executor.as_str().into();
+        // An API key may be restricted to some namespaces and topics. `None` marks an outcome that is still to be
+        // reported.
         let mut results: Vec<Option<v1::OutcomeResult>> = match caller.key_scope().is_some() {
             true => self.scope_rejections(caller, &message.outcomes).await,
             false => vec![None; message.outcomes.len()],

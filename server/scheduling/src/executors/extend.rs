@@ -52,6 +52,7 @@ impl ExecutorHandler {
             lease.namespace.clone_from(&namespace);
             parsed_leases.push(convert::parse_lease(lease.clone(), &field)?);
         }
+        // The caller's API key may be limited to some topics. A lease names no topic, so its stored trigger is read.
         let allowed = self.may_hold_leases(caller, &leases).await;
         for ((lease, held), allowed) in leases.into_iter().zip(parsed_leases).zip(allowed) {
             match allowed {

@@ -68,7 +68,7 @@ pub(crate) async fn complete(
     if response.results.iter().all(|result| result.error.is_none()) {
         return JsonResponse::from_message(&response);
     }
-    // Write the error of an item as a problem, like any other error.
+    // Write the error of an item in the form `application/problem+json`, like any other HTTP error.
     let errors: Vec<_> = response.results.iter_mut().map(|result| result.error.take()).collect();
     let mut response = protojson::to_http_json(&response)?;
     for (index, error) in errors.into_iter().enumerate() {

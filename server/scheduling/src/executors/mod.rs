@@ -34,7 +34,10 @@ pub(crate) struct ExecutorHandler {
     pub node: Node,
     pub triggers: TriggerHandler,
     readiness_watches: readiness_watch::ReadinessWatches,
+    /// Limits the memory of job outputs that wait for the log.
     output_budgets: outputs::OutputBudgets,
+    /// This and the next field fail every second call while this node cannot reach a partition's leader, so that
+    /// workers switch to another node.
     poll_rejector: CutOffRejector,
     leader_lookup_rejector: CutOffRejector,
 }

@@ -63,6 +63,7 @@ impl ExecutorHandler {
             "expected a new number for each poll, got one of lost_poll_ids".into()
         });
         violations.finish(())?;
+        // A node is cut off if it cannot reach the leaders.
         self.poll_rejector.reject_alternately_if_cut_off(&self.node)?;
         let wait = open_time(wait.map_or(0, |wait| wait.as_millis()));
         let hello = Hello {
@@ -95,6 +96,7 @@ impl ExecutorHandler {
         {
             poll.watch.waiting_polls.wake_one(partition);
         }
+        // Dropping a `TakenWork` without this call would return its triggers to the dispatcher.
         poll.local_leases.into_iter().for_each(TakenWork::confirm);
         Ok(v1::PollResponse { deliveries: poll.deliveries })
     }

@@ -1,4 +1,5 @@
-//! Records the requests of a poll that failed, so that the poll does not report their partitions as empty.
+//! Records the failures of an executor's poll for work. A poll sends requests to the leaders on other nodes, and must
+//! not report a partition as empty if its request has failed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -96,7 +96,7 @@ async fn release_late_deliveries(handler: ExecutorHandler, executor: Arc<str>, m
         while let Some(late) = next_deliveries(&mut responses).await {
             let Some(partition) = late.first().map(|first| first.partition) else { continue };
             let outcomes = late.into_iter().map(release_outcome).enumerate().collect();
-            // If this fails, the leases expire.
+            // If this fails, the leases expire. `true` omits the receipts from the results.
             handler
                 .complete_in_partition(partition, &executor, outcomes, true, Call::with_timeout(LATE_READ_TIMEOUT))
                 .await;

@@ -1,4 +1,5 @@
-//! Takes the waiting work of one partition for a poll, from a dispatcher on this node or another one.
+//! Takes the waiting work of one partition for a poll, from a dispatcher on this node or another one. A *poll* is a
+//! single call for work, by a worker that keeps no stream open. It is *lost* if its response never reaches the worker.
 //!
 //! A poll takes work with a single event to a dispatcher, which involves only the topics that have work. For a
 //! partition on another node, that is one round trip. Each lease names the worker and its poll from the start. So the
@@ -20,7 +21,8 @@ pub(super) const DELIVERY_BYTES_MAX: usize = 92 << 10;
 /// The state that all requests of one poll share.
 pub(super) struct Poller {
     pub handler: ExecutorHandler,
-    /// The validated poll, with the limits of the whole response.
+    /// The validated poll, with the limits of the whole response. It has the form of the first message of an executor's
+    /// stream.
     pub hello: Hello,
     pub failures: PollFailures,
 }
@@ -101,6 +103,7 @@ impl Poller {
             held: Vec::new(),
             client: concat!("bosingakd/", env!("CARGO_PKG_VERSION")).into(),
             max_in_flight: in_flight_max,
+            // If the other node does not lead, it must not forward the request again.
             direct: true,
             polled: Some(polled),
             accepts_offers: self.hello.accepts_offers,

@@ -40,7 +40,8 @@ impl Query for AwaitReadinessQuery {
 }
 
 impl AwaitReadinessQuery {
-    /// Runs the query on the leader. Meanwhile, its dispatcher hands new work to `polls`.
+    /// Runs the query on the leader. Meanwhile, its dispatcher hands new work to `polls`, the waiting requests of
+    /// polling workers.
     pub async fn wait_for_change(&self, replica: &Replica, polls: Option<Arc<WaitingPolls>>) -> Result<u32, Error> {
         let dispatcher = replica.wait_for_dispatcher().await?;
         let namespace: Arc<str> = self.namespace.as_str().into();

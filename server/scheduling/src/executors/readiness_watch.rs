@@ -2,6 +2,9 @@
 //!
 //! All polls for the same topics share one watch. It keeps a query open at the leader of each partition, and ends a few
 //! seconds after the last poll.
+//!
+//! A partition's *readiness* is whether it has work for these topics, and its *hint* is the last readiness that its
+//! leader reported. A *worker* is an executor that polls.
 
 use std::collections::HashMap;
 use std::convert::Infallible;

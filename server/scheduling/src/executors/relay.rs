@@ -41,9 +41,10 @@ impl ExecutorHandler {
         inbound: MessageStream<v1::WorkRequest>,
     ) -> Result<MessageStream<Bytes>, Error> {
         let opening = self.open_stream_to(leader, requests(hello, inbound)).map_err(forward::error_from_status);
+        // The wait fails soon after the leader changes, or this node is cut off from it.
         let mut leader_responses = match self.node.fitness().await_leader_response(&partition, opening).await {
             Ok(leader_responses) => leader_responses,
-            // The executor reconnects and finds the next leader.
+            // `GoAway` makes the executor reconnect and find the next leader.
             Err(Error::OutcomeUnknown { reason }) => {
                 let message = responses::go_away(reason, None);
                 return Ok(Box::pin(stream::once(async { Ok(message) })));

@@ -19,6 +19,7 @@ pub(super) fn encode_outbound(partition: u32, outbound: SessionMessage) -> Vec<B
             Message::Results(v1::OutcomeResults { results: convert::outcome_results_to_proto(partition, batch) })
         }
         SessionMessage::Assigned { topic, owned, version } => {
+            // The executor owns `owned` of the topic's 1,024 shards.
             Message::Assignment(v1::ShardAssignment { topic: topic.to_string(), owned, total: 1_024, version })
         }
         SessionMessage::Extended(extended) => Message::Extended(v1::ExtendResults {
@@ -56,6 +57,7 @@ pub(super) fn encode(message: Message) -> Bytes {
     v1::WorkResponse { message: Some(message) }.encode_to_vec().into()
 }
 
+/// Encodes the message that ends the stream. `leader` is the address at which the executor should reconnect.
 pub(super) fn go_away(reason: String, leader: Option<String>) -> Bytes {
     encode(Message::GoAway(v1::GoAway { reason, leader: leader.unwrap_or_default() }))
 }

@@ -39,6 +39,7 @@ impl ExecutorHandler {
             Ok(true) => {
                 check_result_in_scope(caller, outcome).err().map(|error| convert::outcome_error_result(sequence, error))
             }
+            // A trigger outside the key's scope is reported as not found.
             Ok(false) => {
                 Some(v1::OutcomeResult { sequence, verdict: v1::OutcomeVerdict::NotFound.into(), ..Default::default() })
             }
@@ -171,7 +172,7 @@ impl ExecutorHandler {
 pub(crate) struct RejectionResponses(mpsc::Receiver<ResponseMessage>);
 
 impl RejectionResponses {
-    /// Merges them into the responses of the session, after its welcome.
+    /// Merges them into the responses of the session, after its first message, the welcome.
     pub fn merge_into(mut self, mut session_responses: MessageStream<Bytes>) -> MessageStream<Bytes> {
         let mut is_welcome_sent = false;
         Box::pin(stream::poll_fn(move |cx| {
@@ -185,8 +186,8 @@ impl RejectionResponses {
     }
 }
 
-/// Rejects a result that belongs to another topic: the executor that sends a gift must not report its payment as
-/// captured.
+/// Rejects a success whose attached business result belongs to a topic outside the key's scope: the executor that sends
+/// a gift must not report its payment as captured.
 fn check_result_in_scope(caller: &Caller, outcome: &v1::DeliveryOutcome) -> Result<(), Error> {
     let Some(v1::delivery_outcome::Outcome::Success(v1::Success { result: Some(result), .. })) = &outcome.outcome
     else {

@@ -1,15 +1,16 @@
-//! Selects the partitions that one poll asks for work.
+//! Selects the partitions that one poll asks for work. A poll is a single call by a worker that keeps no stream open.
 //!
 //! A *hint* is the last report of a partition's leader on whether it has work. Hints only save requests: a partition
 //! whose hint is unknown, or has proved too optimistic, is still asked in rotation.
 
 use scheduler::dispatcher::Readiness;
 
-/// The rank of a partition without a hint. It takes turns with partitions that have work of normal priority.
+/// The rank of a partition without a hint. It takes turns with partitions that have work of normal priority, which is
+/// priority 1.
 const UNKNOWN_RANK: Readiness = Readiness::Ready(1);
 
-/// A job of high priority that snoozes in a loop would make its partition win every choice. So one in this many choices
-/// ignores priority.
+/// A job of high priority that snoozes (postpones itself) in a loop would make its partition win every choice. So one
+/// in this many choices ignores priority.
 const IGNORE_PRIORITY_EVERY: u64 = 9;
 
 /// The last readiness that a partition's leader has reported.

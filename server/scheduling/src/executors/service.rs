@@ -120,6 +120,7 @@ impl ExecutorHandler {
             Some(Err(status)) => return Err(status),
             _ => return Err(Error::invalid("message", "expected hello as the first message").into()),
         };
+        // A `direct` executor connects to leaders itself, so it gets the leader's address instead.
         let may_forward = may_forward && !hello.direct;
         if caller.key_scope().is_none() {
             return self.open_session(hello, inbound, may_forward).await;
@@ -164,6 +165,7 @@ impl ExecutorHandler {
             },
             Err(error) => return Err(error.into()),
         };
+        // Another node has forwarded a unary poll as a stream. It gets one batch of work.
         if hello.is_poll {
             let work = dispatcher.ask(number, |reply| DispatchEvent::TakeWork(hello, reply)).await;
             return Ok(work.map_or_else(
@@ -230,11 +232,13 @@ impl ExecutorHandler {
     }
 }
 
-/// Returns the response to the poll of another node. It ends after the request, so that the stream is not reset.
+/// Returns the response stream for a poll that another node has forwarded. It ends only after the request stream, so
+/// that the HTTP/2 stream is not reset.
 fn answer_remote_poll(mut work: TakenWork, inbound: MessageStream<v1::WorkRequest>) -> MessageStream<Bytes> {
     let welcome = responses::encode(v1::work_response::Message::Welcome(v1::Welcome::default()));
     let deliveries =
         responses::encode_outbound(work.partition, SessionMessage::Deliveries(std::mem::take(&mut work.deliveries)));
+    // Without this, dropping `work` would return its leases to the dispatcher.
     work.confirm();
     let end = inbound.timeout(REMOTE_POLL_TIMEOUT).map_while(|_| None);
     Box::pin(tokio_stream::iter([welcome].into_iter().chain(deliveries)).map(Ok).chain(end))
@@ -250,6 +254,7 @@ pub fn parse_hello(hello: v1::Hello) -> Result<Hello, Error> {
     violations.require((1..=IN_FLIGHT_MAX).contains(&hello.max_in_flight), "max_in_flight", || {
         format!("expected 1 to {IN_FLIGHT_MAX}, got {}", hello.max_in_flight)
     });
+    // `polled` is set only by a node that forwards a poll.
     if let Some(polled) = &hello.polled {
         violations.check_executor_name("polled.executor", &polled.executor);
         super::poll::check_lost_polls(&mut violations, "polled.lost_poll_ids", &polled.lost_poll_ids);
@@ -351,6 +356,7 @@ async fn parse_request(
                 convert::parse_outcome(outcome, sequence)
                     .map_err(|error| convert::outcome_error_result(sequence, error))
             });
+            // Prepares the jobs' output data for the log, and removes the outcomes whose output is rejected.
             results.extend(handler.admit_outputs(partition, &mut outcomes).await);
             let refused = (!results.is_empty()).then_some(ResponseMessage::Results(v1::OutcomeResults { results }));
             let event = (!outcomes.is_empty()).then(|| DispatchEvent::Report(session, executor.clone(), outcomes));
@@ -364,6 +370,7 @@ async fn parse_request(
             let refused =
                 (!lost.is_empty()).then(|| ResponseMessage::Extended(v1::ExtendResults { extended: Vec::new(), lost }));
             let not_started = extend.not_started;
+            // An empty request is passed on too, because executors use its response to confirm a drain.
             let event = (!leases.is_empty() || refused.is_none()).then_some(DispatchEvent::Extend {
                 session,
                 leases,

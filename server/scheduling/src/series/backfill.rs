@@ -68,6 +68,7 @@ fn requested_dates(calendar: &RuleCalendar, message: &v1::BackfillRequest, now: 
     if to <= from || to > plan::search_horizon(from) {
         return invalid_to_time("a time after from_time, by at most ten years".into());
     }
+    // The request includes `from` and excludes `to`, but `dates` excludes its start and includes its end.
     let dates = calendar.dates(from.saturating_sub(1), to - 1).map(|occurrence| occurrence.date);
     let dates: Vec<Date> =
         dates.filter(|date| !date.is_rejected_for_clock_change && !date.is_day_off).take(OCCURRENCES_MAX + 1).collect();

@@ -52,6 +52,7 @@ struct LocalRule {
     /// The times of each matching day, in order.
     times: Vec<Time>,
     start: DateTime,
+    /// How to resolve a local time that a clock change skips or repeats.
     policy: Policy,
     /// Whether the rule runs in both passes of a repeated hour.
     runs_every_hour: bool,
@@ -98,6 +99,7 @@ impl RuleCalendar {
         let start = (!rule.start.is_empty()).then(|| times::parse_start(&rule.start)).transpose()?;
         let days_off = rule.days_off.as_ref().map(DaysOff::new);
         if rule.every_s > 0 {
+            // `false`: even in a repeated hour, resolve to only one timestamp.
             let first_s = start.map_or(0, |start| resolve_local(&zone, start, policy, false)[0].0);
             return Ok(RuleCalendar {
                 zone,
@@ -469,6 +471,7 @@ impl<'a> LocalTimeWalk<'a> {
             if index < count
                 && let Some(today) = self.plan_for_day(day)
             {
+                // A day off yields only its last date.
                 self.next_day_and_time =
                     Some((day, if matches!(today, DayPlan::Off { .. }) { count - 1 } else { index }));
                 self.day_plan = today;
@@ -541,6 +544,7 @@ impl Iterator for LocalTimeWalk<'_> {
         while let Some((day, index)) = self.next_day_and_time {
             let local = day.to_datetime(self.rule.times[index]);
             let local_s = times::local_to_seconds(local);
+            // Stop resolving when the earliest resolved date is before every timestamp that `local` could have.
             if self
                 .resolved
                 .first_key_value()

@@ -8,7 +8,8 @@ use jiff::civil::{Date, date};
 
 use super::holidays;
 
-/// How long before its end a named calendar gets a warning. It exceeds the furthest move of an occurrence.
+/// How long before its end a named calendar gets a warning. It exceeds the furthest that an occurrence can be moved to
+/// avoid days off.
 const NOTICE_DAYS: i16 = 60;
 /// The same for a built-in table. It exceeds a year, so that a yearly series warns before its last occurrence.
 const BUILT_IN_NOTICE_DAYS: i16 = 730;

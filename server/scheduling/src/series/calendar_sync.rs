@@ -83,7 +83,8 @@ async fn sync_changed_namespaces(
             if !series.settings.rule.calendars().is_empty() && is_changed(&namespace) {
                 moves.push(async move {
                     match recalculate_next_date(node, partition, &namespace, &series.id).await {
-                        // This node does not know the zone of the series, which its timer reports.
+                        // This node does not know the time zone of the series. The error is reported when its timer
+                        // fires, so skip the series here.
                         Err(Error::Invalid(_)) => Ok(false),
                         moved => moved,
                     }

@@ -36,12 +36,14 @@ pub fn parse_settings(requested: v1::Series, zones: &TimeZones) -> Result<Settin
     let mut v = Violations::with_prefix("series.");
     // Over HTTP, the path of a series with this id would be that of the preview call.
     v.require(requested.id != "preview", "id", || "expected an id other than \"preview\", which is reserved".into());
+    // The policy for a date that is found late.
     let missed = match v1::Missed::try_from(requested.missed) {
         Ok(v1::Missed::Unspecified | v1::Missed::Latest) => Missed::Latest,
         Ok(v1::Missed::None) => Missed::Never,
         Ok(v1::Missed::All) => Missed::All,
         Err(_) => return Err(Error::invalid("series.missed", "expected LATEST, NONE or ALL")),
     };
+    // The policy for a date that comes before the previous work has ended.
     let overlap = match v1::Overlap::try_from(requested.overlap) {
         Ok(v1::Overlap::Unspecified | v1::Overlap::Skip) => Overlap::Skip,
         Ok(v1::Overlap::BufferOne) => Overlap::BufferOne,
@@ -106,6 +108,7 @@ pub(super) fn check_rule(requested: &v1::Series, zones: &TimeZones) -> Result<Ru
     }
     v.finish(())?;
     if !requested.start.is_empty() {
+        // `false` means the first occurrence of a local time that a clock change repeats.
         rule.start = times::local_name(times::parse_start(&requested.start)?, false);
     }
     Ok(rule)
@@ -137,6 +140,7 @@ fn check_template(requested: v1::Template) -> Result<Template, Error> {
         "expected false: this series was read without its sealed payload, and putting it would erase that".into()
     });
     match requested.labels.len() {
+        // One label is reserved for the id of the series.
         count @ LABELS_MAX.. => v.push("labels", format!("expected at most {} labels, got {count}", LABELS_MAX - 1)),
         _ => v.check_labels("labels", &requested.labels),
     }
@@ -203,7 +207,7 @@ fn template_to_proto(template: Template, partition: &Partition, namespace: &str)
     let payload = partition.payload_keyring().decrypt_if_encrypted(namespace, template.payload);
     let retry = template.retry.map(|retry| {
         let policy = retry_policy_to_proto(retry);
-        // In a request, 0 would mean "not set".
+        // A stored 1 means no jitter. In a request, 0 would mean "not set", so the API has the value `NONE` for that.
         let jitter_percent = if retry.jitter_percent_plus_one == 1 { proto::NONE } else { policy.jitter_percent };
         proto::v1::RetryPolicy { jitter_percent, ..policy }
     });

@@ -108,6 +108,7 @@ impl DaysOff {
                 format!("{reason}, merged with the run on {to}")
             }
             Some(to) if is_too_early(to) => format!("{reason}, and {to} {TOO_EARLY_NOTE_SUFFIX}"),
+            // The occurrences move, and appear in the plan of the day to which they move.
             Some(_) => return None,
         };
         Some(DayPlan::Off { note })
@@ -152,7 +153,8 @@ fn has_days_off_fields(requested: &v1::Series) -> bool {
     !requested.calendars.is_empty() || !requested.weekend.is_empty() || requested.day_off != 0
 }
 
-/// Validates the fields about days off, and returns their stored form.
+/// Validates the fields about days off, and returns their stored form. `is_interval` means that the series repeats at a
+/// fixed interval (`every`); its occurrences can be skipped, but not moved.
 pub(super) fn parse_days_off(v: &mut Violations, requested: &v1::Series, is_interval: bool) -> Option<series::DaysOff> {
     if !has_days_off_fields(requested) {
         return None;
@@ -192,7 +194,7 @@ pub(super) fn parse_days_off(v: &mut Violations, requested: &v1::Series, is_inte
     Some(series::DaysOff { calendars, weekend: weekend?, policy: policy.into() })
 }
 
-/// Checks the id of a calendar.
+/// Checks the id of a calendar, which must be valid at every feature level.
 pub(super) fn check_calendar_id(v: &mut Violations, field: &str, id: &str) {
     v.require(domain::tag_id::is_valid_before_level_3(id), field, || {
         format!("expected 1 to 64 characters of [A-Za-z0-9._-], got {}", quote_value(id))

@@ -1,4 +1,5 @@
-//! The days of Korean elections at the end of a term, by article 34 of the Public Official Election Act (공직선거법).
+//! The days of regular Korean public elections, which are holidays. Article 34 of the Public Official Election Act
+//! (공직선거법) derives them from the end of each term of office.
 
 use jiff::ToSpan;
 use jiff::civil::{Date, Weekday, date};
@@ -30,6 +31,7 @@ const OFFICES: [Office; 5] = [
     president(date(2008, 2, 24), 2013),
     president(date(2022, 5, 9), 2022),
     president(date(2030, 6, 3), i16::MAX),
+    // The National Assembly.
     Office {
         name: "국회의원 선거일",
         first_term_end: date(2008, 5, 29),
@@ -37,6 +39,7 @@ const OFFICES: [Office; 5] = [
         term_years: 4,
         days_before_term_end: 50,
     },
+    // Local governments.
     Office {
         name: "지방선거일",
         first_term_end: date(2010, 6, 30),

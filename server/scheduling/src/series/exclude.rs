@@ -1,7 +1,8 @@
 //! ExcludeOccurrence: makes a series skip one occurrence or a whole day, or undoes that. This module finds the
 //! occurrence or the day that the caller names.
 //!
-//! A `Date` is an occurrence: a name such as `2027-02-14T09:00`, and its timestamp.
+//! A `Date` is an occurrence: a name such as `2027-02-14T09:00`, and its timestamp. An occurrence on a day off, such as
+//! a holiday, may be *moved* to another day.
 
 use domain::series::{Date, Exclude, Kind, Series};
 use jiff::civil;
@@ -64,6 +65,7 @@ fn day_exclusion(series: &Series, calendar: &RuleCalendar, day: civil::Date, und
 
 /// Returns the date that `text` names: a date of the rule, or one that was excluded under an earlier rule.
 fn find_named_date(series: &Series, calendar: &RuleCalendar, text: &str) -> Result<Date, Error> {
+    // When the clocks go back, an hour repeats. The suffix selects the second of two equal local times.
     let without_second_pass_suffix = text.trim_end().strip_suffix(SECOND_PASS_SUFFIX);
     let requested = times::parse_time("local_time", without_second_pass_suffix.unwrap_or(text))?;
     let at = calendar.resolve_time(requested);

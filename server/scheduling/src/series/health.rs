@@ -1,5 +1,5 @@
 //! Metrics and warnings about series. A series *keeps skipping* if it has skipped three or more occurrences in a row,
-//! because its previous run has not ended.
+//! because the trigger of an earlier occurrence has not ended.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

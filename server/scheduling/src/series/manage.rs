@@ -74,6 +74,7 @@ impl AnyNodeHandler<v1::ListSeriesRequest> for SeriesHandler {
         call: Call,
     ) -> Result<v1::ListSeriesResponse, Error> {
         let list = SeriesList { namespace: namespace.to_owned(), now_ms: self.node.current_time().as_millis() };
+        // `None`: list all partitions.
         let (series, next_page_token) =
             pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListSeriesResponse { series, next_page_token })

@@ -11,6 +11,7 @@ mod calendar_sync;
 mod convert;
 mod cron;
 mod days_off;
+// Korean public election days, not Raft elections.
 mod elections;
 mod exclude;
 mod health;

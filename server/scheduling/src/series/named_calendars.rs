@@ -73,6 +73,7 @@ impl LeaderHandler<v1::UpdateCalendarRequest> for SeriesHandler {
         }
         v.finish(())?;
         let is_holiday = |date: &&String| date.parse().ok().and_then(holidays::korean_holiday_name).is_some();
+        // The command lists which of its dates are built-in holidays, because replicas of other releases may differ.
         let built_in = add
             .keys()
             .chain(&remove)
@@ -104,6 +105,7 @@ impl LeaderHandler<v1::GetCalendarRequest> for SeriesHandler {
             .read_linearizable(|rows| calendar::get_or_empty(rows, leader.namespace, &message.id))
             .await?;
         if stored.is_deleted {
+            // 0 is the partition that owns the calendars.
             return Err(not_found(0, "calendar"));
         }
         let this_year =
@@ -259,6 +261,7 @@ fn within_limit<'a, T>(v: &mut Violations, field: &str, requested: &'a [T]) -> &
     if requested.len() <= DAYS_MAX { requested } else { &[] }
 }
 
+/// Returns the name of each requested day by its date.
 fn parse_days(v: &mut Violations, field: &str, requested: &[v1::CalendarDay]) -> BTreeMap<String, String> {
     let mut days = BTreeMap::new();
     for (index, day) in within_limit(v, field, requested).iter().enumerate() {
@@ -283,6 +286,7 @@ fn parse_date(v: &mut Violations, field: &str, text: &str) -> Option<String> {
 
 /// Returns the days of one year, or else all added days and the built-in days of two years.
 fn listed_days(calendar: &Calendar, year: Option<i16>, this_year: i16) -> Vec<v1::CalendarDay> {
+    // Maps a date to the day's name, and whether the day is built in.
     let mut days = BTreeMap::new();
     if calendar.id == KOREAN_HOLIDAYS_ID {
         let (first, last) = year.map_or((this_year, this_year + 1), |year| (year, year));

@@ -11,7 +11,8 @@ use super::calendar::{Occurrence, RuleCalendar};
 
 /// A date counts as missed if it is handled more than this long after its due time.
 const MISSED_AFTER_MS: u64 = 60_000;
-/// The maximum number of missed dates that run in a row under [`Missed::All`]. Of the rest, only the newest runs.
+/// The maximum number of missed dates that run in a row under the policy that runs them all, [`Missed::All`]. Of the
+/// rest, only the newest runs.
 const CATCH_UP_RUNS_MAX: u32 = 1_000;
 /// The maximum number of dates that one command skips. The next command continues from there.
 const SKIPPED_DATES_MAX: usize = 1_000;
@@ -23,6 +24,7 @@ pub(super) fn search_horizon(now: u64) -> u64 {
 
 /// Returns the command that gives a series these settings. `calendar` must be that of their rule.
 pub fn put_command(settings: Settings, expected_version: u64, calendar: &RuleCalendar, now: u64) -> Put {
+    // `true`: the series starts now, so a day off cannot move a date to an earlier time than that.
     let next = calendar.walk_dates(now, search_horizon(now), true).next().map(|occurrence| occurrence.date);
     Put {
         settings,
@@ -56,6 +58,7 @@ pub fn advance_command(series: &Series, calendar: &RuleCalendar, now: u64) -> Ad
         let is_missed = now - date.at > MISSED_AFTER_MS;
         let has_newer_due_date =
             || dates.clone().take_while(|later| later.at <= now).any(|later| will_run(series, calendar, &later));
+        // The policy names the missed dates that still run: none, only the latest, or all.
         let is_dropped = is_missed && (policy == Missed::Never || (policy == Missed::Latest && has_newer_due_date()));
         match skip_reason(exclusions(series), calendar, &date).or(is_dropped.then_some(NotRunReason::Missed)) {
             Some(reason) => {
@@ -135,6 +138,7 @@ fn unhandled_rule_dates(
             && (calendar.day_of(date.at) != calendar.day_of(series.handled_until)
                 || calendar.clock_change_ms(date.at) == 0)
     };
+    // `true`: the series can run nothing up to `after`, so a day off cannot move a date there.
     let dates = calendar.walk_dates(after, search_horizon(now), true);
     dates.filter(move |occurrence| {
         occurrence.date.name != series.last_handled_date_name && !was_handled_before_move(&occurrence.date)

@@ -40,6 +40,7 @@ impl AnyNodeHandler<v1::PreviewSeriesRequest> for SeriesHandler {
         if !rule.calendars().is_empty() {
             node::peers::read_index::wait_for_acknowledged_writes(&self.node, call).await;
         }
+        // `calendar` is the parsed rule with its time zone and its days off, which may come from stored calendars.
         let calendar = self.load_rule_calendar(&self.node.settings_replica()?, namespace, &rule)?;
         if !is_stored {
             calendar.check_calendars_exist()?;
@@ -49,7 +50,8 @@ impl AnyNodeHandler<v1::PreviewSeriesRequest> for SeriesHandler {
             text => calendar.resolve_time(times::parse_time("from_time", text)?).saturating_sub(1),
         };
         let stored_status = series.status.unwrap_or_default();
-        // A rule that is previewed from now shows what a put would do.
+        // A new rule that is previewed from now shows what storing it would do: no date can move from a day off into
+        // the past.
         let is_series_start = !is_stored && message.from_time.is_empty();
         let occurrences: Vec<_> = deadline::run_blocking(|| {
             let dates = calendar.walk_dates(after, plan::search_horizon(after), is_series_start).take(count);

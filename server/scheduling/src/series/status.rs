@@ -44,6 +44,7 @@ pub(super) fn series_status(series: &Series, calendar: Option<&RuleCalendar>, no
 }
 
 fn add_upcoming(status: &mut v1::SeriesStatus, series: &Series, calendar: Option<&RuleCalendar>, now: u64) {
+    // After a change of the rule, a date of the previous rule may still come first.
     let stored = series.date_from_previous_rule.as_ref().or(series.next_date.as_ref());
     let Some(calendar) = calendar else {
         let runs = |date: &&Date| {

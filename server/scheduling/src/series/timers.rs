@@ -1,10 +1,13 @@
 //! The leader's task for series: it completes each timer with the dates that it calculates.
+//!
+//! A [`RuleCalendar`] is the parsed rule of a series, with its time zone and days off. The rule may name stored
+//! *calendars* of days off, which a [`CalendarSnapshot`] reads.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use domain::series::{self, Advance, Command, Kind, Rule, Series, SeriesBusiness, State, TIMER_TOPIC};
-use domain::{BusinessCommand, Kind as Wrapped};
+use domain::{BusinessCommand, Kind as DomainKind};
 use node::error::Error;
 use node::partition::{Partition, Replica, commands};
 use node::{Node, validate};
@@ -62,12 +65,12 @@ fn complete_timer(
         },
     };
     let command = Command { series: id, kind: Some(Kind::Advance(Box::new(advance))) };
-    WorkResult::success(commands::encode_business_command(Wrapped::Business(BusinessCommand::wrap::<SeriesBusiness>(
+    WorkResult::success(commands::encode_business_command(DomainKind::Business(BusinessCommand::wrap::<SeriesBusiness>(
         &command,
     ))))
 }
 
-/// Parsed rules, so that a timer neither lists the times of a day again nor decodes its calendars.
+/// Parsed rules, so that a timer need not expand its rule into times of day, or decode its calendars, again.
 #[derive(Default)]
 struct CalendarCache {
     /// By namespace, encoded rule, and number of calendar changes.
@@ -122,6 +125,7 @@ pub async fn recalculate_next_date(node: &Node, partition: &Replica, namespace: 
             return Ok(false);
         };
         let command = Command { series: series.id, kind: Some(Kind::MoveNextDate(moved)) };
+        // `replayed` means that apply has ignored the move.
         if !partition.commit_business_command::<SeriesBusiness>(namespace, command).await?.replayed {
             return Ok(true);
         }

@@ -8,9 +8,10 @@ use jiff::civil::{Date, DateTime};
 use jiff::tz::Offset;
 use node::error::Error;
 
-/// The suffix of a date's name in the second pass of a repeated hour.
+/// When the clocks go back, an hour repeats. A date in its second pass has this suffix in its name.
 pub(super) const SECOND_PASS_SUFFIX: &str = "~2";
-/// The years that callers may use. They bound the work, because a rule with COUNT is evaluated from its start.
+/// The years that callers may use. They bound the work, because an iCalendar rule with COUNT is evaluated from its
+/// start.
 pub(super) const ALLOWED_YEARS: RangeInclusive<i16> = 1900..=2199;
 
 /// A time that a caller gave.

@@ -33,6 +33,7 @@ pub(crate) fn read_series_groups(
     let mut groups = BTreeMap::new();
     series::for_each(rows, |namespace, series| {
         let next = series.next_date.as_ref().map_or(0, |next| next.at);
+        // A buffered date waits for the previous date's work to end. `next` is 0 if no next date is stored.
         let is_overdue =
             series.buffered_date.is_some() || series.date_from_previous_rule.is_some() || (1..=now).contains(&next);
         if is_wanted(namespace) && series.state() == State::Active && (is_overdue || next <= until) {
@@ -75,6 +76,7 @@ pub(crate) fn run_timestamps(
                 series.excluded.iter().for_each(|date| day.retain(|at| *at != date.at));
                 timestamps.append(&mut day);
             }
+            // A clock change or a moved day makes this day irregular, so check each date.
             None => {
                 let day = calendar
                     .dates(after, last)

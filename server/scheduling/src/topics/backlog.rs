@@ -46,6 +46,7 @@ impl AnyNodeHandler<v1::ListBacklogRequest> for TopicHandler {
             |partition| tokio::time::timeout(timeout, self.backlog_at_leader(partition, namespace, &message.topic));
         let responses = futures::future::join_all(self.node.partitions().iter().map(query_leader)).await;
         let mut topics = BTreeMap::new();
+        // The partitions whose leaders did not respond, or are so new that they may not know all leases yet.
         let mut unconfirmed_partitions = Vec::new();
         for (number, response) in (0..).zip(responses) {
             let Ok(Ok(response)) = response else {
@@ -124,6 +125,7 @@ fn topic_backlog(
             && !session.draining
             && session.subscribed.iter().any(|name| **name == topic.name)
     };
+    // The triggers that executors hold.
     let outstanding = lanes().map(|lane| lane.held as u64).sum();
     // The time by which the oldest waiting trigger exceeds the topic's lateness target.
     let past_target = lanes().map(|lane| backlog::lateness_beyond_target(partition, dispatch_state, lane, now)).max();
@@ -137,9 +139,11 @@ fn topic_backlog(
             retrying: counts.retrying,
             dead_lettered: counts.dead_lettered,
             executors: dispatch_state.dispatcher.sessions.iter().filter(serves).count() as u32,
+            // The pause has taken effect: the dispatcher holds the topic's work back.
             stopped: topic.is_paused() && lanes().any(|lane| lane.wait_cause == Some(WaitCause::Paused)),
             pause: pause::stored_pause(rows, topic)?,
             past_target: past_target.filter(|excess| *excess > Delay::ZERO).map(wire::delay_to_proto),
+            // The number of gifts that no provider has accepted.
             refused: send_errors.len() as u64,
             last_error: match send_errors.into_iter().next() {
                 None if counts.retrying > 0 => error_of_first_retry(rows, topic)?,

@@ -23,6 +23,7 @@ pub(super) struct TriggerCounts {
     pub first_attempts_due: u64,
     /// Later attempts that are due.
     pub retries_due: u64,
+    /// Triggers in the retry lanes, whether they are due or not.
     pub retrying: u64,
     pub dead_lettered: u64,
     /// Triggers that their links keep from firing. They are not part of `first_attempts_due`.

@@ -40,14 +40,16 @@ impl LeaderHandler<v1::DeleteTopicRequest> for TopicHandler {
         }
         let TopicUsesQuery { namespace, topic } = query;
         uses.check_unused(&topic)?;
-        // The automatic deletion of unused topics spares those with a version or a stamp. So a topic that had neither
-        // gets none, and can still be deleted automatically after its next use.
+        // The automatic deletion of unused topics spares those with a version of their settings or a pause stamp. So a
+        // topic that had neither gets none, and can still be deleted automatically after its next use.
         let version = if uses.version > 0 { uses.version + 1 } else { 0 };
         let now = leader.replica.current_time();
+        // `false`: the deletion counts as a resume, not as a pause.
         let pause_stamp = if uses.pause_stamp > 0 { SetPause::stamp_after(uses.pause_stamp, now, false) } else { 0 };
         let command = DeleteTopic { namespace: namespace.clone(), topic: topic.clone(), version, pause_stamp };
         {
             let _guard = self.topic_change_lock.lock().await;
+            // 0 is the partition, for the error.
             SettingsChange::Deletion(command.clone()).propose(leader.replica)?.wait().await?.into_result(0)?;
         }
         if pause_stamp > 0 {

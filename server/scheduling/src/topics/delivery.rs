@@ -22,8 +22,7 @@ use crate::executors::process;
 /// How far ahead the work of a topic without an executor is counted.
 const UNSERVED_LOOKAHEAD: Delay = Delay::from_secs(3_600);
 
-/// The delivery counts of a partition. They exclude canaries (the cluster's own test triggers) and the server's own
-/// sessions.
+/// The delivery counts of a partition. They exclude canaries and the server's own sessions.
 #[derive(Debug, Default)]
 pub(super) struct PartitionDeliveryCounts {
     pub executor_count: usize,
@@ -68,6 +67,7 @@ impl PartitionDeliveryCounts {
         let status = &dispatch_state.dispatcher;
         let executors = || status.sessions.iter().filter(|session| !canary::is_built_in_session(session));
         let (polls, streams): (Vec<_>, Vec<_>) = executors().partition(|session| dispatch::is_poller(session));
+        // One executor process may have several streams, and counts once.
         let streams: HashSet<_> = streams
             .iter()
             .map(|stream| (&stream.namespace, process::process_name(&stream.executor, &stream.subscribed)))

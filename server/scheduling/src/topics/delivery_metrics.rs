@@ -20,6 +20,8 @@ const PARTITION_TIMEOUT: Duration = Duration::from_secs(1);
 /// Topics that a gauge reports by name, in each partition. The rest are combined as `other`.
 const NAMED_TOPICS_MAX: usize = 50;
 
+/// The values of the label `cause`. `Grace` is a new leader's wait for executors to report their leases. `Undecided`
+/// means that too many outcomes wait for their commit.
 const WAIT_CAUSE_LABELS: [(WaitCause, &str); 8] = [
     (WaitCause::NoExecutor, "no_executor"),
     (WaitCause::NoCredit, "no_credit"),
@@ -64,6 +66,7 @@ pub async fn write_metrics(page: &mut MetricsPage, node: &Node) {
         "Lateness of the oldest waiting trigger, except those held back on purpose. Labels: partition.",
         |counts| seconds(counts.backlog.oldest_waiting_age),
     );
+    // A topic's target is the lateness that is acceptable for it.
     gauge(
         m::PAST_TARGET,
         "How far the oldest waiting trigger is past its topic's target. Labels: partition.",

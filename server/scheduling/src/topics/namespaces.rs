@@ -149,7 +149,8 @@ impl TopicHandler {
         change: impl Fn(&Namespace) -> Result<Namespace, Error>,
     ) -> Result<SettingsChange, Error> {
         Violations::collect(|v| v.reject_reserved_namespace("namespace", leader.namespace))?;
-        // If a concurrent change takes the version, apply this one again on top of it.
+        // If a concurrent change is stored with the same version first, this one has no effect. It is then applied
+        // again on top of that change.
         loop {
             let stored = leader.replica.read_linearizable(|rows| read::namespace(rows, leader.namespace)).await?;
             let changed = change(&stored)?;
@@ -157,6 +158,7 @@ impl TopicHandler {
                 return Ok(stored.into());
             }
             let proposed = Namespace { version: stored.version + 1, ..changed };
+            // 0 is the partition that an error names.
             SettingsChange::from(proposed.clone()).propose(leader.replica)?.wait().await?.into_result(0)?;
             if leader.replica.read_linearizable(|rows| read::namespace(rows, leader.namespace)).await? == proposed {
                 return Ok(proposed.into());
@@ -174,6 +176,7 @@ impl TopicHandler {
     /// replica, so this makes a call that the leader answers after a read barrier.
     async fn await_applied_on_leader(&self, partition: &Partition, namespace: &str, change: &SettingsChange) {
         change.offer_until_applied(&self.node, partition).await;
+        // The backlog (of all topics, `""`) is not used. The call serves only as the read barrier.
         while self.backlog_at_leader(partition, namespace, "").await.is_err() {
             tokio::time::sleep(POLL_INTERVAL).await;
         }

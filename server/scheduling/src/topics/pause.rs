@@ -4,8 +4,8 @@
 //! received the call gives the other partitions a stamped pause or resume (`node::peers::pause_sync`).
 //!
 //! The pause of a namespace is a row, plus a flag in each of its topics, so lanes and the dispatcher handle only one
-//! kind of pause. A pause is confirmed when every leader has passed a read barrier and reports through `ListBacklog`
-//! that dispatch has stopped.
+//! kind of pause. A pause is confirmed when every leader has verified its leadership with a majority (a read barrier),
+//! and reports through `ListBacklog` that dispatch has stopped.
 //!
 //! A partition keeps the pause or resume with the highest stamp, and the other settings with the highest version.
 //!
@@ -86,6 +86,7 @@ impl AnyNodeHandler<v1::PauseDeliveryRequest> for TopicHandler {
             Break(response) => return Ok(response),
             Continue(decision) => decision,
         };
+        // `outstanding` counts the triggers that executors still hold. `unconfirmed` lists partitions.
         let (outstanding, unconfirmed) = self.store_and_confirm_pause(&request, &decision).await;
         decision.check_stored_anywhere(&self.node)?;
         let topic = Some(self.topic_after_pause_change(namespace, &message.name, &unconfirmed, call).await?);
@@ -224,7 +225,8 @@ impl PauseDecision {
 }
 
 impl TopicHandler {
-    /// Decides a pause or resume on this node, or else breaks with the response of the leader of partition 0.
+    /// Returns `Continue` with a decision that this node has made, or `Break` with the response of the leader of
+    /// partition 0, to which it has forwarded the call.
     async fn decide_or_forward<R: Request>(
         &self,
         message: &R,
@@ -245,6 +247,7 @@ impl TopicHandler {
                 result => return result.map(Continue),
             }
         }
+        // Partition 0 is unavailable, but another partition has a leader. So this node stamps the change itself.
         pause_sync::compare_with_peers(node, STAMP_COMPARE_TIMEOUT.min(request.call.time_left() / 4)).await;
         let before = pause_sync::newest_pause(node, request.namespace, request.topic)?;
         Ok(Continue(PauseDecision::Stamped(request.stamped_after(before, node.current_time()))))
@@ -278,6 +281,7 @@ impl TopicHandler {
         };
         let change = match topic {
             "" => self.change_namespace(leader, update_namespace).await?,
+            // The expected version 0 accepts any version.
             _ => self.change_topic_in_partition_0(leader, topic, 0, update_topic).await?,
         };
         Ok(PauseDecision::Versioned(change))
@@ -291,7 +295,7 @@ impl TopicHandler {
         Ok(super::failed_partitions(&responses))
     }
 
-    /// Gives a pause to every partition, and waits until each leader has stopped.
+    /// Gives a pause to every partition, and waits until each leader has stopped dispatching.
     ///
     /// Returns the number of triggers that executors still hold, and the partitions that did not confirm.
     async fn store_and_confirm_pause(&self, request: &PauseRequest<'_>, decision: &PauseDecision) -> (u64, Vec<u32>) {
@@ -302,7 +306,8 @@ impl TopicHandler {
         (responses.iter().flatten().sum(), super::failed_partitions(&responses))
     }
 
-    /// Waits until the leader has stopped, and returns the number of triggers that executors hold.
+    /// Stores the pause in one partition, and waits until its leader has stopped dispatching. Returns the number of
+    /// triggers that executors hold.
     async fn store_and_await_stop(
         &self,
         partition: &Partition,
@@ -347,6 +352,7 @@ pub(crate) fn namespace_pause_to_proto(stored: Namespace) -> Option<v1::Pause> {
     Some(pause_to_proto(stored.pause?, stored.namespace))
 }
 
+/// `namespace` names the paused namespace. It is empty for a topic's own pause.
 fn pause_to_proto(Pause { reason, since, api_key_id: key }: Pause, namespace: String) -> v1::Pause {
     v1::Pause { reason, since: timestamp_field_from_ms(since), key_id: key, namespace }
 }

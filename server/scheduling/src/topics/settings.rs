@@ -56,6 +56,7 @@ impl LeaderHandler<v1::ListTopicsRequest> for TopicHandler {
             }
         }
         node::peers::read_index::wait_for_acknowledged_writes(&self.node, leader.call).await;
+        // The empty name counts all topics. Some may exist only in other partitions, without stored settings.
         let counts = self.count_in_all_partitions(leader.namespace, "", &[], leader.call).await;
         for name in counts.topics.keys() {
             stored_topics.entry(name.clone()).or_insert(None);
@@ -135,7 +136,8 @@ impl TopicHandler {
         self.topic_to_proto(namespace, name, stored, &totals)
     }
 
-    /// Changes a topic in partition 0, and waits until every partition has applied the change.
+    /// Changes a topic in partition 0, and waits until every partition has applied the change. An `expected_version` of
+    /// 0 accepts any version.
     async fn change_topic_everywhere(
         &self,
         leader: LeaderContext<'_>,
@@ -179,6 +181,7 @@ impl TopicHandler {
                 return Err(Error::Refused { partition: 0, refusal });
             }
             let settings = change(&stored.map_or_else(record::default_topic_settings, |topic| topic.settings))?;
+            // Partition 0 stores its own part of the topic's limits.
             let settings = Some(node::cluster::shares::even_share(&settings, 0, self.node.config().partition_count));
             let command = SetTopic { namespace: namespace.into(), topic: name.into(), version, settings };
             match SettingsChange::Topic(command.clone()).propose(settings_replica)?.wait().await?.into_result(0) {

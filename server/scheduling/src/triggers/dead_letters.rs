@@ -60,6 +60,7 @@ impl AnyNodeHandler<v1::ListDeadLettersRequest> for TriggerHandler {
         let conditions = v1::DeadLetterFilter {
             error_contains: message.error_contains.clone(),
             error_group: message.error_group.clone(),
+            // The period in which the triggers became dead letters.
             died_from: message.died_from,
             died_to: message.died_to,
         };
@@ -71,6 +72,7 @@ impl AnyNodeHandler<v1::ListDeadLettersRequest> for TriggerHandler {
                 Some(start) => self.list_by_time(&selection, v.finish(start)?, call).await?,
                 None => {
                     v.check_page_size("page_size", message.page_size);
+                    // The token is only validated here, so that all invalid fields are reported together.
                     PageToken::parse(
                         &mut v,
                         "page_token",
@@ -116,6 +118,7 @@ fn check_selection(
     if !topic.is_empty() {
         v.check_topic("topic", &topic);
     }
+    // The prefix is empty, because these fields are at the top level of the request.
     validate_dead_letter_filter(v, "", conditions.clone());
     let filter = v1::TriggerFilter { topic, dead_letters: Some(conditions), ..Default::default() };
     ListSelection { namespace: namespace.to_owned(), filter }

@@ -22,6 +22,7 @@ impl LeaderHandler<v1::DebounceRequest> for TriggerHandler {
         leader.call.fill_traceparent(&mut message.traceparent);
         let id = message.id.clone();
         let mut debounce_call = convert::debounce_command(message, self.node.time_zones())?;
+        // The quiet period is relative to the partition's time, so reject the call while that time does not advance.
         leader.replica.proposer().check_clock_not_held()?;
         let intake = TriggerIntake::for_namespace(&self.node, leader.replica, leader.namespace).await?;
         intake.check_topic_not_reserved("topic", &debounce_call.trigger.topic).await?;

@@ -1,4 +1,6 @@
 //! Forecast: counts triggers by due time, from the timing wheels. Any node answers, by adding up all partitions.
+//!
+//! The period of the forecast, its *span*, is divided into a *grid* of *cells*, each one *step* wide.
 
 use std::collections::BTreeMap;
 
@@ -79,6 +81,7 @@ fn step_and_span(v: &mut Violations, message: &v1::ForecastRequest) -> (Delay, D
 fn sum_forecasts(parts: Vec<v1::ForecastResponse>) -> v1::ForecastResponse {
     let sort_key = |at: &prost_types::Timestamp| (at.seconds, at.nanos);
     let as_of = parts.iter().filter_map(|part| part.as_of).min_by_key(sort_key);
+    // The triggers that are due after the last cell.
     let beyond = parts.iter().map(|part| part.beyond).sum();
     let mut cells = BTreeMap::new();
     for v1::ForecastCell { start, width, count, topics } in parts.into_iter().flat_map(|part| part.cells) {
@@ -105,6 +108,7 @@ impl Query for NextDueQuery {
     async fn run(&self, replica: &Replica) -> Result<u64, Error> {
         Ok(match replica.published_state().next_entry_needed() {
             NextEntry::At(at) => at.as_millis(),
+            // `Soon` asks for an entry for internal work, such as the sweep, and has no due time.
             NextEntry::Soon | NextEntry::Never => u64::MAX,
         })
     }
@@ -136,6 +140,7 @@ impl Query for ForecastCellsQuery {
         let mut forecast = Forecast::new(grid);
         let topics = replica.published_state().topics();
         let topic_ids: Vec<_> = match self.topic.is_empty() {
+            // `None` selects all topics.
             true => vec![None],
             // Topics in several namespaces can have this name.
             false => topics.iter().filter(|topic| topic.name == self.topic).map(|topic| Some(topic.id)).collect(),
@@ -148,7 +153,7 @@ impl Query for ForecastCellsQuery {
                     replica.read_snapshot(&snapshot, |rows| read::count_by_due_time(rows, gap.from, gap.to))?;
                 part.fill_gap(gap, counts.into_iter().map(|(due, lane, count)| (lane, due, count)));
             }
-            // The cluster's own end-to-end test triggers (canaries) count only if the caller names their topic.
+            // Canaries count only if the caller names their topic.
             let canary_topic = topics.iter().find(|topic| canary::is_canary_topic(topic));
             if let Some(canary_topic) = canary_topic.filter(|_| topic.is_none()) {
                 part.remove_topic(canary_topic.id);

@@ -36,6 +36,7 @@ pub(super) fn parse_filter(
         }
     }
     v.finish(()).map_err(Problem::from)?;
+    // Decoding the query string has turned the `+` of a UTC offset into a space.
     let filter = json!({
         "topic": topic,
         "states": states,
@@ -48,6 +49,7 @@ pub(super) fn parse_filter(
 }
 
 /// Builds the protocol's conditions on dead letters from query parameters. Returns `None` if none has a value.
+/// `died_from` and `died_to` limit the time at which a trigger became a dead letter.
 pub(super) fn parse_dead_letter_filter(
     error_contains: Option<String>,
     error_group: Option<String>,
@@ -84,6 +86,7 @@ pub(crate) async fn list(
     let namespace = Violations::collect(|v| v.check_namespace("namespace", namespace))?;
     let dead_letters =
         parse_dead_letter_filter(query.error_contains, query.error_group, query.died_from, query.died_to)?;
+    // This request only serves to parse `order` as the JSON API would.
     let request_with_order: v1::ListRequest =
         protojson::from_object(Map::from_iter([("order".to_owned(), json!(query.order))]))?;
     let message = v1::ListRequest {

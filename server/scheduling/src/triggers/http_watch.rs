@@ -36,6 +36,7 @@ pub(crate) async fn watch(
     // Do not reject an old cursor: an EventSource never reconnects after a status other than 200.
     let prepared = prepared.without_stale_cursor().await;
     let path = format!("/v1/namespaces/{}/watch", prepared.namespace());
+    // `None`: no separate first event precedes those of the stream.
     Ok(api.event_stream_response(path, None, permit.attach_to(prepared.start_stream()), to_event))
 }
 

@@ -15,7 +15,7 @@ use super::TriggerHandler;
 use super::list_by_time::ListSelection;
 use super::service::parse_states;
 
-/// The length of a token for the beginning of a partition.
+/// The length of a page token for the beginning of a partition: the partition's number in hex, without a cursor.
 const PARTITION_START_TOKEN_CHARS: usize = 8;
 
 /// The length of the longest error that is stored.
@@ -34,7 +34,8 @@ impl AnyNodeHandler<v1::ListRequest> for TriggerHandler {
         let mut v = Violations::new();
         let filter = message.filter.clone().unwrap_or_default();
         let query = filter_to_query(&mut v, namespace.to_owned(), filter.clone());
-        // Releases before 0.4.0 ignore these two options, so the response confirms that they were used.
+        // Releases before 0.4.0 ignore these two options, so the response confirms that they were used. Order 0 is the
+        // default.
         let options_applied = message.order != 0 || filter.dead_letters.is_some();
         let start = self.parse_time_page_start(&mut v, message.order, message.page_size, &message.page_token);
         let selection = ListSelection { namespace: query.namespace, filter };
@@ -65,7 +66,7 @@ pub(super) async fn fill_page<F>(
 where
     F: Future<Output = Result<TriggerPage, Error>>,
 {
-    // The first part rejects an invalid size, together with any other invalid field.
+    // An invalid size is not reported here. The first `read_part` rejects it, together with any other invalid field.
     let mut budget = PageBudget::new(Violations::new().check_page_size("page_size", size));
     let mut page = Vec::new();
     loop {
@@ -125,7 +126,7 @@ pub fn filter_to_query(v: &mut Violations, namespace: String, filter: v1::Trigge
     if !filter.topic.is_empty() {
         v.check_topic("filter.topic", &filter.topic);
     }
-    // A caller that lists the canaries, the cluster's own test triggers, does not need to know their namespace.
+    // A caller that lists the canaries does not need to know their namespace.
     let namespace = if filter.topic == canary::TOPIC { canary::NAMESPACE.into() } else { namespace };
     v.check_labels("filter.labels", &filter.labels);
     let dead_letters =

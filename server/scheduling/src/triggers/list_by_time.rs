@@ -110,7 +110,8 @@ impl TriggerHandler {
         Some(TimePageStart { size: v.check_page_size("page_size", size), after: after.unwrap_or_default() })
     }
 
-    /// Returns a page. It ends early if few rows match, or if the call is running out of time.
+    /// Returns a page, and the token of the next one, which is empty at the end of the list. The page ends early if few
+    /// rows match, or if the call is running out of time.
     pub(super) async fn list_by_time(
         &self,
         selection: &ListSelection,
@@ -133,6 +134,7 @@ impl TriggerHandler {
             async move { self.node.query_partition(&partitions[number], &query, call).await.map(PartitionBuffer::from) }
         };
         let partition_count = partitions.len();
+        // Each partition first returns about twice its even part of the page. These reads may scan half of the rows.
         let items = start.size.min(2 * start.size / partition_count + 4);
         let bytes = 2 * budget.bytes_left / partition_count;
         let first_reads: Vec<_> = (0..partition_count)
@@ -151,7 +153,8 @@ impl TriggerHandler {
                 }
                 Some(_) => return Ok((page, last_key.to_page_token())),
                 None if budget.items_left == 0 => return Ok((page, last_key.to_page_token())),
-                // No partition has a further trigger up to this key.
+                // The scan budget or the time is used up. The next page starts after this key, because no partition has
+                // a further trigger up to it.
                 None if rows_left == 0 || call.time_left() < call.timeout / 2 => {
                     return Ok((page, key.to_page_token()));
                 }

@@ -1,4 +1,7 @@
 //! Proposes validated Schedule requests, singly or in bulk.
+//!
+//! A request's *fingerprint* is the hash by which its duplicates are recognized. Releases up to 0.3.0 rounded the
+//! numbers in JSON payloads, so `adopt_rounded_fingerprint` lets a retry match a trigger that they stored.
 
 use leader::entry::Commands;
 use node::error::Error;

@@ -30,7 +30,8 @@ type IndexedItems = Vec<(usize, v1::ScheduleRequest)>;
 struct RoutedBatch {
     /// One element for each item. So far, only the rejected items have a result.
     results: Vec<Option<ItemResult>>,
-    /// The fast path: items for partitions that this node leads, which need neither encryption nor a quota check.
+    /// The fast path: items for partitions that this node leads, which need neither encryption nor a quota check. Each
+    /// is tagged with its index in the batch.
     bulk: BulkProposal<usize>,
     /// The other items for partitions that this node leads.
     single: Vec<(usize, Replica, v1::ScheduleRequest)>,
@@ -61,6 +62,7 @@ impl TriggerHandler {
 
     /// Sorts the items into groups, without proposing any.
     async fn route_items(&self, items: Vec<v1::ScheduleRequest>, call: Call) -> Result<RoutedBatch, Error> {
+        // An API key that is restricted to topic patterns may create only a limited number of topics.
         let denied = DeniedTopics::claim_topics(&self.node, call, &items).await?;
         let has_links = items.iter().any(v1::ScheduleRequest::has_links);
         let mut batch = RoutedBatch { results: vec![None; items.len()], ..RoutedBatch::default() };
@@ -85,6 +87,7 @@ impl TriggerHandler {
                     items.push((index, item));
                 }
                 Ok(replica) if TriggerIntake::can_be_skipped(&self.node, replica, namespace, &item.topic) => {
+                    // The field prefix is empty here, and is added only if there is an error.
                     match convert::validate_schedule(item, self.node.time_zones(), "") {
                         Ok(validated) => batch.bulk.add(replica, validated, index),
                         Err(error) => {
@@ -109,6 +112,7 @@ impl TriggerHandler {
         // Await the groups in sequence. All are already in flight, and this avoids a wake-up for each of them.
         let bulk = async {
             for group in queued {
+                // `pending()` means that this wait has no deadline of its own.
                 group.await_results(std::future::pending(), |index, result| results[index] = item_result(result)).await;
             }
         };

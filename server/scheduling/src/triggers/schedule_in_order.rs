@@ -51,6 +51,8 @@ impl OrderedResults {
             let Schedule { namespace, id, fingerprint, .. } = command;
             let find =
                 |rows: &dyn Read| read::has_fingerprint(rows, namespace, id, *fingerprint, partition.current_time());
+            // With these two policies, an existing trigger stays unchanged. The fingerprint is the hash of a request's
+            // content.
             matches!(command.if_exists(), IfExists::Same | IfExists::Keep)
                 && partition.point_read_local(find).unwrap_or(false)
         };
@@ -109,6 +111,7 @@ impl TriggerHandler {
                         Ok(response) => results.by_index.push((index, Ok(response))),
                         Err(error) => results.record_failure(index, tag, error),
                     };
+                    // The future that never resolves means that this wait has no timeout of its own.
                     QueuedSchedules::propose_in_one_entry(&partition, items)
                         .await_results(std::future::pending(), respond)
                         .await;

@@ -35,7 +35,7 @@ type ResponsePermit = OwnedPermit<Result<v1::ScheduleStreamResponse, Status>>;
 struct ResponseSlot {
     sequence: u64,
     permit: ResponsePermit,
-    /// Keeps the item in the budget of request bodies until it is answered.
+    /// Keeps the item counted against the node's memory limit for request bodies until it is answered.
     _memory: Option<RetainedMessage>,
 }
 
@@ -55,7 +55,7 @@ impl ResponseSlot {
 /// The items that have arrived together.
 struct ArrivedItems<'a> {
     bulk: BulkProposal<ResponseSlot>,
-    /// The first item with a link and all later ones, and their size.
+    /// The first item with a link and all later ones, which must take effect in order.
     ordered: Vec<(ResponseSlot, v1::ScheduleRequest)>,
     ordered_bytes: usize,
     /// An item that is scheduled by a call of its own holds a read lock until it is answered. The `ordered` items take
@@ -179,8 +179,8 @@ impl TriggerHandler {
             return slot.send(Err(error));
         }
         if message.has_links() || !arrivals.ordered.is_empty() {
-            // Validate the item here, because BatchSchedule would report a field as `items[3].topic` instead of
-            // `item.topic`.
+            // Validate the item here, with an empty prefix for its fields, because BatchSchedule would report a field
+            // as `items[3].topic` instead of `item.topic`.
             if let Err(error) = convert::validate_schedule(message.clone(), self.node.time_zones(), "") {
                 return slot.send_with_item_path(Err(error));
             }

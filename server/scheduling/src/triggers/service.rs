@@ -112,6 +112,7 @@ impl LeaderHandler<v1::ScheduleRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         mut message: v1::ScheduleRequest,
     ) -> Result<v1::ScheduleResponse, Error> {
+        // An API key that is restricted to topic patterns may create only a limited number of topics.
         DeniedTopics::claim_topics(&self.node, leader.call, std::slice::from_ref(&message))
             .await?
             .reject_if_denied(leader.replica.number(), &message)?;
@@ -126,6 +127,7 @@ impl LeaderHandler<v1::CancelRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         message: v1::CancelRequest,
     ) -> Result<v1::CancelResponse, Error> {
+        // The empty text is the prefix of field names in errors.
         match leader.replica.commit_scheduler_command(Kind::Cancel(convert::cancel_command(message, "")?)).await? {
             Reply::Ended(receipt) => {
                 Ok(v1::CancelResponse { receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)) })

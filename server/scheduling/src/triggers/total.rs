@@ -103,6 +103,8 @@ impl Query for TotalQuery {
 
     async fn run(&self, replica: &Replica) -> Result<v1::ListTotal, Error> {
         let query = ListQuery { current_time: replica.current_time(), ..self.selection.to_query() };
+        // The wheel has already counted each lane's triggers that are not due yet. The snapshot has the rows at the
+        // same log index.
         let (not_due, _, snapshot) = replica.with_wheel(|wheel| wheel.pending_by_lane()).await?;
         let not_due = |lane| not_due.of_lane(lane);
         replica
@@ -128,7 +130,9 @@ impl Query for ErrorGroupsQuery {
     async fn run(&self, replica: &Replica) -> Result<Self::Response, Error> {
         let mut groups = ErrorGroups::new();
         let visit = |view: TriggerView| {
+            // Masks ids, addresses and times in the text, so that similar errors fall into one group.
             let error = error_group(&view.last_error);
+            // In the dead lane, the due time of a position is the time at which the trigger became a dead letter.
             let died = Some(wire::timestamp_to_proto(view.position.due));
             let group =
                 v1::ErrorGroup { topic: view.topic, error, count: 1, first: died, last: died, example_id: view.id };

@@ -22,7 +22,7 @@ impl LeaderHandler<v1::TransactRequest> for TriggerHandler {
         let result =
             self.commit_transaction(leader, convert::transact_command(message.clone(), self.node.time_zones())?).await;
         // Releases up to 0.3.0 rounded the numbers in JSON payloads. A retry of a request that such a release stored
-        // looks like a conflict, so try again with rounded payloads.
+        // looks like a conflict, so try again with the fingerprints (content hashes) of the rounded payloads.
         if matches!(result, Err(Error::Refused { .. }))
             && let Some(command) =
                 convert::rounded_payloads::transact_with_rounded_fingerprints(message, self.node.time_zones())

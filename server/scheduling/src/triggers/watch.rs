@@ -2,6 +2,9 @@
 //!
 //! Any node serves a watch, with the queries of `watch_reads`. Replicas apply only committed entries, so no event can
 //! be undone, but a replica may lag slightly.
+//!
+//! A watch's *position* in a partition is the log index and the watermark up to which it has sent the changes. A
+//! *cursor* encodes the positions in all watched partitions, so that a client can resume.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -279,8 +282,9 @@ impl RunningWatch {
         } else {
             encode_cursor(&self.progress.lock().positions)
         };
-        // If the client has disconnected, the task ends through `events.closed()`.
+        // Releases before 0.4.0 ignore the filter `dead_letters`, so the response confirms that it was applied.
         let options_applied = self.selection.filter.dead_letters.is_some();
+        // If the client has disconnected, the task ends through `events.closed()`.
         let _ = self.events.send(Ok(v1::WatchResponse { kind: kind as i32, trigger, cursor, options_applied })).await;
     }
 }
@@ -303,6 +307,7 @@ async fn query_with_retry<Q: Query>(node: &Node, partition: &Partition, query: &
     let is_closed = || partition.local_replica().is_none() && !partition.raft_group().has_no_replica();
     loop {
         match node.query_partition(partition, query, Call::with_timeout(READ_TIMEOUT)).await {
+            // Every member has a replica of partition 0, the settings replica.
             Err(Error::NoQuorum { .. }) if !is_closed() && node.settings_replica().is_ok() => {}
             response => return response,
         }

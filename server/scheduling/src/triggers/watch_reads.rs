@@ -1,4 +1,5 @@
-//! The reads of a watch in one partition. They keep no state, so a watch continues when a leader or a replica moves.
+//! The reads in one partition for a *watch*, a client's stream of changes to triggers. They keep no state, so a watch
+//! continues when a leader or a replica moves.
 //!
 //! `node::replica::change_buffer` keeps the changes of commands for a while, which makes a watch resumable. Triggers
 //! that fire only because time passes are found by reading the rows between two watermarks.
@@ -195,7 +196,8 @@ impl Query for ChangesQuery {
             // A cursor may come from a replica that was ahead of this one.
             if applied.index > position.index {
                 let ids = reader.changed_ids(position, applied);
-                // The feed of a replica that was removed meanwhile has lost its changes, but the cursor is not stale.
+                // A replica that was removed meanwhile has lost its changes. Report the removal, and not a stale
+                // cursor.
                 replica.check_open()?;
                 let changes = ChangedIds { ids: ids?, position: applied };
                 if self.is_remote && changes.encoded_len() > RESPONSE_BYTES_MAX {
@@ -224,6 +226,7 @@ struct SelectionReader<'a> {
 
 impl<'a> SelectionReader<'a> {
     fn new(replica: &'a Replica, selection: &'a WatchSelection) -> SelectionReader<'a> {
+        // The selection has been validated, so violations are ignored.
         let query = filter_to_query(&mut Violations::new(), selection.namespace.clone(), selection.filter.clone());
         SelectionReader { replica, id: selection.id.as_deref(), query: ListQuery { limit: ROWS_PER_READ, ..query } }
     }

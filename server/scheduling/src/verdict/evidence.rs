@@ -37,6 +37,7 @@ pub(super) type NamespacedTopic = (String, String);
 /// Asks for the evidence on one namespace, or on all.
 #[derive(prost::Message)]
 pub(super) struct EvidenceQuery {
+    /// A name, or [`EVERY_NAMESPACE`].
     #[prost(string, tag = "1")]
     pub namespace: String,
 }
@@ -63,7 +64,7 @@ pub(super) struct TopicEvidence {
     pub settings_version: u64,
     #[prost(message, optional, tag = "5")]
     pub pause: Option<Pause>,
-    /// The work that has not been dispatched, whether or not it is due.
+    /// The work that has not been dispatched, whether or not it is due, counted by span of due times.
     #[prost(message, repeated, tag = "6")]
     pub cells: Vec<DueCell>,
     #[prost(message, repeated, tag = "7")]
@@ -286,7 +287,7 @@ fn topic_evidence(
     Ok(part)
 }
 
-/// Returns the due time of the oldest waiting trigger of a lane in which the dispatcher has no ready row.
+/// Returns the due time of the oldest waiting trigger of a lane, for when the dispatcher has none of them in memory.
 fn oldest_waiting_due_from_rows(
     rows: &dyn Read,
     lane: LaneId,
@@ -303,6 +304,7 @@ fn oldest_waiting_due_from_rows(
     {
         return Ok(Some(row.position.due.as_millis()));
     }
+    // In a paused or rate-limited lane, triggers also wait after the released mark.
     let Some(released) = read::lane(rows, lane)?.released else { return Ok(None) };
     first_due(rows, lane, released.next(), end)
 }

@@ -29,7 +29,8 @@ const SALES_MAX: usize = 1_000;
 const OPENING_RUSH_SECONDS: u64 = 60;
 
 /// Returns the topics that get a trigger when a gift is sent: the notification of the sender, and the event for the
-/// seller. Each comes with its estimated number of triggers per gift.
+/// seller. Each comes with its estimated number of triggers per gift. `cells` are the spans of time in which the
+/// triggers of `topic` are due, with their counts.
 pub(super) fn estimate_triggers_per_gift(
     rows: &dyn Read,
     topic: &Topic,
@@ -62,9 +63,10 @@ pub(super) fn estimate_triggers_per_gift(
     Ok(triggers_per_gift)
 }
 
-/// Returns the payments, approvals and events of the sales that are open or about to open. Each of a sale's topics gets
-/// one certain trigger, so that the verdict requires an executor for it. A sale that has yet to open also gets its rush
-/// of orders as possible triggers.
+/// Returns the payments, approvals and events of the sales that are open or about to open. A [`DueCell`] counts the
+/// triggers of a span of time that will certainly come, and those that may come. Each of a sale's topics gets one
+/// certain trigger, so that the verdict requires an executor for it. A sale that has yet to open also gets its rush of
+/// orders as possible triggers.
 pub(super) fn estimate_sale_triggers(
     rows: &dyn Read,
     is_wanted_namespace: impl Fn(&str) -> bool,
@@ -84,6 +86,7 @@ pub(super) fn estimate_sale_triggers(
             let is_on_sale = stocked.availability(&sale, Timestamp::from_millis(opens)) == Availability::OnSale;
             let Some(item) = stocked.item.as_ref().filter(|_| is_on_sale) else { continue };
             let needs_provider = item.price_won > 0 && item.providers != [WALLET_PROVIDER];
+            // `item.topic` receives the events of orders. An empty name means that there is no such trigger.
             for topic in [if needs_provider { PAYMENT_CONFIRM_TOPIC } else { "" }, &item.approval_topic, &item.topic] {
                 *orders.entry(topic).or_default() += u64::from(stocked.free_units());
             }

@@ -29,7 +29,7 @@ pub(super) struct ClusterEvidence {
     pub is_activity_incomplete: bool,
 }
 
-/// The input of the model.
+/// The load of all topics, from which the verdict is predicted.
 pub(super) struct ClusterLoad {
     pub now: u64,
     pub loads: BTreeMap<NamespacedTopic, TopicLoad>,
@@ -192,6 +192,7 @@ fn add_series(
             let cell = minutes.entry(at / 60_000).or_insert(DueCell { from: at, ..DueCell::default() });
             cell.from = cell.from.min(at);
             cell.to = cell.to.max(at);
+            // The overlap policy may skip any occurrence after the first.
             if number > 0 && series.settings.overlap() != Overlap::Allow {
                 cell.possible_count += count;
                 load.non_overlapping += count;

@@ -62,6 +62,7 @@ pub(crate) fn metrics_refresh_task(node: &Node) -> impl Future<Output = ()> + us
                 super::calculate_verdict(&node, EVERY_NAMESPACE, Call::with_timeout(REFRESH_PAUSE)).await
             {
                 verdict.problems.truncate(REPORTED_PROBLEMS_MAX);
+                // Doubts, the things that only may go wrong, are not exported.
                 verdict.doubts.clear();
                 *cache.verdict.lock() = Some((Instant::now(), verdict));
             }
@@ -72,6 +73,7 @@ pub(crate) fn metrics_refresh_task(node: &Node) -> impl Future<Output = ()> + us
 
 pub(crate) async fn write_metrics(page: &mut MetricsPage, node: &Node) {
     let first_partition = &node.partitions()[0];
+    // The cache belongs to the query's handler, so this node queries itself.
     let verdict = match first_partition.is_leader() {
         true => node
             .queries()
@@ -84,6 +86,7 @@ pub(crate) async fn write_metrics(page: &mut MetricsPage, node: &Node) {
         "bosingak_verdict",
         "The verdict on the next 24 hours: 1 is ready, 2 is uncertain, 3 is not ready.",
     );
+    // 0 means that there is no verdict.
     if verdict.readiness > 0 {
         page.add_sample(&[], verdict.readiness.into());
     }

@@ -194,6 +194,7 @@ impl<'a> TopicModel<'a> {
         }
     }
 
+    /// Returns the topic's work as input for the model of a queue at `bottleneck`, with `running` jobs in flight.
     fn flow(&self, bottleneck: Bottleneck, running: u64) -> TopicFlow<'a> {
         let unfinished_max = self.trigger_count - self.load.non_overlapping + running;
         TopicFlow {
@@ -224,6 +225,7 @@ impl<'a> TopicModel<'a> {
         if load.pause.is_some() && expected > 0 {
             findings.push((has_certain_work, Finding { pause: load.pause.clone(), ..about_all_work(Kind::Paused) }));
         }
+        // A worker that polls counts as an executor between its polls, but its pause may exceed the lateness target.
         let is_between_polls =
             load.handlers_by_executor.is_empty() && load.running == 0 && load.lateness_target_ms < POLL_PAUSE_MS;
         let is_connecting = self.stop_reason() != Some(Kind::NoExecutor) && !self.cluster.unknown_partitions.is_empty();
@@ -286,6 +288,7 @@ impl<'a> TopicModel<'a> {
         let load = self.load;
         let run_ms = self.worst_case_run_ms();
         let worst = |bottleneck, running| {
+            // Only the triggers of a single lane leave the queue in due order.
             queue::missed_at_worst(&[self.flow(bottleneck, running)], !load.has_several_lanes, self.cluster.now)[0]
         };
         let limit = |limit: u32| (limit > 0).then_some(f64::from(limit));
@@ -410,6 +413,7 @@ impl<'a> TopicModel<'a> {
             count,
             finish: obstacle
                 .map_or_else(|| timestamp_field_from_ms((latest + self.run_ms.unwrap_or(0.0)) as u64), |_| None),
+            // The limit that decides `finish`, or the reason why there is no finish time.
             bound: obstacle.or(limit).unwrap_or(Kind::SlowExecutors).into(),
             not_before: obstacle.and(limit).and(timestamp_field_from_ms(earliest as u64)),
         }

@@ -1,7 +1,8 @@
-//! The arithmetic of a queue: how late work is dispatched if it passes a limit, with the backlog carried over.
+//! The arithmetic of a queue: how late work is dispatched if it must go through a bottleneck, where it also waits for
+//! earlier work.
 //!
-//! A *cell* counts the triggers that are due in one span of time. Each of them keeps the bottleneck busy for
-//! `ms_per_trigger`. With 10 ms per trigger:
+//! A *cell* counts the triggers that are due in one span of time: the *certain* ones, and the *possible* ones that may
+//! come in addition. Each trigger keeps the bottleneck busy for `ms_per_trigger`. With 10 ms per trigger:
 //!
 //! ```text
 //! due at   triggers   busy until   the last one waits about
@@ -158,9 +159,10 @@ pub(super) fn missed_at_worst(flows: &[TopicFlow<'_>], is_in_order: bool, now: u
 struct UnfinishedWork {
     /// The latest time at which the bottleneck has let all of it pass.
     busy_until: f64,
-    /// The latest end, the count and the cost of each cell.
+    /// For each cell: the latest time at which it ends, its number of triggers, and its part of `work_ms`.
     cells: VecDeque<(f64, u64, f64)>,
     count: u64,
+    /// The time for which all of it keeps the bottleneck busy.
     work_ms: f64,
     /// The longest run time since it was empty.
     run_ms: f64,

@@ -10,7 +10,7 @@ pub const MONTH: Field = Field {
     names: &["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"],
     ..Field::new("month", 1, 12, "year")
 };
-/// The weekdays of UNIX and SPRING, where Sunday is both 0 and 7.
+/// The weekdays of the Unix and Spring dialects, where Sunday is both 0 and 7.
 pub const WEEKDAY: Field = Field {
     names: &["MON", "TUE", "WED", "THU", "FRI", "SAT", "SUN"],
     cycle_length: 7,
@@ -75,7 +75,7 @@ impl Field {
         Ok(items.into_iter().flatten().collect())
     }
 
-    /// Returns a warning if an item has a step that is not the interval between its dates.
+    /// Returns a warning if the matches of an item are not always its step apart, as with `*/7` in the minute field.
     pub fn step_warning(&self, item: &str) -> Option<String> {
         let Field { name, period, .. } = self;
         let (range, step) = item.split_once('/')?;

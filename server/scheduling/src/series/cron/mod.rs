@@ -1,7 +1,7 @@
 //! Cron rules in three dialects. Each dialect's parser produces a [`Pattern`], which matches days and times.
 //!
 //! - `unix`, `spring`, `quartz`: the parsers. `field` has what they share.
-//! - `pasted`: rules inside quotes, an annotation or an EventBridge expression, and intervals.
+//! - `pasted`: rules inside quotes, a Java annotation or an Amazon EventBridge expression, and intervals.
 //! - `pattern`: the meaning of a rule. `words` describes it in English.
 
 mod field;
@@ -100,6 +100,7 @@ impl Cron {
         let fields: Vec<&str> = self.rule.split_whitespace().collect();
         let kinds = [SECOND, MINUTE, HOUR, DAY, MONTH, WEEKDAY];
         let mut warnings = Vec::new();
+        // A UNIX rule has no field for seconds.
         for (kind, text) in kinds.iter().skip(usize::from(self.dialect == Dialect::Unix)).zip(&fields) {
             for item in text.split(',') {
                 let ignored =

@@ -22,6 +22,7 @@ pub fn extract_fields(text: &str) -> Result<(String, Option<Dialect>), String> {
     }
     if let Some(fields) = arguments(text, "cron") {
         return match fields.split_whitespace().count() {
+            // EventBridge has no field for seconds.
             6 => Ok((format!("0 {fields}"), Some(Dialect::Quartz))),
             count => {
                 Err(format!("expected six fields in cron(...) (minute, hour, day, month, weekday, year), got {count}"))

@@ -3,6 +3,7 @@
 use super::field::{DAY, Field, HOUR, MINUTE, MONTH, SECOND, parse_number_in_range, split_step};
 use super::pattern::{MonthDay, Pattern, WeekDay, sunday_as_seven};
 
+// The last argument of `Field::new` is the period after which the values repeat. Years have none.
 const WEEKDAY: Field =
     Field { names: &["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"], ..Field::new("weekday", 1, 7, "week") };
 const YEAR: Field = Field::new("year", 1970, 2199, "");
@@ -50,7 +51,8 @@ pub fn ignored_part_warning(field: &Field, item: &str) -> Option<String> {
     Some(format!("{ignored:?} of {item:?} in the {} field has no effect, as in Quartz", field.name))
 }
 
-/// Parses a leading name or range of names, and also returns the text after it. `None` if there is no name.
+/// Parses a leading name or range of names, such as `MON-FRI`. Returns the first value, the last value and the
+/// remaining text, or `None` if there is no name.
 fn parse_names<'a>(field: &Field, item: &'a str) -> Option<Result<(i16, i16, &'a str), String>> {
     let name = |text: &'a str| Some((field.value_of_name(text.get(..3)?)?, &text[3..]));
     let (start, rest) = name(item)?;
@@ -100,6 +102,7 @@ fn parse_day_item(item: &str) -> Result<Vec<MonthDay>, String> {
 
 /// Parses an item of the weekday field. `FRIL` is the last Friday of the month, and `FRI#2` the second.
 fn parse_weekday_item(item: &str) -> Result<Vec<WeekDay>, String> {
+    // Quartz numbers the days from Sunday = 1, and `WeekDay` from Monday = 1.
     let to_monday_first = |weekday: i16| sunday_as_seven(weekday - 1);
     if item == "L" {
         // Alone, it is the last day of the week.

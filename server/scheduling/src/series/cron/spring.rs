@@ -1,4 +1,4 @@
-//! The SPRING dialect: the rules of Spring's `CronExpression`, and ranges that wrap.
+//! The SPRING dialect of cron: the rules of Spring's `CronExpression`. A range may also wrap around, such as `22-2`.
 
 use super::field::{DAY, Field, HOUR, MINUTE, MONTH, SECOND, WEEKDAY, parse_number_in_range, split_step};
 use super::pattern::{MonthDay, Pattern, WeekDay, sunday_as_seven};
@@ -56,6 +56,7 @@ fn parse_day_item(item: &str) -> Result<Vec<MonthDay>, String> {
         MonthDay::BeforeLast(parse_number_in_range(offset, 1..=30, "an offset")?)
     } else if let Some(day) = item.strip_suffix('W') {
         match DAY.parse_number(day)? {
+            // Such a day may be a Sunday that ends the month, and the rule then has no match in that month.
             day @ 28.. => MonthDay::NearestWeekdayOrSkip(day),
             day => MonthDay::NearestWeekday(day),
         }

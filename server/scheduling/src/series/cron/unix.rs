@@ -7,7 +7,8 @@ use croner::parser::CronParser;
 use super::field::{DAY, Field, HOUR, MINUTE, MONTH, WEEKDAY, split_step};
 use super::pattern::{MonthDay, Pattern, WeekDay, sunday_as_seven};
 
-// The flags of a value in croner's components. It does not export them. `1 << n` is the flag of `#n`.
+// The flags of a value in croner's parsed fields. It does not export them. `1 << n` is the flag of `#n`, as in `FRI#2`,
+// the second Friday of a month.
 const PLAIN_FLAG: u8 = 1;
 const LAST_FLAG: u8 = 1 << 6;
 const NEAREST_WEEKDAY_FLAG: u8 = 1 << 7;
@@ -31,7 +32,7 @@ pub fn is_valid_in_release_0_2(rule: &str) -> bool {
     parse_as_release_0_2(rule).is_ok()
 }
 
-/// Parses a rule as release 0.2.0 does.
+/// Parses a rule with croner alone, as Bosingak 0.2.0 does.
 fn parse_as_release_0_2(rule: &str) -> Result<CronPattern, String> {
     let count = rule.split_whitespace().count();
     if count != 5 && !(count == 1 && rule.starts_with('@')) {
@@ -72,6 +73,7 @@ fn to_pattern(parsed: &CronPattern) -> Pattern {
         hours: signed(parsed.hours.values()).collect(),
         days: (days(PLAIN_FLAG).map(MonthDay::Number))
             .chain(days(NEAREST_WEEKDAY_FLAG).map(MonthDay::NearestWeekday))
+            // Zero days before the last day is the last day of the month itself.
             .chain(parsed.days.is_feature_enabled(LAST_FLAG).then_some(MonthDay::BeforeLast(0)))
             .chain(
                 parsed.days.is_feature_enabled(NEAREST_WEEKDAY_FLAG).then_some(MonthDay::NearestWeekdayBeforeLast(0)),

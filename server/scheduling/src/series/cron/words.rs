@@ -1,4 +1,4 @@
-//! Describes a pattern in English.
+//! Describes a cron pattern in English.
 
 use super::pattern::{MonthDay, Pattern, Values, WeekDay};
 

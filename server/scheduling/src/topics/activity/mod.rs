@@ -82,6 +82,7 @@ impl AnyNodeHandler<v1::GetTopicActivityRequest> for TopicHandler {
             for mut minute in part.minutes.into_iter().filter(|minute| minute.start_ms >= retained_from_ms) {
                 for error in std::mem::take(&mut minute.errors) {
                     let sum = errors.entry(error.error.clone()).or_default();
+                    // Each error text has a list of its own, so the limit of one entry drops nothing.
                     error.add_to(sum, 1);
                 }
                 activity::insert_minute(&mut minutes, minute);
@@ -197,6 +198,7 @@ impl NodeQuery for TopicActivityQuery {
     ) -> Result<NodeTopicActivity, Error> {
         let executors: Vec<_> = partitions.iter().map(|partition| self.executors(partition)).collect();
         let ((), executors) = tokio::join!(sampling::collect_activity(&partitions), join_all(executors));
+        // All partitions of a node share one history.
         let history = first_partition.activity();
         let (from, minutes) =
             history.complete_minutes(&self.namespace, &self.topic, Timestamp::from_millis(self.now_ms));

@@ -39,6 +39,7 @@ pub(crate) async fn run_sampling(node: Node) {
         let samples = node.partitions().iter().zip(&mut topics_to_sample);
         let samples: Vec<_> = samples.map(|(partition, watched)| sample_waiting(partition, watched, now)).collect();
         tokio::join!(collect_activity(node.partitions()), join_all(samples));
+        // All partitions of a node share one history.
         node.partitions()[0].activity().trim(now);
     }
 }
@@ -68,6 +69,7 @@ pub(super) async fn ask_dispatcher<T>(
 
 /// Records the waiting triggers of a partition that this node leads. Idle topics cost no read.
 async fn sample_waiting(partition: &Partition, topics_to_sample: &mut BTreeSet<TopicId>, now: Timestamp) -> Option<()> {
+    // The topics whose triggers are in flight or have become due, each with its number in flight.
     let in_flight = ask_dispatcher(partition, ActivityRequest::TakeDueTopics).await?;
     topics_to_sample.extend(in_flight.keys());
     let replica = partition.replica_if_leader().filter(|_| !topics_to_sample.is_empty())?;
