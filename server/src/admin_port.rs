@@ -25,9 +25,8 @@ struct PageState {
 /// - `/healthz`: succeeds while the process runs.
 /// - `/readyz`: succeeds if the node is fit and not drained, every partition has a leader, and its replicas have caught
 ///   up. Otherwise it returns 503 with the reasons.
-/// - `/canaryz`: succeeds if no canary, a partition's periodic end-to-end test trigger, is overdue as far as this node
-///   knows. Otherwise it returns 503 with the partitions. It is for monitoring, not for orchestrators, because neither
-///   a restart nor another node would help.
+/// - `/canaryz`: succeeds if no canary is overdue as far as this node knows. Otherwise it returns 503 with the
+///   partitions. It is for monitoring, not for orchestrators, because neither a restart nor another node would help.
 pub async fn serve(node: Node, listener: TcpListener, metrics: PrometheusHandle, closing: CancellationToken) {
     let upkeep = {
         let metrics = metrics.clone();

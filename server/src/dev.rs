@@ -157,7 +157,7 @@ fn node_config(
         values.set(key, format!("127.0.0.1:{}", port(offset)), ValueOrigin::Flag);
     }
     if values.text("gift.key_file")?.is_empty() {
-        // All nodes share one key, which is created if it does not exist.
+        // All nodes share one gift key. With `true`, its file is created if it does not exist.
         std::fs::create_dir_all(&options.data)?;
         let key = options.data.join("gift.key");
         Vault::from_key_file(&key, true)?;
@@ -173,8 +173,9 @@ fn node_config(
         config.cache_bytes = share(config.cache_bytes);
         config.write_buffer_bytes = share(config.write_buffer_bytes);
     }
-    // Every node of the cluster is an initial member.
+    // Every node of the cluster is an initial member, so the bootstrap need not wait.
     config.wait_before_bootstrap = std::time::Duration::ZERO;
+    // The page `/try`, for trying out sales.
     config.serves_trial_page = true;
     config.loopback_hosts_only = true;
     config.wallet_enabled |= values.is_default("wallet.enabled");
@@ -183,6 +184,7 @@ fn node_config(
 
 /// Issues the certificate of a node, and sets the options of TLS and keys that were not given.
 fn set_up_node_tls(folder: &mut SecretsFolder, node: u64, values: &mut OptionValues) -> Result<(), tls::Error> {
+    // `false`: an existing certificate is not renewed.
     folder.write_node_certificate(node, &["127.0.0.1".into(), "localhost".into()], false)?;
     let files = TLS_FILES.into_iter().chain([("api.keys_file", API_KEYS_FILE)]);
     let files = files.map(|(option, file)| (option, folder.node_dir(node).join(file).display().to_string()));

@@ -30,7 +30,8 @@ pub static MALLOC_CONF: &[u8; 11] = b"thp:always\0";
 /// The time that a stopping node gets to close its log and its stores.
 const CLOSE_FILES_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// In an optimized build, `./dev` appends the commit. No library reads the variable, so a commit recompiles none.
+/// The version, to which `./dev` appends the commit in an optimized build. Only this program reads the variable, so a
+/// new commit recompiles no library.
 const VERSION: &str = match option_env!("BOSINGAK_BUILD_VERSION") {
     Some(with_commit) => with_commit,
     None => env!("CARGO_PKG_VERSION"),
@@ -180,7 +181,7 @@ fn parse_zone(text: &str) -> Result<(u64, String), &'static str> {
     parsed.ok_or("expected a node id and its zone, such as 1=zone-a")
 }
 
-/// Runs the command. It is public because `bosingakd-next` calls it.
+/// Runs the command. It is public because `bosingakd-next`, the build with test hooks, calls it.
 pub fn main() -> ExitCode {
     server::allocator::reexec_if_memory_is_low();
     match run(Arguments::parse().command) {
@@ -269,6 +270,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         } => {
             set.extend([format!("node.data={data}"), format!("cluster.name={cluster}")]);
             let config = Config::from_options(&read_options(config.as_deref(), &set)?)?;
+            // A "placed" restore creates one node of a cluster of several nodes, with only that node's partitions.
             let placement = time.filter(|_| placed).map(|time| server::restore::PlacementOptions { time, zones });
             let options = server::restore::Options { partitions, planned, gift_key_lost, placement };
             match server::restore::restore(&from, &config, options, Clock::real().wall_time()) {
@@ -312,6 +314,7 @@ async fn serve(config: Config, ready_file: Option<&Path>) -> anyhow::Result<()> 
     // Bootstrapping waits for the other members, and a signal must interrupt that wait.
     let server = tokio::select! {
         server = startup => server?,
+        // The argument lists the servers that SIGHUP reloads. None runs yet.
         () = signals.wait_for_stop(&[]) => return Ok(()),
     };
     print_addresses(node, server.addresses(), json);
@@ -379,6 +382,7 @@ async fn run_dev_cluster(
         return Ok(());
     }
     for server in cluster.servers() {
+        // `false`: as text, not as JSON.
         print_addresses(server.node().raft().id(), server.addresses(), false);
     }
     if options.virtual_clock {

@@ -30,6 +30,7 @@ pub(crate) fn router(
     admin::executors::register_queries(node);
     let admin = AdminHandler {
         node: node.clone(),
+        // The locks with which a backup blocks cross-partition steps.
         step_fences: commerce.step_fences(),
         replica_mover: ReplicaMover::new(node, &scheduling.calls()),
     };

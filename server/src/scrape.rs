@@ -1,8 +1,8 @@
 //! The metrics that are read at scrape time. They describe the current state of one node.
 //!
-//! The recorder of [`node::metrics`] is not used for them, because it is shared by the whole process and keeps every
-//! value forever. A partition whose leader moves would leave its last values behind, and the nodes of `bosingakd dev`
-//! would overwrite each other's values.
+//! The metrics recorder of [`node::metrics`] is not used for them, because it is shared by the whole process and keeps
+//! every value forever. A partition whose leader moves would leave its last values behind, and the nodes of `bosingakd
+//! dev`, which share a process, would overwrite each other's values.
 //!
 //! Write each metric's header even if it has no values: docs/reference/metrics.md is generated from the headers.
 
@@ -67,7 +67,6 @@ fn write_partitions(page: &mut MetricsPage, node: &Node) {
     write_by_partition(page, &local, |partition| Some(partition.clock_alarm().is_some().into()));
 }
 
-/// Writes the ages of the canaries, the partitions' periodic end-to-end test triggers.
 fn write_canaries(page: &mut MetricsPage, leader_replicas: &[Replica]) {
     page.begin_gauge(
         metrics::CANARY_AGE,

@@ -196,6 +196,7 @@ impl Server {
     async fn wait_until_majority_lost(&self) {
         loop {
             tokio::time::sleep(self.node.config().election_max).await;
+            // A leader counts as live only while a majority acknowledges it.
             if self.node.raft().status().iter().any(|group| group.leadership.we_lead && !group.has_live_leader) {
                 return;
             }

@@ -1,6 +1,6 @@
 //! The checks of `AddNode`, which run before any membership changes, and the correction of a member's addresses.
 //!
-//! Errors that concern the whole cluster name partition 0.
+//! An error must name a partition. These errors concern the whole cluster, so they name partition 0.
 
 use node::cluster::{format_partition_list, protocol, replace_node_cli_command, wrong_state_error};
 use node::error::Error;
@@ -15,6 +15,7 @@ use super::cluster::change_error;
 impl AdminHandler {
     /// Rejects a node that cannot become a member. If it is one already, it gets the addresses in `member`.
     pub(super) async fn check_candidate_and_update_addresses(&self, member: &Member) -> Result<(), Error> {
+        // `peer_endpoint` is the address for other nodes, and `endpoint` is the address for clients.
         let Member { node, peer_endpoint, .. } = member;
         let existing = self.find_member(*node).ok();
         let has_new_peer_address = existing.as_ref().is_some_and(|existing| existing.peer_endpoint != *peer_endpoint);
@@ -112,7 +113,7 @@ impl AdminHandler {
     }
 }
 
-/// Returns the error for a member that has to be replaced. The command for that follows `problem`.
+/// Returns the error for a member that has to be replaced. Its text ends with `problem` and the CLI command to run.
 fn needs_replacement_error(member: &Member, problem: &str) -> Error {
     wrong_state_error(
         0,

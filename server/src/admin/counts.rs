@@ -17,8 +17,7 @@ use scheduler::store::{Read, StoreError};
 const WHEEL_TIMEOUT: Duration = Duration::from_millis(300);
 const FIRST_ATTEMPT_CLASSES: [Class; 3] = [Class::High, Class::Normal, Class::Low];
 
-/// Returns the sum of all topics except that of the cluster's test triggers (canaries). Returns `None` if the partition
-/// is not open on this node.
+/// Returns the sum of all topics except that of the canaries. Returns `None` if the partition is not open on this node.
 pub(super) async fn count_triggers(partition: &Partition) -> Option<TopicCounts> {
     let replica = partition.local_replica()?;
     let wheel = replica.with_wheel(|wheel| wheel.pending_by_lane().iter().collect::<BTreeMap<LaneId, u64>>());

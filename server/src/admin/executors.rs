@@ -59,6 +59,7 @@ impl Query for ExecutorsQuery {
             let pool = ExecutorStatus {
                 executor: process::process_name(&session.executor, &session.subscribed).to_owned(),
                 partition: replica.number(),
+                // `topics` has only those of the `subscribed` topics that exist in this partition.
                 topics: session.topics.iter().map(|topic| topic.to_string()).collect(),
                 subscribed: session.subscribed.iter().map(|topic| topic.to_string()).collect(),
                 in_flight: session.in_flight,
@@ -66,6 +67,7 @@ impl Query for ExecutorsQuery {
                 polls: dispatch::is_poller(session),
             };
             match index_by_process.entry((&session.namespace, pool.executor.clone(), pool.polls)) {
+                // `polls` marks an executor that polls instead of holding a stream. Its sessions are not merged.
                 Entry::Occupied(_) if pool.polls => executors.push(pool),
                 Entry::Occupied(entry) => add_pool(&mut executors[*entry.get()], pool),
                 Entry::Vacant(entry) => {

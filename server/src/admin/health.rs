@@ -72,7 +72,8 @@ async fn send_changes(
 
 fn status(node: &Node, service: &str) -> ServingStatus {
     let is_serving = match service {
-        // A liveness probe must not restart a drained node, and an operator has to reach it.
+        // The empty name means the whole server. A liveness probe must not restart a drained node, and an operator has
+        // to reach it.
         "" | "bosingak.admin.v1.ClusterService" => Some(true),
         "bosingak.v1.ExecutorService" => {
             let can_deliver = node.has_caught_up() && node.partitions().iter().any(Partition::has_leader);
@@ -88,9 +89,11 @@ fn status(node: &Node, service: &str) -> ServingStatus {
     }
 }
 
-/// Returns whether the canaries, the partitions' end-to-end test triggers, are on time. Returns `None` if `name` is not
-/// one of their service names: their topic for all partitions, or with the suffix `.N` for one. They have separate
-/// names because an overdue canary should alert an operator, not restart the process or redirect clients.
+/// Returns whether the canaries are on time. Their service name is their topic for all partitions, or the topic with
+/// the suffix `.N` for partition N. Returns `None` for any other name, or if canaries are off.
+///
+/// They have separate names because an overdue canary should alert an operator, not restart the process or redirect
+/// clients.
 fn canary_health(node: &Node, name: &str) -> Option<bool> {
     node.config().canary_interval?;
     match name.strip_prefix(canary::TOPIC)? {

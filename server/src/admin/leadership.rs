@@ -144,6 +144,7 @@ impl AdminHandler {
         message: v1::DrainNodeRequest,
         call: Call,
     ) -> Result<v1::DrainNodeResponse, Status> {
+        // `forwarding_address` reads the target from a `NotLeader` error, so build one that names the member.
         let error = Error::NotLeader { partition: 0, leader: Some(member.endpoint.clone()) };
         let Some(endpoint) = call.forwarding_address(&error) else {
             return Err(Error::UnknownNode { node: message.node }.into());
@@ -217,6 +218,7 @@ fn best_unfit_voter(status: &raft::GroupStatus, own_id: u64, survey: &Survey) ->
 
 /// Returns the new leader: `to`, or for 0 the most caught-up other voter, a healthy one if possible.
 fn choose_new_leader(status: &raft::GroupStatus, own_id: u64, to: u64, survey: &Survey) -> Result<u64, Error> {
+    // `None` if the node sent no report, and empty if it is fit to lead.
     let unfit_reason = |node: u64| Some(survey.get(&node)?.as_ref().ok()?.reason_not_to_lead.as_str());
     let is_fit = |node: u64| unfit_reason(node) == Some("");
     let unapplied_entries = |node: u64| survey.get(&node)?.as_ref().ok()?.replica(status.partition)?.entries_behind;

@@ -34,7 +34,7 @@ pub(super) fn register_query_and_get_forecast(node: &Node, calls: &[Arc<CallHand
 }
 
 /// Returns a description of the peak, if there is one. A peak is a minute of the next two hours, or else a backlog,
-/// with at least `rebalance.peak_triggers_per_minute` triggers. `forecast` is the handler of the call `Forecast`.
+/// with at least `rebalance.peak_per_minute` triggers. `forecast` is the handler of the call `Forecast`.
 pub(super) async fn find(node: &Node, forecast: &CallHandler, call: Call) -> Result<Option<String>, Error> {
     let threshold = node.config().peak_triggers_per_minute;
     let request = ForecastRequest {

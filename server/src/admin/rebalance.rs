@@ -4,7 +4,10 @@
 //! leader of partition 0 answers all such calls, so that callers share one move instead of starting several.
 //!
 //! Two things can stop a plan. An **objection** is a peak of triggers, and `force` overrides it. An **obstacle** is a
-//! target node that is unhealthy or lacks room. In requests, `without` is the node that is being removed, or 0.
+//! target node that is unhealthy or lacks room.
+//!
+//! In requests, `without` is the node that is being removed, or 0, and `repair_only` creates only the missing replicas.
+//! Errors that concern the whole cluster name partition 0.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -104,6 +107,7 @@ impl LeaderHandler<v1::RebalanceRequest> for AdminHandler {
     ) -> Result<v1::RebalanceResponse, Error> {
         let v1::RebalanceRequest { replicas, without, repair_only, force } = message;
         let mut state = self.replica_mover.state.lock().await;
+        // During a removal, only that removal and plain repairs are allowed.
         if let Some((node, last_call_at)) = state.node_being_removed
             && (node != without && (without != 0 || !repair_only))
             && last_call_at.elapsed() < REMOVAL_GUARD_PERIOD
@@ -231,6 +235,7 @@ impl AdminHandler {
         let placement = (0..).zip(self.node.raft().fetch_placements().await);
         let placement = placement.map(|(partition, result)| result.map_err(|error| change_error(partition, error)));
         let placement: Vec<raft::Placement> = placement.collect::<Result<_, _>>()?;
+        // With `false`, drained nodes count as unsuitable too.
         let unsuitable = MoveTargets::from_survey(&survey, false).unsuitable_nodes();
         let planning = tokio::task::spawn_blocking(move || {
             let current: Vec<Vec<u64>> = placement.iter().map(|members| members.voters.clone()).collect();
@@ -248,7 +253,8 @@ impl AdminHandler {
         let loses_replicas = |partition: &u32| {
             let before = placement[*partition as usize].voters.len();
             let after = wanted[*partition as usize].len();
-            // If the removed node has lost its data, the partition has one replica less already.
+            // A node that has lost its data may be removed even below the replica count, because its replicas are lost
+            // already.
             after == 0 || (after < before.min(replicas as usize) && !removed_node_is_empty)
         };
         let short_of_replicas: Vec<u32> = (0..wanted.len() as u32).filter(loses_replicas).collect();

@@ -139,7 +139,8 @@ impl AdminHandler {
             futures::future::join_all(leaders.iter().map(|replica| backlog::dispatch_status(replica))).await;
         let next_share_move =
             node::peers::shares::settle_for_virtual_clock(&self.node, &leaders).await?.into_iter().min();
-        // Work in one partition can schedule work in another, so no entry may have been applied since any report.
+        // Work in one partition can schedule work in another, so the statuses are valid only if no partition has
+        // applied an entry since its dispatcher reported.
         let states = leaders.iter().zip(dispatchers).map(|(partition, dispatcher)| {
             let next = partition.published_state().next_entry_needed();
             let index = partition.published_state().watch_progress().borrow().index;
@@ -186,7 +187,8 @@ fn next_stop(
     }
     let abandoned = absent.abandoned_work(&statuses, renewals, now, real_elapsed);
     is_idle &= statuses.iter().map(|status| status.held).sum::<usize>() == abandoned.count;
-    // Work that waits for time or for an operator does not stop the clock.
+    // Work that waits for time or for an operator does not stop the clock. `Grace` is a new leader's wait for executors
+    // to report their leases.
     is_idle &= statuses.iter().flat_map(|status| &status.lanes).all(|lane| match lane.wait_cause {
         Some(WaitCause::NoExecutor | WaitCause::Paused | WaitCause::RateLimit | WaitCause::Grace) => true,
         // No work is running, so the concurrency limit is used up by workers that have disappeared, or by another
@@ -203,7 +205,7 @@ fn next_stop(
 struct AbsentExecutors {
     /// The number of deliveries held by streams that have closed.
     disconnected: ChangeTracker,
-    /// The number of polled deliveries and renewals.
+    /// The number of polled deliveries and lease renewals.
     polls: ChangeTracker,
 }
 

@@ -81,7 +81,8 @@ async fn hold_and_take(handler: &AdminHandler, hold_id: u64) -> Result<Vec<Check
     Ok(checkpoints)
 }
 
-/// Calls a partition's leader, and returns its applied index. `Action::Unspecified` neither holds nor releases.
+/// Asks a partition's leader to hold or release its *fence*, the lock that blocks incoming steps. Returns the leader's
+/// applied index. `Action::Unspecified` neither holds nor releases.
 async fn send_fence_request(
     handler: &AdminHandler,
     partition: &Partition,
@@ -91,6 +92,7 @@ async fn send_fence_request(
     let request = FencePartitionRequest { partition: partition.number(), action: action.into(), hold: hold_id };
     let response = tokio::time::timeout(
         BACKUP_STAGE_TIMEOUT,
+        // The request has no namespace.
         handler.handle_on_any_node("", request, Call::with_timeout(BACKUP_STAGE_TIMEOUT)),
     )
     .await;

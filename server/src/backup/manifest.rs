@@ -14,7 +14,8 @@ use sha2::{Digest, Sha256};
 
 pub(crate) const MANIFEST_FILE: &str = "BACKUP.json";
 
-/// Later builds may add fields. A change that older builds must not ignore needs a higher feature level.
+/// The content of `BACKUP.json`. Later builds may add fields. A change that older builds must not ignore needs a higher
+/// feature level.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Manifest {
     /// SHA-256 of the file, with this value left empty.

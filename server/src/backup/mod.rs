@@ -1,7 +1,8 @@
 //! Backups of a running cluster. The node that receives the call coordinates them.
 //!
-//! - `cut`: takes consistent checkpoints of all partitions, each on one of its replicas. `fence` is the leaders' part.
-//! - `checkpoint`: the handle to such a checkpoint. `keeper` is the replica's part.
+//! - `cut`: takes consistent checkpoints of all partitions, each on one of its replicas.
+//! - `fence`: makes the leaders pause incoming cross-partition steps, which keeps those checkpoints consistent.
+//! - `checkpoint`: the coordinator's handle to a checkpoint. `keeper` holds the checkpoint on the replica's node.
 //! - `stream`: sends the files to the caller, and then the `manifest`.
 //!
 //! The server writes the manifest. The CLI stores it without parsing it, so the format is defined in one place.
@@ -74,6 +75,7 @@ pub(crate) fn write_age_metric(page: &mut MetricsPage, node: &Node) {
         return;
     };
     let directory_created_at = || {
+        // The file `NODE` is written when the data directory is created.
         let modified_at = node.config().data_dir.join("NODE").metadata().ok()?.modified().ok()?;
         Some(Timestamp::from_millis(modified_at.duration_since(std::time::UNIX_EPOCH).ok()?.as_millis() as u64))
     };

@@ -1,4 +1,7 @@
-//! The call `Backup`, which streams the files of the checkpoints and then their manifest.
+//! The call `Backup`, which streams the files of the partitions' RocksDB checkpoints and then their manifest.
+//!
+//! The module `cut` takes checkpoints that are consistent with each other, and `keeper` serves each from the replica
+//! that took it.
 
 use std::time::Duration;
 

@@ -1,5 +1,8 @@
 //! Fuzzes requests. The state machine must accept what validation accepts, and every rejection must be a valid client
 //! error.
+//!
+//! The first byte of an input selects the type of the request. A `bool` result tells the fuzzer whether the input was
+//! accepted. Arguments such as `"items[3]."` and `""` are prefixes for the field names in errors.
 
 use std::sync::LazyLock;
 
@@ -189,6 +192,7 @@ pub(super) fn fuzz_reads(input: &[u8]) -> bool {
         3 => decode_checked::<v1::ForecastRequest>(bytes).is_some_and(fuzz_forecast),
         4 => decode_checked::<admin::AdvanceClockRequest>(bytes).is_some(),
         _ => {
+            // The eight zero bytes are the report's wall time.
             let Ok(report) = ClockReport::from_bytes(&[&[0; 8][..], bytes].concat()) else { return false };
             assert!(report.canary_ages.iter().all(|(_, age)| age.as_millis() <= u32::MAX.into()));
             report.canary_ages.len() == bytes.len() / 8

@@ -7,7 +7,8 @@ use tracing::field::Field;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::layer::{Context, Layer};
 
-/// Crates whose errors are unexpected. openraft logs an error for every call to a node that is down.
+/// The name prefixes of the crates whose errors are unexpected. openraft is not among them, because it logs an error
+/// for every call to a node that is down.
 const ALERTING_CRATES: [&str; 3] = ["server", "raft", "bosingakd"];
 
 /// Raises an alert for each error that the server logs. The source location is the alert's kind.

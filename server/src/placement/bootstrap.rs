@@ -1,5 +1,5 @@
-//! Bootstraps a cluster. With `cluster.replicas`, the initial members first exchange their zones, and each calculates
-//! the same layout from them.
+//! Bootstraps a cluster. With `cluster.replicas`, the initial members first exchange their availability zones, and each
+//! calculates the same *layout* from them: the nodes that hold each partition.
 
 use std::fs::{self, File};
 use std::io::ErrorKind;
@@ -40,6 +40,8 @@ pub(crate) async fn run(node: &Node, own_member: raft::Member) -> anyhow::Result
     if raft.status().iter().all(|group| group.health == raft::Health::NoReplica) && !was_removed {
         first_layout = match config.initial_replica_count {
             Some(replicas) => {
+                // The layout waits for all members. Meanwhile, fail as soon as one of them knows that this node has
+                // lost its data.
                 let member_check = raft.check_initial_member_data(&members).err_into::<anyhow::Error>();
                 Some(tokio::try_join!(calculate_layout(node, &members, replicas).err_into(), member_check)?.0)
             }
@@ -89,6 +91,7 @@ async fn calculate_layout(node: &Node, members: &[raft::Member], replicas: u32) 
         hosts.push(Host { node: member.node, zone: member_options.zone, accepts_new_replicas: true });
     }
     hosts.sort_by_key(|host| host.node);
+    // The empty lists are the current voters of each partition.
     let voters =
         planner::best_layout(&hosts, &vec![Vec::new(); own_options.partitions as usize], replicas, Goal::Balance);
     Ok(FirstLayout { replicas, voters })

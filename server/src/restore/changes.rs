@@ -44,6 +44,7 @@ pub(super) fn pause_all_namespaces(
     let global_settings = newest.entry(ALL_NAMESPACES.to_owned()).or_default();
     global_settings.namespace = ALL_NAMESPACES.to_owned();
     global_settings.version += 1;
+    // `true` marks the stamp as that of a pause, not of a resume.
     global_settings.pause_stamp = SetPause::stamp_after(stamp.unwrap_or(0), now, true);
     global_settings.pause = Some(Pause {
         reason: format!("restored from cluster {old_cluster}"),
@@ -72,6 +73,8 @@ pub(super) fn collect_newest_topic_settings(replicas: &mut [RestoredReplica]) ->
                 let command = DeleteTopic { namespace, topic, version, pause_stamp: settings.pause_stamp };
                 partition_zero.apply_command_at_level(LEVEL_0_4, Kind::DeleteTopic(command))?;
             } else {
+                // The stored settings include a partition's share of the topic's limits, so calculate that of partition
+                // 0.
                 let settings = Some(even_share(&settings, 0, partitions));
                 partition_zero.apply_command(Kind::SetTopic(SetTopic { namespace, topic, version, settings }))?;
             }
@@ -118,7 +121,7 @@ pub(super) fn close_sales(replica: &mut RestoredReplica) -> Result<Vec<ClosedSal
     Ok(sales)
 }
 
-/// Marks the gifts that the lost cluster may have sent, and returns their number. `level` is the last feature level
+/// Marks the gifts that the lost cluster may have sent, and returns their number. `feature_level` is the last level
 /// that the partition is known to have had there.
 pub(super) fn mark_possibly_sent_gifts(
     replica: &mut RestoredReplica,

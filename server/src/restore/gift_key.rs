@@ -1,7 +1,6 @@
 //! Checks that the new node has the gift key of the old cluster.
 //!
-//! The **gift key** is the cluster's secret that encrypts voucher codes and gift *links*, the recipients' secret URLs.
-//! A `Vault` holds it.
+//! A `Vault` holds the gift key. It encrypts voucher codes and gift *links*, the recipients' secret URLs.
 
 use std::ops::ControlFlow;
 
@@ -72,6 +71,7 @@ pub(super) fn check_decrypts_stored_secrets<'a>(
     if key_matches || !has_secrets {
         return Ok(());
     }
+    // If the key could not be loaded at all, return that error instead.
     vault.and(Err(Error::GiftKey("the gift key decrypts none of the stored links and codes".into())))
 }
 

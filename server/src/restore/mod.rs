@@ -123,6 +123,7 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
     if planned {
         planned::check_sources(&sources)?;
     }
+    // There is a manifest only if one of the sources is a backup.
     if let Some(manifest) = sources.manifest().filter(|_| !gift_key_lost) {
         gift_key::check_fingerprint(config, manifest)?;
     }
@@ -159,6 +160,7 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
             "this machine's clock ({now}) is behind the newest data ({newest_watermark}): set the clock"
         )));
     }
+    // With `placement`, all nodes must use the same time, so the operator's replaces this machine's.
     let now = placement.map_or(Ok(now), |placement| placement.checked_time(newest_watermark, now))?;
     if !gift_key_lost {
         let from_survivors = replicas.iter().zip(&sources.newest_copies).filter(|(_, (_, copy))| !copy.is_backup);

@@ -29,6 +29,8 @@ pub struct PlacementOptions {
 
 impl PlacementOptions {
     /// Returns the layout that a bootstrap with this configuration would choose.
+    ///
+    /// The two flags only go into the fingerprint. `planned` means that the source has every write of the old cluster.
     pub(super) fn layout(
         &self,
         config: &Config,
@@ -49,6 +51,7 @@ impl PlacementOptions {
             ));
         }
         let hosts = self.hosts(config, &members)?;
+        // No partition has voters yet.
         let voters = planner::best_layout(&hosts, &vec![Vec::new(); partitions as usize], replicas, Goal::Balance);
 
         // The fingerprint shows whether all nodes have restored the same source with the same options.

@@ -1,4 +1,4 @@
-//! The state machine of a partition, run without Raft over the copied rows.
+//! The state machine of a partition during a restore. It runs without Raft, over a copy of the source's rows.
 
 use bytes::Bytes;
 use domain::Domains;
@@ -43,7 +43,8 @@ impl RestoredReplica {
         Ok(RestoredReplica { partition, store, machine, last_index, is_read_only: false })
     }
 
-    /// Opens the rows of a backup without copying them, for the settings and the report.
+    /// Opens the rows of a backup without copying them. The restore only reads them, for the settings and for its
+    /// report.
     pub fn open_read_only(partition: u32, source: &PartitionSource) -> Result<RestoredReplica, Error> {
         Ok(RestoredReplica {
             is_read_only: true,
@@ -51,7 +52,8 @@ impl RestoredReplica {
         })
     }
 
-    /// Changes rows without a command. The state machine must not cache them.
+    /// Changes rows without a command. Use it only for rows that the state machine does not cache, because it would not
+    /// see the change.
     pub fn write(&self, batch: Batch) -> Result<(), Error> {
         if self.is_read_only {
             return Ok(());

@@ -15,6 +15,7 @@ use crate::backup::manifest::rfc3339;
 
 #[derive(Debug, Serialize)]
 pub struct Report {
+    /// The data directory that was restored into.
     data: String,
     cluster: String,
     node: u64,
@@ -44,9 +45,11 @@ struct PlacementReport {
 struct PartitionReport {
     partition: u32,
     last_index: u64,
+    /// The watermark of the restored replica.
     time: String,
     /// How long before the restore `time` was.
     age_ms: u64,
+    /// The directory that the partition was restored from.
     from: String,
     /// Whether `from` is a backup, and not a data directory.
     from_backup: bool,
@@ -82,6 +85,7 @@ impl Report {
         now: Timestamp,
     ) -> Report {
         let old_count = sources.newest_copies.len();
+        // If the restore splits partitions, the new partition `n` comes from the old partition `n % old_count`.
         let partitions =
             sources.newest_copies.iter().cycle().zip(replicas).map(|((source, copy), replica)| PartitionReport {
                 partition: replica.partition,

@@ -78,12 +78,13 @@ impl Sources {
         self.directories.iter().find_map(SourceDirectory::manifest)
     }
 
-    /// Returns the data directories.
+    /// Returns the data directories, without the backup.
     pub fn survivor_dirs(&self) -> impl Iterator<Item = &Path> {
         self.directories.iter().filter(|directory| directory.manifest().is_none()).map(|directory| &*directory.path)
     }
 
-    /// Returns whether there is a data directory. Without one, the partitions are consistent with each other.
+    /// Returns whether any source is a data directory. If not, all partitions come from one backup, and are consistent
+    /// with each other.
     pub fn has_survivors(&self) -> bool {
         self.survivor_dirs().next().is_some()
     }

@@ -96,6 +96,7 @@ impl ChildPartitions for PartitionSplit {
     }
 
     fn settings_for_child(&self, child: usize, settings: &TopicSettings) -> TopicSettings {
+        // Each new partition gets an equal part of the topic's concurrency and rate limits.
         even_share(settings, self.children[child].partition, self.new_count)
     }
 

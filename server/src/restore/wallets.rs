@@ -96,8 +96,8 @@ pub(super) fn find_differences(replicas: &[RestoredReplica]) -> Result<Vec<Walle
 /// Returns whether a partition may lack the other side of a change that was made at this time.
 ///
 /// A change long before the partition's watermark does not count, because its order may simply have been deleted after
-/// its retention. Nor does a change before an earlier restore, which has already reported it. The epoch is the time of
-/// that restore in seconds.
+/// its retention. Nor does a change before an earlier restore, which has already reported it. The cluster epoch is the
+/// time of that restore in seconds.
 fn may_lack_change(replica: &RestoredReplica, at_ms: u64) -> bool {
     at_ms + SKEW_MAX_MS >= replica.watermark().as_millis() && at_ms >= replica.epoch() * 1_000
 }

@@ -79,7 +79,7 @@ pub fn verify(dir: &Path) -> Result<Report, Error> {
     let mut partitions = Vec::new();
     let mut newer_build_error = None;
     let files = raft::verify::check_directory(dir, &mut |finding| findings.push(finding), &mut |partition| {
-        // If this record is unreadable, the check of the rows reports it.
+        // If the partition's meta row is unreadable, the check of the rows reports it.
         let level = scheduler::read::meta(&RaftRows(partition.store)).map_or(0, |meta| meta.feature_level);
         if level > max_supported_level() {
             newer_build_error = Some(Error::WrittenByNewerBuild { dir: dir.to_owned(), level });

@@ -59,6 +59,7 @@ impl AnyNodeHandler<v1::ListLateRequest> for AdminHandler {
                 .triggers
                 .extend(local_triggers.map(|(partition, late)| wire::late_trigger_to_proto(own_id, partition, &late)));
         }
+        // Newest first. `until` is the time of the dispatch, or of the completion if the executor caused the delay.
         let late_until = |trigger: &v1::LateTrigger| trigger.until.map(|at| (at.seconds, at.nanos));
         response.triggers.sort_by_key(|trigger| std::cmp::Reverse(late_until(trigger)));
         response.triggers.truncate(limit as usize);

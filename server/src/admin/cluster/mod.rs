@@ -75,6 +75,7 @@ impl ClusterService for AdminHandler {
         }
         if has_replica_count {
             let survey = report::survey_all_nodes(&self.node, report::LONG_SURVEY_TIMEOUT).await;
+            // Move the node's replicas to the other nodes first.
             if !has_lost_data(&survey, node) {
                 self.rebalance_until_done(v1::RebalanceRequest { without: node, ..Default::default() }).await?;
             }
@@ -89,6 +90,7 @@ impl ClusterService for AdminHandler {
         &self,
         request: Request<v1::DrainNodeRequest>,
     ) -> Result<Response<v1::DrainNodeResponse>, Status> {
+        // This is no stream, but like a stream's item it gets the full timeout.
         let call = Call::for_stream_item(request.metadata(), MEMBERSHIP_CHANGE_TIMEOUT);
         Ok(Response::new(self.drain_or_undrain(request.into_inner(), call).await?))
     }

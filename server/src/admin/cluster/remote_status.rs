@@ -57,6 +57,7 @@ pub(super) fn fill_remote_partitions(
                 .pinned_node(local_status.partition)
                 .filter(|pinned_node| local_status.voters.contains(pinned_node))
                 .unwrap_or(0);
+            // `unknown` lists the fields whose values this node does not know.
             local_status.unknown.retain(|field| field != "voters" && field != "learners");
         }
     }

@@ -122,6 +122,7 @@ impl AdminHandler {
     pub(in crate::admin) async fn partition_statuses(&self) -> Vec<v1::PartitionStatus> {
         match self.node.cluster().layout.replicas_per_partition() {
             Some(_) => self.status_with_survey(Call::with_timeout(report::LONG_SURVEY_TIMEOUT)).await.0,
+            // Every node has every partition.
             None => self.local_status().await,
         }
     }
@@ -131,6 +132,7 @@ impl AdminHandler {
         let unknown = [REPLICA_FIELDS, COUNT_FIELDS, DISPATCHER_FIELDS, LEADER_REPORT_FIELDS].concat();
         let partitions = self.node.partitions().iter().map(|partition| v1::PartitionStatus {
             partition: partition.number(),
+            // This node has no replica.
             health: v1::ReplicaHealth::Vacant.into(),
             unknown: unknown.iter().map(|field| (*field).to_owned()).collect(),
             ..Default::default()
@@ -237,7 +239,6 @@ fn partition_status(
         lag: report::entries_behind_by_node(&status),
         // The reason why the partition's time does not advance, or empty.
         clock_hold: partition.clock_alarm().unwrap_or_default(),
-        // The canary is the partition's periodic end-to-end test trigger.
         canary_age: partition.canary_age().map(|age| wire::delay_to_proto(Delay::from_millis(age.as_millis() as u64))),
         canary_overdue: partition.canary_age_if_overdue().is_some(),
         completed_total: counts.completed_total,
@@ -248,6 +249,7 @@ fn partition_status(
         }),
         health: health_to_proto(&status.health).into(),
         feature_level: partition.local_feature_level(),
+        // `local_status` fills this in.
         pinned_to: 0,
         unknown: unknown.map(|field| (*field).to_owned()).collect(),
     }

@@ -35,7 +35,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The longest wait of one `Scrub` call. The call then returns the unfinished nodes, so that the client can show them.
 const WAIT_MAX: Duration = Duration::from_secs(20);
 
-/// Lets other nodes ask for this node's report, and returns the task that scrubs it. `calls` must include `Forecast`.
+/// Lets other nodes ask for this node's report, and returns the task that scrubs this node. `calls` must include
+/// `Forecast`, with which the task avoids peaks of due work.
 pub(crate) fn background_task(node: &Node, calls: &[Arc<CallHandler>]) -> BoxFuture<'static, ()> {
     let control = Arc::new(ScrubControl::default());
     node.queries().serve_node_query::<ScrubQuery>((node.downgrade(), control.clone()));

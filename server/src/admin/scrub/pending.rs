@@ -1,4 +1,4 @@
-//! Finds the partitions whose files on this node may have erased data.
+//! Finds the partitions whose files on this node may still contain personal data that was erased from the rows.
 
 use node::Node;
 use node::partition::Partition;
@@ -12,7 +12,7 @@ use scheduler::upgrade::LEVEL_0_4;
 #[derive(Default)]
 pub(super) struct PendingScrubs {
     pub partitions: Vec<UnscrubbedPartition>,
-    /// The reason why there may be more. Empty if there is none.
+    /// The reason why `partitions` may be incomplete. Empty if it is complete.
     pub incomplete_reason: String,
 }
 
@@ -51,7 +51,7 @@ impl PendingScrubs {
         self.partitions.iter().map(|partition| partition.oldest_erasure).min()
     }
 
-    /// Adds what is known of a partition, and fails if that may not be all.
+    /// Adds a partition if it needs a scrub. Fails if its replica cannot be read, or may have missed an erasure.
     fn add_partition(&mut self, node: &Node, partition: &Partition, required_index: u64) -> Result<(), String> {
         let number = partition.number();
         let group = partition.raft_group();

@@ -30,7 +30,8 @@ use super::pending::PendingScrubs;
 use crate::admin::peak;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// With less time left, a scrub cannot wait for the ten minutes that a leader keeps the log of a follower that is down.
+/// A leader keeps its log for ten minutes for a follower that is down. With less time left than this, a scrub is urgent
+/// and cannot wait for that.
 const URGENT_WITHIN: Delay = Delay::from_secs(15 * 60);
 /// The hours of the day, in Korean time, that are far enough from midnight.
 const LOW_LOAD_HOURS: Range<u64> = 2..23;
@@ -94,6 +95,7 @@ struct ScrubTask {
 
 impl ScrubTask {
     async fn scrub_if_due(&self) -> Result<(), String> {
+        // The empty list requires no minimum applied index of the replicas.
         let pending = PendingScrubs::read(&self.node, Vec::new()).await;
         let Some(oldest) = pending.oldest_erasure().filter(|oldest| self.age_in_eighths(*oldest) >= AGE_TO_START)
         else {

@@ -42,7 +42,8 @@ pub struct Move {
     pub voters: Vec<u64>,
 }
 
-/// The cost of each fault of a layout. Each is larger than any possible sum of the smaller ones.
+/// The penalty for each drawback of a layout (see the diagram above). Each is larger than any possible sum of the
+/// smaller ones.
 struct Costs {
     copy: i64,
     load: i64,
@@ -98,6 +99,7 @@ pub fn best_layout(hosts: &[Host], current_voters: &[Vec<u64>], replicas: u32, g
         }
         edges_by_partition.push(edges);
     }
+    // An edge from a zone to a node carries a replica if its capacity is used up.
     let chosen_nodes = |mut edges: Vec<(u64, usize)>| {
         edges.sort_unstable();
         edges.into_iter().filter(|(_, edge)| !network.edges[*edge].has_capacity).map(|(node, _)| node).collect()
